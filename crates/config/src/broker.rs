@@ -3,6 +3,7 @@
 //! Settings that the code acts on are typed fields. [`ServerConfig`] has all of them, and the listeners. The other settings
 //! are only checked and shown.
 
+mod access;
 mod cleaner;
 mod group;
 mod log;
@@ -16,11 +17,14 @@ mod quorum;
 mod quota;
 mod remote;
 mod replication;
+mod sasl;
 mod security;
 mod server;
 mod share_coordinator;
+mod ssl;
 mod transaction;
 
+pub use access::{AuthorizerConfig, DelegationTokenConfig};
 pub use cleaner::CleanerConfig;
 pub use group::GroupConfig;
 pub use log::LogConfig;
@@ -29,10 +33,13 @@ pub use modern_groups::ModernGroupConfig;
 pub use network::NetworkConfig;
 pub use node::NodeConfig;
 pub use quorum::QuorumConfig;
-pub use quota::QuotaConfig;
+pub use quota::{ClientQuotaConfig, QuotaConfig};
 pub use replication::{ReplicaSelector, ReplicationConfig};
+pub use sasl::{OAuthBearerConfig, SaslConfig};
+pub(crate) use security::{is_for_listeners, names_java_code};
 pub use server::ServerConfig;
 pub use share_coordinator::ShareCoordinatorConfig;
+pub use ssl::SslConfig;
 pub use transaction::TransactionConfig;
 
 use crate::Setting;
@@ -50,11 +57,13 @@ pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLo
         ("Groups and offsets", both(GroupConfig::settings(), group::known())),
         ("The metadata quorum", both(QuorumConfig::settings(), quorum::known())),
         ("Replication", both(ReplicationConfig::settings(), replication::known())),
-        ("Quotas", both(QuotaConfig::settings(), quota::known())),
+        ("Quotas", [QuotaConfig::settings(), ClientQuotaConfig::settings(), &quota::known()].concat()),
         ("Transactions", both(TransactionConfig::settings(), transaction::known())),
         ("Consumer, share and streams groups", both(ModernGroupConfig::settings(), modern_groups::known())),
         ("Share state", both(ShareCoordinatorConfig::settings(), share_coordinator::known())),
-        ("Security", security::known()),
+        ("TLS", both(SslConfig::settings(), ssl::known())),
+        ("SASL", [SaslConfig::settings(), OAuthBearerConfig::settings(), &sasl::known()].concat()),
+        ("Access control", [AuthorizerConfig::settings(), DelegationTokenConfig::settings()].concat()),
         ("Tiered storage", remote::known()),
         ("Metrics", metrics::known()),
     ]

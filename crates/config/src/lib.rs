@@ -40,9 +40,10 @@ mod value;
 
 pub use alter::{Target, check_all, check_changes};
 pub use broker::{
-    CleanerConfig, GroupConfig, LogConfig, MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig,
-    QuorumConfig, QuotaConfig, ReplicaSelector, ReplicationConfig, ServerConfig, ShareCoordinatorConfig,
-    TransactionConfig, WithoutEffect,
+    AuthorizerConfig, CleanerConfig, ClientQuotaConfig, DelegationTokenConfig, GroupConfig, LogConfig,
+    MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig, OAuthBearerConfig, QuorumConfig,
+    QuotaConfig, ReplicaSelector, ReplicationConfig, SaslConfig, ServerConfig, ShareCoordinatorConfig,
+    SslConfig, TransactionConfig, WithoutEffect,
 };
 pub use error::Error;
 pub use group::{GroupSettings, ShareOffsetReset};

@@ -3,13 +3,11 @@
 //! If ignoring it would leave data unprotected or change results, it is refused, unless its value asks for what happens anyway.
 //! Every other one is named. This holds at the start and for changes at run time.
 //!
-//! The settings of TLS, SASL and ACLs are only named. As in Kafka, they do nothing without a secure listener or an authorizer,
-//! and those are refused.
-//!
 //! Values that are stored already are never refused. So old data opens, and such a value can always be deleted.
 
 use crate::{
     Effect, Error, Properties, Scope, ServerConfig, Setting, Target, Value,
+    broker::{is_for_listeners, names_java_code},
     group::bounds::ASSIGNORS,
     lookup,
     policy::{Notice, Refusal, Refusals, Verdict, asks_for_protection},
@@ -17,7 +15,11 @@ use crate::{
 };
 
 /// Settings that are refused unless they have their default, and why.
-const REFUSED: [(&[&str], &str); 3] = [
+const REFUSED: [(&[&str], &str); 4] = [
+    (
+        &["client.quota.callback.class"],
+        "Mainstem loads no Java classes, so other quotas would apply; remove the setting, and set quotas for users and clients",
+    ),
     (
         &["remote.log.storage.system.enable", "remote.storage.enable"],
         "there is no tiered storage yet, so records are only on the local disks; remove the setting",
@@ -42,7 +44,7 @@ const THROTTLED_RATES: [&str; 3] = [
 /// Settings that Kafka can change at run time, and that are read only at the start here.
 pub(crate) const READ_AT_START: [&str; 2] = ["listener.security.protocol.map", "listeners"];
 
-/// Settings that can be set for one listener, as `listener.name.NAME.KEY`.
+/// Settings beside those of TLS and SASL that can be set for one listener, as `listener.name.NAME.KEY`.
 const PER_LISTENER: [&str; 2] = ["max.connection.creation.rate", "max.connections"];
 
 /// Why a setting is refused, if it is.
@@ -52,8 +54,9 @@ pub(crate) fn why_refused(setting: &Setting) -> Option<&'static str> {
 
 /// The effect of a setting under this key, which may name a listener.
 pub(crate) fn effect(setting: &Setting, key: &str) -> Effect {
+    let is_per_listener = || PER_LISTENER.contains(&setting.key) || is_for_listeners(setting.key);
     match setting.effect {
-        Effect::ActedOn if setting.key != key && !PER_LISTENER.contains(&setting.key) => Effect::NotYet,
+        Effect::ActedOn if setting.key != key && !is_per_listener() => Effect::NotYet,
         effect => effect,
     }
 }
@@ -90,6 +93,9 @@ impl ServerConfig {
             let reason =
                 "listeners cannot change while the broker runs; change the broker's file and restart it";
             return Verdict::Refused(Refusal::new(key, value, reason));
+        }
+        if names_java_code(key, value) {
+            return Verdict::Refused(Refusal::new(key, value, "Mainstem loads no Java classes"));
         }
         if let Some(refusal) = self.refusal(setting, key, value) {
             return Verdict::Refused(refusal);
@@ -128,13 +134,21 @@ impl ServerConfig {
             None if names_unknown_assignor(setting, value) => {
                 "Mainstem loads no Java classes, so partitions would be assigned in another way; name only assignors of the default"
             }
-            None if setting.is_acted_on() && placeholders.any(|placeholder| value.contains(&placeholder)) => {
-                "the broker has no config providers yet, so it would take this text as it is; write the value itself"
+            None if setting.is_acted_on()
+                && !takes_placeholders(setting)
+                && placeholders.any(|placeholder| value.contains(&placeholder)) =>
+            {
+                "config providers fill in only the settings `ssl.*` and `sasl.*`, so this text would be taken as it is; write the value itself"
             }
             None => return None,
         };
         Some(Refusal::new(key, value, reason))
     }
+}
+
+/// Whether `${provider:path:key}` in a value is filled in, each time that a listener reads it.
+fn takes_placeholders(setting: &Setting) -> bool {
+    setting.key.starts_with("ssl.") || setting.key.starts_with("sasl.")
 }
 
 fn names_unknown_assignor(setting: &Setting, value: &str) -> bool {

@@ -466,9 +466,9 @@ fn a_setting_that_changes_results_is_obeyed_or_refused() {
 
 /// Also a program that embeds the broker gets no server that is open to everybody by surprise.
 #[test]
-fn a_broker_does_not_start_with_an_authorizer() {
+fn a_broker_does_not_start_with_a_foreign_authorizer() {
     let folder = std::sync::Arc::new(tempfile::tempdir().unwrap());
     let error = TestBroker::in_folder(folder, &[("authorizer.class.name", "a.B")]).err().unwrap();
     let cause = std::error::Error::source(&error).unwrap().to_string();
-    assert!(cause.contains("there is no access control yet"), "{cause}");
+    assert!(cause.contains("loads no Java classes"), "{cause}");
 }

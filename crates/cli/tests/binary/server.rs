@@ -70,12 +70,8 @@ fn a_bad_setting_is_one_line_and_names_the_key() {
 #[test]
 fn what_would_be_missed_too_late_prevents_the_start() {
     for (settings, says) in [
-        ("authorizer.class.name=a.StandardAuthorizer\nsuper.users=User:a", "no access control yet"),
-        (
-            "process.roles=broker\ncontroller.quorum.bootstrap.servers=127.0.0.1:9093\n\
-             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL",
-            "CONTROLLER with SSL",
-        ),
+        ("authorizer.class.name=a.StandardAuthorizer\nsuper.users=User:a", "loads no Java classes"),
+        ("listeners=PLAINTEXT://:0,SASL_SSL://:0", "Kerberos is not supported"),
         (
             "listeners=PLAINTEXT://:0,CONTROLLER://:0\ncontroller.quorum.bootstrap.servers=127.0.0.1:1",
             "names 127.0.0.1:1",

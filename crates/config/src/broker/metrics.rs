@@ -17,7 +17,5 @@ known! {
         "metrics.recording.level": STRING = "INFO", LOW, MEANINGLESS;
         /// Length of each sample in `metrics.num.samples`. Mainstem takes no samples.
         "metrics.sample.window.ms": LONG = "30000", at_least(1), LOW, MEANINGLESS;
-        /// Largest number of bytes of metrics that a client can send at once (KIP-714).
-        "telemetry.max.bytes": INT = "1048576", at_least(1), LOW;
     }
 }

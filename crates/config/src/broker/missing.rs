@@ -4,7 +4,7 @@
 //! what, or which cluster a node belongs to. The server does not start without those.
 
 use super::ServerConfig;
-use crate::{Effect, Scope, SecurityProtocol, lookup, policy::Refusals, unsupported::effect};
+use crate::{Effect, Scope, lookup, policy::Refusals, unsupported::effect};
 
 /// A feature that the settings ask for and that does not exist yet. The server must not start without it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,13 +24,6 @@ pub struct WithoutEffect {
     pub ever: Vec<String>,
 }
 
-/// Settings that only Kafka's own authorizer reads.
-const AUTHORIZER_KEYS: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];
-
-pub(super) fn is_for_authorizer(key: &str) -> bool {
-    AUTHORIZER_KEYS.contains(&key)
-}
-
 impl ServerConfig {
     /// Returns the first feature that is missing, if the server must not start.
     pub fn missing_feature(&self) -> Option<MissingFeature> {
@@ -39,61 +32,6 @@ impl ServerConfig {
             let instead = "correct the server's settings, and start it again";
             Some(MissingFeature { what: Refusals(refusals).to_string(), instead })
         })
-    }
-
-    fn missing_security(&self) -> Option<MissingFeature> {
-        let missing = |what: String, instead| Some(MissingFeature { what, instead });
-        let authorizer = self.properties.get("authorizer.class.name").map_or("", |name| name.trim());
-        if !authorizer.is_empty() {
-            return missing(
-                format!(
-                    "`authorizer.class.name` is {authorizer}, but there is no access control yet: everybody who can \
-                     connect may do everything"
-                ),
-                "make sure that only trusted hosts can connect, and remove the setting",
-            );
-        }
-        let is_secure = |listener: &&crate::Listener| {
-            listener.protocol != SecurityProtocol::Plaintext && !self.is_controller_listener(&listener.name)
-        };
-        if let Some(listener) = self.listeners.iter().find(is_secure) {
-            return missing(
-                format!(
-                    "`listeners` has {listener} with {}, but only PLAINTEXT works yet",
-                    listener.protocol.name()
-                ),
-                "use PLAINTEXT on a network where you trust every host, or put a TLS proxy in front of the server",
-            );
-        }
-        let roles = self.node.process_roles;
-        if roles.broker && !roles.controller {
-            let (name, protocol) = self.controller_listener()?;
-            return match protocol {
-                SecurityProtocol::Plaintext => None,
-                _ => missing(
-                    format!(
-                        "`controller.listener.names` is {name} with {}, but only PLAINTEXT works yet",
-                        protocol.name()
-                    ),
-                    "use PLAINTEXT on a network where you trust every host",
-                ),
-            };
-        }
-        let is_secure = |listener: &&crate::Listener| {
-            listener.protocol != SecurityProtocol::Plaintext && self.is_controller_listener(&listener.name)
-        };
-        if self.quorum.controller_quorum_voters.0.len() > 1
-            && let Some(listener) = self.listeners.iter().find(is_secure)
-        {
-            return missing(
-                format!(
-                    "`listeners` has {listener} with {}, but only PLAINTEXT works yet",
-                    listener.protocol.name()
-                ),
-                "use PLAINTEXT on a network where you trust every host",
-            );
-        }
-        None
     }
 
     /// Returns why a node with new folders must not found a cluster: the settings name other controllers, and nothing says that this
@@ -131,10 +69,6 @@ impl ServerConfig {
             let setting = match lookup(Scope::Broker, key) {
                 Ok(setting) if setting.is_default(value) => continue,
                 Ok(setting) => setting,
-                Err(_) if is_for_authorizer(key) => {
-                    keys.yet.push(key.clone());
-                    continue;
-                }
                 Err(_) => continue,
             };
             match effect(setting, key) {

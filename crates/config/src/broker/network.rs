@@ -24,7 +24,7 @@ config! {
         /// `security.inter.broker.protocol`.
         "inter.broker.listener.name" => inter_broker_listener_name: Option<String> = None;
         /// Security protocol of each listener, as `NAME:PROTOCOL` pairs. The protocols are `PLAINTEXT`, `SSL`,
-        /// `SASL_PLAINTEXT` and `SASL_SSL`. Clients can use only `PLAINTEXT` yet.
+        /// `SASL_PLAINTEXT` and `SASL_SSL`.
         "listener.security.protocol.map" => listener_security_protocol_map: ProtocolMap =
             ProtocolMap::default(),
             form::<ProtocolMap>("`NAME:PROTOCOL` pairs separated by commas"), LOW, PER_BROKER;
@@ -82,8 +82,6 @@ config! {
 
 known! {
     pub(super) fn known: Scope::Broker {
-        /// How long a connection stays open after a failed login. This slows down attempts to guess a password.
-        "connection.failed.authentication.delay.ms": INT = "100", at_least(0), LOW;
         /// Longest time that connecting to another node may take after repeated failures.
         "socket.connection.setup.timeout.max.ms": LONG = "30000";
         /// How long connecting to another node may take. The time grows with each failure, up to

@@ -57,15 +57,14 @@ known! {
     pub(super) fn known: Scope::Broker {
         /// Java class that can refuse a change of settings. Mainstem loads no Java classes.
         "alter.config.policy.class.name": CLASS, LOW, MEANINGLESS;
-        /// Authorizer that decides who may do what. Without one, everybody who can connect may do everything.
-        /// Mainstem has no authorizer yet, and does not start if this is set.
-        "authorizer.class.name": STRING = "", LOW;
         /// Number of Kafka's threads for background work. Mainstem has no such threads.
         "background.threads": INT = "10", at_least(1), HIGH, CLUSTER_WIDE, MEANINGLESS;
         /// Older name of `node.id`. If both are set, they must be equal.
         "broker.id": INT = "-1", HIGH, ACTED_ON;
-        /// Names of the sources that fill in `${name:path:key}` in other values.
-        "config.providers": LIST = "", LOW, CLUSTER_WIDE;
+        /// Names of the sources that fill in `${name:path:key}` in the settings `ssl.*` and `sasl.*`.
+        /// `config.providers.NAME.class` is Kafka's `FileConfigProvider`, `DirectoryConfigProvider` or
+        /// `EnvVarConfigProvider`. Only the providers and values of the broker's file count.
+        "config.providers": LIST = "", LOW, CLUSTER_WIDE, ACTED_ON;
         /// Java class that can refuse a new topic. Mainstem loads no Java classes.
         "create.topic.policy.class.name": CLASS, LOW, MEANINGLESS;
         /// After how many requests Kafka tidies its list of waiting DeleteRecords requests. Mainstem needs no such

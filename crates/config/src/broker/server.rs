@@ -1,6 +1,6 @@
 use super::{
-    CleanerConfig, GroupConfig, LogConfig, ModernGroupConfig, NetworkConfig, NodeConfig, QuorumConfig,
-    QuotaConfig, ReplicationConfig, ShareCoordinatorConfig, TransactionConfig, missing,
+    CleanerConfig, ClientQuotaConfig, GroupConfig, LogConfig, ModernGroupConfig, NetworkConfig, NodeConfig,
+    QuorumConfig, QuotaConfig, ReplicationConfig, ShareCoordinatorConfig, TransactionConfig,
 };
 use crate::{
     Error, Listener, Properties, ProtocolMap, Scope, SecurityProtocol, listener::split_address, lookup, typed,
@@ -68,7 +68,7 @@ impl ServerConfig {
         for (key, value) in config.properties.clone() {
             if let Err(error) = config.apply(&key, &value) {
                 match error {
-                    Error::UnknownKey { .. } if missing::is_for_authorizer(&key) => {}
+                    Error::UnknownKey { .. } if key.starts_with("config.providers.") => {}
                     Error::UnknownKey { .. } => config.unknown.push(error),
                     error => return Err(error),
                 }
@@ -126,7 +126,12 @@ impl ServerConfig {
         self.section(ShareCoordinatorConfig::has, ShareCoordinatorConfig::apply_unchecked)
     }
 
-    fn section<T: Default>(
+    /// Returns the limits for changes of metadata, and for the metrics of clients. Each call parses them.
+    pub fn client_quotas(&self) -> ClientQuotaConfig {
+        self.section(ClientQuotaConfig::has, ClientQuotaConfig::apply_unchecked)
+    }
+
+    pub(super) fn section<T: Default>(
         &self,
         has: fn(&str) -> bool,
         apply: fn(&mut T, &str, &str) -> Result<(), Error>,
@@ -153,13 +158,6 @@ impl ServerConfig {
     /// Whether the listener of this name is for controllers.
     pub fn is_controller_listener(&self, name: &str) -> bool {
         self.network.controller_listener_names.iter().any(|listener| listener.eq_ignore_ascii_case(name))
-    }
-
-    /// Returns the name and protocol of the listener at which a broker finds the controllers.
-    pub(super) fn controller_listener(&self) -> Option<(String, SecurityProtocol)> {
-        let name = self.network.controller_listener_names.first()?.to_ascii_uppercase();
-        let protocol = self.protocols().get(&name)?;
-        Some((name, protocol))
     }
 
     /// Returns host and port of each controller that the settings name. Like Kafka, it prefers `controller.quorum.voters`.
@@ -252,7 +250,7 @@ impl ServerConfig {
 
     /// Returns `listener.security.protocol.map`. If it is not set, and no listener is called like a protocol with TLS or
     /// SASL, the listeners for controllers are PLAINTEXT.
-    fn protocols(&self) -> ProtocolMap {
+    pub(super) fn protocols(&self) -> ProtocolMap {
         let mut map = self.network.listener_security_protocol_map.clone();
         let is_secure = |name: &str| {
             let protocol =

@@ -3,13 +3,13 @@
 use super::*;
 use std::{collections::BTreeSet, path::Path};
 
-/// Kafka 4.4 has 379, 38, 27 and 3, and three broker settings that only exist at run time; the others are
-/// ours.
+/// Kafka 4.4 has 379, 38, 27 and 3, and three broker settings that only exist at run time. Its authorizer reads two more.
+/// The others are ours.
 #[test]
 fn every_setting_of_kafka_is_there() {
     let count =
         |scope| settings(scope).iter().filter(|setting| !setting.key.starts_with("mainstem.")).count();
-    assert_eq!(SCOPES.map(count), [379 + 3, 38, 27, 3]);
+    assert_eq!(SCOPES.map(count), [379 + 3 + 2, 38, 27, 3]);
 }
 
 #[test]

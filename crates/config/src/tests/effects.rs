@@ -20,6 +20,12 @@ fn typed_settings() -> impl Iterator<Item = &'static Setting> {
         ModernGroupConfig::settings(),
         ShareCoordinatorConfig::settings(),
         GroupSettings::settings(),
+        SslConfig::settings(),
+        SaslConfig::settings(),
+        OAuthBearerConfig::settings(),
+        AuthorizerConfig::settings(),
+        DelegationTokenConfig::settings(),
+        ClientQuotaConfig::settings(),
     ];
     structs.into_iter().flatten()
 }
@@ -84,13 +90,15 @@ fn reads_field(code: &str, setting: &Setting) -> bool {
 /// and neither the broker nor the part of this crate that works settings out names its key.
 #[test]
 fn marks_agree_with_the_code() {
-    // Named only to refuse the start. Share and streams groups have one assignor each, and any other is refused.
-    const IN_PART: [&str; 3] = ["authorizer.class.name", "group.share.assignors", "streams.assignor.name"];
+    // Share and streams groups have one assignor each, and any other is refused.
+    const IN_PART: [&str; 2] = ["group.share.assignors", "streams.assignor.name"];
     let others = code_of_other_crates("");
     let own = [
         // Values are compared with each other whether anything acts on them or not.
         include_str!("../broker/server.rs").split("fn check_ranges").next().unwrap(),
         include_str!("../broker/missing.rs"),
+        include_str!("../broker/security.rs"),
+        include_str!("../broker/access.rs").split("impl DelegationTokenConfig").nth(1).unwrap(),
         include_str!("../broker/quorum.rs")
             .split("impl QuorumConfig")
             .nth(1)
@@ -125,6 +133,10 @@ fn a_setting_that_can_change_at_run_time_is_read_again() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the folder of all crates");
     let readers = [
         "server/reconfiguration.rs",
+        "context/security/tls.rs",
+        "context/security/mechanisms.rs",
+        "context/security/outbound.rs",
+        "context/security/login_modules.rs",
         "coordinators/share/dead_letters.rs",
         "partitions/cleaning.rs",
         "context/limits/connections.rs",

@@ -157,23 +157,21 @@ fn a_server_does_not_start_without_what_matters() {
     let three = ("controller.quorum.voters", "1@10.1.1.1:9093,2@10.1.1.2:9093,3@10.1.1.3:9093");
     const BROKER: [(&str, &str); 2] =
         [("process.roles", "broker"), ("controller.quorum.bootstrap.servers", "10.1.1.1:9093")];
-    let cases: [(&[(&str, &str)], &str); 11] = [
+    const SSL: (&str, &str) = ("listeners", "PLAINTEXT://:1,SSL://:2");
+    const SASL: (&str, &str) = ("listeners", "PLAINTEXT://:1,SASL_SSL://:2");
+    let cases: [(&[(&str, &str)], &str); 17] = [
         (&[], ""),
         (&[BOTH, ROLES, ("controller.quorum.voters", "1@anything:9093")], ""),
         (&[("authorizer.class.name", " ")], ""),
-        (
-            &[("authorizer.class.name", "a.StandardAuthorizer"), ("super.users", "User:a")],
-            "no access control yet",
-        ),
-        (&[("listeners", "PLAINTEXT://:1,SSL://:2")], "SSL://:2 with SSL, but only PLAINTEXT"),
-        (
-            &[
-                ("listeners", "IN://:1"),
-                ("listener.security.protocol.map", "IN:SASL_SSL"),
-                ("inter.broker.listener.name", "IN"),
-            ],
-            "IN://:1 with SASL_SSL",
-        ),
+        (&[("authorizer.class.name", "a.StandardAuthorizer")], "loads no Java classes"),
+        (&[("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")], ""),
+        (&[SASL], "has GSSAPI for the listener SASL_SSL, but Kerberos"),
+        (&[SASL, ("sasl.enabled.mechanisms", "PLAIN,GSSAPI")], "Kerberos is not supported"),
+        (&[SASL, ("listener.name.sasl_ssl.sasl.enabled.mechanisms", "PLAIN")], ""),
+        (&[("sasl.kerberos.service.name", "kafka"), ("principal.builder.class", "a.B")], ""),
+        (&[SSL, ("principal.builder.class", "a.B")], "`principal.builder.class` is a.B"),
+        (&[SSL, ("listener.name.a.plain.sasl.server.callback.handler.class", "a.Ldap")], "is a.Ldap"),
+        (&[SSL, ("ssl.trustmanager.algorithm", "SunX509"), ("ssl.provider", "")], ""),
         (&[BOTH, ROLES, ("node.id", "2"), three], ""),
         (
             &[
@@ -183,12 +181,12 @@ fn a_server_does_not_start_without_what_matters() {
                 three,
                 ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL"),
             ],
-            "CONTROLLER://:9093 with SSL",
+            "",
         ),
         (&BROKER, ""),
         (
             &[BROKER[0], BROKER[1], ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL")],
-            "`controller.listener.names` is CONTROLLER with SSL",
+            "",
         ),
         (&[("process.roles", "controller"), ("listeners", "CONTROLLER://:9093")], ""),
     ];
@@ -198,6 +196,27 @@ fn a_server_does_not_start_without_what_matters() {
         let said = missing.map_or(String::new(), |missing| missing.what);
         assert!(said.contains(expected) && said.is_empty() == expected.is_empty(), "{pairs:?}: {said}");
     }
+}
+
+#[test]
+fn a_listener_and_a_mechanism_have_settings_of_their_own() {
+    let config = ServerConfig::from_properties([
+        ("listeners", "PLAINTEXT://:1,SSL://:2,SASL_SSL://:3"),
+        ("ssl.client.auth", "required"),
+        ("ssl.keystore.location", "all"),
+        ("listener.name.ssl.ssl.keystore.location", "own"),
+        ("connections.max.reauth.ms", "1"),
+        ("listener.name.sasl_ssl.connections.max.reauth.ms", "2"),
+        ("listener.name.sasl_ssl.scram-sha-256.connections.max.reauth.ms", "3"),
+    ])
+    .expect("good settings");
+    let ssl = ["SSL", "SASL_SSL"].map(|name| config.ssl(name));
+    assert_eq!(ssl.each_ref().map(|ssl| ssl.ssl_keystore_location.as_deref()), [Some("own"), Some("all")]);
+    assert_eq!(ssl.each_ref().map(|ssl| &*ssl.ssl_client_auth), ["required", "none"]);
+    let lifetimes = [("SSL", "PLAIN"), ("SASL_SSL", "PLAIN"), ("SASL_SSL", "SCRAM-SHA-256")]
+        .map(|(listener, mechanism)| config.sasl(listener, Some(mechanism)).connections_max_reauth_ms);
+    assert_eq!(lifetimes, [1, 2, 3]);
+    assert_eq!(config.without_effect(), WithoutEffect::default());
 }
 
 #[test]
@@ -243,10 +262,7 @@ fn settings_in_vain_are_known() {
     ];
     let config = ServerConfig::from_properties(file).expect("good settings");
     let WithoutEffect { yet, ever } = config.without_effect();
-    assert_eq!(
-        yet,
-        ["allow.everyone.if.no.acl.found", "listener.name.a.socket.request.max.bytes", "log.preallocate"]
-    );
+    assert_eq!(yet, ["listener.name.a.socket.request.max.bytes", "log.preallocate"]);
     assert_eq!(ever, ["num.network.threads"]);
     assert_eq!(config.unknown.len(), 1);
 }
