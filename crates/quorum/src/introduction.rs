@@ -3,7 +3,7 @@
 //! Its node may be a broker, too, and brokers need the metadata. So it asks a controller from its settings for the others, and says
 //! where it is, as one does that was removed while it was away (`removed`).
 use crate::{
-    ControllerAddresses, Error, Quorum, VoterEndpoint, VoterKey,
+    ControllerAddresses, Quorum, VoterEndpoint, VoterKey,
     messages::{Message, MovedVoter},
     node::Node,
     observer::CONTROLLERS,
@@ -27,9 +27,7 @@ pub(crate) async fn introduce(node: Weak<Node>, known: ControllerAddresses) {
         if quorum.has_log() {
             return;
         }
-        if let Err(error) = quorum.ask_for_log(&known).await {
-            tracing::debug!(%error, "no controller sends the metadata log yet");
-        }
+        quorum.ask_for_log(&known).await;
         drop(quorum);
         tokio::time::sleep(PAUSE).await;
     }
@@ -40,10 +38,10 @@ impl Quorum {
         self.raft().metrics().borrow_watched().membership_config.membership().nodes().next().is_some()
     }
 
-    async fn ask_for_log(&self, known: &ControllerAddresses) -> Result<(), Error> {
+    async fn ask_for_log(&self, known: &ControllerAddresses) {
         let (key, config) = (self.key(), self.config());
         let message = Message::Moved(MovedVoter { key, endpoints: config.endpoints.clone() });
-        let dialer = known.dialer(key.id)?;
+        let dialer = known.dialer(key.id, config.network.credentials());
         for address in &known.addresses {
             for (voter, endpoints) in voters_at(&dialer, address, &config.cluster_id).await {
                 if let Err(error) = self.tell(voter, &Voter { endpoints }, &message).await {
@@ -51,7 +49,6 @@ impl Quorum {
                 }
             }
         }
-        Ok(())
     }
 }
 

@@ -70,6 +70,11 @@ pub trait ControllerNetwork: Send + Sync + 'static {
     fn closed(&self, _to: NodeId, _endpoints: &[VoterEndpoint]) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }
+
+    /// Returns the TLS and SASL for requests to controllers that are no messages of Raft.
+    fn credentials(&self) -> transport::Credentials {
+        transport::Credentials::default()
+    }
 }
 
 /// For a quorum of one, which has nobody to talk to.

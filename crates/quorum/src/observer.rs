@@ -19,7 +19,7 @@ use protocol::{DescribeClusterRequest, ErrorCode};
 use run::{Checkpoints, Controllers, Run, Search, newest_checkpoint};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
-use transport::{Address, Config, Dialer};
+use transport::{Address, Config, Credentials, Dialer};
 use uuid::Uuid;
 use wire::Text;
 
@@ -69,7 +69,7 @@ pub struct ControllerAddresses {
 }
 
 impl ControllerAddresses {
-    pub(crate) fn dialer(&self, node_id: NodeId) -> Result<Dialer, Error> {
+    pub(crate) fn dialer(&self, node_id: NodeId, credentials: Credentials) -> Dialer {
         let config = Config {
             client_id: format!("metadata-of-{node_id}"),
             connect_timeout: self.request_timeout,
@@ -77,7 +77,7 @@ impl ControllerAddresses {
             network: self.network.clone(),
             ..Config::default()
         };
-        Ok(Dialer::new(config)?)
+        Dialer::with_credentials(config, credentials)
     }
 
     fn none_leads(&self, last_failure: Option<transport::Error>) -> Error {
@@ -105,6 +105,11 @@ struct Progress {
 impl Observer {
     /// Begins to read. Returns when the image has everything that the leading controller has committed.
     pub async fn start(config: ObserverConfig) -> Result<Self, Error> {
+        Self::start_with(config, Credentials::default()).await
+    }
+
+    /// As [`Observer::start`], for controllers whose listener has TLS or SASL.
+    pub async fn start_with(config: ObserverConfig, credentials: Credentials) -> Result<Self, Error> {
         let dir = config.dir.join(LOG_DIR);
         let load = || {
             disk::make_folder(&*config.host.files, &dir)?;
@@ -125,7 +130,7 @@ impl Observer {
         let (stop, stopped) = watch::channel(false);
         let run = Run {
             position,
-            controllers: Controllers::new(&config)?,
+            controllers: Controllers::new(&config, credentials),
             images,
             leader,
             voter_set,
@@ -183,7 +188,16 @@ impl Observer {
 
 /// Asks the controllers for the id of their cluster, until one answers.
 pub async fn find_cluster_id(node_id: NodeId, controllers: &ControllerAddresses) -> Result<String, Error> {
-    let dialer = controllers.dialer(node_id)?;
+    find_cluster_id_with(node_id, controllers, Credentials::default()).await
+}
+
+/// As [`find_cluster_id`], for controllers whose listener has TLS or SASL.
+pub async fn find_cluster_id_with(
+    node_id: NodeId,
+    controllers: &ControllerAddresses,
+    credentials: Credentials,
+) -> Result<String, Error> {
+    let dialer = controllers.dialer(node_id, credentials);
     let deadline = Instant::now() + controllers.start_timeout;
     let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
     let mut search = Search::default();

@@ -12,7 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 
 /// Whether one of the `known` controllers belongs to a quorum of this cluster that has other nodes as voters.
 pub(crate) async fn exists(config: &QuorumConfig, known: &ControllerAddresses) -> Result<bool, Error> {
-    let dialer = known.dialer(config.node_id)?;
+    let dialer = known.dialer(config.node_id, config.network.credentials());
     let requests =
         known.addresses.iter().map(|address| introduction::voters_at(&dialer, address, &config.cluster_id));
     let voters = join_all(requests).await;

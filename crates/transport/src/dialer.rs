@@ -1,6 +1,6 @@
 //! Opens connections: looks the host up, connects, encrypts, asks for the broker's versions, and authenticates.
 use crate::{
-    Address, Config, Connection, Error, FOREVER,
+    Address, Config, Connection, Credentials, Error, FOREVER,
     identity::{self, Identity},
     login,
     tls::{self, Connector, Tls},
@@ -19,14 +19,20 @@ use tokio_rustls::client::TlsStream;
 #[derive(Debug)]
 pub struct Dialer {
     config: Config,
-    connector: Option<Connector>,
+    credentials: Credentials,
 }
 
 impl Dialer {
     /// Reads the files that the TLS configuration names.
     pub fn new(config: Config) -> Result<Self, Error> {
-        let connector = config.tls.as_ref().map(Connector::new).transpose()?;
-        Ok(Self { config, connector })
+        let credentials = Credentials::default();
+        credentials.replace(config.tls.as_ref().map(Tls::client_config).transpose()?, config.sasl.clone());
+        Ok(Self { config, credentials })
+    }
+
+    /// Uses `credentials` in place of the TLS and SASL of `config`.
+    pub fn with_credentials(config: Config, credentials: Credentials) -> Self {
+        Self { config, credentials }
     }
 
     /// Connects to a broker, asks for its versions, and authenticates. Tries all addresses of the host (KIP-302) and
@@ -77,7 +83,8 @@ impl Dialer {
         let stream = self.config.network.connect(at).await.map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
         forget_late_requests(&stream, self.config.request_timeout).map_err(failed)?;
-        let connection = match (&self.connector, stream) {
+        let (connector, sasl) = self.credentials.current();
+        let connection = match (&connector, stream) {
             // Its halves need no lock.
             (None, Stream::Tcp(stream)) => {
                 Connection::over(stream.into_split(), name.clone(), host, &self.config)
@@ -96,7 +103,7 @@ impl Dialer {
             }
             (negotiated, _) => negotiated?,
         }
-        if let Some(sasl) = &self.config.sasl {
+        if let Some(sasl) = &sasl {
             login::authenticate_connection(&connection, sasl).await?;
         }
         connection.trust(self.config.max_response_size);

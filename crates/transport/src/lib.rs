@@ -21,6 +21,7 @@ mod backoff;
 mod chain;
 mod config;
 mod connection;
+mod credentials;
 mod dialer;
 mod error;
 #[cfg(any(test, feature = "fake"))]
@@ -39,6 +40,7 @@ pub use address::{Address, InvalidAddress};
 pub use backoff::{Backoff, Failures};
 pub use chain::Chain;
 pub use connection::{Connection, PendingFrame, PendingResponse, PendingWrite, ResponseFrame};
+pub use credentials::Credentials;
 pub use dialer::Dialer;
 pub use error::Error;
 pub use peers::{Peers, Purpose};

@@ -6,24 +6,29 @@
 //!   can be turned off.
 //! - Keys that are encrypted in OpenSSL's old format (`Proc-Type: 4,ENCRYPTED`), the stores JCEKS and BCFKS, and
 //!   revocation lists are not supported.
+mod algorithms;
+mod certificate;
+mod der;
+mod server;
 mod store;
+mod trust;
 
 pub use crate::settings::tls_policy as policy;
+pub use algorithms::{Algorithms, NoAlgorithm};
+pub use certificate::Certificate;
 use host::network::Stream;
 use rustls::{
-    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
-    client::{
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_cert_signed_by_trust_anchor, verify_server_name,
-    },
-    crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature},
-    pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime, pem::PemObject},
-    server::ParsedCertificate,
+    AlertDescription, CertificateError, ClientConfig, RootCertStore,
+    crypto::CryptoProvider,
+    pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, pem::PemObject},
+    sign::{CertifiedKey, SingleCertAndKey},
 };
+pub use server::{ClientAuth, Server};
 use std::{borrow::Cow, fmt, fs, io, path::PathBuf, sync::Arc};
 use store::{Decryptor, Store};
 pub use store::{Error as StoreError, Kind};
 use tokio_rustls::{TlsConnector, client::TlsStream};
+use trust::{ServerVerifier, TrustAnchors};
 
 // Earlier names, which programs still use.
 #[doc(hidden)]
@@ -372,36 +377,81 @@ impl fmt::Debug for Connector {
 impl Tls {
     /// Reads the files that this names, and returns the configuration of rustls, for example for an HTTP client.
     pub fn client_config(&self) -> Result<ClientConfig, Error> {
-        let provider = Arc::new(ring::default_provider());
+        self.client_config_with(&Algorithms::default())
+    }
+
+    /// As [`Tls::client_config`], with only these versions and cipher suites.
+    pub fn client_config_with(&self, algorithms: &Algorithms) -> Result<ClientConfig, Error> {
+        let provider = &algorithms.provider;
         let builder = ClientConfig::builder_with_provider(provider.clone())
-            .with_safe_default_protocol_versions()
-            .expect("ring has what TLS 1.2 and 1.3 need");
-        let verifier = Verifier {
-            trusted: self.roots.read(&self.roots_opening)?,
+            .with_protocol_versions(&algorithms.versions)
+            .expect("`Algorithms` has a cipher suite for one of its versions");
+        let verifier = ServerVerifier {
+            trusted: self.roots.read(&self.roots_opening, provider)?,
             check_host_name: self.check_host_name,
-            provider,
         };
         let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match &self.identity {
             None => builder.with_no_client_auth(),
             Some(identity) => {
-                let opening = &self.identity_opening;
-                let chain = identity.certificates.chain(opening)?;
-                let config = builder.with_client_auth_cert(chain, identity.key.key(opening)?);
-                config.map_err(|error| Error::Identity {
-                    key: identity.key.to_string(),
-                    certificates: identity.certificates.to_string(),
-                    reason: error.to_string(),
-                })?
+                let (key, _) = identity.read(&self.identity_opening, provider)?;
+                builder.with_client_cert_resolver(key)
             }
         })
+    }
+
+    /// Reads the files that this names, and returns a hash that changes when one of them does.
+    pub fn files_digest(&self) -> [u8; 32] {
+        let roots = match &self.roots {
+            Roots::System => None,
+            Roots::Pem(pem) => Some(pem),
+        };
+        let own = self.identity.iter().flat_map(|identity| [&identity.certificates, &identity.key]);
+        let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
+        for pem in own.chain(roots) {
+            if let Pem::File(path) = pem {
+                digest.update(&fs::read(path).unwrap_or_default());
+            }
+        }
+        digest.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+}
+
+impl Identity {
+    /// Returns the chain with its key, and what its first certificate says.
+    fn read(
+        &self,
+        opening: &StoreOptions,
+        provider: &CryptoProvider,
+    ) -> Result<(Arc<SingleCertAndKey>, Certificate), Error> {
+        let unusable = |reason: &dyn fmt::Display| Error::Identity {
+            key: self.key.to_string(),
+            certificates: self.certificates.to_string(),
+            reason: reason.to_string(),
+        };
+        let chain = self.certificates.chain(opening)?;
+        let key = provider.key_provider.load_private_key(self.key.key(opening)?);
+        let key = key.map_err(|error| unusable(&error))?;
+        // The comparison of rustls fails for a certificate of version 1.
+        let damaged = || unusable(&"the certificate is damaged");
+        let fields =
+            chain.first().and_then(|own| certificate::Fields::parse(own).ok()).ok_or_else(damaged)?;
+        if key.public_key().is_some_and(|public| *public != *fields.public_key_info) {
+            return Err(unusable(&"the key is not that of the certificate"));
+        }
+        let certificate = fields.describe().map_err(|_| damaged())?;
+        Ok((Arc::new(CertifiedKey::new(chain, key).into()), certificate))
     }
 }
 
 impl Connector {
     /// Reads the files that `tls` names.
     pub(crate) fn new(tls: &Tls) -> Result<Self, Error> {
-        Ok(Self(TlsConnector::from(Arc::new(tls.client_config()?))))
+        Ok(Self::of(tls.client_config()?))
+    }
+
+    pub(crate) fn of(config: ClientConfig) -> Self {
+        Self(TlsConnector::from(Arc::new(config)))
     }
 
     /// Performs the handshake. Use [`Error::of`] to read an error of rustls from the [`io::Error`].
@@ -420,7 +470,7 @@ pub(crate) fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
 }
 
 impl Roots {
-    fn read(&self, opening: &StoreOptions) -> Result<TrustAnchors, Error> {
+    fn read(&self, opening: &StoreOptions, provider: &CryptoProvider) -> Result<TrustAnchors, Error> {
         let mut issuers = RootCertStore::empty();
         let certificates = match self {
             Self::System => {
@@ -439,7 +489,12 @@ impl Roots {
             Self::Pem(pem) if added == 0 => {
                 Err(Error::Nothing { place: pem.to_string(), what: "certificate that can be an issuer" })
             }
-            _ => Ok(TrustAnchors { issuers, certificates }),
+            _ => Ok(TrustAnchors {
+                issuers: Arc::new(issuers),
+                certificates,
+                is_private: matches!(self, Self::Pem(_)),
+                algorithms: provider.signature_verification_algorithms,
+            }),
         }
     }
 }
@@ -550,69 +605,6 @@ impl Pem {
 
     fn broken(&self, error: &rustls::pki_types::pem::Error) -> Error {
         Error::Broken { place: self.to_string(), reason: error.to_string() }
-    }
-}
-
-#[derive(Debug)]
-struct TrustAnchors {
-    issuers: RootCertStore,
-    /// The same, whole.
-    certificates: Vec<CertificateDer<'static>>,
-}
-
-/// As the verifier of rustls, with two differences. The check of the host name can be turned off. And a broker's
-/// certificate may be its own issuer, which rustls does not accept.
-#[derive(Debug)]
-struct Verifier {
-    trusted: TrustAnchors,
-    check_host_name: bool,
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let parsed = ParsedCertificate::try_from(certificate)?;
-        let TrustAnchors { issuers, certificates } = &self.trusted;
-        let algorithms = self.provider.signature_verification_algorithms.all;
-        match verify_server_cert_signed_by_trust_anchor(&parsed, issuers, intermediates, now, algorithms) {
-            // The certificate is one of the trusted issuers, and its validity was already checked.
-            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_)))
-                if certificates.contains(certificate) => {}
-            result => result?,
-        }
-        if self.check_host_name {
-            verify_server_name(&parsed, name)?;
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
     }
 }
 

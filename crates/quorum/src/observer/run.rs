@@ -222,9 +222,9 @@ pub(super) struct Controllers {
 }
 
 impl Controllers {
-    pub(super) fn new(config: &ObserverConfig) -> Result<Self, Error> {
+    pub(super) fn new(config: &ObserverConfig, credentials: transport::Credentials) -> Self {
         let controllers = Self {
-            peers: Peers::new(config.controllers.dialer(config.node_id)?, BACKOFF)
+            peers: Peers::new(config.controllers.dialer(config.node_id, credentials), BACKOFF)
                 .in_cluster(&config.cluster_id),
             request_timeout: config.controllers.request_timeout,
             first: config.controllers.addresses.clone(),
@@ -232,7 +232,7 @@ impl Controllers {
             leader: None,
         };
         controllers.set_addresses();
-        Ok(controllers)
+        controllers
     }
 
     /// The leader, or the next of the settings' controllers, which may know it.

@@ -6,6 +6,8 @@ use std::{collections::BTreeMap, fmt};
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Jaas {
+    /// The whole name of the class.
+    pub class: String,
     /// The last part of the class name, such as `PlainLoginModule`.
     pub module: String,
     /// The options by name, such as `username`.
@@ -24,29 +26,57 @@ impl Jaas {
     /// Parses the text. The error does not repeat any of it, because it contains passwords.
     pub fn parse(text: &str) -> Result<Self, String> {
         let expected = |what: &str| format!("a login module, `required`, options and `;`, but {what}");
-        let mut tokens = tokens(text).map_err(expected)?.into_iter();
-        let Some(Token::Word(class)) = tokens.next() else { return Err(expected("the module is missing")) };
+        let mut tokens = tokens(text, sign).map_err(expected)?.into_iter();
+        let module = Self::read(&mut tokens).map_err(expected)?;
+        match tokens.next() {
+            None => Ok(module),
+            Some(_) => Err(expected("there is more than one module")),
+        }
+    }
+
+    /// Parses a JAAS file: sections such as `KafkaServer { MODULE required OPTIONS; };`. Returns the modules of each section.
+    pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<Self>>, String> {
+        let expected = |what: &str| {
+            format!("sections such as `KafkaServer {{ MODULE required OPTIONS; }};`, but {what}")
+        };
+        let text = text.trim_start_matches('\u{feff}');
+        let mut tokens = tokens(text, sign_in_file).map_err(expected)?.into_iter().peekable();
+        let mut sections = BTreeMap::new();
+        while let Some(first) = tokens.next() {
+            let (Token::Word(name), Some(Token::Open)) = (first, tokens.next()) else {
+                return Err(expected("a section does not begin with a name and `{`"));
+            };
+            let mut modules = Vec::new();
+            while tokens.next_if_eq(&Token::Close).is_none() {
+                modules.push(Self::read(&mut tokens).map_err(expected)?);
+            }
+            tokens.next_if_eq(&Token::Semicolon);
+            if sections.insert(name, modules).is_some() {
+                return Err(expected("two sections have the same name"));
+            }
+        }
+        Ok(sections)
+    }
+
+    fn read(tokens: &mut impl Iterator<Item = Token>) -> Result<Self, &'static str> {
+        let Some(Token::Word(class)) = tokens.next() else { return Err("the module is missing") };
         let module = class.rsplit('.').next().unwrap_or_default().to_owned();
         let is_flag = |word: &str| FLAGS.iter().any(|known| known.eq_ignore_ascii_case(word));
         if !matches!(tokens.next(), Some(Token::Word(flag)) if is_flag(&flag)) {
-            return Err(expected("`required` is missing after the module"));
+            return Err("`required` is missing after the module");
         }
         let mut options = BTreeMap::new();
         loop {
             match tokens.next() {
-                None => return Err(expected("the `;` is missing")),
-                Some(Token::Semicolon) => break,
+                None | Some(Token::Close) => return Err("the `;` is missing"),
+                Some(Token::Semicolon) => return Ok(Self { class, module, options }),
                 Some(name) => match (name, tokens.next(), tokens.next()) {
                     (Token::Word(name), Some(Token::Equals), Some(Token::Word(value))) => {
                         options.insert(name, value);
                     }
-                    _ => return Err(expected("an option is not NAME=VALUE")),
+                    _ => return Err("an option is not NAME=VALUE"),
                 },
             }
-        }
-        match tokens.next() {
-            None => Ok(Self { module, options }),
-            Some(_) => Err(expected("there is more than one module")),
         }
     }
 }
@@ -57,10 +87,12 @@ enum Token {
     Word(String),
     Equals,
     Semicolon,
+    Open,
+    Close,
 }
 
 /// Splits the text as Java's `JaasConfig` does, except that a word without quotes can contain any other character.
-fn tokens(text: &str) -> Result<Vec<Token>, &'static str> {
+fn tokens(text: &str, sign: fn(char) -> Option<Token>) -> Result<Vec<Token>, &'static str> {
     let mut tokens = Vec::new();
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
@@ -95,6 +127,14 @@ fn sign(c: char) -> Option<Token> {
         '=' => Some(Token::Equals),
         ';' => Some(Token::Semicolon),
         _ => None,
+    }
+}
+
+fn sign_in_file(c: char) -> Option<Token> {
+    match c {
+        '{' => Some(Token::Open),
+        '}' => Some(Token::Close),
+        _ => sign(c),
     }
 }
 
@@ -176,6 +216,24 @@ mod tests {
             let jaas = Jaas::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
             let found: Vec<_> = jaas.options.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
             assert_eq!((jaas.module.as_str(), &found[..]), (module, options), "{text}");
+        }
+    }
+
+    #[test]
+    fn reads_the_sections_of_a_file() {
+        let text = "\u{feff}// users\r\nKafkaServer{\r\n a.M required user_a=\"}\";\r\n b.N required;\r\n};\r\nClient {}";
+        let sections = Jaas::parse_file(text).unwrap();
+        let classes: Vec<_> = sections["KafkaServer"].iter().map(|module| &module.class).collect();
+        assert_eq!(classes, ["a.M", "b.N"]);
+        assert_eq!(sections["KafkaServer"][0].options["user_a"], "}");
+        assert!(sections["Client"].is_empty());
+        for (text, said) in [
+            ("M required;", "does not begin with a name and `{`"),
+            ("A { M required a=b };", "the `;` is missing"),
+            ("A { M required;", "the module is missing"),
+            ("A {}; A {};", "the same name"),
+        ] {
+            assert!(Jaas::parse_file(text).unwrap_err().ends_with(said), "{text}");
         }
     }
 

@@ -1,5 +1,5 @@
-//! Reads the part of DER that key stores use: definite lengths and tags of one byte.
-use super::Error;
+//! Reads the part of DER that key stores and certificates use: definite lengths and tags of one byte.
+use super::store::Error;
 
 pub(super) const INTEGER: u8 = 0x02;
 pub(super) const OCTETS: u8 = 0x04;
@@ -38,6 +38,13 @@ impl<'a> Der<'a> {
             (tag, value) if tag == wanted => Ok(value),
             _ => Err(Error::Damaged("a value is of another type than its place")),
         }
+    }
+
+    /// Returns the next value with its tag and length.
+    pub(super) fn whole(&mut self) -> Result<&'a [u8], Error> {
+        let before = self.0;
+        self.any()?;
+        Ok(&before[..before.len() - self.0.len()])
     }
 
     pub(super) fn optional(&mut self, wanted: u8) -> Result<Option<&'a [u8]>, Error> {

@@ -1,10 +1,10 @@
 //! Reads Java's key stores. Entries are decrypted only when they are needed.
 mod decrypt;
-mod der;
 mod ec;
 mod jks;
 mod pkcs12;
 
+use super::der;
 pub(super) use decrypt::Decryptor;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use std::fmt;

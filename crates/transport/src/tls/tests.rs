@@ -6,7 +6,7 @@ use crate::{
 };
 use protocol::ApiKey;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
-use rustls::{ServerConfig, server::WebPkiClientVerifier};
+use rustls::{ServerConfig, crypto::ring, server::WebPkiClientVerifier};
 use std::time::Duration;
 use tokio_rustls::TlsAcceptor;
 
@@ -44,7 +44,7 @@ async fn broker(host: &str, shown: &Identity, clients: Option<&Authority>) -> Ad
     let builder = match clients {
         None => builder.with_no_client_auth(),
         Some(authority) => {
-            let roots = Arc::new(trusting(authority).roots.read(&StoreOptions::default()).unwrap().issuers);
+            let roots = trusting(authority).roots.read(&StoreOptions::default(), &provider).unwrap().issuers;
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider).build().unwrap();
             builder.with_client_cert_verifier(verifier)
         }
