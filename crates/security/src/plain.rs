@@ -1,6 +1,7 @@
 //! PLAIN (RFC 4616): the client sends the user name and the password as they are. Use it only on encrypted
 //! connections.
 use crate::{Error, text};
+use ring::digest::{SHA256, digest};
 use std::fmt;
 use subtle::ConstantTimeEq;
 
@@ -48,7 +49,10 @@ impl Credentials {
 
     /// Checks the password. `expected` is `None` for an unknown user. That takes as long and gives the same error.
     pub fn check(&self, expected: Option<&str>) -> Result<(), Error> {
-        let is_equal: bool = self.password.as_bytes().ct_eq(expected.unwrap_or_default().as_bytes()).into();
+        // Texts of different lengths would be told apart at once.
+        let [sent, known] =
+            [&self.password, expected.unwrap_or_default()].map(|text| digest(&SHA256, text.as_bytes()));
+        let is_equal: bool = sent.as_ref().ct_eq(known.as_ref()).into();
         if is_equal && expected.is_some() { Ok(()) } else { Err(Error::InvalidCredentials) }
     }
 }

@@ -25,6 +25,7 @@ pub struct ClientFirst {
 pub struct AwaitsProof {
     hash: Hash,
     header: String,
+    client_nonce: String,
     nonce: String,
     /// The first message and the challenge, as both sides sign them.
     signed: String,
@@ -72,6 +73,7 @@ impl ClientFirst {
         let awaits = AwaitsProof {
             hash: self.hash,
             header: self.header,
+            client_nonce: self.nonce,
             nonce,
             signed: format!("{},{challenge}", self.bare),
             stored_key: credential.stored_key.clone(),
@@ -96,8 +98,9 @@ impl AwaitsProof {
             return Err(malformed("its channel binding is not that of the first message"));
         }
         let nonce = attributes.expect('r', "it has no nonce")?;
-        let is_our_nonce: bool = nonce.as_bytes().ct_eq(self.nonce.as_bytes()).into();
-        if !is_our_nonce {
+        let is_ours = |nonce: &str| bool::from(nonce.as_bytes().ct_eq(self.nonce.as_bytes()));
+        // librdkafka before 2.6.1 puts its own nonce in front once more.
+        if !is_ours(nonce) && !nonce.strip_prefix(&self.client_nonce).is_some_and(is_ours) {
             return Err(malformed("its nonce is not ours"));
         }
         attributes.extensions()?;
