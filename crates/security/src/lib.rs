@@ -15,7 +15,9 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+pub mod acl;
 mod client;
+pub mod delegation;
 pub mod oauthbearer;
 pub mod plain;
 pub mod scram;

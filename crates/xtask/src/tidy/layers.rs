@@ -41,7 +41,7 @@ const PLACES: &[Place] = &[
     place("telemetry", 1, Kind::Foundation),
     place("records", 2, Kind::Foundation),
     place("protocol", 3, Kind::Foundation),
-    place("security", 4, Kind::PureCore),
+    place("security", 3, Kind::PureCore),
     place("balance", 4, Kind::PureCore),
     place("replication", 4, Kind::PureCore),
     place("metadata", 4, Kind::PureCore),

@@ -1,0 +1,146 @@
+//! Decides whether a principal may do something.
+use super::{Acl, Acls, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use std::{collections::BTreeSet, fmt, net::IpAddr};
+
+/// A client that wants to do something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Subject<'a> {
+    /// Its principal with the type, such as `User:alice`.
+    pub principal: &'a str,
+    /// The address that it connects from.
+    pub address: IpAddr,
+}
+
+/// A decision with its reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use = "a denial must be enforced"]
+pub enum Verdict<'a> {
+    /// Allowed, because the principal is in `super.users`.
+    SuperUser,
+    /// This ACL allows it, and none denies it.
+    AllowedBy(&'a Acl),
+    /// This ACL denies it.
+    DeniedBy(&'a Acl),
+    /// The resource has no ACL at all.
+    NoAclFound {
+        /// `allow.everyone.if.no.acl.found`
+        is_allowed: bool,
+    },
+    /// Denied: the resource has ACLs, but none allows this.
+    NoMatchingAcl,
+}
+
+impl Verdict<'_> {
+    /// Whether the operation may be done.
+    pub fn is_allowed(self) -> bool {
+        matches!(self, Self::SuperUser | Self::AllowedBy(_) | Self::NoAclFound { is_allowed: true })
+    }
+}
+
+impl fmt::Display for Verdict<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::SuperUser => f.write_str("the principal is in super.users"),
+            Self::AllowedBy(acl) => write!(f, "the ACL `{acl}` allows it"),
+            Self::DeniedBy(acl) => write!(f, "the ACL `{acl}` denies it"),
+            Self::NoAclFound { is_allowed } => {
+                write!(f, "the resource has no ACL, and allow.everyone.if.no.acl.found is {is_allowed}")
+            }
+            Self::NoMatchingAcl => f.write_str("no ACL of the resource allows it"),
+        }
+    }
+}
+
+/// A principal without its type.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "`{0}` is not a principal; write it with its type, such as `User:{0}`, and put `;` between principals"
+)]
+pub struct InvalidPrincipal(pub String);
+
+/// The settings with which ACLs are judged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Authorizer {
+    super_users: BTreeSet<String>,
+    allow_everyone_if_no_acl_found: bool,
+}
+
+impl Authorizer {
+    /// Takes the values of `super.users`, such as `User:a;User:b`, and `allow.everyone.if.no.acl.found`.
+    pub fn new(super_users: &str, allow_everyone_if_no_acl_found: bool) -> Result<Self, InvalidPrincipal> {
+        let principal = |text: &str| match text.contains(':') {
+            true => Ok(text.to_owned()),
+            false => Err(InvalidPrincipal(text.to_owned())),
+        };
+        let names = super_users.split(';').map(str::trim).filter(|name| !name.is_empty());
+        Ok(Self {
+            super_users: names.map(principal).collect::<Result<_, _>>()?,
+            allow_everyone_if_no_acl_found,
+        })
+    }
+
+    /// Whether the principal may do everything, whatever the ACLs say.
+    pub fn is_super_user(&self, principal: &str) -> bool {
+        self.super_users.contains(principal)
+    }
+
+    /// Decides on one operation on one resource.
+    pub fn authorize<'a>(
+        &self,
+        acls: &'a Acls,
+        subject: Subject<'_>,
+        operation: Operation,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> Verdict<'a> {
+        if self.is_super_user(subject.principal) {
+            return Verdict::SuperUser;
+        }
+        let (mut allowing, mut denying) = (None, None);
+        // `for_each` runs the chained iterators as plain loops.
+        acls.applying(subject.principal, subject.address, resource_type, name).for_each(|acl| {
+            if acl.covers(operation) {
+                let first = if acl.permission == Permission::Deny { &mut denying } else { &mut allowing };
+                first.get_or_insert(acl);
+            }
+        });
+        match (denying, allowing) {
+            (Some(acl), _) => Verdict::DeniedBy(acl),
+            (None, Some(acl)) => Verdict::AllowedBy(acl),
+            (None, None) if acls.has_any_for(resource_type, name) => Verdict::NoMatchingAcl,
+            (None, None) => Verdict::NoAclFound { is_allowed: self.allow_everyone_if_no_acl_found },
+        }
+    }
+
+    /// Whether the operation is allowed on at least one resource of the type, which need not exist.
+    pub fn allows_on_some(
+        &self,
+        acls: &Acls,
+        subject: Subject<'_>,
+        operation: Operation,
+        resource_type: ResourceType,
+    ) -> bool {
+        // Kafka tries this name for super users and for resources without ACLs.
+        if self.authorize(acls, subject, operation, resource_type, "hardcode").is_allowed() {
+            return true;
+        }
+        let has = |acl: &Acl, permission| acl.permission == permission && acl.covers(operation);
+        let is_overruled = |allowing: &Acl| {
+            let name = &allowing.resource_name;
+            // A denial of one name leaves the other names of a prefix.
+            let is_as_wide = |denying: &Acl| match (denying.pattern_type, allowing.pattern_type) {
+                _ if is_wildcard(denying) => true,
+                _ if is_wildcard(allowing) => false,
+                (denied, allowed) => denied == PatternType::Prefixed || allowed == PatternType::Literal,
+            };
+            acls.applying(subject.principal, subject.address, resource_type, name)
+                .any(|acl| has(acl, Permission::Deny) && is_as_wide(acl))
+        };
+        acls.applying_to_type(subject.principal, subject.address, resource_type)
+            .any(|acl| has(acl, Permission::Allow) && !is_overruled(acl))
+    }
+}
+
+fn is_wildcard(acl: &Acl) -> bool {
+    acl.pattern_type == PatternType::Literal && acl.resource_name == WILDCARD
+}
