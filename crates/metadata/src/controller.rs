@@ -46,7 +46,7 @@ pub use partitions::{
 };
 pub use producer_ids::{PRODUCER_ID_BLOCK, ProducerIdBlock, allocate_producer_ids};
 pub use reassignment::{Reassignment, alter_reassignments};
-pub use requests::{Decide, Moment, QuorumMembers, Settings};
+pub use requests::{Decide, Moment, QuorumMembers, Settings, TokenContext, remove_expired_tokens};
 pub use sessions::Sessions;
 pub use topic_name::validate_topic_name;
 pub use topics::{

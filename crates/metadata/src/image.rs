@@ -8,6 +8,7 @@ use crate::{
 };
 use base::{LeaderEpoch, NodeId, Offset, TopicId};
 use imbl::{OrdMap, OrdSet};
+use security::acl::Acls;
 use std::{fmt, sync::Arc};
 use uuid::Uuid;
 use wire::Text;
@@ -41,6 +42,8 @@ pub struct MetadataImage {
     pub(crate) quotas: OrdMap<QuotaEntity, OrdMap<Text, f64>>,
     pub(crate) scram: OrdMap<(Text, ScramMechanism), ScramCredential>,
     pub(crate) acls: OrdMap<Uuid, Arc<AccessControlEntry>>,
+    /// The same ACLs, for decisions.
+    pub(crate) acl_index: Acls,
     pub(crate) delegation_tokens: OrdMap<Text, Arc<DelegationToken>>,
     pub(crate) features: OrdMap<Text, i16>,
     pub(crate) next_producer_id: i64,
@@ -214,6 +217,16 @@ impl MetadataImage {
     /// Returns all ACLs.
     pub fn acls(&self) -> impl Iterator<Item = &Arc<AccessControlEntry>> {
         self.acls.values()
+    }
+
+    /// Returns the ACLs as the authorizer needs them.
+    pub fn acl_index(&self) -> &Acls {
+        &self.acl_index
+    }
+
+    /// Returns the delegation token with this id, also if it has expired.
+    pub fn delegation_token(&self, token_id: &str) -> Option<&Arc<DelegationToken>> {
+        self.delegation_tokens.get(token_id)
     }
 
     /// Returns all delegation tokens.

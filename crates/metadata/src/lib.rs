@@ -14,6 +14,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod acl_filter;
 mod broker;
 mod changes;
 pub mod controller;
@@ -23,12 +24,13 @@ pub mod record;
 mod security;
 mod topic;
 
+pub use self::security::{AccessControlEntry, DelegationToken, ScramCredential, ScramMechanism};
+pub use acl_filter::WireAclFilter;
 pub use broker::{BrokerRegistration, ControllerRegistration, Endpoint, VersionRange};
 pub use changes::{Change, Changes, PartitionUpdate};
 pub use error::Error;
 pub use image::{ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, QuotaEntity};
 pub use protocol::MetadataRecord as Record;
-pub use security::{AccessControlEntry, DelegationToken, ScramCredential, ScramMechanism};
 pub use topic::{DirectoryId, LeaderRecoveryState, Partition, Topic};
 
 /// Names of the finalized features that decisions look at.
@@ -59,6 +61,8 @@ pub mod feature {
     /// No level since 30 changes a request between nodes or the version of a record. 31 is the base of `share.version` 2, 32 allows
     /// address ranges as the hosts of ACLs, and 33 adds the record that unregisters a controller.
     pub const MAX_METADATA_VERSION_LEVEL: i16 = 33;
+    /// From this level of `metadata.version` on, the host of an ACL can be an address range.
+    pub const ADDRESS_RANGES_LEVEL: i16 = 32;
     /// From this level of `metadata.version` on, controllers can be unregistered.
     pub const CONTROLLER_UNREGISTRATION_LEVEL: i16 = 33;
 }

@@ -1,5 +1,7 @@
 //! Credentials and access rules as the image keeps them. What they allow is decided by `security`.
 use bytes::Bytes;
+use protocol::metadata_records::DelegationTokenRecord;
+use security::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use std::fmt;
 use uuid::Uuid;
 use wire::Text;
@@ -73,6 +75,21 @@ pub struct AccessControlEntry {
     pub permission_type: i8,
 }
 
+impl AccessControlEntry {
+    /// Returns the rule. `None` if it has a number of a later version, so that it applies to no request.
+    pub fn to_acl(&self) -> Option<Acl> {
+        Some(Acl {
+            resource_type: ResourceType::from_wire(self.resource_type)?,
+            resource_name: self.resource_name.to_string(),
+            pattern_type: PatternType::from_wire(self.pattern_type)?,
+            principal: self.principal.to_string(),
+            host: self.host.to_string(),
+            operation: Operation::from_wire(self.operation)?,
+            permission: Permission::from_wire(self.permission_type)?,
+        })
+    }
+}
+
 /// A token with which a client authenticates as its owner (KIP-48).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DelegationToken {
@@ -90,4 +107,23 @@ pub struct DelegationToken {
     pub max_timestamp_ms: i64,
     /// When it expires unless it is renewed.
     pub expiration_timestamp_ms: i64,
+}
+
+impl DelegationToken {
+    /// Whether it can no longer be used or renewed. The controller removes it some time later.
+    pub fn is_expired(&self, now_ms: i64) -> bool {
+        self.expiration_timestamp_ms.min(self.max_timestamp_ms) < now_ms
+    }
+
+    pub(crate) fn to_record(&self) -> DelegationTokenRecord {
+        DelegationTokenRecord {
+            owner: self.owner.clone(),
+            requester: self.requester.clone(),
+            renewers: self.renewers.clone(),
+            issue_timestamp: self.issue_timestamp_ms,
+            max_timestamp: self.max_timestamp_ms,
+            expiration_timestamp: self.expiration_timestamp_ms,
+            token_id: self.token_id.clone(),
+        }
+    }
 }

@@ -3,7 +3,7 @@
 //! Brokers and clients send these requests, and this process sends them to its own controller. So it makes no difference to a
 //! decision where the request comes from. What the sender leaves open comes from the controller: default settings, random
 //! numbers and ids.
-use super::{ConfigSchema, Decision, NewTopic, Sessions, TopicDefaults};
+use super::{ConfigSchema, Decision, MAX_RECORDS_PER_REQUEST, NewTopic, Sessions, TopicDefaults};
 use crate::{ConfigValues, Error, MetadataImage, VersionRange};
 use base::NodeId;
 use protocol::{ErrorCode, Request, create_topics::response::CreatableTopicConfigs};
@@ -11,6 +11,7 @@ use std::time::Instant;
 use uuid::Uuid;
 use wire::Text;
 
+mod acls;
 mod brokers;
 mod configs;
 mod controllers;
@@ -18,10 +19,15 @@ mod directories;
 mod elections;
 mod features;
 mod partitions;
+mod quotas;
 mod reassignments;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod topics;
+mod users;
+
+pub use tokens::{TokenContext, remove_expired_tokens};
 
 /// A request that the controller decides.
 pub trait Decide: Request {
@@ -83,6 +89,11 @@ pub trait Settings: ConfigSchema {
     fn outdated_broker(&self) -> Option<NodeId> {
         None
     }
+
+    /// Returns what a decision on delegation tokens needs. `None` if they are switched off.
+    fn delegation_tokens(&self) -> Option<TokenContext<'_>> {
+        None
+    }
 }
 
 /// The controllers of a cluster. Registrations in the metadata can outlast them.
@@ -102,6 +113,16 @@ impl QuorumMembers {
     pub fn new(leader: NodeId, members: Vec<NodeId>, kraft_version: VersionRange) -> Self {
         Self { leader, members, kraft_version }
     }
+}
+
+/// Fails if one request makes too many changes.
+fn within_limit<T>(changes: &[T], what: &str) -> Result<(), Error> {
+    if changes.len() > MAX_RECORDS_PER_REQUEST {
+        return Err(Error::PolicyViolation(format!(
+            "one request can change at most {MAX_RECORDS_PER_REQUEST} {what}; send several requests"
+        )));
+    }
+    Ok(())
 }
 
 /// Returns code and message as responses have them. No message is null.

@@ -75,11 +75,11 @@ impl MetadataImage {
                 removed.map(drop).ok_or_else(|| Error::UnknownScramCredential(record.name.to_string()))
             }
             Record::AccessControlEntry(record) => {
-                self.acls.insert(record.id, Arc::new(access_control_entry(record)));
+                self.add_acl(access_control_entry(record));
                 Ok(())
             }
             Record::RemoveAccessControlEntry(record) => {
-                self.acls.remove(&record.id).map(drop).ok_or(Error::UnknownAcl(record.id))
+                self.remove_acl(record.id).ok_or(Error::UnknownAcl(record.id))
             }
             Record::DelegationToken(record) => {
                 self.delegation_tokens.insert(record.token_id.detached(), Arc::new(delegation_token(record)));
@@ -259,6 +259,21 @@ impl MetadataImage {
                 self.quotas.remove(&entity);
             }
         }
+    }
+
+    fn add_acl(&mut self, entry: AccessControlEntry) {
+        self.remove_acl(entry.id);
+        if let Some(acl) = entry.to_acl() {
+            self.acl_index.insert(acl);
+        }
+        self.acls.insert(entry.id, Arc::new(entry));
+    }
+
+    fn remove_acl(&mut self, id: uuid::Uuid) -> Option<()> {
+        if let Some(acl) = self.acls.remove(&id)?.to_acl() {
+            self.acl_index.remove(&acl);
+        }
+        Some(())
     }
 
     fn set_scram_credential(&mut self, record: &UserScramCredentialRecord) -> Result<(), Error> {

@@ -103,17 +103,6 @@ impl MetadataImage {
             };
             record.into()
         }));
-        records.extend(self.delegation_tokens.values().map(|token| {
-            let record = DelegationTokenRecord {
-                owner: token.owner.clone(),
-                requester: token.requester.clone(),
-                renewers: token.renewers.clone(),
-                issue_timestamp: token.issue_timestamp_ms,
-                max_timestamp: token.max_timestamp_ms,
-                expiration_timestamp: token.expiration_timestamp_ms,
-                token_id: token.token_id.clone(),
-            };
-            record.into()
-        }));
+        records.extend(self.delegation_tokens.values().map(|token| token.to_record().into()));
     }
 }

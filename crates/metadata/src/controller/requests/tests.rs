@@ -20,11 +20,17 @@ use protocol::{
 };
 use std::time::{Duration, Instant};
 
+mod access;
+
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 
-/// Topics can be deleted if this is `true`.
-struct TestSettings(bool);
+struct TestSettings {
+    may_delete_topics: bool,
+    tokens: Option<TokenContext<'static>>,
+}
+
+const SETTINGS: TestSettings = TestSettings { may_delete_topics: true, tokens: None };
 
 impl ConfigSchema for TestSettings {
     fn validate(&self, resource: &ConfigResource, values: &ConfigValues) -> Result<(), String> {
@@ -65,7 +71,11 @@ impl Settings for TestSettings {
     }
 
     fn may_delete_topics(&self) -> bool {
-        self.0
+        self.may_delete_topics
+    }
+
+    fn delegation_tokens(&self) -> Option<TokenContext<'_>> {
+        self.tokens
     }
 
     fn supported_levels(&self, feature: &str) -> Option<VersionRange> {
@@ -106,7 +116,7 @@ fn decide_at<R: Decide>(
 
 /// Decides on a request in its newest version.
 fn ask<R: Decide>(image: &mut MetadataImage, request: &R) -> R::Response {
-    decide(image, &TestSettings(true), request, *R::VERSIONS.end())
+    decide(image, &SETTINGS, request, *R::VERSIONS.end())
 }
 
 fn topic(name: &'static str, num_partitions: i32) -> CreatableTopic {
@@ -165,7 +175,8 @@ fn a_new_topic_keeps_no_request() {
 #[track_caller]
 fn check_deletion(may_delete: bool, version: i16, request: &DeleteTopicsRequest, expected: &[ErrorCode]) {
     let mut image = with_topics(&["a", "b"]);
-    let response = decide(&mut image, &TestSettings(may_delete), request, version);
+    let response =
+        decide(&mut image, &TestSettings { may_delete_topics: may_delete, ..SETTINGS }, request, version);
     let codes: Vec<_> = response.responses.iter().map(|topic| ErrorCode(topic.error_code)).collect();
     assert_eq!(codes, expected);
     let deleted = expected.iter().filter(|code| **code == ErrorCode::NONE).count();
@@ -269,7 +280,7 @@ fn features_are_answered_by_version() {
     let request = |update| UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
     for (version, results) in [(0, 1), (1, 1), (2, 0)] {
         let mut image = cluster(&[1]);
-        let response = decide(&mut image, &TestSettings(true), &request(update(1, 1)), version);
+        let response = decide(&mut image, &SETTINGS, &request(update(1, 1)), version);
         assert_eq!((response.error_code, response.results.len()), (0, results), "{version}");
         assert_eq!(image.feature_level(crate::feature::ELIGIBLE_LEADER_REPLICAS_VERSION), 1);
     }
@@ -358,7 +369,7 @@ fn the_leader_changes_the_in_sync_replicas() {
         AlterPartitionRequest { broker_id, broker_epoch, topics }
     };
     let mut check = |request: AlterPartitionRequest, version: i16, code: ErrorCode, isr: &[i32]| {
-        let response = decide(&mut image, &TestSettings(true), &request, version);
+        let response = decide(&mut image, &SETTINGS, &request, version);
         let partition = &response.topics[0].partitions[0];
         assert_eq!((ErrorCode(partition.error_code), &partition.isr[..]), (code, isr), "{request:?}");
     };
@@ -392,7 +403,7 @@ fn no_second_process_becomes_a_broker_that_is_alive() {
             ..Default::default()
         };
         let now = now + Duration::from_secs(after);
-        let response = decide_at(&mut image, &TestSettings(true), &request, 4, now, &mut sessions);
+        let response = decide_at(&mut image, &SETTINGS, &request, 4, now, &mut sessions);
         ErrorCode(response.error_code)
     };
     assert_eq!(register(1, 0), ErrorCode::NONE);
