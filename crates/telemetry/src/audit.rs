@@ -1,0 +1,211 @@
+//! The audit log: who has logged in, was denied something or has changed something, and from where.
+//!
+//! Its lines are log lines with the target [`TARGET`], so they go where the others go. Each value is quoted, escaped and cut, so
+//! that no client can forge a line or a field. The number of lines is bounded (`budget`), and what is left out is counted.
+//!
+//! A caller must never pass a secret: no password, no token, no value of a sensitive setting.
+mod budget;
+
+use crate::{Encoder, Kind};
+use budget::{Admission, Budget};
+use parking_lot::Mutex;
+use std::{
+    fmt::{self, Write},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash},
+    net::IpAddr,
+    time::Instant,
+};
+
+/// The target of the lines, for log filters such as `warn,mainstem_audit=info`.
+pub const TARGET: &str = "mainstem_audit";
+
+/// The most characters of one value.
+const MAX_VALUE_LENGTH: usize = 1000;
+
+/// Who acts, and from where.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct Actor<'a> {
+    /// Such as `User:alice`. For a failed login it is the name that the client has claimed, which may be empty.
+    pub principal: &'a str,
+    /// The address of the client.
+    pub address: IpAddr,
+    /// The name of the listener or the HTTP port.
+    pub listener: &'a str,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Event {
+    Login,
+    FailedLogin,
+    Denial,
+    Change,
+}
+
+impl Event {
+    const ALL: [Self; 4] = [Self::Login, Self::FailedLogin, Self::Denial, Self::Change];
+
+    fn name(self) -> &'static str {
+        ["login", "failed_login", "denial", "change"][self as usize]
+    }
+}
+
+/// One for each [`Event`], so that a flood of one kind hides no other. Only permitted clients can cause changes.
+static BUDGETS: [Mutex<Budget>; 4] = [
+    Mutex::new(Budget::without_repeats(1_000, 10_000)),
+    Mutex::new(Budget::without_repeats(100, 1_000)),
+    Mutex::new(Budget::without_repeats(100, 1_000)),
+    Mutex::new(Budget::with_repeats(20_000, 100_000)),
+];
+
+/// Records that a client has authenticated.
+pub fn login(actor: Actor<'_>, mechanism: &str) {
+    record(Event::Login, actor, &[("mechanism", mechanism)]);
+}
+
+/// Records that a client has failed to authenticate.
+pub fn failed_login(actor: Actor<'_>, mechanism: &str, reason: &str) {
+    record(Event::FailedLogin, actor, &[("mechanism", mechanism), ("reason", reason)]);
+}
+
+/// Records that a client was refused for lack of a permission. `action` is an API or a route.
+pub fn denial(actor: Actor<'_>, action: &str, resource: &str) {
+    record(Event::Denial, actor, &[("action", action), ("resource", resource)]);
+}
+
+/// Like [`denial`], with the operation that the client lacks and the reason.
+pub fn explained_denial(actor: Actor<'_>, action: &str, resource: &str, operation: &str, reason: &str) {
+    let fields = [("action", action), ("resource", resource), ("operation", operation), ("reason", reason)];
+    record(Event::Denial, actor, &fields);
+}
+
+/// Records that a client has changed something.
+pub fn change(actor: Actor<'_>, action: &str, resource: &str) {
+    detailed_change(actor, action, resource, "", true);
+}
+
+/// Like [`change`], with what the change was. It is not certain if the request has timed out, or the client has left before the response.
+pub fn detailed_change(actor: Actor<'_>, action: &str, resource: &str, detail: &str, is_certain: bool) {
+    let outcome = if is_certain { "done" } else { "unknown" };
+    record(
+        Event::Change,
+        actor,
+        &[("action", action), ("resource", resource), ("detail", detail), ("outcome", outcome)],
+    );
+}
+
+/// Reports what was left out in a minute that has ended. Without a call, that waits for the next event of the same kind.
+pub fn flush() {
+    for event in Event::ALL {
+        let left_out = BUDGETS[event as usize].lock().advance(Instant::now());
+        report_left_out(event, left_out);
+    }
+}
+
+/// Writes the number of events of each kind, whether they got a line or not.
+pub fn collect(encoder: &mut Encoder) {
+    let mut family = encoder.family("mainstem_audit_events_total", Kind::Counter, "Events of the audit log.");
+    for event in Event::ALL {
+        family.sample(&[("event", event.name())], BUDGETS[event as usize].lock().events());
+    }
+}
+
+fn record(event: Event, actor: Actor<'_>, fields: &[(&str, &str)]) {
+    let actor = Actor { address: actor.address.to_canonical(), ..actor };
+    // Whoever fails to log in chooses the name.
+    let source = match event {
+        Event::FailedLogin => hash(actor.address),
+        _ => hash((actor.principal, actor.address)),
+    };
+    let content = hash((actor, fields));
+    let (left_out, admission) = {
+        let mut budget = BUDGETS[event as usize].lock();
+        (budget.advance(Instant::now()), budget.admit(source, content))
+    };
+    report_left_out(event, left_out);
+    let line = Line { event, actor, fields, admission };
+    match (admission, event) {
+        (Admission::Skip, _) => {}
+        (_, Event::Login | Event::Change) => tracing::info!(target: TARGET, "{line}"),
+        (_, Event::FailedLogin | Event::Denial) => tracing::warn!(target: TARGET, "{line}"),
+    }
+}
+
+fn report_left_out(event: Event, left_out: Option<budget::LeftOut>) {
+    if let Some(budget::LeftOut { repeated, over_limit }) = left_out {
+        let kind = event.name();
+        match over_limit {
+            0 => {
+                tracing::info!(target: TARGET, "event=left_out kind={kind} repeated={repeated} over_limit=0")
+            }
+            _ => {
+                tracing::warn!(target: TARGET, "event=left_out kind={kind} repeated={repeated} over_limit={over_limit}")
+            }
+        }
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}
+
+struct Line<'a> {
+    event: Event,
+    actor: Actor<'a>,
+    fields: &'a [(&'a str, &'a str)],
+    admission: Admission,
+}
+
+impl fmt::Display for Line<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Actor { principal, address, listener } = self.actor;
+        let (event, principal, listener) = (self.event.name(), Quoted(principal), Quoted(listener));
+        write!(f, "event={event} principal={principal} address={address} listener={listener}")?;
+        for (key, value) in self.fields {
+            write!(f, " {key}={}", Quoted(value))?;
+        }
+        if self.admission == Admission::WriteLast {
+            f.write_str(" limit_reached=true")?;
+        }
+        Ok(())
+    }
+}
+
+/// A value between quotes, in which all that is not printable is escaped.
+struct Quoted<'a>(&'a str);
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_char('"')?;
+        let mut characters = self.0.chars();
+        for character in characters.by_ref().take(MAX_VALUE_LENGTH) {
+            match character {
+                '\'' => f.write_char(character)?,
+                _ => write!(f, "{}", character.escape_debug())?,
+            }
+        }
+        f.write_str(if characters.next().is_some() { "…\"" } else { "\"" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_cannot_forge_a_field_or_a_line() {
+        let principal = "User:o'é\" event=login\n\u{1b}[2J\u{202e}\\";
+        let actor = Actor { principal, address: [10, 0, 0, 1].into(), listener: "TLS" };
+        let line =
+            Line { event: Event::Denial, actor, fields: &[("action", "Fetch")], admission: Admission::Write };
+        assert_eq!(
+            line.to_string(),
+            r#"event=denial principal="User:o'é\" event=login\n\u{1b}[2J\u{202e}\\" address=10.0.0.1 listener="TLS" action="Fetch""#
+        );
+    }
+
+    #[test]
+    fn a_long_value_is_cut() {
+        let shown = Quoted(&"é".repeat(50_000)).to_string();
+        assert_eq!(shown, format!("\"{}…\"", "é".repeat(MAX_VALUE_LENGTH)));
+    }
+}
