@@ -155,6 +155,32 @@ fn groups_move_to_another_coordinator() {
     assert_eq!(eventually("the group is loaded", || committed(&mut wire, "g")), 42);
 }
 
+/// A client may come from a broker that knows of the new offsets topic before the coordinator does. librdkafka gives its
+/// partitions up after NOT_COORDINATOR.
+#[test]
+fn a_coordinator_that_is_not_ready_has_the_client_ask_again() {
+    let cluster = Cluster::of(2);
+    let request = OffsetFetchRequest { group_id: text("g"), topics: None, ..Default::default() };
+    let mut wire = cluster.connect(2);
+    eventually("node 2 knows both brokers", || {
+        (wire.latest(&MetadataRequest::default()).brokers.len() == 2).then_some(())
+    });
+    let codes = thread::scope(|scope| {
+        scope.spawn(|| cluster.create("__consumer_offsets", &[2], &[]));
+        let mut codes = Vec::new();
+        eventually("the offsets are read", || {
+            let started = std::time::Instant::now();
+            let code = ErrorCode(wire.ask(7, &request).error_code);
+            // On a busy machine the topic may take longer than a request waits for it.
+            codes.extend((started.elapsed().as_secs() < 2).then_some(code));
+            (code == ErrorCode::NONE).then_some(())
+        });
+        codes
+    });
+    assert!(!codes.contains(&ErrorCode::NOT_COORDINATOR), "{codes:?}");
+    assert_eq!(cluster.connect(1).ask(7, &request).error_code, ErrorCode::NOT_COORDINATOR.0);
+}
+
 /// The log of `t` as it lies in a node's folder.
 pub(crate) fn file(node: &TestBroker) -> Vec<u8> {
     std::fs::read(node.data().join("t-0/00000000000000000000.log")).unwrap()

@@ -5,8 +5,15 @@
 //! Errors for a group: INVALID_GROUP_ID, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, UNKNOWN_MEMBER_ID,
 //! STALE_MEMBER_EPOCH. For a partition: UNSTABLE_OFFSET_COMMIT, UNKNOWN_TOPIC_ID. An offset that was never committed is
 //! -1, without an error.
+//!
+//! After NOT_COORDINATOR, librdkafka never asks for the offsets again, and its partitions stay unread. So a broker that is the
+//! coordinator, and only cannot respond yet, says COORDINATOR_LOAD_IN_PROGRESS.
 use super::*;
-use crate::partitions::leadership;
+use crate::{
+    context::internal_topics::{OFFSETS_TOPIC, coordinator_of},
+    partitions::leadership,
+};
+use ::metadata::MetadataImage;
 use group::{FetchOffsets, FetchTopic, FetchedPartition, FetchedTopic, GroupId, MemberId};
 use protocol::{
     OffsetFetchRequest, OffsetFetchResponse,
@@ -29,9 +36,12 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 const NO_MEMBER_EPOCH: i32 = -1;
 const SEVERAL_GROUPS_FROM_VERSION: i16 = 8;
 const TOPIC_IDS_FROM_VERSION: i16 = 10;
+/// How long a request waits for the offsets topic, which another broker may have created a moment ago.
+const NEW_TOPIC_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 pub(crate) async fn handle(context: &RequestContext, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let require_stable = request.require_stable;
+    wait_for_offsets_topic(context).await;
     if context.version() < SEVERAL_GROUPS_FROM_VERSION {
         return one_group(context, request).await;
     }
@@ -42,8 +52,26 @@ pub(crate) async fn handle(context: &RequestContext, request: OffsetFetchRequest
     OffsetFetchResponse { groups, ..Default::default() }
 }
 
-/// Asks for offsets. A coordinator that was cut off could know only older ones than its successor.
+async fn wait_for_offsets_topic(context: &RequestContext) {
+    let is_settled =
+        |image: &MetadataImage| image.topic_id(OFFSETS_TOPIC).is_some() || image.brokers().nth(1).is_none();
+    if !is_settled(&context.node().image()) {
+        let _ = tokio::time::timeout(NEW_TOPIC_TIMEOUT, context.node().wait_for_metadata(is_settled)).await;
+    }
+}
+
 async fn ask(context: &RequestContext, fetch: FetchOffsets) -> Result<Vec<FetchedTopic>, group::Failure> {
+    let (node, group_id) = (context.node(), fetch.group_id.clone());
+    let is_coordinator =
+        || coordinator_of(node, &node.image(), OFFSETS_TOPIC, group_id.as_str()) == Some(node.node_id);
+    read(context, fetch).await.map_err(|error| match group_error_code(&error) {
+        ErrorCode::NOT_COORDINATOR if is_coordinator() => group::Error::Loading.into(),
+        _ => error,
+    })
+}
+
+/// Reads offsets. A coordinator that was cut off could know only older ones than its successor.
+async fn read(context: &RequestContext, fetch: FetchOffsets) -> Result<Vec<FetchedTopic>, group::Failure> {
     let (services, group_id) = (context.services(), fetch.group_id.clone());
     let partition = services.groups.partition_of(&group_id)?;
     let found = services.groups.execute(&group_id, fetch).await?;
