@@ -202,6 +202,9 @@ pub trait Coordinator {
     /// Takes in the control record that ends a producer's transaction on this partition.
     fn replay_end_of_transaction(&mut self, offset: Offset, producer: Producer, end: EndOfTransaction);
 
+    /// Tells where the log ends, before [`Coordinator::loaded`]. After compaction that can be far behind the last record.
+    fn replayed_to(&mut self, _log_end_offset: Offset) {}
+
     /// The log has been replayed to its end; from now on there are requests.
     fn loaded(&mut self, now: Now) -> TransitionOf<Self>;
 

@@ -5,7 +5,8 @@
 //! timers. The lock is never held across an await, and the only I/O under it is the append to the page cache.
 //!
 //! A new leader epoch means a new shard, also on the same broker. It replays its partition first, and is
-//! [`Unavailable::Loading`] until then. When the partition goes, or cannot be replayed, it is [`Unavailable::NotCoordinator`].
+//! [`Unavailable::Loading`] until then. When the partition goes, it is [`Unavailable::NotCoordinator`]. So it is after a
+//! load that failed, until one of the next attempts succeeds.
 //!
 //! Not here: which partition a key belongs to, and what an effect means. Those are in the module of each coordinator.
 mod loading;
@@ -50,6 +51,9 @@ impl<C> StateMachine for C where
 pub(crate) type EffectHandler<C> =
     Arc<dyn Fn(&Arc<CoordinatorShard<C>>, <C as Coordinator>::Effect) + Send + Sync>;
 
+/// Returns a state machine that has replayed nothing.
+type Factory<C> = Arc<dyn Fn() -> C + Send + Sync>;
+
 /// Why a request does not reach a state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unavailable {
@@ -71,7 +75,7 @@ pub(crate) struct RuntimeOptions {
 pub(crate) struct CoordinatorRuntime<C: StateMachine> {
     options: RuntimeOptions,
     threads: Threads,
-    new_state_machine: Box<dyn Fn() -> C + Send + Sync>,
+    new_state_machine: Factory<C>,
     effect_handler: EffectHandler<C>,
     shards: RwLock<BTreeMap<i32, Arc<CoordinatorShard<C>>>>,
     /// Partitions of the internal topic; zero while there is none.
@@ -94,7 +98,7 @@ impl<C: StateMachine> CoordinatorRuntime<C> {
         Self {
             options,
             threads,
-            new_state_machine: Box::new(new_state_machine),
+            new_state_machine: Arc::new(new_state_machine),
             effect_handler: Arc::new(effect_handler),
             shards: RwLock::default(),
             partition_count: AtomicI32::new(0),
@@ -117,7 +121,7 @@ impl<C: StateMachine> CoordinatorRuntime<C> {
         if let Some(previous) = self.shards.write().insert(partition.index, shard.clone()) {
             previous.close();
         }
-        shard.start((self.new_state_machine)(), &self.threads);
+        shard.start(&self.new_state_machine, &self.threads);
     }
 
     /// The partition is led elsewhere, or gone.

@@ -43,6 +43,7 @@ pub(super) fn load<C: Coordinator>(
             });
         }
     }
+    driver.core_mut().replayed_to(end);
     if records > 0 {
         let took_ms = begun.elapsed().as_millis();
         tracing::info!(partition = %log.partition(), records, took_ms, "{name} state loaded");

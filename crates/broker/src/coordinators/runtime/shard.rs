@@ -1,5 +1,5 @@
 //! One coordinator on one partition, for one leader epoch.
-use super::{EffectHandler, RuntimeOptions, StateMachine, Unavailable, loading};
+use super::{EffectHandler, Factory, RuntimeOptions, StateMachine, Unavailable, loading};
 use crate::{
     context::clock::unix_ms,
     partitions::{partition::Partition, waiters::Waiter},
@@ -17,13 +17,23 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Instant,
+    time::{Duration, Instant},
 };
 use storage::{Append, AppendOrigin};
 use tokio::sync::oneshot;
+use transport::Backoff;
 use txn::Marker;
 
+/// Pauses between attempts to load a partition.
+const RELOAD: Backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(30) };
+
 type Response<C> = Result<<C as Coordinator>::Reply, <C as Coordinator>::Error>;
+
+/// Most heartbeats and reads are answered in their own turn, and need no channel.
+enum Submission<C: Coordinator> {
+    Ready(Response<C>),
+    Waiting(oneshot::Receiver<Response<C>>),
+}
 
 pub(crate) struct CoordinatorShard<C: StateMachine> {
     pub partition: Arc<Partition>,
@@ -40,6 +50,8 @@ pub(crate) struct CoordinatorShard<C: StateMachine> {
 struct Inner<C: StateMachine> {
     /// `None` until the partition has been replayed.
     driver: Option<Driver<C>>,
+    /// Whether an attempt to replay it has failed.
+    has_failed: bool,
     /// Notifications that came meanwhile.
     deferred: Vec<C::Request>,
     waiting: HashMap<Token, oneshot::Sender<Response<C>>>,
@@ -64,6 +76,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
     ) -> Arc<Self> {
         let inner = Inner {
             driver: None,
+            has_failed: false,
             deferred: Vec::new(),
             waiting: HashMap::new(),
             effects: Vec::new(),
@@ -82,14 +95,15 @@ impl<C: StateMachine> CoordinatorShard<C> {
     }
 
     /// Loads the partition into the state machine, and serves until the shard is closed. An empty partition is served at once.
-    pub(super) fn start(self: Arc<Self>, state_machine: C, threads: &Threads) {
-        let driver = Driver::new(state_machine, self.options.commit_timeout);
+    pub(super) fn start(self: Arc<Self>, new_state_machine: &Factory<C>, threads: &Threads) {
         let log = &self.partition.log;
         if log.log_start_offset() == log.log_end_offset() {
+            let mut driver = Driver::new(new_state_machine(), self.options.commit_timeout);
+            driver.core_mut().replayed_to(log.log_end_offset());
             self.finish_loading(driver);
             tokio::spawn(self.run());
         } else {
-            tokio::spawn(self.load_and_run(driver, threads.clone()));
+            tokio::spawn(self.load_and_run(new_state_machine.clone(), threads.clone()));
         }
     }
 
@@ -102,7 +116,14 @@ impl<C: StateMachine> CoordinatorShard<C> {
             true => Err(Unavailable::NotCoordinator),
             false => inner.submit(self, request),
         })?;
-        Ok(async move { response.await.unwrap_or_else(|_| Err(Unavailable::NotCoordinator.into())) })
+        Ok(async move {
+            match response {
+                Submission::Ready(response) => response,
+                Submission::Waiting(receiver) => {
+                    receiver.await.unwrap_or_else(|_| Err(Unavailable::NotCoordinator.into()))
+                }
+            }
+        })
     }
 
     /// Submits a request whose response nobody waits for. While the shard loads, the request is kept until it has.
@@ -131,7 +152,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
     }
 
     pub(super) fn is_loading(&self) -> bool {
-        !self.is_closed() && self.inner.lock().driver.is_none()
+        let inner = self.inner.lock();
+        !self.is_closed() && inner.driver.is_none() && !inner.has_failed
     }
 
     pub(super) fn close(&self) {
@@ -157,22 +179,34 @@ impl<C: StateMachine> CoordinatorShard<C> {
         result
     }
 
-    async fn load_and_run(self: Arc<Self>, driver: Driver<C>, threads: Threads) {
-        let RuntimeOptions { name, load_buffer_bytes, .. } = self.options;
-        let shard = self.clone();
-        let loaded = threads.blocking(move || {
-            loading::load(name, &shard.partition.log, driver, load_buffer_bytes, || shard.is_closed())
-        });
-        match loaded.await.expect("replaying does not panic") {
-            Ok(driver) => {
-                self.finish_loading(driver);
-                self.run().await;
+    async fn load_and_run(self: Arc<Self>, new_state_machine: Factory<C>, threads: Threads) {
+        let RuntimeOptions { name, load_buffer_bytes, commit_timeout, .. } = self.options;
+        let mut failures = 0_u32;
+        while !self.is_closed() {
+            let (shard, driver) = (self.clone(), Driver::new(new_state_machine(), commit_timeout));
+            let loaded = threads.blocking(move || {
+                loading::load(name, &shard.partition.log, driver, load_buffer_bytes, || shard.is_closed())
+            });
+            let error = match loaded.await.expect("replaying does not panic") {
+                Ok(driver) => {
+                    self.finish_loading(driver);
+                    return self.run().await;
+                }
+                Err(_) if self.is_closed() => return,
+                Err(error) => error,
+            };
+            failures = failures.saturating_add(1);
+            let pause = RELOAD.wait(failures, rand::random());
+            let (partition, retry_in_ms) = (self.partition.index, pause.as_millis());
+            tracing::error!(partition, %error, retry_in_ms, "{name} state cannot be loaded");
+            {
+                // Notifications must not pile up. The next state machine begins with the cluster as it is then.
+                let mut inner = self.inner.lock();
+                inner.has_failed = true;
+                inner.deferred.clear();
             }
-            Err(error) => {
-                tracing::error!(partition = self.partition.index, %error, "{name} state cannot be loaded");
-                // Nothing would come of waiting for it.
-                self.close();
-            }
+            // Only `close` wakes the waiter before the shard runs.
+            let _ = tokio::time::timeout(pause, self.waiter.changed()).await;
         }
     }
 
@@ -218,20 +252,25 @@ impl<C: StateMachine> Inner<C> {
         &mut self,
         shard: &CoordinatorShard<C>,
         request: C::Request,
-    ) -> Result<oneshot::Receiver<Response<C>>, Unavailable> {
+    ) -> Result<Submission<C>, Unavailable> {
         let now = now();
-        let driver = self.driver.as_mut().ok_or(Unavailable::Loading)?;
-        let (sender, receiver) = oneshot::channel();
+        let reason = if self.has_failed { Unavailable::NotCoordinator } else { Unavailable::Loading };
+        let driver = self.driver.as_mut().ok_or(reason)?;
         let token = Token(self.next_token);
         self.next_token += 1;
-        self.waiting.insert(token, sender);
-        let outcome = driver.step(&mut shard.log(now), now, token, request);
+        let mut outcome = driver.step(&mut shard.log(now), now, token, request);
         let wake_at = driver.wake_at();
         if wake_at.is_some_and(|at| self.wake_at.is_none_or(|planned| at < planned)) {
             shard.waiter.wake();
         }
+        let own = outcome.answers.extract_if(.., |answer| answer.token == token).next();
         self.deliver(outcome);
-        Ok(receiver)
+        if let Some(answer) = own {
+            return Ok(Submission::Ready(answer.reply));
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.waiting.insert(token, sender);
+        Ok(Submission::Waiting(receiver))
     }
 
     /// Releases what is committed and runs the timers that are due. Returns when to poll again.

@@ -11,7 +11,11 @@ use std::time::Instant;
 use tokio::sync::mpsc;
 
 #[derive(Debug, Default)]
-struct Counter(u32);
+struct Counter {
+    count: u32,
+    /// Makes the load fail: it deletes the records that are to be read next.
+    truncates: Option<Arc<Partition>>,
+}
 
 enum Request {
     Read,
@@ -42,7 +46,10 @@ impl Coordinator for Counter {
     type Effect = u32;
 
     fn replay(&mut self, _: Position, _: &CoordinatorRecord) -> Result<ReplayResult, ReplayError> {
-        self.0 += 1;
+        self.count += 1;
+        if let Some(partition) = self.truncates.take() {
+            partition.delete_records(partition.log.log_start_offset().plus(2)).unwrap();
+        }
         Ok(ReplayResult::Applied)
     }
 
@@ -54,7 +61,7 @@ impl Coordinator for Counter {
 
     fn step(&mut self, _: Now, token: Token, request: Request) -> TransitionOf<Self> {
         let mut transition = Transition::default();
-        transition.answers.push(Answer { token, reply: Ok(self.0), after: Offset::ZERO });
+        transition.answers.push(Answer { token, reply: Ok(self.count), after: Offset::ZERO });
         if let Request::Increment { remaining } = request {
             transition.records.push(CoordinatorRecord { key: Bytes::from_static(b"count"), value: None });
             transition.effects.push(remaining);
@@ -77,6 +84,13 @@ impl Coordinator for Counter {
     }
 }
 
+const OPTIONS: RuntimeOptions = RuntimeOptions {
+    name: "counter",
+    load_buffer_bytes: 1,
+    compression: Compression::None,
+    commit_timeout: Duration::from_secs(60),
+};
+
 async fn read(shard: &Arc<CoordinatorShard<Counter>>) -> Result<u32, Error> {
     shard.submit(Request::Read)?.await
 }
@@ -88,19 +102,13 @@ async fn effects_come_back_as_requests_until_the_shard_is_replaced() {
     for durability in ["os", "flush"] {
         server.connect().create_with(durability, 1, &[("mainstem.durability", durability)]);
         let partition = server.services().topics.partition(durability, 0).unwrap();
-        let options = RuntimeOptions {
-            name: "counter",
-            load_buffer_bytes: 1,
-            compression: Compression::None,
-            commit_timeout: Duration::from_secs(60),
-        };
         let (done, mut is_done) = mpsc::unbounded_channel();
         let handler = move |shard: &Arc<CoordinatorShard<Counter>>, remaining: u32| match remaining {
             0 => done.send(()).unwrap(),
             _ => shard.notify(Request::Increment { remaining: remaining - 1 }),
         };
         let threads = server.node().host.threads.clone();
-        let runtime = CoordinatorRuntime::new(options, threads, Counter::default, handler);
+        let runtime = CoordinatorRuntime::new(OPTIONS, threads, Counter::default, handler);
 
         runtime.lead(&partition);
         let first = runtime.shard(0).unwrap();
@@ -120,4 +128,29 @@ async fn effects_come_back_as_requests_until_the_shard_is_replaced() {
         assert_eq!(read(&second).await, Err(Unavailable::NotCoordinator.into()));
         assert_eq!(runtime.shard(0).unwrap_err(), Unavailable::NotCoordinator);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_load_that_fails_is_repeated_with_a_new_state_machine() {
+    let server = TestServer::start(&[]).await;
+    server.connect().create("t", 1);
+    let partition = server.services().topics.partition("t", 0).unwrap();
+    let threads = server.node().host.threads.clone();
+    let writer = CoordinatorRuntime::new(OPTIONS, threads.clone(), Counter::default, |_, _| {});
+    writer.lead(&partition);
+    for _ in 0..7 {
+        writer.shard(0).unwrap().submit(Request::Increment { remaining: 0 }).unwrap().await.unwrap();
+    }
+    writer.resign(0);
+
+    let (attempts, log) = (AtomicI32::new(0), partition.clone());
+    let fails_twice = move || Counter {
+        count: 0,
+        truncates: (attempts.fetch_add(1, Ordering::Relaxed) < 2).then(|| log.clone()),
+    };
+    let runtime = CoordinatorRuntime::new(OPTIONS, threads, fails_twice, |_, _| {});
+    runtime.lead(&partition);
+    let shard = runtime.shard(0).unwrap();
+    assert_eq!(testkit::eventually("it is loaded", || shard.inspect(|counter| counter.count)), 3);
+    assert_eq!(read(&shard).await, Ok(3));
 }
