@@ -101,6 +101,10 @@ impl Coordinator for GroupShard {
         self.groups.replay_end(offset, producer.id, end);
     }
 
+    fn replayed_to(&mut self, log_end_offset: Offset) {
+        self.groups.skip_compacted_share_epochs(log_end_offset);
+    }
+
     fn loaded(&mut self, now: Now) -> Transition {
         self.turn(now, |groups, turn| {
             for group in groups.by_id.values_mut() {

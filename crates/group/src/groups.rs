@@ -36,7 +36,7 @@ pub(crate) struct Groups {
     transactions: BTreeMap<ProducerId, BTreeSet<GroupId>>,
     /// The end of the last record that removed a group: that a group is not there may rest on it.
     removed_to: Offset,
-    /// The highest epoch of a share group that was removed. New share groups begin above it.
+    /// At least the highest epoch of a share group that was removed. New share groups begin above it.
     pub(crate) removed_share_epoch: i32,
     pub(crate) expiry: Expiry,
     /// See [`Turn::staged`].

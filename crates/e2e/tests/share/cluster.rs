@@ -4,16 +4,28 @@ use super::{
     offsets::{alter, delete_group},
     *,
 };
-use crate::cluster::Cluster;
-use testkit::batch;
+use crate::{cluster::Cluster, compaction::COMPACTED, monitored::get};
+use testkit::{batch, commit_request, fetch_request};
 
-/// Node 1 coordinates the group. Sessions outlast a busy machine, but end in time if the controller misses that a node went.
-fn cluster(state: &[i32], settings: &[(&str, &str)]) -> (Cluster, Wire) {
+/// Sessions outlast a busy machine, but end in time if the controller misses that a node went.
+fn nodes(count: usize) -> Cluster {
     let own = |_| {
-        let all = SETTINGS.iter().chain(&[("broker.session.timeout.ms", "10000")]);
-        all.map(|(key, value)| (*key, (*value).to_owned())).collect()
+        let more = [("broker.session.timeout.ms", "10000"), ("log.cleaner.backoff.ms", "20")];
+        SETTINGS.iter().chain(&more).map(|(key, value)| (*key, (*value).to_owned())).collect()
     };
-    let cluster = Cluster::with(3, own);
+    let cluster = Cluster::with(count, own);
+    // The controller notices at once that a node has gone only if it was connected to it.
+    let watched = format!("mainstem_controller_watched_brokers {}", count - 1);
+    eventually("the controller watches the brokers", || {
+        let (_, metrics) = get(cluster.nodes[0].as_ref()?.admin_address(), "/metrics")?;
+        metrics.lines().any(|line| line == watched).then_some(())
+    });
+    cluster
+}
+
+/// Node 1 coordinates the group.
+fn cluster(state: &[i32], settings: &[(&str, &str)]) -> (Cluster, Wire) {
+    let cluster = nodes(3);
     let mut wire = cluster.connect(1);
     configure(&mut wire, settings);
     cluster.create("__consumer_offsets", &[1], &[]);
@@ -84,4 +96,35 @@ fn dead_letters_wait_for_their_queue_and_offsets_are_changed_from_afar() {
     assert_eq!(delete_group(&mut wire), ErrorCode::NONE);
     join(&mut wire, "a", 1);
     assert_eq!(progress(&mut wire), [(-1, -1)]);
+}
+
+/// Node 1 keeps the deleted group's state in memory, and node 2 loads a log that has lost the group's epochs.
+#[test]
+fn a_group_is_created_again_after_its_coordinator_has_loaded_a_compacted_log() {
+    let mut cluster = nodes(2);
+    cluster.create("__consumer_offsets", &[2], &COMPACTED);
+    cluster.create("__share_group_state", &[1], &[("min.insync.replicas", "1")]);
+    cluster.create("t", &[1], &[]);
+    append(&cluster, 1, &["a"]);
+    let mut wire = cluster.connect(2);
+    let deliver_and_delete = |cluster: &Cluster, member| {
+        let mut wire = cluster.connect(2);
+        assert_eq!(alter(&mut wire, 0, 0), ErrorCode::NONE);
+        join(&mut wire, member, 1);
+        let mut consumer = Consumer::on(cluster.connect(1), member);
+        assert_eq!(consumer.fetch(), [(0, 0, 1)]);
+        consumer.acknowledge(0, &[RELEASE]);
+        assert_eq!(heartbeat(&mut wire, member, -1).member_epoch, -1);
+        assert_eq!(delete_group(&mut wire), ErrorCode::NONE);
+    };
+    deliver_and_delete(&cluster, "a");
+    eventually("only tombstones are left of the group", || {
+        wire.ask(7, &commit_request("other", "t", 0, 1));
+        let mut response = wire.ask(12, &fetch_request(&[("__consumer_offsets", 0, 0)]));
+        let bytes = response.responses.remove(0).partitions.remove(0).records?.into_bytes();
+        let first = records::Batches::new(bytes).flatten().find(|batch| batch.record_count > 0)?;
+        (first.base_offset.0 > 0).then_some(())
+    });
+    cluster.nodes[1].as_mut().unwrap().restart();
+    deliver_and_delete(&cluster, "b");
 }

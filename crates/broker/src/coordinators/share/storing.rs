@@ -185,7 +185,7 @@ impl Task<'_> {
     }
 
     /// Whether nobody else has written the state. A group that is created again repeats a state epoch if its coordinator
-    /// has loaded a log without the deleted group's epoch, so the progress counts too. It may be ahead of what is
+    /// is a broker of Apache Kafka, so the progress counts too. It may be ahead of what is
     /// known: a failed write can have been stored.
     async fn is_current(&self, stored: Stored) -> Result<bool, ShareError> {
         let found = self.execute(Operation::Summarize).await?;

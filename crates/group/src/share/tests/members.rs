@@ -4,7 +4,8 @@ use crate::{
     share::*,
     tests::player::{Entry, MemoryLog},
 };
-use coordinator::{Driver, Now, Refusal, Token};
+use base::Offset;
+use coordinator::{Coordinator as _, Driver, Now, Refusal, Token};
 use protocol::ErrorCode;
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,7 +30,14 @@ impl Group {
     }
 
     fn reload(&mut self) {
-        let shard = replay(GroupShard::new(GroupConfig::default(), self.cluster.clone()), &self.log.entries);
+        self.reload_from(0);
+    }
+
+    /// Loads the log without the records before `first`, which compaction has removed.
+    fn reload_from(&mut self, first: usize) {
+        let shard = GroupShard::new(GroupConfig::default(), self.cluster.clone());
+        let mut shard = replay(shard, &self.log.entries[first..]);
+        shard.replayed_to(Offset(self.log.entries.len() as i64));
         self.driver = Driver::new(shard, Duration::from_secs(5));
         drop(self.driver.loaded(&mut self.log, self.now));
     }
@@ -212,8 +220,8 @@ fn each_alteration_has_a_higher_state_epoch() {
 #[test]
 fn no_state_epoch_is_repeated_after_a_deletion() {
     let (mut group, mut epochs) = (Group::new(1), Vec::new());
-    for round in 0..16 {
-        let [joins, deletes_group, reloads] = [1, 2, 4].map(|bit| round & bit != 0);
+    for round in 0..32 {
+        let [joins, deletes_group, reloads, compacts] = [1, 2, 4, 8].map(|bit| round & bit != 0);
         if joins {
             assert!(group.send("a", 0).is_ok() && group.send("a", -1).is_ok());
             epochs.push(group.requested.remove(0).state_epoch);
@@ -227,8 +235,18 @@ fn no_state_epoch_is_repeated_after_a_deletion() {
             assert_eq!(group.execute(DeleteGroup { group_id: "g".into() }), Ok(()));
         }
         if reloads {
-            group.reload();
+            group.reload_from(if deletes_group && compacts { group.log.entries.len() } else { 0 });
         }
     }
     assert!(epochs.is_sorted_by(|earlier, later| earlier < later), "{epochs:?}");
+}
+
+#[test]
+fn a_long_log_leaves_a_new_group_epochs_to_count() {
+    for (log_end_offset, expected) in [(0, 2), (700, 701), ((1 << 31) - 1, 1 << 30), ((1 << 40) + 700, 701)] {
+        let mut group = Group::new(1);
+        group.driver.core_mut().replayed_to(Offset(log_end_offset));
+        let begin = BeginAlter { group_id: "g".into(), partitions: vec![(TOPIC, 0)] };
+        assert_eq!(group.execute(begin), Ok(expected));
+    }
 }
