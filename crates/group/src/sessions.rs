@@ -2,7 +2,8 @@
 //!
 //! The deadlines are kept by the shard and not by the group, because they are not in the log. None is removed when
 //! its member leaves: the log may refuse that. It is dropped when it comes due and the group has nothing to write.
-//! A heartbeat only moves a deadline, so a member has one timer, which fires once per session timeout.
+//! A member has one timer. A heartbeat moves its deadline, and the timer only when half of the session timeout has passed. So the timer
+//! of a live member never fires.
 
 use super::{GroupId, MemberId, groups::Groups, timers::Timer, turn::Turn};
 use std::{
@@ -12,6 +13,12 @@ use std::{
 
 /// Time until a timeout is acted on again, in case the log refused the member's removal.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// From so many members in a shard on, their heartbeats are gathered on a grid.
+const MANY_MEMBERS: usize = 64;
+const GRID_MS: u64 = 25;
+/// Shorter intervals stay as they are.
+const MIN_ALIGNED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a member has failed to do in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +57,26 @@ impl Turn<'_> {
     /// The member is alive: its session ends after `timeout` from now.
     pub(crate) fn extend_session(&mut self, group_id: &GroupId, member_id: &MemberId, timeout: Duration) {
         let at = self.now.instant + timeout;
-        self.change_deadlines(group_id, member_id, |deadlines| deadlines.session = Some(at));
+        let (halfway, mut early) = (at - timeout / 2, None);
+        self.change_deadlines(group_id, member_id, |deadlines| {
+            deadlines.session = Some(at);
+            if deadlines.rebalance.is_none() {
+                early = deadlines.timer_at.take_if(|timer_at| *timer_at < halfway);
+            }
+        });
+        if early.is_some() {
+            self.timers.cancel(early, Timer::Member(group_id.clone(), member_id.clone()));
+        }
+    }
+
+    /// Returns the time until a member's next heartbeat. With many members it is up to 24 ms shorter than `interval`, so that heartbeats
+    /// arrive together: waking a thread for one costs several times as much as handling it.
+    pub(crate) fn heartbeat_interval(&self, interval: Duration) -> Duration {
+        if self.sessions.0.len() < MANY_MEMBERS || interval < MIN_ALIGNED_INTERVAL {
+            return interval;
+        }
+        let due_ms = interval.as_millis() + u128::from(self.now.unix_ms.unsigned_abs());
+        interval - Duration::from_millis((due_ms % u128::from(GRID_MS)) as u64)
     }
 
     /// The member has `timeout` from now for a step of a rebalance. Replaces an earlier rebalance timeout.

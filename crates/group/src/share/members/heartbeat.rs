@@ -110,7 +110,7 @@ impl ShareGroup {
             || updated.as_ref().is_some_and(|updated| updated.partitions != old.partitions);
         let reply = HeartbeatReply {
             member_epoch: assignment.epoch,
-            interval: settings.share_heartbeat_interval_ms,
+            interval: turn.heartbeat_interval(settings.share_heartbeat_interval_ms),
             assignment: must_tell.then(|| named(&assignment.partitions, cluster)),
         };
 

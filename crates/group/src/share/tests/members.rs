@@ -250,3 +250,29 @@ fn a_long_log_leaves_a_new_group_epochs_to_count() {
         assert_eq!(group.execute(begin), Ok(expected));
     }
 }
+
+#[test]
+fn the_timer_of_a_live_member_never_fires() {
+    let mut group = Group::with_member(1);
+    for _ in 0..100 {
+        group.heartbeat("a");
+        assert!(group.driver.wake_at() > Some(later(group.now, 20_000).instant));
+    }
+    group.wait(44);
+    assert_eq!(group.describe().map(|group| group.members.len()), Ok(1));
+    group.wait(1);
+    assert_eq!(group.describe().map(|group| group.members.len()), Ok(0));
+}
+
+#[test]
+fn heartbeats_of_many_members_arrive_together() {
+    let mut group = Group::new(1);
+    for index in 0..100 {
+        group.now = later(group.now, 3);
+        let interval = group.send(&format!("m{index}"), 0).expect("it joins").interval.as_millis() as i64;
+        match index {
+            ..64 => assert_eq!(interval, 5000),
+            _ => assert!((4976..=5000).contains(&interval) && (group.now.unix_ms + interval) % 25 == 0),
+        }
+    }
+}
