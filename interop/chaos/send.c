@@ -77,6 +77,7 @@ int main(int count, char **arguments) {
     set(settings, "acks", "all");
     set(settings, "linger.ms", "5");
     set(settings, "request.timeout.ms", "5000");
+    set(settings, "socket.timeout.ms", "5000");
     set(settings, "message.timeout.ms", "120000");
     set(settings, "socket.connection.setup.timeout.ms", "2000");
     set(settings, "reconnect.backoff.max.ms", "1000");

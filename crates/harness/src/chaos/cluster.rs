@@ -171,9 +171,13 @@ impl Cluster {
     /// Stops a node in order. It starts again with the binary under test.
     pub(super) fn upgrade(&mut self, id: u32) -> Result<()> {
         let binary = self.programs.mainstem.clone();
-        let node = self.node(id);
-        node.binary = binary;
-        node.process.take().context("the node is down")?.stop(HEALING_TIMEOUT)
+        self.node(id).binary = binary;
+        self.stop(id)
+    }
+
+    /// Stops a node in order, which hands its partitions over first.
+    pub(super) fn stop(&mut self, id: u32) -> Result<()> {
+        self.node(id).process.take().context("the node is down")?.stop(HEALING_TIMEOUT)
     }
 
     /// The first node that still runs an earlier release.

@@ -54,6 +54,22 @@ impl Host {
         ])
     }
 
+    /// Drops one in five packets that end a broker's response to this host, and resets the broker's end of that connection. The broker
+    /// has done what it was asked, and the client never learns of it.
+    pub(super) fn lose_responses(self) -> Result<()> {
+        let rule = "--append INPUT --protocol tcp --source-port 9092 --tcp-flags PSH PSH \
+                    --match statistic --mode random --probability 0.2 --jump REJECT --reject-with tcp-reset";
+        self.iptables(&rule.split_whitespace().collect::<Vec<_>>())
+    }
+
+    /// Returns how many packets the first rule of this host has dropped.
+    pub(super) fn dropped_packets(self) -> Result<u64> {
+        let namespace = format!("--net={}", self.namespace());
+        let list = ["--list", "INPUT", "1", "--verbose", "--exact", "--numeric"];
+        let rule = run("nsenter", &[&[&*namespace, "--", "iptables", "--wait"][..], &list].concat())?;
+        Ok(rule.split_whitespace().next().unwrap_or_default().parse()?)
+    }
+
     /// Ends all faults of this host's network.
     pub(super) fn restore(self) -> Result<()> {
         if self.tc("qdisc show dev eth0")?.contains("tbf") {

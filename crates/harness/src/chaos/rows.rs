@@ -10,7 +10,7 @@ use super::{
     network::CLIENTS,
     random::Random,
 };
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use std::thread::sleep;
 
 pub(super) struct Row {
@@ -69,6 +69,7 @@ pub(super) const ROWS: &[Row] = &[
         ..row("R10", "bits of logs and indexes change while their node is down", damage::flip_bits)
     },
     Row { preload: Disk, ..row("R11", "one disk needs half a second for each sync", slow_disk) },
+    row("R13", "clients lose one response in five, while leaders and coordinators move", lose_responses),
     Row {
         topics: true,
         ..row("R16", "the leading controller is killed, cut off or frozen", disturb_controller)
@@ -187,6 +188,21 @@ fn slow_disk(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     cluster.node(victim).slow_disk(true)?;
     sleep(random.millis(3000..12_000));
     Ok(())
+}
+
+fn lose_responses(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
+    let victim = some_leader(cluster, random);
+    cluster.note("responses to clients are lost")?;
+    CLIENTS.lose_responses()?;
+    sleep(random.millis(5000..8000));
+    cluster.note(format_args!("node {victim} hands its partitions over, and stops"))?;
+    cluster.stop(victim)?;
+    sleep(random.millis(5000..8000));
+    let lost = CLIENTS.dropped_packets()?;
+    cluster.note(format_args!("{lost} responses were lost"))?;
+    ensure!(lost > 0, "no response was lost");
+    // The checks that follow are clients, too.
+    CLIENTS.restore()
 }
 
 fn disturb_controller(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
