@@ -41,7 +41,7 @@ mod target;
 mod tests;
 
 pub use operations::*;
-pub use patterns::{PatternSearch, PatternsMatched};
+pub use patterns::{PatternSearch, PatternsMatched, RestrictedHeartbeat, TopicFilter};
 pub use re2::check_pattern;
 
 use crate::{

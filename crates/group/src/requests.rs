@@ -89,6 +89,7 @@ macro_rules! operations {
 operations! {
     SetCluster(SetCluster) => (),
     ConsumerHeartbeat(consumer::Heartbeat) => consumer::HeartbeatReply,
+    RestrictedHeartbeat(consumer::RestrictedHeartbeat) => consumer::HeartbeatReply,
     ConsumerDescribe(consumer::Describe) => consumer::Description,
     PatternsMatched(consumer::PatternsMatched) => (),
     ShareHeartbeat(crate::share::Heartbeat) => crate::share::HeartbeatReply,
@@ -147,8 +148,12 @@ impl Groups {
             AnyRequest::SetCluster(_) => turn.respond(token, Ok(AnyReply::SetCluster(())), Offset::ZERO),
             AnyRequest::Common(request) => self.handle(turn, token, request),
             AnyRequest::ConsumerHeartbeat(heartbeat) => {
-                let result = self.consumer_heartbeat(turn, &heartbeat);
+                let result = self.consumer_heartbeat(turn, &heartbeat, None);
                 self.respond(turn, token, &heartbeat.group_id, result.map(AnyReply::ConsumerHeartbeat));
+            }
+            AnyRequest::RestrictedHeartbeat(consumer::RestrictedHeartbeat(heartbeat, filter)) => {
+                let result = self.consumer_heartbeat(turn, &heartbeat, Some(&filter));
+                self.respond(turn, token, &heartbeat.group_id, result.map(AnyReply::RestrictedHeartbeat));
             }
             AnyRequest::ConsumerDescribe(consumer::Describe { group_id }) => {
                 let result = self.kind::<ConsumerGroup>(&group_id).map(|group| group.describe(turn.cluster));

@@ -1,7 +1,7 @@
 //! ConsumerGroupHeartbeat: who sends it, what has changed, and what the member is told.
 
 use super::{
-    Assignment, ConsumerGroup, Heartbeat, HeartbeatReply,
+    Assignment, ConsumerGroup, Heartbeat, HeartbeatReply, TopicFilter,
     assign::Assignor,
     by_topic,
     member::{Member, Profile, Progress},
@@ -22,9 +22,10 @@ impl Groups {
         &mut self,
         turn: &mut Turn<'_>,
         request: &Heartbeat,
+        filter: Option<&TopicFilter>,
     ) -> Result<HeartbeatReply, Failure> {
         check_request(request, turn.cluster)?;
-        let handle = |group: &mut ConsumerGroup, turn: &mut Turn<'_>| group.heartbeat(turn, request);
+        let handle = |group: &mut ConsumerGroup, turn: &mut Turn<'_>| group.heartbeat(turn, request, filter);
         let is_joining = request.member_epoch == JOIN_EPOCH;
         match self.classic_mut(&request.group_id) {
             Some(classic) if is_joining && classic.state() != crate::State::Empty => {
@@ -54,7 +55,12 @@ impl<'a> Sender<'a> {
 }
 
 impl ConsumerGroup {
-    fn heartbeat(&mut self, turn: &mut Turn<'_>, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {
+    fn heartbeat(
+        &mut self,
+        turn: &mut Turn<'_>,
+        request: &Heartbeat,
+        filter: Option<&TopicFilter>,
+    ) -> Result<HeartbeatReply, Failure> {
         if request.member_epoch < JOIN_EPOCH {
             self.leave(turn, request)?;
             return Ok(HeartbeatReply {
@@ -88,7 +94,7 @@ impl ConsumerGroup {
         };
         drop(before);
         self.extend_session(turn, &request.member_id, &profile);
-        self.search_if_due(turn, profile.subscription.pattern.as_ref());
+        self.search_if_due(turn, profile.subscription.pattern.as_ref(), filter);
         Ok(reply)
     }
 

@@ -1,12 +1,15 @@
 //! Subscriptions by pattern: which topics match is found out off the shard, and then written to the log.
 //!
 //! A heartbeat asks for a [`PatternSearch`] when a pattern is new or topics were created or deleted. The shell runs it
-//! and hands the result back. Until then a new pattern matches nothing.
+//! and hands the result back. Until then a new pattern matches nothing. As in Kafka, a search finds only topics that
+//! the member whose heartbeat has started it may describe.
 
-use super::{ConsumerGroup, re2};
+use super::{ConsumerGroup, Heartbeat, re2};
 use crate::{Cluster, Effect, GroupId, turn::Turn};
 use std::{
     collections::{BTreeSet, VecDeque},
+    fmt,
+    sync::Arc,
     time::{Duration, Instant},
 };
 use wire::Text;
@@ -15,6 +18,27 @@ use wire::Text;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shortest time between two searches for the same patterns, however often topics are created.
 const SEARCH_PAUSE: Duration = Duration::from_secs(1);
+
+/// Tells which topics a member may describe. Only a [`PatternSearch`] calls it, so never the shard.
+#[derive(Clone)]
+pub struct TopicFilter(Arc<dyn Fn(&str) -> bool + Send + Sync>);
+
+impl TopicFilter {
+    /// Wraps a function that takes the name of a topic.
+    pub fn new(may_describe: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
+        Self(Arc::new(may_describe))
+    }
+}
+
+impl fmt::Debug for TopicFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TopicFilter")
+    }
+}
+
+/// A [`Heartbeat`] of a member that may not describe every topic.
+#[derive(Clone, Debug)]
+pub struct RestrictedHeartbeat(pub Heartbeat, pub TopicFilter);
 
 /// The topics that a pattern matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,6 +74,7 @@ pub struct PatternsMatched {
     names_version: u64,
     metadata_offset: i64,
     matches: Vec<(Text, Matches)>,
+    filter: Option<TopicFilter>,
 }
 
 impl PatternSearch {
@@ -65,7 +90,10 @@ impl PatternSearch {
             // A stored pattern that only Kafka can compile matches nothing.
             if let Ok(regex) = re2::compile(pattern) {
                 for topic in self.cluster.topics_after(&after) {
-                    if regex.is_match(topic.name.as_bytes()) {
+                    let is_visible = |filter: &TopicFilter| filter.0(&topic.name);
+                    if regex.is_match(topic.name.as_bytes())
+                        && self.result.filter.as_ref().is_none_or(is_visible)
+                    {
                         matches.topics.insert(topic.name.clone());
                     }
                     if should_pause() {
@@ -87,7 +115,12 @@ impl PatternSearch {
 
 impl ConsumerGroup {
     /// `own` is the pattern of the member that sends a heartbeat. The group may not have it yet.
-    pub(super) fn search_if_due(&mut self, turn: &mut Turn<'_>, own: Option<&Text>) {
+    pub(super) fn search_if_due(
+        &mut self,
+        turn: &mut Turn<'_>,
+        own: Option<&Text>,
+        filter: Option<&TopicFilter>,
+    ) {
         let is_within = |since: Option<Instant>, time| since.is_some_and(|at| turn.now.instant < at + time);
         let Searches { running_since, finished_at, confirmed_at } = self.searches;
         if (own.is_none() && self.matches.is_empty()) || is_within(running_since, SEARCH_TIMEOUT) {
@@ -98,17 +131,18 @@ impl ConsumerGroup {
         let is_outdated =
             confirmed_at != Some(turn.cluster.names_version()) || !is_within(finished_at, refresh);
         if is_new || (is_outdated && !is_within(finished_at, SEARCH_PAUSE)) {
-            self.search(turn, own);
+            self.search(turn, own, filter);
         }
     }
 
-    fn search(&mut self, turn: &mut Turn<'_>, own: Option<&Text>) {
+    fn search(&mut self, turn: &mut Turn<'_>, own: Option<&Text>, filter: Option<&TopicFilter>) {
         let own = own.filter(|pattern| self.index.patterns.get(pattern) == 0).map(Text::detached);
         let result = PatternsMatched {
             group_id: self.id.clone(),
             names_version: turn.cluster.names_version(),
             metadata_offset: turn.cluster.metadata_offset(),
             matches: Vec::new(),
+            filter: filter.cloned(),
         };
         let patterns = self.index.patterns.names().cloned().chain(own).collect();
         let search = PatternSearch { cluster: turn.cluster.clone(), patterns, position: None, result };
@@ -138,7 +172,7 @@ impl ConsumerGroup {
         self.searches = Searches { running_since: None, finished_at: Some(turn.now.instant), confirmed_at };
         let searched: BTreeSet<&Text> = result.matches.iter().map(|(pattern, _)| pattern).collect();
         if self.index.patterns.names().any(|pattern| !searched.contains(pattern)) {
-            self.search(turn, None);
+            self.search(turn, None, result.filter.as_ref());
         }
     }
 }
