@@ -1,4 +1,6 @@
 //! Kafka's APIs: from a request frame to its handler, and from the handler's response to bytes.
+mod access_changes;
+mod audit;
 pub(crate) mod authorization;
 mod config_changes;
 pub(crate) mod controller_handlers;
@@ -12,5 +14,6 @@ mod raft_voters;
 mod reference;
 pub(crate) mod request;
 mod routes;
+mod rules;
 pub(crate) mod services;
 pub(crate) mod share_offsets;

@@ -16,4 +16,5 @@ pub(crate) mod offsets_replicas;
 pub(crate) mod other_brokers;
 pub(crate) mod outdated_brokers;
 pub(crate) mod producer_ids;
+pub(crate) mod token_expiry;
 pub(crate) mod topic_creation;

@@ -1,4 +1,5 @@
 //! What every other layer may use: the node's settings, ids, metadata and metrics, and a few small tools.
+pub(crate) mod access_control;
 pub(crate) mod clock;
 pub(crate) mod config_view;
 pub(crate) mod contact;
@@ -13,6 +14,7 @@ pub(crate) mod principal;
 pub(crate) mod read_threads;
 
 use ::metadata::{MetadataImage, Partition};
+use access_control::AccessControl;
 use base::{BrokerEpoch, NodeId, Offset};
 use clock::unix_ms;
 use config::ServerConfig;
@@ -44,6 +46,8 @@ pub(crate) struct NodeContext {
     /// The metadata of the cluster. Whoever only reads it need not know where it comes from.
     pub metadata: MetadataFeed,
     pub metrics: Metrics,
+    /// `None` without an authorizer: everybody may do everything.
+    pub access_control: Option<AccessControl>,
     broker_epoch: AtomicI64,
     /// The offset after the last metadata record that is applied here.
     applied: watch::Sender<Offset>,
@@ -62,6 +66,7 @@ impl NodeContext {
         cluster_id: Text,
         listener_names: Vec<Text>,
         metadata: MetadataFeed,
+        access_control: Option<AccessControl>,
     ) -> Self {
         let shards = match usize::try_from(config.node.mainstem_shards) {
             Ok(count @ 1..) => count,
@@ -81,6 +86,7 @@ impl NodeContext {
             cluster_id,
             listener_names,
             metadata,
+            access_control,
         }
     }
 

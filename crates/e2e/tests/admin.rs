@@ -473,9 +473,8 @@ fn features_are_updated() {
     assert_eq!(update(&mut wire, ELR, 1, 7, false), ErrorCode::INVALID_REQUEST);
 }
 
-/// There are no quotas yet, and asking for them says so.
 #[test]
-fn there_are_no_quotas() {
+fn a_new_cluster_has_no_quotas() {
     let broker = TestBroker::start();
     let answer = broker.connect().latest(&DescribeClientQuotasRequest::default());
     assert_eq!((answer.error_code, answer.entries.map(|entries| entries.len())), (0, Some(0)));

@@ -1,4 +1,4 @@
-//! Requests for features that the broker lacks get Kafka's empty response or a final error, in every version.
+//! Requests for features that are switched off get Kafka's empty response or a final error, in every version.
 use protocol::*;
 use testkit::{TestBroker, Wire};
 
@@ -53,7 +53,7 @@ fn security_is_off() {
         wire,
         &alter,
         |response| response.results.iter().map(|user| user.error_code).collect(),
-        &[ErrorCode::UNSUPPORTED_VERSION],
+        &[ErrorCode::UNACCEPTABLE_CREDENTIAL],
     );
     for (count, expected) in
         [(0, &[][..]), (1, &[ErrorCode::RESOURCE_NOT_FOUND]), (2, &[ErrorCode::DUPLICATE_RESOURCE])]

@@ -135,10 +135,10 @@ fn report_left_out(event: Event, left_out: Option<budget::LeftOut>) {
         let kind = event.name();
         match over_limit {
             0 => {
-                tracing::info!(target: TARGET, "event=left_out kind={kind} repeated={repeated} over_limit=0")
+                tracing::info!(target: TARGET, "event=left_out kind={kind} repeated={repeated} over_limit=0");
             }
             _ => {
-                tracing::warn!(target: TARGET, "event=left_out kind={kind} repeated={repeated} over_limit={over_limit}")
+                tracing::warn!(target: TARGET, "event=left_out kind={kind} repeated={repeated} over_limit={over_limit}");
             }
         }
     }

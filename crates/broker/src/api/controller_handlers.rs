@@ -15,12 +15,13 @@ use crate::api::{
 };
 use ::metadata::controller::Decide;
 use protocol::{
-    AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
-    AlterPartitionRequest, ApiKey, AssignReplicasToDirsRequest, BrokerHeartbeatRequest,
-    BrokerRegistrationRequest, ControllerRegistrationRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, ElectLeadersRequest, ErrorCode, IncrementalAlterConfigsRequest,
-    ListPartitionReassignmentsRequest, UnregisterBrokerRequest, UnregisterControllerRequest,
-    UpdateFeaturesRequest,
+    AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterUserScramCredentialsRequest, ApiKey,
+    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
+    ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, ElectLeadersRequest, ErrorCode,
+    ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest,
+    RenewDelegationTokenRequest, UnregisterBrokerRequest, UnregisterControllerRequest, UpdateFeaturesRequest,
 };
 use quorum::Quorum;
 use std::sync::{Arc, LazyLock};
@@ -38,20 +39,15 @@ const FOR_NODES: Authorization = Authorization::AllOf(&[permission!(ClusterActio
 const FOR_OPERATORS: Authorization = Authorization::AllOf(&[permission!(Alter on Cluster)]);
 
 /// Requests that the handlers of the listeners for clients answer.
-const AS_ON_BROKERS: [ApiKey; 13] = [
+const AS_ON_BROKERS: [ApiKey; 8] = [
     ApiKey::ApiVersions,
+    ApiKey::SaslHandshake,
+    ApiKey::SaslAuthenticate,
     ApiKey::DescribeQuorum,
     ApiKey::DescribeConfigs,
     ApiKey::DescribeAcls,
-    ApiKey::CreateAcls,
-    ApiKey::DeleteAcls,
-    ApiKey::CreateDelegationToken,
-    ApiKey::RenewDelegationToken,
-    ApiKey::ExpireDelegationToken,
     ApiKey::DescribeDelegationToken,
-    ApiKey::AlterClientQuotas,
     ApiKey::DescribeUserScramCredentials,
-    ApiKey::AlterUserScramCredentials,
 ];
 
 /// Requests that are answered by a decision alone. Clients send the first ones, also through a broker, and nodes the others.
@@ -77,11 +73,12 @@ macro_rules! decided {
         async fn decide_forwarded(
             context: &RequestContext,
             key: ApiKey,
-            header: &protocol::RequestHeader,
             body: Reader,
         ) -> Result<bytes::Bytes, ErrorCode> {
             match key {
-                $(ApiKey::$client => envelope::answer::<$client_request>(context, header, body).await,)*
+                $(ApiKey::$client => envelope::answer(context, body, async |request: $client_request| {
+                    decide(context, context.version(), request).await
+                }).await,)*
                 _ => Err(ErrorCode::INVALID_REQUEST),
             }
         }
@@ -101,6 +98,13 @@ decided! {
         UnregisterBroker in unregister_broker => UnregisterBrokerRequest,
         UnregisterController in unregister_controller => UnregisterControllerRequest,
         UpdateFeatures in update_features => UpdateFeaturesRequest,
+        CreateAcls in create_acls => CreateAclsRequest,
+        DeleteAcls in delete_acls => DeleteAclsRequest,
+        AlterClientQuotas in alter_client_quotas => AlterClientQuotasRequest,
+        AlterUserScramCredentials in alter_user_scram_credentials => AlterUserScramCredentialsRequest,
+        CreateDelegationToken in create_delegation_token => CreateDelegationTokenRequest,
+        RenewDelegationToken in renew_delegation_token => RenewDelegationTokenRequest,
+        ExpireDelegationToken in expire_delegation_token => ExpireDelegationTokenRequest,
     }
     nodes {
         AlterPartition => AlterPartitionRequest,
@@ -175,7 +179,12 @@ where
     R::Response: Send + 'static,
 {
     let request = Arc::new(request);
-    match context.services().controller.commit(request.clone(), version, None).await {
+    match context
+        .services()
+        .controller
+        .commit(Some(context.requester()), request.clone(), version, None)
+        .await
+    {
         Ok(committed) => committed.reply,
         Err(error) => request.refuse(version, error.code(), &error.to_string()),
     }

@@ -35,7 +35,7 @@ pub(crate) fn start(
     let header = RequestHeader::decode(&mut reader, key.request_header_version(version))
         .map_err(|source| Error::Malformed { key, version, source })?;
     connection.counters.api(key).request(version);
-    let context = RequestContext { connection: connection.clone(), header };
+    let context = RequestContext { connection: connection.clone(), header, forwarded_for: None };
     let started = match connection.is_for_controllers {
         true => controller_handlers::route(context, key, reader)?,
         false => route(context, key, reader)?,

@@ -3,6 +3,8 @@
 //! Wire structs stop here. A handler takes a request apart, calls services in their own types, and
 //! puts the answer together; what it decides itself is what the protocol says about that API alone.
 //!
+//! A handler gets only what the sender may ask for: `api::rules` has checked the request, and adds the errors for the rest.
+//!
 //! Requests that change metadata go on to the controller as they are.
 use crate::api::{
     authorization::{Authorization, permission},
@@ -15,24 +17,31 @@ use wire::Text;
 pub(crate) mod add_offsets_to_txn;
 pub(crate) mod add_partitions_to_txn;
 pub(crate) mod add_raft_voter;
+pub(crate) mod alter_client_quotas;
 pub(crate) mod alter_configs;
 pub(crate) mod alter_partition_reassignments;
 pub(crate) mod alter_replica_log_dirs;
 pub(crate) mod alter_share_group_offsets;
+pub(crate) mod alter_user_scram_credentials;
 pub(crate) mod api_versions;
 mod by_topic;
 pub(crate) mod consumer_group_describe;
 pub(crate) mod consumer_group_heartbeat;
+pub(crate) mod create_acls;
+pub(crate) mod create_delegation_token;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
 mod current_leader;
+pub(crate) mod delete_acls;
 pub(crate) mod delete_groups;
 pub(crate) mod delete_records;
 pub(crate) mod delete_share_group_offsets;
 pub(crate) mod delete_topics;
+pub(crate) mod describe_acls;
 pub(crate) mod describe_client_quotas;
 pub(crate) mod describe_cluster;
 pub(crate) mod describe_configs;
+pub(crate) mod describe_delegation_token;
 pub(crate) mod describe_groups;
 pub(crate) mod describe_log_dirs;
 pub(crate) mod describe_producers;
@@ -43,6 +52,7 @@ pub(crate) mod describe_transactions;
 pub(crate) mod describe_user_scram_credentials;
 pub(crate) mod elect_leaders;
 pub(crate) mod end_txn;
+pub(crate) mod expire_delegation_token;
 pub(crate) mod fetch;
 pub(crate) mod find_coordinator;
 pub(crate) mod heartbeat;
@@ -62,6 +72,9 @@ pub(crate) mod offset_fetch;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
 pub(crate) mod remove_raft_voter;
+pub(crate) mod renew_delegation_token;
+pub(crate) mod sasl_authenticate;
+pub(crate) mod sasl_handshake;
 pub(crate) mod share_acknowledge;
 pub(crate) mod share_fetch;
 pub(crate) mod share_group_describe;
@@ -71,7 +84,6 @@ pub(crate) mod share_state;
 pub(crate) mod streams_group_describe;
 pub(crate) mod streams_group_heartbeat;
 pub(crate) mod streams_group_topology_description_update;
-pub(crate) mod switched_off;
 pub(crate) mod sync_group;
 mod transactional;
 pub(crate) mod txn_offset_commit;

@@ -1,10 +1,11 @@
-//! Calls a handler: decodes its request, and encodes its response.
+//! Calls a handler: decodes its request, applies its rule, and encodes its response.
 //!
 //! The generic functions here are compiled once for each API. So they only decode, call and encode, and leave the rest to
 //! functions that are not generic.
 use super::{
     error_codes::ErrorCodes,
     request::{Outcome, Part, Pending, Phase, Reply, RequestContext, Response, ResponseWithFiles},
+    rules::{self, Rule},
 };
 use crate::context::metrics::ShardCounters;
 use bytes::Bytes;
@@ -49,14 +50,24 @@ pub(super) fn alone<R, A>(
     handle: impl FnOnce(RequestContext, R) -> A + Send + 'static,
 ) -> Result<Invocation, Error>
 where
-    R: Request + Send + 'static,
+    R: Rule + Send + 'static,
     R::Response: ErrorCodes + Send,
     A: Future<Output: Into<ResponseWithFiles<R::Response>>> + Send + 'static,
 {
-    let request = decode::<R>(&context, body)?;
+    let mut request = decode::<R>(&context, body)?;
     let responder = Responder::new(&context, R::KEY);
     Ok(Invocation::Alone(Box::pin(async move {
-        let ResponseWithFiles { response, files } = handle(context, request).await.into();
+        if !R::IS_OPEN
+            && let Some(loading) = rules::loading(&context)
+        {
+            loading.await;
+        }
+        let admission = match rules::admit(&context, &mut request) {
+            Ok(admission) => admission,
+            Err(refusal) => return responder.encode(&refusal),
+        };
+        let ResponseWithFiles { mut response, files } = handle(context, request).await.into();
+        admission.finish(&mut response);
         fill(responder.encode(&response), files)
     })))
 }
@@ -68,11 +79,28 @@ pub(super) fn two_phase<R>(
     begin: impl FnOnce(&RequestContext, R) -> Phase<Outcome<R::Response>>,
 ) -> Result<Invocation, Error>
 where
-    R: Request,
+    R: Rule + 'static,
     R::Response: ErrorCodes + Send + 'static,
 {
-    let request = decode::<R>(context, body)?;
-    Ok(Invocation::InOrder(Responder::new(context, R::KEY).reply(begin(context, request))))
+    let mut request = decode::<R>(context, body)?;
+    let phase = match rules::admit(context, &mut request) {
+        Err(refusal) => Phase::Done(Outcome::Answer(refusal)),
+        Ok(admission) if !admission.has_work() => begin(context, request),
+        Ok(admission) => {
+            let phase = begin(context, request);
+            Phase::Later(Box::pin(async move {
+                let mut outcome = match phase {
+                    Phase::Done(outcome) => outcome,
+                    Phase::Later(pending) => pending.await,
+                };
+                if let Outcome::Answer(response) = &mut outcome {
+                    admission.finish(response);
+                }
+                outcome
+            }))
+        }
+    };
+    Ok(Invocation::InOrder(Responder::new(context, R::KEY).reply(phase)))
 }
 
 /// What a response needs of its request. It keeps none of the request's memory alive.

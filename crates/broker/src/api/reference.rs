@@ -12,11 +12,8 @@ const INTRODUCTION: &str = "\
 
 This page lists the APIs of Kafka's protocol that Mainstem serves, with their versions.
 
-The column *permission* names the ACL operation and resource type that an API needs in Kafka. **Mainstem has no authentication or
-authorization yet:** every client is `User:ANONYMOUS` and can use every API.
-
-The APIs of ACLs, delegation tokens, SASL and quotas are listed, although Mainstem lacks these
-features. They give Kafka's empty response or a final error: see [compatibility](../compatibility.md).
+The column *permission* names the operations and resource types that an API checks on a node with an authorizer.
+[ACLs](../security/acls.md) explains them, and says which one a request needs where that depends on its content.
 ";
 
 fn page() -> String {

@@ -1,6 +1,9 @@
 //! One request on its way: what its handler sees of it, and what the handler gives back.
 use crate::{
-    api::{authorization::Authorization, services::Services},
+    api::{
+        authorization::{Access, Authorization},
+        services::Services,
+    },
     context::{
         NodeContext,
         metrics::ShardCounters,
@@ -15,12 +18,13 @@ use parking_lot::Mutex;
 use protocol::{ApiKey, RequestHeader};
 use std::{
     future::Future,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     ops::RangeInclusive,
     pin::Pin,
     sync::{Arc, OnceLock},
 };
 use storage::FileRecords;
+use telemetry::audit::Actor;
 use wire::Text;
 
 /// What one handler serves.
@@ -56,6 +60,8 @@ pub(crate) struct ConnectionContext {
 pub(crate) struct RequestContext {
     pub connection: Arc<ConnectionContext>,
     pub header: RequestHeader,
+    /// The client of a request that a broker has forwarded in an Envelope.
+    pub forwarded_for: Option<Arc<(Principal, IpAddr)>>,
 }
 
 impl RequestContext {
@@ -68,7 +74,25 @@ impl RequestContext {
     }
 
     pub(crate) fn requester(&self) -> Requester<'_> {
-        Requester { principal: &self.connection.principal, address: self.connection.peer.ip() }
+        match self.forwarded_for.as_deref() {
+            Some((principal, address)) => Requester { principal, address: *address },
+            None => Requester { principal: &self.connection.principal, address: self.connection.peer.ip() },
+        }
+    }
+
+    /// What the requester may do now.
+    pub(crate) fn access(&self) -> Access<'_> {
+        Access::of(self)
+    }
+
+    /// The requester, as the audit log names it.
+    pub(crate) fn actor(&self) -> Actor<'_> {
+        let Requester { principal, address } = self.requester();
+        Actor { principal: principal.as_str(), address, listener: self.listener_name() }
+    }
+
+    pub(crate) fn api_name(&self) -> &'static str {
+        ApiKey::try_from(self.header.request_api_key).map_or("", ApiKey::name)
     }
 
     /// Has the controller decide on this request, and returns its response.

@@ -1,7 +1,7 @@
 //! The table of the APIs that a broker serves.
 //!
 //! It is the only such list: ApiVersions reads it, so what is advertised and what exists cannot differ. Adding an API is one
-//! line here and one file in `handlers`.
+//! line here, one file in `handlers`, and its rule in `rules`.
 use super::{
     handlers,
     invocation::{Error, Invocation, alone, decode, two_phase},
@@ -94,17 +94,17 @@ serve! {
         DescribeShareGroupOffsets => describe_share_group_offsets,
         AlterShareGroupOffsets => alter_share_group_offsets,
         DeleteShareGroupOffsets => delete_share_group_offsets,
-        SaslHandshake => switched_off::security::sasl_handshake,
-        DescribeAcls => switched_off::security::describe_acls,
-        CreateAcls => switched_off::security::create_acls,
-        DeleteAcls => switched_off::security::delete_acls,
-        SaslAuthenticate => switched_off::security::sasl_authenticate,
-        CreateDelegationToken => switched_off::security::create_delegation_token,
-        RenewDelegationToken => switched_off::security::renew_delegation_token,
-        ExpireDelegationToken => switched_off::security::expire_delegation_token,
-        DescribeDelegationToken => switched_off::security::describe_delegation_token,
-        AlterClientQuotas => switched_off::security::alter_client_quotas,
-        AlterUserScramCredentials => switched_off::security::alter_user_scram_credentials,
+        SaslHandshake => sasl_handshake,
+        DescribeAcls => describe_acls,
+        CreateAcls => create_acls,
+        DeleteAcls => delete_acls,
+        SaslAuthenticate => sasl_authenticate,
+        CreateDelegationToken => create_delegation_token,
+        RenewDelegationToken => renew_delegation_token,
+        ExpireDelegationToken => expire_delegation_token,
+        DescribeDelegationToken => describe_delegation_token,
+        AlterClientQuotas => alter_client_quotas,
+        AlterUserScramCredentials => alter_user_scram_credentials,
         AddPartitionsToTxn => add_partitions_to_txn,
         AddOffsetsToTxn => add_offsets_to_txn,
         EndTxn => end_txn,

@@ -16,7 +16,7 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use remote::{RemoteController, TopLevelError};
 use std::{
     any::Any,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use transport::Purpose;
@@ -63,12 +63,14 @@ impl ControllerClient {
         self.is_local()
     }
 
-    /// Has the controller in this process decide. Returns when the decision is committed.
+    /// Has the controller in this process decide. Returns when the decision is committed. Without a requester, the request is
+    /// this node's own.
     ///
     /// # Errors
     /// Also if another node leads the controllers.
     pub(crate) async fn commit<R>(
         &self,
+        requester: Option<Requester<'_>>,
         request: Arc<R>,
         version: i16,
         on_decision: OnDecision<R>,
@@ -84,7 +86,7 @@ impl ControllerClient {
             }
             Ok(Decision { records, reply: Box::new(reply) as AnyResponse })
         });
-        let CommittedDecision { offset, reply } = self.commit_any(version, decide).await?;
+        let CommittedDecision { offset, reply } = self.commit_any(requester, version, decide).await?;
         Ok(CommittedDecision {
             offset,
             reply: *reply.downcast().expect("it is the response to this request"),
@@ -93,13 +95,19 @@ impl ControllerClient {
 
     async fn commit_any(
         &self,
+        requester: Option<Requester<'_>>,
         version: i16,
         decide: AnyDecider,
     ) -> Result<CommittedDecision<AnyResponse>, Error> {
         let voter = self.voter().ok_or(Error::NotLeader { leader: None })?;
         let quorum =
             QuorumMembers::new(self.node.node_id, voter.members(), features::kraft_version(&self.node));
-        let settings = ControllerSettings { node: self.node.clone(), quorum };
+        let settings = ControllerSettings {
+            node: self.node.clone(),
+            quorum,
+            requester: requester.map(|requester| requester.principal.clone()),
+            tokens: OnceLock::new(),
+        };
         let seed = rand::random();
         let decide = move |image: &MetadataImage, sessions: &mut Sessions| {
             let mut random = StdRng::seed_from_u64(seed);
@@ -135,7 +143,7 @@ impl ControllerClient {
                 () = self.elected() => {}
             }
         }
-        self.commit(request, version, on_decision).await
+        self.commit(Some(requester), request, version, on_decision).await
     }
 
     /// Like [`Self::commit_for`], with a failure in the response. If this node decides, the decision is also applied here.
@@ -208,7 +216,7 @@ impl ControllerClient {
                 () = self.elected() => {}
             }
         }
-        self.commit(Arc::new(request), *R::VERSIONS.end(), None).await
+        self.commit(None, Arc::new(request), *R::VERSIONS.end(), None).await
     }
 
     /// Like [`Self::send`]. If this node decides, the decision is also applied here.

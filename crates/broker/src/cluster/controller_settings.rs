@@ -4,14 +4,18 @@ use crate::context::{
     NodeContext,
     config_view::{self, to_properties},
     internal_topics,
+    principal::Principal,
 };
 use ::metadata::{
     ConfigResource, ConfigResourceType, ConfigValues, VersionRange,
-    controller::{ConfigSchema, NewTopic, QuorumMembers, Settings, TopicDefaults},
+    controller::{ConfigSchema, NewTopic, QuorumMembers, Settings, TokenContext, TopicDefaults},
 };
-use config::{Properties, Scope, Target, policy::Notice};
+use config::{DelegationTokenConfig, Properties, Scope, Target, policy::Notice};
 use protocol::create_topics::response::CreatableTopicConfigs;
-use std::sync::Arc;
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use wire::Text;
 
 /// The settings of this node, as the controller reads them.
@@ -19,6 +23,10 @@ use wire::Text;
 pub(crate) struct ControllerSettings {
     pub node: Arc<NodeContext>,
     pub quorum: QuorumMembers,
+    /// The client whose request is decided.
+    pub requester: Option<Principal>,
+    /// Parsed when a decision needs them.
+    pub tokens: OnceLock<DelegationTokenConfig>,
 }
 
 impl ConfigSchema for ControllerSettings {
@@ -138,5 +146,17 @@ impl Settings for ControllerSettings {
 
     fn outdated_broker(&self) -> Option<base::NodeId> {
         self.node.outdated_broker()
+    }
+
+    fn delegation_tokens(&self) -> Option<TokenContext<'_>> {
+        let config = self.tokens.get_or_init(|| self.node.config.delegation_tokens());
+        let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
+        Some(TokenContext {
+            secret: config.secret()?,
+            max_lifetime_ms: millis(config.delegation_token_max_lifetime_ms),
+            renew_period_ms: millis(config.delegation_token_expiry_time_ms),
+            requester: self.requester.as_ref()?.as_str(),
+            now_ms: self.node.now_ms(),
+        })
     }
 }

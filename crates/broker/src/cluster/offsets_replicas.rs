@@ -6,11 +6,10 @@ use super::{balancer::view, controller_client::ControllerClient};
 use crate::context::{
     NodeContext,
     internal_topics::{OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC},
-    principal::{Principal, Requester},
 };
 use ::metadata::{MetadataImage, Topic};
 use balance::{Goal, Move};
-use std::{collections::BTreeSet, net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Each topic with the setting for its number of replicas.
@@ -87,9 +86,10 @@ fn missing_replicas(
 async fn request(controller: &ControllerClient, name: &str, moves: &[Move]) {
     let request =
         view::reassignments(moves.iter().map(|planned| (&planned.partition, Some(&planned.to[..]))));
-    let requester = Requester { principal: &Principal::anonymous(), address: Ipv4Addr::LOCALHOST.into() };
-    // Every controller has version 0, and it lets the replication factor change.
-    let response = controller.respond_to(requester, request, 0).await;
+    let response = match controller.send_and_apply(request).await {
+        Ok(response) => response,
+        Err(error) => return tracing::warn!(%error, "cannot add replicas to {name}"),
+    };
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let mut results = partitions.map(|partition| (partition.error_code, &partition.error_message));
     match results.find(|(code, _)| *code != 0).unwrap_or((response.error_code, &response.error_message)) {

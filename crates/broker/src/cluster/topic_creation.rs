@@ -21,6 +21,7 @@ use protocol::{
 };
 use quorum::CommittedDecision;
 use std::{sync::Arc, time::Duration};
+use transport::Purpose;
 use wire::Text;
 
 /// How long a client of Metadata or FindCoordinator waits for what it needs to be created.
@@ -58,7 +59,7 @@ impl TopicCreator {
                 }
             }
         };
-        let mut response = self.create(requester, request, version, Some(Box::new(remember))).await;
+        let mut response = self.create(Some(requester), request, version, Some(Box::new(remember))).await;
         let image = self.node.image();
         for topic in &mut response.topics {
             if topic.error_code == ErrorCode::TOPIC_ALREADY_EXISTS.0
@@ -75,10 +76,10 @@ impl TopicCreator {
         response
     }
 
-    /// Creates topics, and waits until they can be used here.
+    /// Creates topics, and waits until they can be used here. Without a requester, this node asks in its own name.
     pub(crate) async fn create(
         &self,
-        requester: Requester<'_>,
+        requester: Option<Requester<'_>>,
         request: CreateTopicsRequest,
         version: i16,
         on_decision: OnDecision<CreateTopicsRequest>,
@@ -86,8 +87,12 @@ impl TopicCreator {
         let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
         let request = Arc::new(request);
         let created = async {
-            let CommittedDecision { offset, reply } =
-                self.controller.commit_for(requester, request.clone(), version, on_decision).await?;
+            let CommittedDecision { offset, reply } = match requester {
+                Some(requester) => {
+                    self.controller.commit_for(requester, request.clone(), version, on_decision).await?
+                }
+                None => self.controller.send(Purpose::Control, CreateTopicsRequest::clone(&request)).await?,
+            };
             self.node.wait_until_applied(offset).await;
             if offset == Offset::NONE && !request.validate_only {
                 // The controller of another node may answer before this broker knows the topics.
@@ -113,16 +118,16 @@ impl TopicCreator {
     }
 
     /// Creates an internal topic unless it exists. The caller finds out from the metadata whether that has worked.
-    pub(crate) async fn create_internal(&self, requester: Requester<'_>, name: &'static str) {
+    pub(crate) async fn create_internal(&self, name: &'static str) {
         if self.node.image().topic_id(name).is_none() {
-            self.create_missing(requester, &[Text::from_static(name)]).await;
+            self.create_missing(None, &[Text::from_static(name)]).await;
         }
     }
 
     /// Creates topics that a request needs. Names those that could not be, and why.
     pub(crate) async fn create_missing(
         &self,
-        requester: Requester<'_>,
+        requester: Option<Requester<'_>>,
         names: &[Text],
     ) -> Vec<(Text, ErrorCode)> {
         let brokers = self.node.image().brokers().count();

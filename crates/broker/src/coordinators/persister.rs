@@ -11,7 +11,6 @@ use crate::{
         NodeContext,
         error_message::error_message,
         internal_topics::{SHARE_TOPIC, coordinator_of},
-        principal::{Principal, Requester},
     },
 };
 use base::NodeId;
@@ -23,7 +22,7 @@ use group::{
     },
 };
 use protocol::ErrorCode;
-use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 use wire::Text;
 
@@ -114,9 +113,7 @@ impl Persister {
             if operations.iter().all(|(_, operation)| *operation == Operation::Summarize) {
                 return vec![Ok(ShareState::default()); operations.len()];
             }
-            let principal = Principal::anonymous();
-            let requester = Requester { principal: &principal, address: Ipv4Addr::LOCALHOST.into() };
-            self.topic_creator.create_internal(requester, SHARE_TOPIC).await;
+            self.topic_creator.create_internal(SHARE_TOPIC).await;
         }
         let (deadline, mut backoff) = (Instant::now() + self.timeout, FIRST_BACKOFF);
         let mut pending: Vec<usize> = (0..operations.len()).collect();

@@ -24,6 +24,7 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
     let mut every =
         |delay, period, job: Job| tasks.extend(every(&node.host.threads, storage, delay, period, job));
     every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |storage| storage.maintain(unix_ms()));
+    every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |_| telemetry::audit::flush());
     every(delay, log.log_retention_check_interval_ms, |storage| {
         let removed = storage.apply_retention(unix_ms());
         if removed > 0 {

@@ -18,10 +18,13 @@ use crate::{
         other_brokers::OtherBrokers,
         outdated_brokers,
         producer_ids::ProducerIds,
+        token_expiry,
         topic_creation::TopicCreator,
     },
     context::{
-        NodeContext, config_view,
+        NodeContext,
+        access_control::AccessControl,
+        config_view,
         error::{FatalError, StartError},
         limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory, machine_memory},
     },
@@ -115,6 +118,7 @@ impl Broker {
         }
         let for_controllers = bind(&host, &config, true)?;
         check_features(&config)?;
+        let access_control = AccessControl::of(&config)?;
         let admin = AdminPort::open(&host, &config)?;
         let storage = Arc::new(open_storage(&host, &config, &admin).await?);
         let identity = storage.meta_properties().expect("the folders are formatted");
@@ -130,7 +134,7 @@ impl Broker {
         let names: Vec<_> = all.map(|(listener, _)| Text::from(listener.name.clone())).collect();
         let advertised = advertised(&host, &config, &bound);
         let cluster_id = Text::from(identity.cluster_id.clone());
-        let node = Arc::new(NodeContext::new(host, config, cluster_id, names, source.feed()));
+        let node = Arc::new(NodeContext::new(host, config, cluster_id, names, source.feed(), access_control));
         let flushes = node.metrics.flushes.clone();
         storage.on_flush(move |took| flushes.lock().record_duration(took));
         let request_memory = node.config.network.queued_max_request_bytes;
@@ -155,6 +159,8 @@ impl Broker {
         // The other controllers are answered from now on: without them there may be no leader.
         broker.serve(bound.len(), for_controllers)?;
         broker.source.ready().await?;
+        // Without a voter there is no listener yet, and the broker catches up before it opens one.
+        node.access_control.iter().for_each(AccessControl::set_loaded);
         let controller = &broker.services.controller;
         if controller.voter().is_none() {
             features::wait_for_bootstrap(&node).await;
@@ -330,7 +336,8 @@ impl Broker {
         self.tasks.extend(leader_tasks.spawn());
         self.tasks.push(tokio::spawn(cleaning.clone().run(node.clone(), self.services.lease.clone())));
         balancer::warn_about_marks_in_file(node);
-        if controller.voter().is_some() {
+        if let Some(voter) = controller.voter() {
+            self.tasks.push(tokio::spawn(token_expiry::run(node.clone(), voter.clone())));
             self.tasks.push(tokio::spawn(balancer::run(node.clone(), controller.clone())));
         }
         if node.config.node.process_roles.broker {

@@ -36,6 +36,7 @@ pub(crate) async fn text(services: &Services) -> String {
     transactions::write(services, &mut encoder);
     groups::write(services, &mut encoder).await;
     share::write(services, &mut encoder).await;
+    telemetry::audit::collect(&mut encoder);
     collect_process(&mut encoder);
     encoder.into_text()
 }

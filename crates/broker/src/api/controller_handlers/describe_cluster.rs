@@ -37,6 +37,9 @@ pub(super) fn handle(context: &RequestContext, request: &DescribeClusterRequest)
         cluster_id: context.node().cluster_id.clone(),
         controller_id: quorum.leader.map_or(-1, |id| id.0),
         brokers: controllers.collect(),
+        cluster_authorized_operations: context
+            .access()
+            .cluster_operations_if(request.include_cluster_authorized_operations),
         ..Default::default()
     }
 }

@@ -1,29 +1,37 @@
 //! Envelope (key 58, v0): a client's request that a broker forwards (KIP-590), or a message of another controller.
 //!
-//! Errors: INVALID_REQUEST for what cannot be read or is not forwarded, UNSUPPORTED_VERSION. NOT_CONTROLLER tells the broker to look for
+//! The sender needs ClusterAction. A forwarded request then needs its own permissions, for the client that the Envelope names.
+//!
+//! Errors: CLUSTER_AUTHORIZATION_FAILED, PRINCIPAL_DESERIALIZATION_FAILURE, INVALID_REQUEST for what cannot be read or is not forwarded, UNSUPPORTED_VERSION. NOT_CONTROLLER tells the broker to look for
 //! the leader. All other errors are in the response inside.
-use super::{DECIDED, decide, decide_forwarded, raft_voters, voter};
+use super::{DECIDED, decide_forwarded, raft_voters, voter};
 use crate::{
-    api::{handlers::describe_quorum, request::RequestContext},
+    api::{
+        handlers::describe_quorum,
+        request::RequestContext,
+        rules::{self, Rule},
+    },
     cluster::controller_network::{self, SOFTWARE},
+    context::principal::Principal,
 };
-use ::metadata::controller::Decide;
 use bytes::Bytes;
 use protocol::{
     ApiKey, EnvelopeRequest, EnvelopeResponse, ErrorCode, Message, RequestHeader, Response,
-    read_request_header,
+    principal::DefaultPrincipalData, read_request_header,
 };
+use std::{net::IpAddr, sync::Arc};
 use wire::Reader;
 
 /// Bytes before a response that say how long it is.
 const LENGTH: usize = 4;
+const PRINCIPAL_VERSION: i16 = 0;
 /// Forwarded requests that concern the quorum, and not the metadata.
 const FOR_QUORUM: [ApiKey; 3] = [ApiKey::DescribeQuorum, ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter];
 
 pub(super) async fn handle(context: &RequestContext, request: EnvelopeRequest) -> EnvelopeResponse {
     let answered = match controller_network::unwrap(&request.request_data) {
         Some(message) => from_controller(context, message).await,
-        None => forwarded(context, request.request_data).await,
+        None => forwarded(context, request).await,
     };
     match answered {
         Ok(response) => EnvelopeResponse { response_data: Some(response), error_code: ErrorCode::NONE.0 },
@@ -46,8 +54,9 @@ async fn from_controller(context: &RequestContext, message: Bytes) -> Result<Byt
     })
 }
 
-async fn forwarded(context: &RequestContext, request: Bytes) -> Result<Bytes, ErrorCode> {
-    let mut reader = Reader::new(request);
+async fn forwarded(envelope: &RequestContext, request: EnvelopeRequest) -> Result<Bytes, ErrorCode> {
+    let client = (principal(request.request_principal)?, address(&request.client_host_address)?);
+    let mut reader = Reader::new(request.request_data);
     let (key, header) = read_request_header(&mut reader).map_err(|_| ErrorCode::INVALID_REQUEST)?;
     if !DECIDED.contains(&key) && !FOR_QUORUM.contains(&key) {
         return Err(ErrorCode::INVALID_REQUEST);
@@ -55,38 +64,62 @@ async fn forwarded(context: &RequestContext, request: Bytes) -> Result<Bytes, Er
     if !key.stable_versions().contains(&header.request_api_version) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    if !voter(context).is_leader() {
+    if !voter(envelope).is_leader() {
         return Err(ErrorCode::NOT_CONTROLLER);
     }
-    let version = header.request_api_version;
+    let context = &RequestContext {
+        connection: envelope.connection.clone(),
+        header,
+        forwarded_for: Some(Arc::new(client)),
+    };
+    if let Some(loading) = rules::loading(context) {
+        loading.await;
+    }
     match key {
         ApiKey::DescribeQuorum => {
-            encode(&header, &describe_quorum::describe(voter(context), decode(reader, version)?, version))
+            answer(context, reader, async |request| {
+                describe_quorum::describe(voter(context), request, context.version())
+            })
+            .await
         }
-        ApiKey::AddRaftVoter => encode(&header, &raft_voters::add(context, decode(reader, version)?).await),
+        ApiKey::AddRaftVoter => {
+            answer(context, reader, async |request| raft_voters::add(context, request).await).await
+        }
         ApiKey::RemoveRaftVoter => {
-            encode(&header, &raft_voters::remove(context, decode(reader, version)?).await)
+            answer(context, reader, async |request| raft_voters::remove(context, request).await).await
         }
-        _ => decide_forwarded(context, key, &header, reader).await,
+        _ => decide_forwarded(context, key, reader).await,
     }
 }
 
-fn decode<R: Message>(mut body: Reader, version: i16) -> Result<R, ErrorCode> {
-    R::decode(&mut body, version).map_err(|_| ErrorCode::INVALID_REQUEST)
+/// Reads the principal of the client, which follows its version.
+fn principal(bytes: Option<Bytes>) -> Result<Principal, ErrorCode> {
+    let bytes = bytes.filter(|bytes| bytes.starts_with(&PRINCIPAL_VERSION.to_be_bytes()));
+    let data = bytes.and_then(|bytes| {
+        DefaultPrincipalData::decode(&mut Reader::new(bytes.slice(2..)), PRINCIPAL_VERSION).ok()
+    });
+    data.map(Principal::from).ok_or(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE)
 }
 
-pub(super) async fn answer<R>(
+fn address(octets: &[u8]) -> Result<IpAddr, ErrorCode> {
+    let v4 = <[u8; 4]>::try_from(octets).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from)).map_err(|_| ErrorCode::INVALID_REQUEST)
+}
+
+/// Applies the rule of the forwarded request to its client, and runs the handler.
+pub(super) async fn answer<R: Rule>(
     context: &RequestContext,
-    header: &RequestHeader,
-    body: Reader,
-) -> Result<Bytes, ErrorCode>
-where
-    R: Decide + Send + Sync + 'static,
-    R::Response: Send + 'static,
-{
-    let version = header.request_api_version;
-    let request: R = decode(body, version)?;
-    encode(header, &decide(context, version, request).await)
+    mut body: Reader,
+    handle: impl AsyncFnOnce(R) -> R::Response,
+) -> Result<Bytes, ErrorCode> {
+    let mut request = R::decode(&mut body, context.version()).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    let admission = match rules::admit(context, &mut request) {
+        Ok(admission) => admission,
+        Err(refusal) => return encode(&context.header, &refusal),
+    };
+    let mut response = handle(request).await;
+    admission.finish(&mut response);
+    encode(&context.header, &response)
 }
 
 fn encode<R: Response>(header: &RequestHeader, response: &R) -> Result<Bytes, ErrorCode> {

@@ -139,7 +139,8 @@ async fn a_broker_forwards_requests_of_its_clients() {
     let mut wire = server.connect_to_controller();
     let mut forward = |request: Bytes| {
         let client_host_address = Bytes::from_static(&[127, 0, 0, 1]);
-        wire.ask(0, &EnvelopeRequest { request_data: request, request_principal: None, client_host_address })
+        let request_principal = Some(Bytes::from_static(b"\0\0\x05User\x02a\0\0"));
+        wire.ask(0, &EnvelopeRequest { request_data: request, request_principal, client_host_address })
     };
     let topic = CreatableTopic {
         name: Text::from_static("forwarded"),

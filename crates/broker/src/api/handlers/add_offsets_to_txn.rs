@@ -34,7 +34,7 @@ pub(crate) async fn handle(
 
 async fn add(context: &RequestContext, request: AddOffsetsToTxnRequest) -> Result<(), ErrorCode> {
     let services = context.services();
-    services.topic_creator.create_internal(context.requester(), OFFSETS_TOPIC).await;
+    services.topic_creator.create_internal(OFFSETS_TOPIC).await;
     let index = partition_of(&context.node().image(), OFFSETS_TOPIC, &request.group_id);
     let mut partitions = Partitions::default();
     partitions.insert(&Text::from_static(OFFSETS_TOPIC), index.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?);

@@ -32,7 +32,7 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 };
 
 const FENCED_FROM_VERSION: i16 = 2;
-const BROKERS_FROM_VERSION: i16 = 4;
+pub(crate) const BROKERS_FROM_VERSION: i16 = 4;
 
 pub(crate) async fn handle(
     context: &RequestContext,

@@ -20,7 +20,7 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ConsumerGroupDescribe,
     versions: 0..=1,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group)]),
+    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
 };
 
 const CLASSIC_MEMBER: i8 = 0;
@@ -34,14 +34,17 @@ pub(crate) async fn handle(
     for group_id in request.group_ids {
         let group = match describe(context, GroupId(group_id.clone())).await {
             Ok(description) => DescribedGroup {
-                group_id,
                 group_state: Text::from_static(description.state.name()),
                 group_epoch: description.group_epoch,
                 assignment_epoch: description.assignment_epoch,
                 assignor_name: Text::from_static(description.assignor),
                 members: description.members.into_iter().map(member).collect(),
-                authorized_operations: ResourceType::Group
-                    .operations_if(request.include_authorized_operations),
+                authorized_operations: context.access().operations_if(
+                    request.include_authorized_operations,
+                    ResourceType::Group,
+                    &group_id,
+                ),
+                group_id,
                 ..Default::default()
             },
             Err((code, message)) => DescribedGroup {

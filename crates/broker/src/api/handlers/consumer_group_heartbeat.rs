@@ -9,7 +9,7 @@ use super::*;
 use crate::context::error_message::error_message;
 use group::{
     Failure, GroupType, InstanceId, MemberId,
-    consumer::{Heartbeat, HeartbeatReply, check_pattern},
+    consumer::{Heartbeat, HeartbeatReply, RestrictedHeartbeat, TopicFilter, check_pattern},
 };
 use protocol::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
@@ -82,7 +82,12 @@ async fn heartbeat(
         assignor: request.server_assignor,
         owned,
     };
-    context.services().groups.execute(&heartbeat.group_id.clone(), heartbeat).await
+    let (groups, group_id) = (&context.services().groups, heartbeat.group_id.clone());
+    let filter = context.access().describable_topics().map(TopicFilter::new);
+    match filter {
+        Some(filter) => groups.execute(&group_id, RestrictedHeartbeat(heartbeat, filter)).await,
+        None => groups.execute(&group_id, heartbeat).await,
+    }
 }
 
 fn assignment(topics: Vec<(TopicId, Vec<i32>)>) -> Assignment {

@@ -11,13 +11,17 @@ use protocol::{CreateTopicsRequest, CreateTopicsResponse};
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::CreateTopics,
     versions: 2..=7,
-    authorization: Authorization::AnyOf(&[permission!(Create on Cluster), permission!(Create on Topic)]),
+    authorization: Authorization::ByRequest(&[
+        permission!(Create on Cluster),
+        permission!(Create on Topic),
+        permission!(DescribeConfigs on Topic),
+    ]),
 };
 
 pub(crate) async fn handle(context: &RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let (creator, version) = (&context.services().topic_creator, context.version());
     match request.validate_only {
-        true => creator.create(context.requester(), request, version, None).await,
+        true => creator.create(Some(context.requester()), request, version, None).await,
         false => creator.create_for(context.requester(), context.client_id(), request, version).await,
     }
 }

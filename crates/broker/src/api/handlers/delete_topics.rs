@@ -9,7 +9,11 @@ use protocol::{DeleteTopicsRequest, DeleteTopicsResponse};
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::DeleteTopics,
     versions: 1..=6,
-    authorization: Authorization::AllOf(&[permission!(Delete on Topic)]),
+    authorization: Authorization::ByRequest(&[
+        permission!(Delete on Cluster),
+        permission!(Delete on Topic),
+        permission!(Describe on Topic),
+    ]),
 };
 
 pub(crate) async fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> DeleteTopicsResponse {

@@ -4,7 +4,6 @@
 //! Errors: MISMATCHED_ENDPOINT_TYPE for controllers, which are asked on their own listener;
 //! UNSUPPORTED_ENDPOINT_TYPE.
 use super::*;
-use crate::api::authorization::ResourceType;
 use protocol::{
     DescribeClusterRequest, DescribeClusterResponse, describe_cluster::response::DescribeClusterBroker,
 };
@@ -50,8 +49,9 @@ pub(crate) async fn handle(
         cluster_id: node.cluster_id.clone(),
         controller_id: node.node_id.0,
         brokers,
-        cluster_authorized_operations: ResourceType::Cluster
-            .operations_if(request.include_cluster_authorized_operations),
+        cluster_authorized_operations: context
+            .access()
+            .cluster_operations_if(request.include_cluster_authorized_operations),
         ..Default::default()
     }
 }

@@ -33,7 +33,8 @@ pub(crate) async fn handle(
                 Err(error) => failed(context, group_id, &error),
             };
         let asked = request.include_authorized_operations && described.error_code == 0;
-        let authorized_operations = ResourceType::Group.operations_if(asked);
+        let authorized_operations =
+            context.access().operations_if(asked, ResourceType::Group, &described.group_id);
         groups.push(DescribedGroup { authorized_operations, ..described });
     }
     DescribeGroupsResponse { groups, ..Default::default() }

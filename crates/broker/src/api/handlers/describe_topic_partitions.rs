@@ -1,6 +1,6 @@
 //! DescribeTopicPartitions (key 75, v0): topics and partitions page by page, in order of name (KIP-966).
 //!
-//! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION. A cursor that names a topic
+//! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED. A cursor that names a topic
 //! which was not asked for, or a negative partition, is INVALID_REQUEST for every topic.
 use super::*;
 use crate::{api::authorization::ResourceType, context::internal_topics};
@@ -42,11 +42,27 @@ pub(crate) async fn handle(
     }
     let (first_topic, first_partition) =
         request.cursor.map_or((Text::default(), 0), |cursor| (cursor.topic_name, cursor.partition_index));
+    let (access, permission) = (context.access(), permission!(Describe on Topic));
+    let mut refused = Vec::new();
+    names.retain(|name| {
+        access.require(permission, name).map_err(|code| refused.push(unknown(name.clone(), code))).is_ok()
+    });
     let names: Box<dyn Iterator<Item = Text>> = match all {
-        true => Box::new(image.topics_from(&first_topic).map(|topic| topic.name.clone())),
+        true => Box::new(
+            image
+                .topics_from(&first_topic)
+                .map(|topic| topic.name.clone())
+                .filter(|name| access.has(permission, name)),
+        ),
         false => Box::new(names.into_iter()),
     };
-    page(&image, context.listener_name(), names, (&first_topic, first_partition), limit)
+    let mut response = page(&image, context.listener_name(), names, (&first_topic, first_partition), limit);
+    for topic in response.topics.iter_mut().filter(|topic| topic.error_code == ErrorCode::NONE.0) {
+        let name = topic.name.as_deref().unwrap_or_default();
+        topic.topic_authorized_operations = access.operations_if(true, ResourceType::Topic, name);
+    }
+    response.topics.extend(refused);
+    response
 }
 
 fn page(
@@ -107,7 +123,6 @@ fn described(
         topic_id: topic.id.0,
         is_internal: internal_topics::is_internal(&topic.name),
         partitions,
-        topic_authorized_operations: ResourceType::Topic.operations(),
         ..Default::default()
     }
 }

@@ -12,7 +12,10 @@ use txn::Transaction;
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::DescribeTransactions,
     versions: 0..=0,
-    authorization: Authorization::AllOf(&[permission!(Describe on TransactionalId)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Describe on TransactionalId),
+        permission!(Describe on Topic),
+    ]),
 };
 
 pub(crate) async fn handle(

@@ -1,7 +1,5 @@
 //! DescribeUserScramCredentials (key 50, v0): which SCRAM credentials users have, without the secrets (KIP-554).
 //!
-//! Nobody can log in with them yet. They come from Kafka's metadata, or from formatting with `--add-scram`.
-//!
 //! Errors, for each named user: RESOURCE_NOT_FOUND, DUPLICATE_RESOURCE.
 use super::*;
 use protocol::{

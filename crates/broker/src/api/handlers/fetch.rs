@@ -6,7 +6,7 @@
 //! Errors for the request: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH,
 //! FETCH_SESSION_TOPIC_ID_ERROR. For a partition: OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION,
 //! UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, KAFKA_STORAGE_ERROR,
-//! CORRUPT_MESSAGE.
+//! CORRUPT_MESSAGE, TOPIC_AUTHORIZATION_FAILED.
 //!
 //! The answer is held until there are `min_bytes` or `max_wait_ms` has passed; any partition with an error lets it go
 //! at once, and so does one with records in a segment before the last: more follows there than one read can tell.
@@ -26,7 +26,7 @@ use crate::{
     api::request::ResponseWithFiles,
     partitions::{
         fetch_sessions::{
-            Error as SessionError, Interest, LastResponse, PartitionKey, PartitionResponse,
+            AdmittedFetch, Error as SessionError, Interest, LastResponse, PartitionKey, PartitionResponse,
             Request as SessionRequest, TopicKey,
         },
         topics::Topic,
@@ -40,7 +40,7 @@ use protocol::{
     fetch::response::{FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData},
 };
 use replication::InSyncReplica;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::Fetch,
@@ -80,6 +80,7 @@ pub(crate) async fn handle(
         }
     };
     let registration = services.fetch_sessions.lock().registration(&admitted);
+    let limits = Limits { topic_access: topic_access(context, &admitted, &limits), ..limits };
     let mut fetch = Arc::new(Fetch { context: context.clone(), admitted, limits: Arc::new(limits) });
     let parts = match registration {
         Some(registration) => {
@@ -109,6 +110,29 @@ struct Limits {
     from_any_replica: bool,
     /// Where the consumer is, if that matters.
     rack: Option<Text>,
+    /// For each topic of a consumer, whether it may read it. `None` if the fetcher may read all topics.
+    topic_access: Option<BTreeMap<TopicKey, Result<(), ErrorCode>>>,
+}
+
+/// Checks all topics of the session in each fetch, so that a session does not outlast an ACL. The rule of Fetch has checked a follower.
+fn topic_access(
+    context: &RequestContext,
+    admitted: &AdmittedFetch,
+    limits: &Limits,
+) -> Option<BTreeMap<TopicKey, Result<(), ErrorCode>>> {
+    context.node().access_control.as_ref().filter(|_| limits.follower.is_none())?;
+    let (access, read) = (context.access(), permission!(Read on Topic));
+    let mut topics = BTreeMap::new();
+    for (PartitionKey { topic, .. }, _) in &admitted.wanted {
+        if !topics.contains_key(topic) {
+            let allowed = match topic {
+                TopicKey::Name(name) => access.require(read, name),
+                TopicKey::Id(id) => access.require_by_id(read, *id),
+            };
+            topics.insert(topic.clone(), allowed);
+        }
+    }
+    Some(topics)
 }
 
 /// A broker that fetches to follow.
@@ -120,20 +144,22 @@ struct Follower {
     request: u64,
 }
 
+/// Returns the broker that the sender claims to be. A follower sends its node id. Consumers send -1, and tools for debugging -2.
+pub(crate) fn follower(context: &RequestContext, request: &FetchRequest) -> Option<InSyncReplica> {
+    let (id, epoch) = match context.version() {
+        REPLICA_STATE_FROM_VERSION.. => {
+            (request.replica_state.replica_id, BrokerEpoch(request.replica_state.replica_epoch))
+        }
+        _ => (request.replica_id, BrokerEpoch::NONE),
+    };
+    (id >= 0).then_some(InSyncReplica { broker: NodeId(id), epoch })
+}
+
 impl Follower {
-    /// A follower sends its node id. Consumers send -1, and tools for debugging -2.
     fn of(context: &RequestContext, request: &FetchRequest) -> Option<Self> {
-        let (id, epoch) = match context.version() {
-            REPLICA_STATE_FROM_VERSION.. => {
-                (request.replica_state.replica_id, BrokerEpoch(request.replica_state.replica_epoch))
-            }
-            _ => (request.replica_id, BrokerEpoch::NONE),
-        };
-        let replica = InSyncReplica { broker: NodeId(id), epoch };
-        (id >= 0).then(|| {
-            let request = context.services().replication.note_fetch(replica.broker);
-            Self { replica, image: context.node().image(), request }
-        })
+        let replica = follower(context, request)?;
+        let request = context.services().replication.note_fetch(replica.broker);
+        Some(Self { replica, image: context.node().image(), request })
     }
 }
 
@@ -154,6 +180,7 @@ impl Limits {
             follower,
             from_any_replica,
             rack: (knows_racks && !request.rack_id.is_empty()).then(|| request.rack_id.clone()),
+            topic_access: Some(BTreeMap::new()),
         }
     }
 }

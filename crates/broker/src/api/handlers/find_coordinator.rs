@@ -19,13 +19,13 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     ]),
 };
 
-const SEVERAL_KEYS_FROM_VERSION: i16 = 4;
+pub(crate) const SEVERAL_KEYS_FROM_VERSION: i16 = 4;
 const SHARE_GROUPS_FROM_VERSION: i16 = 6;
 
-mod key_type {
-    pub(super) const GROUP: i8 = 0;
-    pub(super) const TRANSACTION: i8 = 1;
-    pub(super) const SHARE: i8 = 2;
+pub(crate) mod key_type {
+    pub(crate) const GROUP: i8 = 0;
+    pub(crate) const TRANSACTION: i8 = 1;
+    pub(crate) const SHARE: i8 = 2;
 }
 
 pub(crate) async fn handle(
@@ -41,7 +41,7 @@ pub(crate) async fn handle(
     let has_several = context.version() >= SEVERAL_KEYS_FROM_VERSION;
     let keys = if has_several { request.coordinator_keys } else { vec![request.key] };
     if let Some(topic) = topic.filter(|topic| keys.iter().any(|key| refusal(context, topic, key).is_none())) {
-        context.services().topic_creator.create_internal(context.requester(), topic).await;
+        context.services().topic_creator.create_internal(topic).await;
     }
     let mut coordinators: Vec<_> = keys.into_iter().map(|key| find(context, topic, key)).collect();
     if has_several {

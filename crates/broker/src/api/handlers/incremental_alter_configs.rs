@@ -20,6 +20,7 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
         permission!(AlterConfigs on Topic),
         permission!(AlterConfigs on Group),
         permission!(AlterConfigs on Cluster),
+        permission!(ClusterAction on Cluster),
     ]),
 };
 

@@ -4,7 +4,7 @@
 //! offline replicas; v7 leader epoch; v8 authorised operations; v9 flexible; v10 topic ids in the answer; v11
 //! without the cluster's operations; v12 topics by id; v13 an error for the whole answer (KIP-1102).
 //! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INVALID_TOPIC_EXCEPTION,
-//! INVALID_REQUEST, and those of an automatic creation; for a partition LEADER_NOT_AVAILABLE,
+//! INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED, and those of an automatic creation; for a partition LEADER_NOT_AVAILABLE,
 //! LISTENER_NOT_FOUND.
 //!
 //! The endpoints are those of the listener that was asked. A broker that is cut off from its cluster names other leaders in its own place
@@ -13,7 +13,13 @@
 //! A topic that is created because of the question is in the answer, ready to use. Kafka answers
 //! UNKNOWN_TOPIC_OR_PARTITION first and has the topic a moment later, which costs its clients a second question.
 use super::*;
-use crate::{api::authorization::ResourceType, context::internal_topics};
+use crate::{
+    api::{
+        audit::ChangeLog,
+        authorization::{Access, ResourceType},
+    },
+    context::internal_topics,
+};
 use ::metadata::{MetadataImage, Topic};
 use protocol::{
     MetadataRequest, MetadataResponse,
@@ -55,12 +61,16 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
     match wanted {
         RequestedTopics::All => {
             let image = context.node().image();
-            topics.extend(image.topics().map(|topic| describe(context, &image, topic)));
+            let access = context.access();
+            let visible =
+                image.topics().filter(|topic| access.has(permission!(Describe on Topic), &topic.name));
+            topics.extend(visible.map(|topic| describe(context, &image, topic)));
         }
         RequestedTopics::Named(mut named) => {
             // A topic is described once, however often it is named.
             let mut seen = HashSet::new();
             named.retain(|topic| seen.insert((topic.name.clone(), topic.topic_id)));
+            let refused = take_hidden(&context.access(), &mut named);
             let missing = missing_names(context, &named);
             if request.allow_auto_topic_creation && !missing.is_empty() {
                 topics.extend(create(context, &missing).await);
@@ -70,11 +80,18 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
             let left =
                 named.iter().filter(|topic| topic.name.as_ref().is_none_or(|name| !answered.contains(name)));
             topics.extend(left.map(|topic| find(context, &image, topic)));
+            topics.extend(refused);
         }
     }
     if request.include_topic_authorized_operations {
-        for topic in topics.iter_mut().filter(|topic| topic.error_code == ErrorCode::NONE.0) {
-            topic.topic_authorized_operations = ResourceType::Topic.operations();
+        // Also for a topic that does not exist, so that a client can learn its rights before it creates one.
+        let access = context.access();
+        for topic in
+            topics.iter_mut().filter(|topic| topic.error_code != ErrorCode::TOPIC_AUTHORIZATION_FAILED.0)
+        {
+            if let Some(name) = &topic.name {
+                topic.topic_authorized_operations = access.operations_if(true, ResourceType::Topic, name);
+            }
         }
     }
     let asked = request.include_cluster_authorized_operations && (8..=10).contains(&version);
@@ -89,9 +106,34 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
         cluster_id: Some(context.node().cluster_id.clone()),
         controller_id,
         topics,
-        cluster_authorized_operations: ResourceType::Cluster.operations_if(asked),
+        cluster_authorized_operations: context.access().cluster_operations_if(asked),
         ..Default::default()
     }
+}
+
+/// Takes out the topics that the sender may not describe, and answers for them. The answer has no more than the question had.
+fn take_hidden(access: &Access<'_>, named: &mut Vec<MetadataRequestTopic>) -> Vec<MetadataResponseTopic> {
+    let (describe, has_ids) =
+        (permission!(Describe on Topic), access.context.version() >= TOPIC_IDS_FROM_VERSION);
+    let mut refused = Vec::new();
+    named.retain(|topic| {
+        let id = TopicId(topic.topic_id);
+        let allowed = match &topic.name {
+            Some(name) if id.is_none() => access.require(describe, name),
+            _ if has_ids && !id.is_none() => access.require_by_id(describe, id),
+            // It names nothing that `find` would look up.
+            _ => Ok(()),
+        };
+        let name = topic.name.clone().filter(|_| id.is_none());
+        let refuse = |code: ErrorCode| MetadataResponseTopic {
+            error_code: code.0,
+            name,
+            topic_id: id.0,
+            ..Default::default()
+        };
+        allowed.map_err(|code| refused.push(refuse(code))).is_ok()
+    });
+    refused
 }
 
 /// Topics asked for by name that do not exist and might be created.
@@ -102,6 +144,7 @@ fn missing_names(context: &RequestContext, named: &[MetadataRequestTopic]) -> Ve
     let image = context.node().image();
     let mut missing: Vec<Text> = named
         .iter()
+        .filter(|topic| TopicId(topic.topic_id).is_none())
         .filter_map(|topic| topic.name.clone())
         .filter(|name| image.topic_id(name).is_none())
         .collect();
@@ -112,7 +155,23 @@ fn missing_names(context: &RequestContext, named: &[MetadataRequestTopic]) -> Ve
 
 /// Creates what is missing. Answers for the topics that are not there now.
 async fn create(context: &RequestContext, missing: &[Text]) -> Vec<MetadataResponseTopic> {
-    let failed = context.services().topic_creator.create_missing(context.requester(), missing).await;
+    let (mut allowed, mut failed) = (Vec::new(), Vec::new());
+    {
+        let access = context.access();
+        for name in missing {
+            match access.require_creation(name) {
+                Ok(()) => allowed.push(name.clone()),
+                Err(code) => failed.push((name.clone(), code)),
+            }
+        }
+    }
+    if !allowed.is_empty() {
+        let mut log = ChangeLog::of_automatic_creation(context, &allowed);
+        let not_created =
+            context.services().topic_creator.create_missing(Some(context.requester()), &allowed).await;
+        log.set_creation_results(&not_created);
+        failed.extend(not_created);
+    }
     failed
         .into_iter()
         .map(|(name, code)| {

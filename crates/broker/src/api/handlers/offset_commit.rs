@@ -27,7 +27,7 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Read on Group), permission!(Read on Topic)]),
 };
 
-const TOPIC_IDS_FROM_VERSION: i16 = 10;
+pub(crate) const TOPIC_IDS_FROM_VERSION: i16 = 10;
 /// Before this version a commit has no member epoch, and one to a group that does not exist is ILLEGAL_GENERATION.
 const MEMBER_EPOCH_FROM_VERSION: i16 = 9;
 

@@ -6,7 +6,7 @@
 //! Errors: INVALID_REQUIRED_ACKS, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER,
 //! INVALID_TOPIC_EXCEPTION, CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE,
 //! INVALID_TIMESTAMP, UNSUPPORTED_COMPRESSION_TYPE, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH,
-//! TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NOT_ENOUGH_REPLICAS, REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR; in a transaction also
+//! TOPIC_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NOT_ENOUGH_REPLICAS, REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR; in a transaction also
 //! INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE, TRANSACTION_ABORTABLE, CONCURRENT_TRANSACTIONS.
 //!
 //! The first batch of a transaction in a partition waits for the transaction's coordinator, and the connection with it.
@@ -107,6 +107,8 @@ struct Validation {
     accepted: Vec<ValidBatch>,
     /// Their batches take long to judge.
     long: Vec<Candidate>,
+    /// The topic that the connection was last found to be allowed to write to.
+    writable: Option<TopicId>,
 }
 
 /// A partition's part that is appended but not committed yet.
@@ -133,7 +135,12 @@ pub(crate) async fn begin_all(
     requests: Vec<(RequestContext, ProduceRequest)>,
     buffer: ReadBuffer,
 ) -> Vec<Phase<Outcome<ProduceResponse>>> {
-    let mut sorted = Validation { since: std::time::Instant::now(), accepted: Vec::new(), long: Vec::new() };
+    let mut sorted = Validation {
+        since: std::time::Instant::now(),
+        accepted: Vec::new(),
+        long: Vec::new(),
+        writable: None,
+    };
     let mut all: Vec<PendingProduce> = requests
         .into_iter()
         .enumerate()
@@ -187,6 +194,8 @@ fn accept(
 ) -> (ProduceResponse, Option<Text>) {
     let is_transactional = has_transactional_batch(&request);
     let transactional_id = request.transactional_id.filter(|_| is_transactional).map(|id| id.detached());
+    let may_write = |id: &Text| context.access().require(permission!(Write on TransactionalId), id).is_ok();
+    let transactional_id = transactional_id.filter(may_write);
     let acks = request.acks;
     let topics = request.topic_data.into_iter().enumerate();
     let responses = topics.map(|(topic, data)| {
@@ -316,6 +325,27 @@ fn refusal(index: i32, code: ErrorCode, message: Option<String>) -> PartitionPro
     }
 }
 
+/// A topic that is named and not allowed gets the same error whether it exists or not.
+fn authorize(
+    context: &RequestContext,
+    data: &TopicProduceData,
+    topic: Option<&Topic>,
+    sorted: &mut Validation,
+) -> Result<(), ErrorCode> {
+    let id = topic.map(|topic| topic.id);
+    if context.node().access_control.is_none() || id.is_some() && id == sorted.writable {
+        return Ok(());
+    }
+    let name = match topic {
+        Some(topic) => &topic.name,
+        None if context.version() >= 13 => return Ok(()),
+        None => &data.name,
+    };
+    context.access().require(permission!(Write on Topic), name)?;
+    sorted.writable = id;
+    Ok(())
+}
+
 fn accept_topic(
     context: &RequestContext,
     data: TopicProduceData,
@@ -330,6 +360,9 @@ fn accept_topic(
     } else {
         topics.by_name(&data.name)
     };
+    if let Err(code) = authorize(context, &data, topic.map(|topic| &**topic), sorted) {
+        return refuse_topic(&data, code);
+    }
     let Some(topic) = topic else {
         let unknown = if context.version() >= 13 {
             ErrorCode::UNKNOWN_TOPIC_ID

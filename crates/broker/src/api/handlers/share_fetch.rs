@@ -80,12 +80,18 @@ async fn fetch(
         // The client would try again at once.
         tokio::time::sleep(limits.max_wait).await;
     }
-    let partitions = admitted?;
+    let mut partitions = admitted?;
+    let unreadable = shared::unreadable(context, partitions.all.iter());
+    partitions.all.retain(|id| !unreadable.contains_key(id));
+    partitions.added.retain(|id| !unreadable.contains_key(id));
+    let limits =
+        if unreadable.is_empty() { limits } else { FetchLimits { max_wait: Duration::ZERO, ..limits } };
     let acknowledged = shared::acknowledge(context, &session, acknowledgements);
     if epoch == CLOSE_EPOCH {
         share.close_session(&session);
     }
     let mut fetched = share.fetch(&session, &partitions, limits).await;
+    fetched.extend(unreadable.into_iter().map(|(id, error)| (id, Err(error))));
     if epoch == OPEN_EPOCH {
         for id in partitions.all {
             fetched.entry(id).or_insert_with(|| Ok(Fetched::default()));

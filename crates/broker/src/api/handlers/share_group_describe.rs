@@ -13,7 +13,7 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ShareGroupDescribe,
     versions: 1..=1,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group)]),
+    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
 };
 
 pub(crate) async fn handle(
@@ -42,7 +42,11 @@ async fn describe(
         assignment_epoch: group.assignment_epoch,
         assignor_name: Text::from_static(group.assignor),
         members: group.members.into_iter().map(member).collect(),
-        authorized_operations: ResourceType::Group.operations_if(with_operations),
+        authorized_operations: context.access().operations_if(
+            with_operations,
+            ResourceType::Group,
+            group_id.as_str(),
+        ),
         ..Default::default()
     })
 }

@@ -54,6 +54,22 @@ pub(super) fn session(
     Ok((SessionKey { group_id, member_id }, connection.id))
 }
 
+/// Returns the partitions that the sender may not read, each with its error.
+pub(super) fn unreadable<'a>(
+    context: &RequestContext,
+    partitions: impl Iterator<Item = &'a PartitionId>,
+) -> BTreeMap<PartitionId, ShareError> {
+    let access = context.access();
+    if !access.has_authorizer() {
+        return BTreeMap::new();
+    }
+    let mut topics = BTreeMap::new();
+    let mut check = |id: TopicId| {
+        *topics.entry(id).or_insert_with(|| access.require_by_id(permission!(Read on Topic), id))
+    };
+    partitions.filter_map(|id| Some((*id, check(id.0).err()?.into()))).collect()
+}
+
 /// Applies the acknowledgements of a request now. The returned future waits until they are stored.
 pub(super) fn acknowledge(
     context: &RequestContext,
@@ -61,6 +77,7 @@ pub(super) fn acknowledge(
     partitions: Vec<(PartitionId, Result<Acknowledgements, locks::Error>)>,
 ) -> impl Future<Output = BTreeMap<PartitionId, Result<(), ShareError>>> + Send + use<> {
     let mut checked = BTreeMap::new();
+    let unreadable = unreadable(context, partitions.iter().map(|(id, _)| id));
     for (id, parsed) in partitions {
         match checked.entry(id) {
             Entry::Vacant(entry) => {
@@ -72,6 +89,7 @@ pub(super) fn acknowledge(
             }
         }
     }
+    checked.extend(unreadable.into_iter().map(|(id, error)| (id, Err(error))));
     let share = &context.services().share;
     let applied = checked
         .into_iter()

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::StreamsGroupDescribe,
     versions: 0..=1,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group)]),
+    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
 };
 
 /// The status of a topology description that was requested and is not stored.
@@ -36,8 +36,11 @@ pub(crate) async fn handle(
     for group_id in request.group_ids {
         let group = match describe(context, group_id.clone().into()).await {
             Ok(description) => DescribedGroup {
-                authorized_operations: ResourceType::Group
-                    .operations_if(request.include_authorized_operations),
+                authorized_operations: context.access().operations_if(
+                    request.include_authorized_operations,
+                    ResourceType::Group,
+                    &group_id,
+                ),
                 topology_description_status: if request.include_topology_description {
                     NOT_STORED
                 } else {

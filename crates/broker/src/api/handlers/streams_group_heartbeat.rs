@@ -25,7 +25,12 @@ use std::time::Duration;
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::StreamsGroupHeartbeat,
     versions: 0..=1,
-    authorization: Authorization::AllOf(&[permission!(Read on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::ByRequest(&[
+        permission!(Read on Group),
+        permission!(Describe on Topic),
+        permission!(Create on Cluster),
+        permission!(Create on Topic),
+    ]),
 };
 
 /// Why a request to a streams group gets UNSUPPORTED_VERSION.

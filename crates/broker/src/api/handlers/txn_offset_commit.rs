@@ -35,7 +35,7 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 const LOADING_FROM_VERSION: i16 = 2;
 const ABORTABLE_FROM_VERSION: i16 = 4;
 const ADDS_PARTITION_FROM_VERSION: i16 = 5;
-const TOPIC_IDS_FROM_VERSION: i16 = 6;
+pub(crate) const TOPIC_IDS_FROM_VERSION: i16 = 6;
 
 pub(crate) async fn handle(
     context: &RequestContext,

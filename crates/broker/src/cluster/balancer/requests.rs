@@ -94,7 +94,7 @@ impl Requests {
         R: Decide + Send + Sync + 'static,
         R::Response: Send + 'static,
     {
-        Ok(self.controller.commit(Arc::new(request), *R::VERSIONS.end(), None).await?.reply)
+        Ok(self.controller.commit(None, Arc::new(request), *R::VERSIONS.end(), None).await?.reply)
     }
 }
 

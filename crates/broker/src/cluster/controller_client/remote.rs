@@ -5,10 +5,10 @@
 use crate::context::{NodeContext, principal::Requester};
 use bytes::Bytes;
 use protocol::{
-    AllocateProducerIdsResponse, AlterPartitionResponse, ApiKey, AssignReplicasToDirsResponse,
-    BrokerHeartbeatResponse, BrokerRegistrationResponse, ControllerRegistrationResponse, EnvelopeRequest,
-    EnvelopeResponse, ErrorCode, Message, Request, decode_response, encode_request,
-    principal::DefaultPrincipalData,
+    AllocateProducerIdsResponse, AlterPartitionReassignmentsResponse, AlterPartitionResponse, ApiKey,
+    AssignReplicasToDirsResponse, BrokerHeartbeatResponse, BrokerRegistrationResponse,
+    ControllerRegistrationResponse, CreateTopicsResponse, EnvelopeRequest, EnvelopeResponse, ErrorCode,
+    Message, Request, decode_response, encode_request, principal::DefaultPrincipalData,
 };
 use quorum::{ControllerAt, Error, MetadataFeed};
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
@@ -41,6 +41,7 @@ macro_rules! top_level_errors {
 
 top_level_errors!(
     AllocateProducerIdsResponse,
+    AlterPartitionReassignmentsResponse,
     AlterPartitionResponse,
     AssignReplicasToDirsResponse,
     BrokerHeartbeatResponse,
@@ -48,6 +49,14 @@ top_level_errors!(
     ControllerRegistrationResponse,
     EnvelopeResponse
 );
+
+/// A controller that does not lead says so for each topic.
+impl TopLevelError for CreateTopicsResponse {
+    fn error_code(&self) -> ErrorCode {
+        let code = self.topics.first().map(|topic| ErrorCode(topic.error_code));
+        code.filter(|code| *code == ErrorCode::NOT_CONTROLLER).unwrap_or(ErrorCode::NONE)
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct RemoteController {

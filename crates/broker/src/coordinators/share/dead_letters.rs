@@ -11,10 +11,7 @@ use self::batch::{DeadLetterBatch, Originals};
 use super::partition::{LoadedPartition, Shared};
 use crate::{
     cluster::{dynamic_config, other_brokers::OtherBrokers, topic_creation::TopicCreator},
-    context::{
-        NodeContext,
-        principal::{Principal, Requester},
-    },
+    context::NodeContext,
     coordinators::persister::ShareError,
     partitions::{
         partition::{Partition, storage_error_code},
@@ -31,7 +28,6 @@ use protocol::{
 };
 use std::{
     collections::VecDeque,
-    net::Ipv4Addr,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -174,10 +170,8 @@ impl DeadLetterWriter {
         };
         let request =
             CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS.into(), ..Default::default() };
-        let principal = Principal::anonymous();
-        let requester = Requester { principal: &principal, address: Ipv4Addr::LOCALHOST.into() };
         let response =
-            self.topic_creator.create(requester, request, *CreateTopicsRequest::VERSIONS.end(), None).await;
+            self.topic_creator.create(None, request, *CreateTopicsRequest::VERSIONS.end(), None).await;
         let Some(result) = response.topics.first() else { return Ok(()) };
         let code = match ErrorCode(result.error_code) {
             ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS => return Ok(()),

@@ -17,6 +17,8 @@ use std::fmt;
 use wire::Text;
 
 const NO_TIME: i64 = -1;
+/// First version whose responses name the requester.
+const REQUESTER_FROM_VERSION: i16 = 3;
 const USER: &str = "User";
 /// Every authenticated client can create tokens, and all nodes keep them in memory. So their number and size are bounded.
 const MAX_TOKENS_PER_REQUESTER: usize = 10_000;
@@ -108,6 +110,11 @@ impl Decide for CreateDelegationTokenRequest {
                 max_timestamp_ms,
                 expiration_timestamp_ms: max_timestamp_ms
                     .min(context.now_ms.saturating_add(context.renew_period_ms)),
+            };
+            let (requester_type, requester_name) = if moment.version >= REQUESTER_FROM_VERSION {
+                (requester_type, requester_name)
+            } else {
+                ("", "")
             };
             let reply = CreateDelegationTokenResponse {
                 principal_type: Text::copy_from(owner_type),

@@ -406,6 +406,9 @@ impl Fetch {
 
     /// The replica here that answers this fetch.
     fn find_source<'a>(&self, topics: &'a TopicTable, key: &PartitionKey) -> Result<Source<'a>, ErrorCode> {
+        if let Some(access) = &self.limits.topic_access {
+            access.get(&key.topic).copied().unwrap_or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED))?;
+        }
         let topic = find_topic(topics, &key.topic).ok_or(match key.topic {
             TopicKey::Id(_) => ErrorCode::UNKNOWN_TOPIC_ID,
             TopicKey::Name(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,

@@ -1,5 +1,5 @@
 //! Creates the repartition and changelog topics of a streams group, and tells the group how that went.
-use crate::api::request::RequestContext;
+use crate::api::{audit::ChangeLog, request::RequestContext};
 use group::{
     GroupId,
     streams::{InternalTopic, TopicsCreated},
@@ -31,6 +31,18 @@ async fn create_some(
     group_id: &GroupId,
     topics: BTreeMap<Text, InternalTopic>,
 ) -> Vec<(Text, String)> {
+    let denied: Vec<_> = {
+        let access = context.access();
+        let why = "the member may not create it; allow CREATE on the topic";
+        topics
+            .keys()
+            .filter(|name| access.require_creation(name).is_err())
+            .map(|name| (name.clone(), why.to_owned()))
+            .collect()
+    };
+    if !denied.is_empty() {
+        return denied;
+    }
     let mut partitions = 0;
     let first = topics.into_iter().take_while(|(_, topic)| {
         let is_first = partitions == 0;
@@ -43,7 +55,12 @@ async fn create_some(
         ..Default::default()
     };
     let version = *CreateTopicsRequest::VERSIONS.end();
-    let response = context.services().topic_creator.create(context.requester(), request, version, None).await;
+    let mut log = ChangeLog::of_automatic_creation(context, request.topics.iter().map(|topic| &topic.name));
+    let response =
+        context.services().topic_creator.create(Some(context.requester()), request, version, None).await;
+    let results: Vec<_> =
+        response.topics.iter().map(|topic| (topic.name.clone(), ErrorCode(topic.error_code))).collect();
+    log.set_creation_results(&results);
     let mut failures = Vec::new();
     for topic in response.topics {
         match ErrorCode(topic.error_code) {

@@ -1,0 +1,54 @@
+//! DescribeAcls (key 29, v1-v3): the ACLs that match a filter, by resource pattern.
+//!
+//! Versions: v2 flexible; v3 the resource type `User` (KIP-373).
+//! Errors: SECURITY_DISABLED without an authorizer, INVALID_REQUEST for an unknown number in the filter.
+use super::*;
+use ::metadata::WireAclFilter;
+use protocol::describe_acls::response::{AclDescription, DescribeAclsResource};
+use protocol::{DescribeAclsRequest, DescribeAclsResponse};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) const SPEC: ApiSpec = ApiSpec {
+    key: ApiKey::DescribeAcls,
+    versions: 1..=3,
+    authorization: Authorization::AllOf(&[permission!(Describe on Cluster)]),
+};
+
+pub(crate) const NO_AUTHORIZER: &str = "this node has no authorizer, so there are no ACLs; set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+pub(crate) async fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
+    let failed = |code: ErrorCode, message: &str| DescribeAclsResponse {
+        error_code: code.0,
+        error_message: Some(Text::copy_from(message)),
+        ..Default::default()
+    };
+    if context.node().access_control.is_none() {
+        return failed(ErrorCode::SECURITY_DISABLED, NO_AUTHORIZER);
+    }
+    let filter = match WireAclFilter::from(&request).parse() {
+        Ok(filter) => filter,
+        Err(error) => return failed(error.code(), &error.to_string()),
+    };
+    let image = context.node().image();
+    let mut by_pattern = BTreeMap::<_, BTreeSet<_>>::new();
+    for entry in image.acls().filter(|entry| entry.to_acl().is_some_and(|acl| filter.matches(&acl))) {
+        let acls =
+            by_pattern.entry((entry.resource_type, &entry.resource_name, entry.pattern_type)).or_default();
+        acls.insert((&entry.principal, &entry.host, entry.operation, entry.permission_type));
+    }
+    let resources = by_pattern.into_iter().map(|((resource_type, name, pattern_type), acls)| {
+        let acls = acls.into_iter().map(|(principal, host, operation, permission_type)| AclDescription {
+            principal: principal.clone(),
+            host: host.clone(),
+            operation,
+            permission_type,
+        });
+        DescribeAclsResource {
+            resource_type,
+            resource_name: name.clone(),
+            pattern_type,
+            acls: acls.collect(),
+        }
+    });
+    DescribeAclsResponse { error_message: None, resources: resources.collect(), ..Default::default() }
+}

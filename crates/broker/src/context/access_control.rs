@@ -1,0 +1,44 @@
+//! The authorizer of this node. The ACLs themselves are in the metadata image.
+use super::error::StartError;
+use config::ServerConfig;
+use security::acl::Authorizer;
+use std::io;
+use tokio::sync::watch;
+
+#[derive(Debug)]
+pub(crate) struct AccessControl {
+    pub authorizer: Authorizer,
+    /// A listener for controllers is open before the metadata is read, because there may be no quorum without it.
+    is_loaded: watch::Sender<bool>,
+}
+
+impl AccessControl {
+    /// `None` if the settings name no authorizer.
+    pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
+        let settings = config.authorizer();
+        if !settings.is_enabled() {
+            return Ok(None);
+        }
+        let authorizer = Authorizer::new(&settings.super_users, settings.allow_everyone_if_no_acl_found)
+            .map_err(|error| {
+                let source = io::Error::new(io::ErrorKind::InvalidInput, format!("super.users: {error}"));
+                StartError::Bind { address: config.network.listeners.join(","), source }
+            })?;
+        Ok(Some(Self { authorizer, is_loaded: watch::Sender::new(false) }))
+    }
+
+    /// Says that the image has the ACLs of the cluster.
+    pub(crate) fn set_loaded(&self) {
+        self.is_loaded.send_replace(true);
+    }
+
+    /// Whether requests of this principal can be decided now. Those of super users need no ACLs.
+    pub(crate) fn can_decide(&self, principal: &str) -> bool {
+        *self.is_loaded.borrow() || self.authorizer.is_super_user(principal)
+    }
+
+    pub(crate) async fn wait_until_loaded(&self) {
+        // The sender lives in `self`.
+        let _ = self.is_loaded.subscribe().wait_for(|is_loaded| *is_loaded).await;
+    }
+}
