@@ -70,7 +70,7 @@ mod tests {
             (Some("http://:8084"), Some(("0.0.0.0:8084", 0))),
             (Some("HTTP://127.0.0.1:1,https://x:2"), Some(("127.0.0.1:1", 1))),
             (Some("http://127.0.0.1:1/,http://x:2"), Some(("127.0.0.1:1", 1))),
-            (Some("https://:8084"), None),
+            (Some("https://:8084"), Some(("0.0.0.0:8084", 0))),
             (Some("8083"), None),
         ] {
             let properties =

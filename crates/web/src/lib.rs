@@ -1,21 +1,36 @@
 //! One HTTP client, and one function that serves every HTTP port.
 //!
-//! A part gives [`serve`] its routes and the shape of its errors. It gets timeouts, limits on connections and bodies, the
+//! A part gives [`serve_routes`] its [`Routes`] and the shape of its errors. It gets timeouts, limits on connections and bodies, the
 //! checks of `Host` and `Origin`, and a graceful shutdown. [`Listener`] parses the setting `listeners`.
+//!
+//! [`SecuritySettings`] turn TLS and a [`Login`] on. Each route then has its [`Need`] checked, and handlers see their
+//! [`Caller`].
 //!
 //! A [`Client`] sends requests to a [`Url`], from asynchronous or blocking code.
 //!
-//! Not here: TLS and authentication on the server's side.
+//! Not here: sessions with cookies, and single sign-on.
 #![forbid(unsafe_code)]
 #![warn(missing_docs, unnameable_types)]
 
+mod access;
 mod client;
 mod listener;
+mod routes;
+mod security;
 mod server;
 mod url;
 
+pub use access::{
+    Account, Authenticator, Caller, ClusterUsers, Credentials, Denial, Login, LoginError, LoginFuture,
+    Operation, Operations, Resource, Right, UserFile, UserFileError,
+};
 pub use axum::http::{HeaderMap, Method, StatusCode, header};
 pub use client::{Client, Error, ErrorKind, Request, Response, StreamingResponse};
 pub use listener::{Listener, ListenerError};
-pub use server::{BodyError, BodyLines, Capacity, ErrorFormat, ServerOptions, serve};
+pub use routes::{Need, Route, Routes};
+pub use security::{Dialect, Security, SecuritySettings};
+pub use server::{
+    BodyError, BodyLines, Capacity, ErrorFormat, ServerOptions, ServerTls, serve, serve_routes,
+};
+pub use transport::tls::{Algorithms, ClientAuth};
 pub use url::{Url, UrlError, percent_decode, percent_encode, without_credentials};

@@ -6,7 +6,7 @@ use std::{
     net::{IpAddr, SocketAddr, ToSocketAddrs},
 };
 
-/// One entry of `listeners`: `http://HOST:PORT`.
+/// One entry of `listeners`: `http://HOST:PORT` or `https://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listener {
@@ -14,6 +14,8 @@ pub struct Listener {
     pub host: String,
     /// The port. With 0, the operating system chooses one.
     pub port: u16,
+    /// Whether the port must be served with TLS.
+    pub is_https: bool,
 }
 
 /// Why an entry of `listeners` cannot be used.
@@ -32,19 +34,20 @@ impl Listener {
         let mut entries = listeners.split(',').map(str::trim).filter(|entry| !entry.is_empty());
         let first = entries.next().unwrap_or_default();
         let error = |reason: &str| ListenerError { entry: first.to_owned(), reason: reason.to_owned() };
-        let authority = match first.split_once("://") {
-            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => rest.trim_end_matches('/'),
-            Some((scheme, _)) if scheme.eq_ignore_ascii_case("https") => {
-                return Err(error("encrypted connections are not supported"));
-            }
-            _ => return Err(error("expected an `http://` URL")),
+        let (is_https, authority) = match first.split_once("://") {
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
+            _ => return Err(error("expected an `http://` or `https://` URL")),
         };
-        let (host, port) = split_port(authority);
+        let (host, port) = split_port(authority.trim_end_matches('/'));
         let port = port.and_then(|port| port.parse().ok()).ok_or_else(|| error("it has no valid port"))?;
         if host.contains(|character: char| character.is_whitespace() || "/@".contains(character)) {
             return Err(error("it has no valid host"));
         }
-        Ok((Self { host: without_brackets(host).to_owned(), port }, entries.map(str::to_owned).collect()))
+        Ok((
+            Self { host: without_brackets(host).to_owned(), port, is_https },
+            entries.map(str::to_owned).collect(),
+        ))
     }
 
     /// Returns the address to bind. Blocks while it resolves a name.
@@ -53,6 +56,11 @@ impl Listener {
         let host = if self.host.is_empty() { "0.0.0.0" } else { &self.host };
         let mut addresses = (host, self.port).to_socket_addrs().map_err(|cause| error(cause.to_string()))?;
         addresses.next().ok_or_else(|| error("the host has no address".to_owned()))
+    }
+
+    /// Returns `http` or `https`.
+    pub fn scheme(&self) -> &'static str {
+        if self.is_https { "https" } else { "http" }
     }
 
     /// Whether the host stands for all addresses of this machine.
@@ -72,7 +80,7 @@ impl Listener {
 
 impl fmt::Display for Listener {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "http://{}:{}", self.url_host(), self.port)
+        write!(f, "{}://{}:{}", self.scheme(), self.url_host(), self.port)
     }
 }
 
@@ -90,8 +98,8 @@ mod tests {
             ("http://:8089", Ok("0.0.0.0:8089")),
             (" HTTP://127.0.0.1:1/ , http://x:2", Ok("127.0.0.1:1")),
             ("http://[::1]:0", Ok("[::1]:0")),
-            ("https://127.0.0.1:1", Err("encrypted connections are not supported")),
-            ("8088", Err("expected an `http://` URL")),
+            ("https://127.0.0.1:1", Ok("127.0.0.1:1")),
+            ("8088", Err("expected an `http://` or `https://` URL")),
             ("http://host", Err("it has no valid port")),
             ("http://[::1]", Err("it has no valid port")),
             ("http://a b:1", Err("it has no valid host")),

@@ -3,28 +3,34 @@
 //! A connection takes this path:
 //!
 //! 1. `capacity` admits it. At the limit, the connection that has waited longest for its client is closed to make room.
-//! 2. `connection` speaks HTTP/1 or HTTP/2 on it, and closes it when it is idle. `socket` ends a write that is blocked.
+//! 2. `connection` speaks HTTP/1 or HTTP/2 on it, inside `tls` if the port has that, and closes it when it is idle. `socket`
+//!    ends a write that is blocked.
 //! 3. `guard` checks the `Host` and the `Origin` of each request.
 //! 4. `request_body` reads the body within the limit of the port and the budget of the process.
-//! 5. The router responds, and `response_body` keeps the connection busy until the response has ended.
+//! 5. `gate` checks the caller's rights, if the port has a login.
+//! 6. The router responds, and `response_body` keeps the connection busy until the response has ended.
 //!
 //! Only waiting for the client has a timeout. A handler, a streaming response and a web socket may be silent for hours.
 //! TCP keep-alive detects a client that has vanished meanwhile. `log` reports whatever is refused or closed.
 
 mod capacity;
 mod connection;
+mod gate;
 mod guard;
 mod log;
 mod options;
 mod request_body;
 mod response_body;
 mod socket;
+mod tls;
 
 pub use capacity::Capacity;
 pub use options::{ErrorFormat, ServerOptions};
 pub use request_body::{BodyError, BodyLines};
+pub use tls::ServerTls;
 
-use axum::{Router, extract::DefaultBodyLimit};
+use crate::{Route, Routes};
+use axum::{Router, extract::DefaultBodyLimit, middleware};
 use guard::Guard;
 use hyper_util::service::TowerToHyperService;
 use log::{Event, Log};
@@ -40,17 +46,32 @@ type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 struct Port {
     options: ServerOptions,
     router: TowerToHyperService<Router>,
+    routes: Vec<Route>,
     error_format: ErrorFormat,
     guard: Guard,
     log: Log,
 }
 
-/// Serves `router` over HTTP/1 and cleartext HTTP/2 until `stop` is ready.
+/// Serves `routes` over HTTP/1 and HTTP/2 until `stop` is ready.
 ///
 /// It then accepts no more connections, and gives the requests in progress [`ServerOptions::shutdown_timeout`] to finish.
-/// Dropping the future closes all connections at once. It fails only if the listener has no address.
+/// Dropping the future closes all connections at once. It fails only at the start: if the listener has no address, or
+/// passwords would cross a network in plain text.
 ///
 /// The body of a request has arrived completely when its handler starts, except on [`ServerOptions::streaming_paths`].
+pub async fn serve_routes(
+    listener: TcpListener,
+    options: ServerOptions,
+    routes: Routes,
+    error_format: ErrorFormat,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    start(listener, options, routes, error_format, Box::pin(stop))?.await;
+    Ok(())
+}
+
+/// Like [`serve_routes`], for a router whose routes name no rights. With a login, only callers with Alter on the cluster can
+/// use them.
 pub async fn serve(
     listener: TcpListener,
     options: ServerOptions,
@@ -58,21 +79,26 @@ pub async fn serve(
     error_format: ErrorFormat,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    start(listener, options, router, error_format, Box::pin(stop))?.await;
-    Ok(())
+    serve_routes(listener, options, Routes::<()>::new().map(|_| router), error_format, stop).await
 }
 
 /// Is not generic and returns a boxed future, so that the server is compiled once, in this crate.
 fn start(
     listener: TcpListener,
     options: ServerOptions,
-    router: Router,
+    routes: Routes,
     error_format: ErrorFormat,
     stop: BoxFuture<()>,
 ) -> io::Result<BoxFuture<()>> {
     let address = listener.local_addr()?;
+    options.security.check(options.name, address).map_err(io::Error::other)?;
+    let mut router = routes.router.layer(DefaultBodyLimit::disable());
+    if options.security.login.is_some() {
+        router = router.layer(middleware::from_fn(gate::check));
+    }
     let port = Arc::new(Port {
-        router: TowerToHyperService::new(router.layer(DefaultBodyLimit::disable())),
+        router: TowerToHyperService::new(router),
+        routes: routes.table,
         error_format,
         guard: Guard::new(&options, address.ip()),
         log: Log::new(options.name),

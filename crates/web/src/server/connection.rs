@@ -1,13 +1,16 @@
 //! One connection, from its admission until it is closed, and the path of each of its requests.
 
 use super::{
-    Port,
+    BoxFuture, Port,
     capacity::{ActiveRequest, Idleness, Priority, Slot},
+    gate::Arrival,
     log::Event,
     request_body,
     response_body::{ResponseBody, StreamExecutor},
     socket::Socket,
+    tls::{self, Stream},
 };
+use crate::Caller;
 use axum::{
     body::Body,
     extract::Request,
@@ -42,25 +45,36 @@ const CLOSE_GRACE: Duration = Duration::from_secs(1);
 /// What the requests of a connection share.
 pub(super) struct Connection {
     pub(super) port: Arc<Port>,
-    peer: SocketAddr,
+    pub(super) peer: SocketAddr,
     /// Whether a request was refused while its client may still be sending the body.
     pub(super) has_unread_body: AtomicBool,
 }
+
+/// The request that opened a web socket, and its caller. It keeps the connection busy after HTTP has ended.
+type Upgrade = Mutex<Option<(ActiveRequest, Option<Caller>)>>;
 
 pub(super) async fn serve(
     port: Arc<Port>,
     stream: TcpStream,
     peer: SocketAddr,
     slot: Arc<Slot>,
-    stopping: watch::Receiver<()>,
+    mut stopping: watch::Receiver<()>,
 ) {
     let connection = Arc::new(Connection { port, peer, has_unread_body: AtomicBool::new(false) });
     let (socket, mut handle) = Socket::new(stream, connection.clone());
-    // The request that opened a web socket. It keeps the connection busy after HTTP has ended.
-    let upgrade = Arc::new(Mutex::new(None));
+    let upgrade = Arc::<Upgrade>::default();
     let lifetime = async {
-        speak_http(&connection, socket, &slot, &upgrade, stopping).await;
-        handle.closed().await;
+        let stream = select! {
+            stream = tls::accept(&connection, socket) => stream,
+            _ = stopping.changed() => None,
+        };
+        let Some(stream) = stream else { return };
+        speak_http(&connection, stream, &slot, &upgrade, stopping).await;
+        let caller = upgrade.lock().as_mut().and_then(|(_, caller)| caller.take());
+        select! {
+            () = handle.closed() => {}
+            () = connection.revoked(caller.unwrap_or_else(Caller::unrestricted)) => {}
+        }
     };
     select! {
         () = lifetime => {}
@@ -73,26 +87,32 @@ pub(super) async fn serve(
 
 async fn speak_http(
     connection: &Arc<Connection>,
-    socket: Socket,
+    stream: Box<dyn Stream>,
     slot: &Arc<Slot>,
-    upgrade: &Arc<Mutex<Option<ActiveRequest>>>,
+    upgrade: &Arc<Upgrade>,
     mut stopping: watch::Receiver<()>,
 ) {
     let service = service_fn(|request| {
         let (connection, upgrade, mut active) = (connection.clone(), upgrade.clone(), slot.begin_request());
         async move {
-            let response = connection.respond(request, &mut active).await;
-            let mut active = Some(active);
+            let mut response = connection.respond(request, &mut active).await;
+            let (mut active, mut caller) = (Some(active), response.extensions_mut().remove::<Caller>());
             if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-                *upgrade.lock() = active.take();
+                *upgrade.lock() = active.take().map(|active| (active, caller.take()));
             }
-            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, active)))
+            let is_stream = response.body().size_hint().exact().is_none();
+            let revoked = caller.filter(|_| is_stream).map(|caller| connection.revoked(caller));
+            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, active, revoked)))
         }
     });
     let mut builder = auto::Builder::new(StreamExecutor(connection.clone()));
     builder.http1().max_buf_size(MAX_BUFFER_BYTES);
-    builder.http2().max_send_buf_size(MAX_BUFFER_BYTES).enable_connect_protocol();
-    let mut http = pin!(builder.serve_connection_with_upgrades(TokioIo::new(socket), service));
+    builder.http2().max_send_buf_size(MAX_BUFFER_BYTES);
+    // Browsers speak HTTP/2 only inside TLS. Without this, they open their web sockets with HTTP/1, which the routes expect.
+    if connection.port.options.security.tls.is_none() {
+        builder.http2().enable_connect_protocol();
+    }
+    let mut http = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     select! {
         result = &mut http => return connection.report(result),
         _ = stopping.changed() => {}
@@ -115,6 +135,15 @@ async fn speak_http(
 impl Connection {
     pub(super) fn warn(&self, event: Event, reason: &dyn fmt::Display) {
         self.port.log.warn(event, self.peer, reason);
+    }
+
+    /// Waits until a caller has lost what their request has required.
+    fn revoked(self: &Arc<Self>, caller: Caller) -> BoxFuture<()> {
+        let connection = self.clone();
+        Box::pin(async move {
+            let denial = caller.revoked().await;
+            connection.warn(Event::Revoked, &format_args!("{caller}: {}", denial.cause()));
+        })
     }
 
     /// Logs why HTTP has ended. It is normal that a client leaves in the middle of a response.
@@ -172,6 +201,9 @@ impl Connection {
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         let is_probe = is_read && !request.headers().contains_key(header::UPGRADE);
         let (mut parts, mut body) = request.into_parts();
+        if options.security.login.is_some() {
+            parts.extensions.insert(Arrival(self.clone()));
+        }
         if options.streaming_paths.contains(&parts.uri.path()) {
             parts.extensions.insert(self.clone());
         } else if !body.is_end_stream() {

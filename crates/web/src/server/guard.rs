@@ -32,6 +32,8 @@ pub(super) struct Guard {
     host_names: Option<Vec<String>>,
     origins: Vec<String>,
     methods: String,
+    /// The request headers that those origins may send.
+    headers: &'static str,
 }
 
 /// The permission for a page of another site to read a response.
@@ -39,6 +41,7 @@ pub(super) struct Guard {
 pub(super) struct Cors<'a> {
     origin: HeaderValue,
     methods: &'a str,
+    headers: &'static str,
 }
 
 impl Guard {
@@ -52,6 +55,11 @@ impl Guard {
             host_names: address.to_canonical().is_loopback().then(|| names.collect()),
             origins: origins.map(str::to_owned).collect(),
             methods: methods.unwrap_or(DEFAULT_METHODS).to_owned(),
+            headers: if options.security.login.is_some() {
+                "Content-Type,Authorization"
+            } else {
+                "Content-Type"
+            },
         }
     }
 
@@ -72,7 +80,7 @@ impl Guard {
         if let Some(origin) = headers.get(header::ORIGIN)
             && self.origins.iter().any(|allowed| allowed == "*" || origin == allowed)
         {
-            return Ok(Some(Cors { origin: origin.clone(), methods: &self.methods }));
+            return Ok(Some(Cors { origin: origin.clone(), methods: &self.methods, headers: self.headers }));
         }
         // A reverse proxy may replace `Host`. A page of another site can set neither of the other two headers.
         let forwarded_host = text("x-forwarded-host").and_then(|hosts| hosts.split(',').next());
@@ -107,7 +115,7 @@ impl Cors<'_> {
     pub(super) fn add_to(self, headers: &mut HeaderMap) {
         headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, self.origin);
         headers.append(header::VARY, HeaderValue::from_static("Origin"));
-        headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("Content-Type"));
+        headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(self.headers));
         // Without this header a browser allows only the default methods.
         if let Ok(methods) = HeaderValue::from_str(self.methods) {
             headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, methods);

@@ -19,6 +19,8 @@ pub(super) enum Event {
     HeaderTimeout,
     WriteTimeout,
     InvalidHttp,
+    FailedHandshake,
+    Revoked,
     Refused(StatusCode),
 }
 
@@ -30,6 +32,8 @@ impl fmt::Display for Event {
             Self::HeaderTimeout => "closed an HTTP connection that sent no complete request",
             Self::WriteTimeout => "ended an HTTP response whose client stopped reading",
             Self::InvalidHttp => "closed a connection that sent invalid HTTP",
+            Self::FailedHandshake => "closed an HTTP connection whose TLS handshake failed",
+            Self::Revoked => "ended an HTTP response whose caller has lost access",
             Self::Refused(status) => return write!(f, "refused an HTTP request with {}", status.as_u16()),
         })
     }

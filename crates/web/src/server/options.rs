@@ -1,10 +1,11 @@
 use super::Capacity;
+use crate::Security;
 use axum::{http::StatusCode, response::Response};
 use std::time::Duration;
 
 /// Builds the response to a request that the server itself refuses, in the shape of the part's other errors.
 ///
-/// The status is 400, 403, 408, 413, 421 or 503, and the text is a message for the user.
+/// The status is 400, 401, 403, 408, 413, 421, 429 or 503, and the text is a message for the user.
 pub type ErrorFormat = fn(StatusCode, &str) -> Response;
 
 /// The limits of a port, and the sites that may use it.
@@ -23,7 +24,8 @@ pub struct ServerOptions {
     pub allowed_origins: Vec<String>,
     /// Comma-separated methods that those pages may use (`access.control.allow.methods`). Empty means `GET,POST,HEAD`.
     pub allowed_methods: String,
-    /// Maximum time from a new connection to the end of its first request's headers. Default: 10 seconds.
+    /// Maximum time from a new connection, through its TLS handshake, to the end of its first request's headers. Default: 10
+    /// seconds.
     pub header_timeout: Duration,
     /// Maximum time for each 256 KiB of a request body. A slower one gets 408. Default: 30 seconds.
     pub body_timeout: Duration,
@@ -36,6 +38,8 @@ pub struct ServerOptions {
     pub shutdown_timeout: Duration,
     /// The limits that this port shares with others. Default: [`Capacity::process`].
     pub capacity: Capacity,
+    /// TLS and the login. Default: neither.
+    pub security: Security,
 }
 
 impl ServerOptions {
@@ -54,6 +58,7 @@ impl ServerOptions {
             write_timeout: Duration::from_secs(60),
             shutdown_timeout: Duration::from_secs(5),
             capacity: Capacity::process(),
+            security: Security::default(),
         }
     }
 

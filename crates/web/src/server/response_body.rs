@@ -32,15 +32,22 @@ pub(super) struct ResponseBody {
     body: Body,
     /// The rest of the last frame.
     rest: Bytes,
+    /// Is ready when the caller may no longer read this response.
+    revoked: Option<BoxFuture<()>>,
     _request: Option<ActiveRequest>,
 }
 
 impl ResponseBody {
-    pub(super) fn new(body: Body, request: Option<ActiveRequest>) -> Self {
-        Self { body, rest: Bytes::new(), _request: request }
+    pub(super) fn new(body: Body, request: Option<ActiveRequest>, revoked: Option<BoxFuture<()>>) -> Self {
+        Self { body, rest: Bytes::new(), revoked, _request: request }
     }
 
     fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.revoked.as_mut().is_some_and(|revoked| revoked.as_mut().poll(context).is_ready()) {
+            (self.body, self.rest, self.revoked) = Default::default();
+            // An error, so that the client does not take the response for complete.
+            return Poll::Ready(Some(Err(axum::Error::new("the caller has lost access"))));
+        }
         if self.rest.is_empty() {
             match ready!(Pin::new(&mut self.body).poll_frame(context)?).map(Frame::into_data) {
                 Some(Ok(data)) => self.rest = data,

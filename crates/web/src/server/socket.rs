@@ -53,6 +53,12 @@ impl Socket {
         (Self { stream, connection, write_timer: None, linger_timer: None, _alive: sender }, handle)
     }
 
+    /// Waits for the first byte, and leaves it unread. Returns `None` if the client has left.
+    pub(super) async fn first_byte(&self) -> Option<u8> {
+        let mut byte = [0];
+        self.stream.peek(&mut byte).await.is_ok_and(|count| count == 1).then_some(byte[0])
+    }
+
     fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.stream.poll_read_ready(context))?;

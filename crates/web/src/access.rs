@@ -1,0 +1,58 @@
+//! Who sends a request, and what they may do.
+//!
+//! A port has no users and no rules of its own. An [`Authenticator`] checks the credentials of a request and returns an
+//! [`Account`], which says what the user may do with topics, groups and the cluster. There are two: [`ClusterUsers`] asks a
+//! Kafka cluster, and [`UserFile`] reads a file as the login modules of Kafka Connect and ksqlDB do.
+//!
+//! [`Login`] remembers their responses for a short time, and slows down wrong passwords. Handlers see a [`Caller`].
+//!
+//! Invariant: if the authenticator cannot be asked, the request is refused.
+
+mod caller;
+mod cluster;
+mod credentials;
+mod failures;
+mod login;
+mod rights;
+mod user_file;
+
+pub use caller::{Caller, Denial};
+pub use cluster::ClusterUsers;
+pub use credentials::Credentials;
+pub use login::Login;
+pub(crate) use login::Origin;
+pub(crate) use rights::excerpt;
+pub use rights::{Operation, Operations, Resource, Right};
+pub use user_file::{UserFile, UserFileError};
+
+use std::{fmt, pin::Pin, sync::Arc};
+
+/// The result of a call of an [`Authenticator`] or an [`Account`].
+pub type LoginFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, LoginError>> + Send + 'a>>;
+
+/// Checks credentials.
+pub trait Authenticator: fmt::Debug + Send + Sync {
+    /// Returns the account that the credentials belong to.
+    fn log_in<'a>(&'a self, credentials: &'a Credentials) -> LoginFuture<'a, Arc<dyn Account>>;
+}
+
+/// A user who has logged in.
+pub trait Account: Send + Sync {
+    /// Returns what the user may do with each resource, in their order.
+    fn operations<'a>(&'a self, resources: &'a [Resource]) -> LoginFuture<'a, Vec<Operations>>;
+}
+
+/// Why there is no account, or no list of operations.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum LoginError {
+    /// The credentials are wrong. An unknown user gets the same error.
+    #[error("the user name and password, or the token, are wrong")]
+    Refused,
+    /// The credentials are right, but the user may not use this port.
+    #[error("{0}")]
+    Forbidden(String),
+    /// Whoever knows the users cannot be asked.
+    #[error("{0}")]
+    Unavailable(String),
+}

@@ -1,0 +1,186 @@
+//! The sender of a request, as its handler sees it.
+
+use super::{Credentials, Login, LoginError, Operation, Origin, Right};
+use axum::{
+    extract::FromRequestParts,
+    http::{StatusCode, request::Parts},
+};
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, convert::Infallible, fmt, sync::Arc};
+
+/// How many checks of an open stream in a row may find the authenticator unavailable.
+const MAX_MISSED_CHECKS: usize = 6;
+
+/// The sender of a request. A handler gets it as an argument. On a port without a login, it has every right.
+#[derive(Clone)]
+pub struct Caller(Option<Arc<Request>>);
+
+struct Request {
+    login: Login,
+    /// `None` for a stranger.
+    credentials: Option<Credentials>,
+    origin: Origin,
+    /// What the response relies on.
+    required: Mutex<BTreeSet<Right>>,
+    denial: Mutex<Option<Denial>>,
+}
+
+/// Why a caller is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Denial {
+    status: StatusCode,
+    message: String,
+    /// What only the log may show, such as the addresses of brokers.
+    cause: Option<String>,
+}
+
+impl Denial {
+    /// Returns 401, 403, 429 or 503.
+    pub fn status(&self) -> StatusCode {
+        self.status
+    }
+
+    pub(crate) fn cause(&self) -> &str {
+        self.cause.as_deref().unwrap_or(&self.message)
+    }
+
+    fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self { status, message: message.into(), cause: None }
+    }
+
+    pub(super) fn too_many_failures() -> Self {
+        let message = "too many wrong passwords came from this address; try again later";
+        Self::new(StatusCode::TOO_MANY_REQUESTS, message)
+    }
+}
+
+impl From<LoginError> for Denial {
+    fn from(error: LoginError) -> Self {
+        match error {
+            LoginError::Refused => Self::new(StatusCode::UNAUTHORIZED, error.to_string()),
+            LoginError::Forbidden(message) => Self::new(StatusCode::FORBIDDEN, message),
+            LoginError::Unavailable(cause) => {
+                let message = "the server cannot check logins and rights now; its log says why";
+                Self { cause: Some(cause), ..Self::new(StatusCode::SERVICE_UNAVAILABLE, message) }
+            }
+        }
+    }
+}
+
+impl Caller {
+    /// Returns a caller with every right, for what a program does by itself.
+    pub fn unrestricted() -> Self {
+        Self(None)
+    }
+
+    pub(crate) fn new(login: Login, credentials: Option<Credentials>, origin: Origin) -> Self {
+        let (required, denial) = Default::default();
+        Self(Some(Arc::new(Request { login, credentials, origin, required, denial })))
+    }
+
+    /// Whether the caller has every right, because no login is needed.
+    pub fn is_unrestricted(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Returns the credentials, for a request that is passed on to another server.
+    pub fn credentials(&self) -> Option<&Credentials> {
+        self.0.as_ref()?.credentials.as_ref()
+    }
+
+    /// Checks that the caller has logged in and has all these rights.
+    ///
+    /// If this fails, the denial becomes the response, whatever error the handler returns. If it succeeds, a streaming
+    /// response or a web socket ends when the caller loses one of the rights.
+    pub async fn require(&self, rights: &[Right]) -> Result<(), Denial> {
+        let Some(request) = &self.0 else { return Ok(()) };
+        request.note(self.check(rights).await)?;
+        request.required.lock().extend(rights.iter().cloned());
+        Ok(())
+    }
+
+    /// Returns for each right whether the caller has it, so that a list can leave out what the caller may not see.
+    pub async fn has(&self, rights: &[Right]) -> Result<Vec<bool>, Denial> {
+        let Some(request) = &self.0 else { return Ok(vec![true; rights.len()]) };
+        request.note(request.has(rights).await)
+    }
+
+    async fn check(&self, rights: &[Right]) -> Result<(), Denial> {
+        let Some(request) = &self.0 else { return Ok(()) };
+        match rights.iter().zip(request.has(rights).await?).find(|(_, has)| !has) {
+            Some((right, _)) => {
+                Err(Denial::new(StatusCode::FORBIDDEN, format!("{self} needs the right {right}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the latest denial of this request.
+    pub(crate) fn denial(&self) -> Option<Denial> {
+        self.0.as_ref()?.denial.lock().clone()
+    }
+
+    /// Returns the rights to change something that the request has required.
+    pub(crate) fn changes(&self) -> Vec<Right> {
+        let Some(request) = &self.0 else { return Vec::new() };
+        let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
+        request.required.lock().iter().filter(|right| !reads.contains(&right.operation)).cloned().collect()
+    }
+
+    /// Waits until the caller no longer has what the request has required.
+    pub(crate) async fn revoked(&self) -> Denial {
+        let Some(request) = &self.0 else { return std::future::pending().await };
+        let mut missed = 0;
+        loop {
+            tokio::time::sleep(request.login.rights_lifetime).await;
+            let required: Vec<_> = request.required.lock().iter().cloned().collect();
+            match self.check(&required).await {
+                Ok(()) => missed = 0,
+                Err(denial) if denial.status.is_server_error() && missed < MAX_MISSED_CHECKS => missed += 1,
+                Err(denial) => return denial,
+            }
+        }
+    }
+}
+
+impl Request {
+    async fn has(&self, rights: &[Right]) -> Result<Vec<bool>, Denial> {
+        let Some(credentials) = &self.credentials else {
+            let message = "this server needs a login: send a user name and password, or a bearer token";
+            return Err(Denial::new(StatusCode::UNAUTHORIZED, message));
+        };
+        let resources = rights.iter().map(|right| right.resource.clone()).collect();
+        let found = Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
+        let has = |right: &Right| found.get(&right.resource).is_some_and(|all| all.contains(right.operation));
+        Ok(rights.iter().map(has).collect())
+    }
+
+    fn note<T>(&self, result: Result<T, Denial>) -> Result<T, Denial> {
+        result.inspect_err(|denial| *self.denial.lock() = Some(denial.clone()))
+    }
+}
+
+impl fmt::Display for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.credentials() {
+            Some(credentials) => credentials.fmt(f),
+            None => f.write_str("a caller without a login"),
+        }
+    }
+}
+
+impl fmt::Debug for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// A port with a login gives every request its caller.
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(parts.extensions.get().cloned().unwrap_or_else(Self::unrestricted))
+    }
+}

@@ -1,0 +1,117 @@
+//! Pure: the header `Authorization`.
+//!
+//! Sources: RFC 7617 (Basic), RFC 6750 (Bearer), KIP-48 (delegation tokens).
+
+use super::rights::excerpt;
+use base64::{Engine, engine::general_purpose::STANDARD_PAD_INDIFFERENT as BASE64};
+use std::fmt;
+
+/// What a request proves its user with. `Debug` and `Display` show no secret.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Credentials {
+    /// `Basic`, with a user name and a password.
+    Password {
+        /// The name of the user.
+        user: String,
+        /// The password.
+        password: String,
+    },
+    /// `Bearer ID:HMAC`, a delegation token of the cluster.
+    DelegationToken {
+        /// The id of the token.
+        id: String,
+        /// Its secret, in base64.
+        hmac: String,
+    },
+    /// `Bearer` with any other token, usually a JWT.
+    BearerToken(String),
+}
+
+impl Credentials {
+    /// Parses the value of the header. Returns `None` for another scheme, or if a part is missing.
+    pub fn parse(header: &str) -> Option<Self> {
+        let (scheme, value) = header.trim().split_once(' ')?;
+        let value = value.trim();
+        let pair = |text: &str| {
+            let (name, secret) = text.split_once(':')?;
+            (!name.is_empty() && !secret.is_empty()).then(|| (name.to_owned(), secret.to_owned()))
+        };
+        if scheme.eq_ignore_ascii_case("basic") {
+            // Older clients, such as Python's `requests`, send Latin-1.
+            let text = String::from_utf8(BASE64.decode(value).ok()?)
+                .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
+            pair(&text).map(|(user, password)| Self::Password { user, password })
+        } else if !scheme.eq_ignore_ascii_case("bearer") {
+            None
+        } else if value.contains(':') {
+            pair(value).map(|(id, hmac)| Self::DelegationToken { id, hmac })
+        } else {
+            Some(Self::BearerToken(value.to_owned()))
+        }
+    }
+
+    /// Returns the name and the scheme for the audit log. Only the cluster knows whose a token is.
+    pub(crate) fn audit_names(&self) -> (String, &'static str) {
+        match self {
+            Self::Password { user, .. } => (format!("User:{}", excerpt(user)), "Basic"),
+            Self::DelegationToken { id, .. } => (format!("Token:{}", excerpt(id)), "Bearer"),
+            Self::BearerToken(_) => (String::new(), "Bearer"),
+        }
+    }
+
+    /// Returns the value of the header.
+    pub fn to_header(&self) -> String {
+        match self {
+            Self::Password { user, password } => {
+                format!("Basic {}", BASE64.encode(format!("{user}:{password}")))
+            }
+            Self::DelegationToken { id, hmac } => format!("Bearer {id}:{hmac}"),
+            Self::BearerToken(token) => format!("Bearer {token}"),
+        }
+    }
+}
+
+impl fmt::Display for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Password { user, .. } => write!(f, "user `{}`", excerpt(user)),
+            Self::DelegationToken { id, .. } => write!(f, "token `{}`", excerpt(id)),
+            Self::BearerToken(_) => f.write_str("the bearer token"),
+        }
+    }
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers_are_read_as_clients_write_them() {
+        let password = |user: &str, password: &str| {
+            Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() })
+        };
+        for (header, expected) in [
+            ("Basic YTpiOmM=", password("a", "b:c")),
+            (" basic  YTpiOmM ", password("a", "b:c")),
+            ("Basic YTrDqQ==", password("a", "é")),
+            ("Basic YTrp", password("a", "é")),
+            ("Basic YTo=", None),
+            ("Basic YQ==", None),
+            ("Basic ???", None),
+            ("Bearer a.b.c", Some(Credentials::BearerToken("a.b.c".to_owned()))),
+            ("Bearer i:h", Some(Credentials::DelegationToken { id: "i".to_owned(), hmac: "h".to_owned() })),
+            ("Bearer ", None),
+            ("Negotiate abc", None),
+        ] {
+            assert_eq!(Credentials::parse(header), expected, "{header}");
+            assert_eq!(expected.as_ref().and_then(|it| Credentials::parse(&it.to_header())), expected);
+        }
+    }
+}

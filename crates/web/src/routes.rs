@@ -1,0 +1,104 @@
+//! The routes of a port, each with what a caller needs to use it.
+
+use crate::{Operation, Right};
+use axum::{
+    Router,
+    handler::Handler,
+    http::Method,
+    routing::{MethodFilter, MethodRouter, on},
+};
+use std::fmt;
+
+/// What a caller needs to use a route, if the port has a login.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Need {
+    /// Nothing. This is for health checks, and for routes that check a signature themselves.
+    Nothing,
+    /// A login. If the rights depend on the body, the handler checks them with its [`Caller`](crate::Caller).
+    Login,
+    /// This operation on the cluster.
+    Cluster(Operation),
+    /// The rights that the function returns for the first parameter of the path, which it gets decoded.
+    ByName(fn(&str) -> Vec<Right>),
+}
+
+/// One method of one path.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Route {
+    /// `GET` also stands for `HEAD`.
+    pub method: Method,
+    /// The path with its parameters, such as `/connectors/{name}`.
+    pub path: &'static str,
+    /// What a caller needs.
+    pub need: Need,
+}
+
+/// A router to which no route can be added without its [`Need`]. [`serve_routes`](crate::serve_routes) serves it.
+#[must_use]
+pub struct Routes<S = ()> {
+    pub(crate) router: Router<S>,
+    pub(crate) table: Vec<Route>,
+    has_trailing_slashes: bool,
+}
+
+impl<S> fmt::Debug for Routes<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.table.fmt(f)
+    }
+}
+
+impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
+    fn default() -> Self {
+        Self { router: Router::new(), table: Vec::new(), has_trailing_slashes: false }
+    }
+}
+
+macro_rules! methods {
+    ($($name:ident $method:ident),+) => {$(
+        #[doc = concat!("Adds a route for `", stringify!($method), "`.")]
+        pub fn $name<T: 'static>(self, path: &'static str, need: Need, handler: impl Handler<T, S>) -> Self {
+            self.add(Route { method: Method::$method, path, need }, on(MethodFilter::$method, handler))
+        }
+    )+};
+}
+
+impl<S: Clone + Send + Sync + 'static> Routes<S> {
+    /// Returns no routes.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Returns no routes. Each path that is added is also served with a slash at its end.
+    pub fn with_trailing_slashes() -> Self {
+        Self { has_trailing_slashes: true, ..Self::default() }
+    }
+
+    methods!(get GET, post POST, put PUT, patch PATCH, delete DELETE);
+
+    fn add(mut self, route: Route, handler: MethodRouter<S>) -> Self {
+        if self.has_trailing_slashes && !route.path.ends_with('/') {
+            self.router = self.router.route(&format!("{}/", route.path), handler.clone());
+        }
+        self.router = self.router.route(route.path, handler);
+        self.table.push(route);
+        self
+    }
+
+    /// Changes the router, to give it a state, fallbacks or layers. Rights are checked before any of them runs.
+    ///
+    /// A route that is added in this way has no [`Need`], so only callers with Alter on the cluster can use it.
+    pub fn map<T>(self, change: impl FnOnce(Router<S>) -> Router<T>) -> Routes<T> {
+        Routes {
+            router: change(self.router),
+            table: self.table,
+            has_trailing_slashes: self.has_trailing_slashes,
+        }
+    }
+
+    /// Returns all routes, in the order in which they were added.
+    pub fn table(&self) -> &[Route] {
+        &self.table
+    }
+}

@@ -1,0 +1,120 @@
+//! Turns the settings of a port into its TLS and its login.
+
+mod settings;
+
+pub use settings::{Dialect, SecuritySettings};
+
+use crate::{Authenticator, Login, ServerTls, UserFile};
+use config::policy::Refusal;
+use settings::{AUTHENTICATION, JAAS_FILE, Users};
+use std::{env, net::SocketAddr, path::PathBuf};
+use telemetry::{Encoder, Kind};
+use transport::{Chain, Tls};
+
+/// The variables in which the scripts of Kafka and ksqlDB take options for Java.
+const JAVA_OPTIONS: [&str; 3] = ["KAFKA_OPTS", "KSQL_OPTS", "JAVA_TOOL_OPTIONS"];
+
+/// How a port is protected. The default has neither TLS nor a login.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Security {
+    /// The certificate of the port.
+    pub tls: Option<ServerTls>,
+    /// Who may use the port.
+    pub login: Option<Login>,
+    /// Whether a port with a login and without TLS may listen on other addresses than loopback.
+    pub allows_plain_text: bool,
+    /// Whether the cluster has users. A port without a login is then a way around them, which is worth a warning.
+    has_cluster_users: bool,
+}
+
+impl Security {
+    /// Returns `http` or `https`.
+    pub fn scheme(&self) -> &'static str {
+        if self.tls.is_some() { "https" } else { "http" }
+    }
+
+    /// Returns the certificates for requests to other servers with the same settings.
+    pub fn client_tls(&self) -> Tls {
+        self.tls.as_ref().map(|tls| tls.files().clone()).unwrap_or_default()
+    }
+
+    /// Returns the metrics of the port in Prometheus' text format. `port` is its name in the label.
+    pub fn metrics(&self, port: &str) -> String {
+        let mut encoder = Encoder::default();
+        if let Some(tls) = &self.tls {
+            let help = "When the certificate of an HTTP port expires, in seconds since 1970.";
+            let mut family =
+                encoder.family("mainstem_http_certificate_expiry_timestamp_seconds", Kind::Gauge, help);
+            family.sample(&[("port", port)], tls.not_after());
+        }
+        encoder.into_text()
+    }
+
+    /// Fails if passwords would cross a network in plain text, and warns if the port is open to a network.
+    pub(crate) fn check(&self, port: &str, address: SocketAddr) -> Result<(), Refusal> {
+        if address.ip().to_canonical().is_loopback() {
+            return Ok(());
+        }
+        match (&self.login, &self.tls) {
+            (Some(_), None) if !self.allows_plain_text => return Err(settings::needs_tls()),
+            (Some(_), None) => tracing::info!(port, %address, "this port takes passwords without TLS"),
+            (None, tls)
+                if self.has_cluster_users && !tls.as_ref().is_some_and(ServerTls::requires_certificate) =>
+            {
+                tracing::warn!(port, %address, "the cluster has users, but this port has no login; set `{AUTHENTICATION}=cluster`");
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl SecuritySettings {
+    /// Reads the files that the settings name. `cluster` has the users of the cluster, or is `None` if it asks for no login.
+    pub fn open(&self, cluster: Option<Box<dyn Authenticator>>) -> Result<Security, Refusal> {
+        let tls = self.tls.clone().map(|tls| {
+            let opened = ServerTls::new(tls.files, tls.client_auth, tls.algorithms);
+            opened.map_err(|error| {
+                Refusal::new(&format!("{}*", tls.prefix), "[hidden]", Chain(&error).to_string())
+            })
+        });
+        let has_cluster_users = cluster.is_some();
+        let authenticator = match &self.users {
+            Users::Everybody => None,
+            Users::Cluster => Some(cluster.ok_or_else(|| {
+                let reason = "this server does not reach its cluster through a listener with SASL, so there are no users; use \
+                              SASL_SSL or SASL_PLAINTEXT";
+                Refusal::new(AUTHENTICATION, "cluster", reason)
+            })?),
+            Users::Jaas { key, file, entry, roles } => {
+                let refusal = |reason| Refusal::new(key, "[hidden]", reason);
+                let file = file.clone().or_else(jaas_file_of_environment).ok_or_else(|| {
+                    refusal(format!(
+                        "no JAAS file names the users; set `{JAAS_FILE}`, or `{AUTHENTICATION}=cluster` for the cluster's users"
+                    ))
+                })?;
+                let users = UserFile::from_jaas(&file, entry, roles.clone());
+                Some(Box::new(users.map_err(|error| refusal(error.to_string()))?) as Box<dyn Authenticator>)
+            }
+        };
+        let mut login = authenticator.map(Login::new);
+        if let Some(login) = &mut login {
+            login.open_paths.clone_from(&self.open_paths);
+        }
+        Ok(Security {
+            tls: tls.transpose()?,
+            login,
+            allows_plain_text: self.allows_plain_text,
+            has_cluster_users,
+        })
+    }
+}
+
+fn jaas_file_of_environment() -> Option<PathBuf> {
+    let prefix = format!("-D{JAAS_FILE}=");
+    JAVA_OPTIONS.iter().filter_map(|name| env::var(name).ok()).find_map(|options| {
+        let path = options.split_whitespace().rev().find_map(|option| option.strip_prefix(&prefix))?;
+        Some(path.trim_matches(['"', '\'', '=']).into())
+    })
+}

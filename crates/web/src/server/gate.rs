@@ -1,0 +1,143 @@
+//! Checks the caller of each request against what its route needs. Only a port with a login has a gate.
+
+use super::{connection::Connection, log::Event};
+use crate::{
+    Caller, Credentials, Denial, Need, Operation, Right, Route,
+    access::{Origin, excerpt},
+    percent_decode,
+};
+use axum::{
+    extract::{MatchedPath, Request},
+    http::{HeaderValue, Method, StatusCode, header},
+    middleware::Next,
+    response::Response,
+};
+use std::sync::Arc;
+use telemetry::audit::{self, Actor};
+
+const CHALLENGE: &str = "Basic realm=\"Mainstem\", charset=\"UTF-8\"";
+
+/// The connection of a request, among its extensions.
+#[derive(Clone)]
+pub(super) struct Arrival(pub(super) Arc<Connection>);
+
+/// Runs after routing, and before the part's own layers.
+pub(super) async fn check(mut request: Request, next: Next) -> Response {
+    let Arrival(connection) = request.extensions_mut().remove().expect("the connection has added itself");
+    let port = &connection.port;
+    let login = port.options.security.login.as_ref().expect("only a port with a login has a gate");
+    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    if login.open_paths.iter().any(|pattern| matches(pattern, &path)) {
+        return next.run(request).await;
+    }
+    let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let origin = Origin { address: connection.peer.ip(), port: port.options.name };
+    let caller = Caller::new(login.clone(), header.and_then(Credentials::parse), origin);
+    let pattern = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    let rights = needed(&port.routes, &method, pattern, &path);
+    if let Some(rights) = &rights
+        && let Err(denial) = caller.require(rights).await
+    {
+        return refuse(&connection, &caller, (&method, &path), &denial);
+    }
+    request.extensions_mut().insert(caller.clone());
+    let mut response = next.run(request).await;
+    if let Some(denial) = caller.denial().filter(|_| response.status().as_u16() >= 400) {
+        return refuse(&connection, &caller, (&method, &path), &denial);
+    }
+    if rights.is_some() {
+        let changes: Vec<_> = caller.changes().iter().map(Right::to_string).collect();
+        if response.status().is_success() && !changes.is_empty() {
+            record(audit::change, &connection, &caller, &format!("{method} {path}"), &changes.join(", "));
+        }
+        // The connection ends a long response when the caller loses a right.
+        response.extensions_mut().insert(caller);
+    }
+    response
+}
+
+fn refuse(
+    connection: &Connection,
+    caller: &Caller,
+    (method, path): (&Method, &str),
+    denial: &Denial,
+) -> Response {
+    let status = denial.status();
+    let call = excerpt(&format!("{method} {path}"));
+    match status {
+        // A wrong password is in the audit log already. Many clients send credentials only after they were asked for them.
+        StatusCode::UNAUTHORIZED => {}
+        StatusCode::FORBIDDEN => record(audit::denial, connection, caller, &call, denial.cause()),
+        _ => connection.warn(Event::Refused(status), &format_args!("{call} of {caller}: {}", denial.cause())),
+    }
+    let mut response = (connection.port.error_format)(status, &denial.to_string());
+    let headers = response.headers_mut();
+    match status {
+        StatusCode::UNAUTHORIZED => {
+            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(CHALLENGE))
+        }
+        StatusCode::FORBIDDEN => None,
+        _ => headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1")),
+    };
+    response
+}
+
+fn record(
+    event: fn(Actor<'_>, &str, &str),
+    connection: &Connection,
+    caller: &Caller,
+    call: &str,
+    resource: &str,
+) {
+    let (principal, _) = caller.credentials().map(Credentials::audit_names).unwrap_or_default();
+    let actor = Actor {
+        principal: &principal,
+        address: connection.peer.ip(),
+        listener: connection.port.options.name,
+    };
+    event(actor, call, resource);
+}
+
+/// Returns the rights that a request needs, or `None` if it needs not even a login. `pattern` is the path of its route.
+fn needed(routes: &[Route], method: &Method, pattern: Option<&str>, path: &str) -> Option<Vec<Right>> {
+    // A stranger does not learn which paths exist.
+    let Some(pattern) = pattern else { return Some(Vec::new()) };
+    let method = if method == Method::HEAD { &Method::GET } else { method };
+    let find = |pattern: &str| routes.iter().find(|route| route.method == method && route.path == pattern);
+    let route = find(pattern).or_else(|| find(pattern.strip_suffix('/')?));
+    let name = pattern.split('/').zip(path.split('/')).find(|(part, _)| part.starts_with('{'));
+    match (route.map(|route| route.need), name) {
+        (Some(Need::Nothing), _) => None,
+        (Some(Need::Login), _) => Some(Vec::new()),
+        (Some(Need::Cluster(operation)), _) => Some(vec![operation.on_cluster()]),
+        (Some(Need::ByName(rights)), Some((_, name))) => Some(rights(&percent_decode(name))),
+        (None | Some(Need::ByName(_)), _) => Some(vec![Operation::Alter.on_cluster()]),
+    }
+}
+
+/// Whether a path fits a pattern in which `*` stands for any text.
+fn matches(pattern: &str, path: &str) -> bool {
+    let Some((head, last)) = pattern.rsplit_once('*') else { return pattern == path };
+    let mut parts = head.split('*');
+    let rest = path.strip_prefix(parts.next().unwrap_or_default()).and_then(|rest| rest.strip_suffix(last));
+    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1))).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn open_paths_have_wildcards() {
+        for (pattern, path, expected) in [
+            ("/info", "/info", true),
+            ("/info", "/info/", false),
+            ("/status*", "/status/a/b", true),
+            ("/a*b*c", "/a-b-c", true),
+            ("/a*b*c", "/a-c", false),
+            ("/ab*b", "/ab", false),
+        ] {
+            assert_eq!(matches(pattern, path), expected, "{pattern} {path}");
+        }
+    }
+}

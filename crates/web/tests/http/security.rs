@@ -1,0 +1,199 @@
+//! TLS and the login, with an authenticator whose users the test changes.
+
+use crate::support::{eventually, options, soon};
+use axum::{
+    body::Body,
+    extract::{Path, ws::WebSocketUpgrade},
+    response::IntoResponse,
+};
+use futures_util::{StreamExt, stream};
+use mainstem_web::{
+    Account, Algorithms, Authenticator, Caller, Client, ClientAuth, Credentials, ErrorKind, Login,
+    LoginError, LoginFuture, Method, Need, Operation, Operations, Resource, Routes, Security, ServerTls,
+    StatusCode, Url,
+};
+use parking_lot::Mutex;
+use std::{convert::Infallible, fs, future, io, net::SocketAddr, sync::Arc, time::Duration};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+};
+use transport::{
+    Tls,
+    tls::{Identity, Pem, Roots},
+};
+
+/// The user `a` has the password `b`.
+const ALICE: &str = "Basic YTpi";
+const WRONG: &str = "Basic YTpj";
+
+#[derive(Clone, Debug, Default)]
+struct Users(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The topics that the user may read.
+    topics: Vec<&'static str>,
+    error: Option<LoginError>,
+    logins: usize,
+}
+
+impl Authenticator for Users {
+    fn log_in<'a>(&'a self, credentials: &'a Credentials) -> LoginFuture<'a, Arc<dyn Account>> {
+        let mut state = self.0.lock();
+        state.logins += 1;
+        let error = state.error.clone().or((credentials.to_header() != ALICE).then_some(LoginError::Refused));
+        Box::pin(future::ready(error.map_or(Ok(Arc::new(self.clone()) as Arc<dyn Account>), Err)))
+    }
+}
+
+impl Account for Users {
+    fn operations<'a>(&'a self, resources: &'a [Resource]) -> LoginFuture<'a, Vec<Operations>> {
+        let state = self.0.lock();
+        let operations = |resource: &Resource| match resource {
+            Resource::Topic(name) if state.topics.contains(&name.as_str()) => {
+                [Operation::Read].into_iter().collect()
+            }
+            _ => Operations::NONE,
+        };
+        Box::pin(future::ready(Ok(resources.iter().map(operations).collect())))
+    }
+}
+
+async fn serve(security: Security) -> (SocketAddr, tokio::task::JoinHandle<io::Result<()>>) {
+    const READ: Need = Need::ByName(|name| vec![Operation::Read.on_topic(name)]);
+    let by_handler = async |caller: Caller, Path(name): Path<String>| {
+        caller.require(&[Operation::Read.on_topic(name)]).await.map_err(|_| StatusCode::BAD_REQUEST)
+    };
+    let endless =
+        async || Body::from_stream(stream::iter([Ok::<_, Infallible>("first\n")]).chain(stream::pending()));
+    let socket = async |upgrade: WebSocketUpgrade| {
+        upgrade.on_upgrade(async |mut socket| while let Some(Ok(_)) = socket.recv().await {})
+    };
+    let routes = Routes::with_trailing_slashes()
+        .get("/health", Need::Nothing, async || "healthy")
+        .get("/topics/{name}", READ, async || "records")
+        .post("/topics/{name}", Need::Login, by_handler)
+        .get("/push/{name}", READ, endless)
+        .get("/socket/{name}", READ, socket)
+        .map(|router| router.route("/forgotten", axum::routing::get(async || "secret")));
+    let (listener, mut options) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), options());
+    options.security = security;
+    let format = |status: StatusCode, message: &str| (status, message.to_owned()).into_response();
+    let address = listener.local_addr().unwrap();
+    (address, tokio::spawn(mainstem_web::serve_routes(listener, options, routes, format, future::pending())))
+}
+
+fn with_login(lifetime: Duration) -> (Users, Security) {
+    let (users, mut security) = (Users::default(), Security::default());
+    users.0.lock().topics = vec!["a b", "t"];
+    let mut login = Login::new(Box::new(users.clone()));
+    (login.login_lifetime, login.rights_lifetime) = (lifetime, lifetime);
+    security.login = Some(login);
+    (users, security)
+}
+
+fn request(address: SocketAddr, call: &str, authorization: &str) -> mainstem_web::Request {
+    let (method, path) = call.split_once(' ').unwrap();
+    let url = Url::parse(&format!("http://{address}")).unwrap();
+    Client::new().request(method.parse().unwrap(), &url, path).header("Authorization", authorization)
+}
+
+#[tokio::test]
+async fn each_route_gets_only_callers_with_its_rights() {
+    let (users, security) = with_login(Duration::from_secs(3600));
+    let (address, _server) = serve(security).await;
+    for (call, as_stranger, as_user) in [
+        ("GET /health", 200, 200),
+        ("GET /topics/a%20b", 401, 200),
+        ("HEAD /topics/t/", 401, 200),
+        ("GET /topics/other", 401, 403),
+        ("HEAD /topics/other/", 401, 403),
+        ("POST /topics/t", 401, 200),
+        ("POST /topics/other", 401, 403),
+        ("GET /forgotten", 401, 403),
+        ("GET /unknown", 401, 404),
+    ] {
+        let stranger = request(address, call, "").send().await.unwrap();
+        assert_eq!(stranger.header("WWW-Authenticate").is_some(), as_stranger == 401, "{call}");
+        let user = request(address, call, ALICE).send().await.unwrap();
+        assert_eq!((stranger.status.as_u16(), user.status.as_u16()), (as_stranger, as_user), "{call}");
+    }
+    assert_eq!(users.0.lock().logins, 1, "a login is remembered");
+    let refused = request(address, "GET /topics/other", ALICE).send().await.unwrap();
+    assert_eq!(refused.text(), "user `a` needs the right Read on the topic `other`");
+}
+
+#[tokio::test]
+async fn wrong_passwords_are_slowed_and_an_outage_allows_nothing() {
+    let (users, security) = with_login(Duration::ZERO);
+    let (address, _server) = serve(security).await;
+    let status =
+        async |header| request(address, "GET /topics/t", header).send().await.unwrap().status.as_u16();
+    assert_eq!((status(ALICE).await, status(WRONG).await), (200, 401));
+    soon(async { while status(WRONG).await != 429 {} }).await;
+    assert_eq!(status(ALICE).await, 200, "the password that has worked goes on working");
+    users.0.lock().error = Some(LoginError::Unavailable("broker.internal is away".to_owned()));
+    let response = request(address, "GET /topics/t", ALICE).send().await.unwrap();
+    assert!(response.status == 503 && !response.text().contains("broker.internal"), "{response:?}");
+}
+
+#[tokio::test]
+async fn open_streams_end_when_the_right_or_the_user_is_gone() {
+    let (users, security) = with_login(Duration::from_millis(20));
+    let (address, _server) = serve(security).await;
+    let mut push = request(address, "GET /push/a%20b", ALICE).stream().await.unwrap();
+    assert_eq!(push.line().await.unwrap().unwrap(), "first");
+    let mut socket = TcpStream::connect(address).await.unwrap();
+    let headers =
+        "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a2V5";
+    let upgrade = format!("GET /socket/t HTTP/1.1\r\nAuthorization: {ALICE}\r\n{headers}\r\n\r\n");
+    socket.write_all(upgrade.as_bytes()).await.unwrap();
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).await.unwrap();
+    assert_eq!(&status, b"HTTP/1.1 101");
+    users.0.lock().topics = vec!["t"];
+    assert_eq!(soon(push.line()).await.unwrap_err().kind(), ErrorKind::NoResponse);
+    users.0.lock().error = Some(LoginError::Refused);
+    soon(socket.read_to_end(&mut Vec::new())).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_certificate_is_renewed_and_a_broken_one_is_not() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("server.pem");
+    let [old, new, client] =
+        [(); 3].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+    let pem = |of: &rcgen::CertifiedKey<rcgen::KeyPair>| of.cert.pem() + &of.signing_key.serialize_pem();
+    let tls = |own: Option<Pem>, trusted: &rcgen::Certificate| Tls {
+        identity: own.map(|own| Identity { certificates: own.clone(), key: own }),
+        roots: Roots::Pem(Pem::Text(trusted.pem())),
+        ..Tls::default()
+    };
+    fs::write(&file, pem(&old)).unwrap();
+    let (files, mut security) = (tls(Some(Pem::File(file.clone())), &client.cert), Security::default());
+    security.tls = Some(ServerTls::new(files, ClientAuth::Required, Algorithms::default()).unwrap());
+    let (address, _server) = serve(security).await;
+    let works = async |own: Option<String>, trusted| {
+        let (mut http, url) = (Client::new(), Url::parse(&format!("https://{address}")).unwrap());
+        http.tls = tls(own.map(Pem::Text), trusted);
+        http.request(Method::GET, &url, "/health")
+            .send()
+            .await
+            .is_ok_and(|response| response.text() == "healthy")
+    };
+    assert!(works(Some(pem(&client)), &old.cert).await);
+    assert!(!works(None, &old.cert).await && !works(Some(pem(&new)), &old.cert).await);
+    let plain = request(address, "GET /health", "").send().await.unwrap();
+    assert_eq!(
+        (plain.status.as_u16(), plain.text().as_str()),
+        (400, "this port has TLS; use https:// for it")
+    );
+
+    // Half of a renewal: the new certificate with the old key. The files are checked once a second.
+    fs::write(&file, new.cert.pem() + &old.signing_key.serialize_pem()).unwrap();
+    tokio::time::sleep(Duration::from_millis(1100)).await;
+    assert!(works(Some(pem(&client)), &old.cert).await);
+    fs::write(&file, pem(&new)).unwrap();
+    eventually(async || works(Some(pem(&client)), &new.cert).await).await;
+}
