@@ -7,10 +7,14 @@
 //!
 //! A page in a browser must not control a worker on the same machine. So `web` checks `Host` and `Origin`, and bodies must be
 //! `application/json`, which browsers send to other sites only with permission.
+//!
+//! With a login, the rights on a connector are those on the group `connect-NAME`; see `rights`.
 mod connectors;
 mod group;
 mod loggers;
 mod plugins;
+mod rights;
+pub(crate) mod security;
 
 use crate::{
     config_def::{Config, Settings},
@@ -18,18 +22,18 @@ use crate::{
 };
 
 use axum::{
-    Json, Router,
+    Json,
     body::Bytes,
     extract::State,
     http::{HeaderMap, StatusCode, header},
     middleware,
     response::{IntoResponse, Response},
-    routing::{MethodRouter, get},
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::{net::SocketAddr, sync::Arc};
 use tokio::net::TcpListener;
+use web::{Denial, Need, Operation, Routes};
 
 /// The release of Kafka whose API this is.
 const KAFKA_VERSION: &str = "4.4.0";
@@ -64,6 +68,12 @@ impl From<Problem> for ErrorResponse {
     }
 }
 
+impl From<Denial> for ErrorResponse {
+    fn from(denial: Denial) -> Self {
+        Self(denial.status(), denial.to_string())
+    }
+}
+
 fn bad_request(text: impl Into<String>) -> ErrorResponse {
     ErrorResponse(StatusCode::BAD_REQUEST, text.into())
 }
@@ -77,9 +87,10 @@ pub async fn serve(
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
     let address = listener.local_addr()?;
-    let options = options(connect.config());
+    let mut options = options(connect.config());
+    options.security = connect.security().clone();
     let error_format = |status, text: &str| ErrorResponse(status, text.to_owned()).into_response();
-    web::serve(listener, options, router(connect, address), error_format, stop).await
+    web::serve_routes(listener, options, router(connect, address), error_format, stop).await
 }
 
 fn options(config: &Config) -> web::ServerOptions {
@@ -94,7 +105,21 @@ fn options(config: &Config) -> web::ServerOptions {
     options
 }
 
-fn router(connect: Connect, address: SocketAddr) -> Router {
+/// Returns every route of the API, with what a caller needs for it.
+pub fn route_table() -> Vec<web::Route> {
+    routes(true).table().to_vec()
+}
+
+fn routes(has_admin: bool) -> Routes<Api> {
+    let routes = Routes::with_trailing_slashes()
+        .get("/", Need::Login, root)
+        .get("/health", Need::Nothing, health)
+        .get("/metrics", Need::Cluster(Operation::Describe), metrics);
+    let routes = plugins::add_routes(group::add_routes(connectors::add_routes(routes)));
+    if has_admin { loggers::add_routes(routes) } else { routes }
+}
+
+fn router(connect: Connect, address: SocketAddr) -> Routes {
     let config = connect.config();
     let host = config.optional_string("rest.advertised.host.name");
     let host = host.map_or_else(|| address.ip().to_string(), str::to_owned);
@@ -102,25 +127,13 @@ fn router(connect: Connect, address: SocketAddr) -> Router {
     // Only the empty value is accepted, which turns `/admin` off.
     let has_admin = !config.settings().contains_key("admin.listeners");
     let api = Api { worker_id: format!("{host}:{port}").into(), connect };
-    let routes: Vec<(&str, MethodRouter<Api>)> = [
-        vec![("/", get(root)), ("/health", get(health)), ("/metrics", get(metrics))],
-        connectors::routes(),
-        group::routes(),
-        plugins::routes(),
-        if has_admin { loggers::routes() } else { Vec::new() },
-    ]
-    .concat();
-    let mut router = Router::new().fallback(unknown);
-    for (path, methods) in routes {
-        if path != "/" {
-            router = router.route(&format!("{path}/"), methods.clone());
-        }
-        router = router.route(path, methods);
-    }
-    router
-        .method_not_allowed_fallback(wrong_method)
-        .layer(middleware::from_fn_with_state(api.clone(), group::forward_request))
-        .with_state(api)
+    routes(has_admin).map(|router| {
+        router
+            .fallback(unknown)
+            .method_not_allowed_fallback(wrong_method)
+            .layer(middleware::from_fn_with_state(api.clone(), group::forward_request))
+            .with_state(api)
+    })
 }
 
 async fn unknown() -> ErrorResponse {
@@ -149,7 +162,8 @@ async fn health(State(api): State<Api>) -> Response {
 }
 
 async fn metrics(State(api): State<Api>) -> ApiResult<Response> {
-    Ok(([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], api.connect.metrics().await?).into_response())
+    let text = api.connect.metrics().await? + &api.connect.security().metrics("connect");
+    Ok(([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text).into_response())
 }
 
 /// Reads a JSON body.

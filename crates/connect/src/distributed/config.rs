@@ -211,7 +211,7 @@ fn url(worker: &Config) -> Result<String> {
         .optional_string("rest.advertised.host.name")
         .map_or_else(|| listener.advertised_host(), str::to_owned);
     match worker.optional_int("rest.advertised.port").unwrap_or(listener.port.into()) {
-        port @ 1..=65_535 => Ok(format!("http://{host}:{port}/")),
+        port @ 1..=65_535 => Ok(format!("{}://{host}:{port}/", listener.scheme())),
         _ => Err(Error::new(format!(
             "the port of `listeners={listeners}` is not known; set `rest.advertised.port`"
         ))),

@@ -9,6 +9,7 @@ use crate::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
+use client::Tls;
 use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
 
 /// Signature of a body between workers, and the algorithm that it was made with.
@@ -35,6 +36,8 @@ pub(crate) struct GroupView {
     /// The key that signs requests between workers, if the group does so.
     pub(crate) key: Option<SessionKey>,
     pub(crate) is_sessioned: bool,
+    /// The certificates for requests to other workers.
+    pub(crate) tls: Tls,
 }
 
 /// Who can carry out a request.
@@ -119,7 +122,7 @@ pub(crate) fn signed(key: Option<&SessionKey>, body: &[u8]) -> Vec<(&'static str
 
 /// Sends a request to the worker with this URL. `path` includes the query.
 pub(crate) async fn send(
-    url: &str,
+    (url, tls): (&str, Tls),
     method: web::Method,
     path: &str,
     headers: Vec<(&'static str, String)>,
@@ -128,7 +131,7 @@ pub(crate) async fn send(
     let url = web::Url::parse(url)
         .map_err(|error| Error::retriable(format!("the worker at {url} has a wrong URL: {error}")))?;
     let mut client = web::Client::new();
-    client.timeout = Some(RESPONSE_TIMEOUT);
+    (client.timeout, client.tls) = (Some(RESPONSE_TIMEOUT), tls);
     let request = client.request(method, &url, path).body(body);
     let request = headers.iter().fold(request, |request, (name, value)| request.header(name, value));
     request.send().await.map_err(|error| Error::retriable(format!("the worker at {error}")))
@@ -147,7 +150,8 @@ pub(super) async fn send_to_leader(
     let mut headers = vec![("Content-Type", "application/json".to_owned())];
     headers.extend(signed(group_view.key.as_ref().filter(|_| group_view.is_sessioned), &body));
     let path = format!("{path}?forward=false");
-    let response = send(&group_view.leader_url, method, &path, headers, body.into()).await?;
+    let response =
+        send((&group_view.leader_url, group_view.tls.clone()), method, &path, headers, body.into()).await?;
     if response.status.is_success() {
         return Ok(());
     }

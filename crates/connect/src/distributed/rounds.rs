@@ -153,6 +153,7 @@ impl Actor {
             owners,
             key: workers.configs.session_key().cloned(),
             is_sessioned: self.protocol == Protocol::Sessioned,
+            tls: self.shared.security.client_tls(),
         });
     }
 }

@@ -1,6 +1,10 @@
 //! `/connectors`: everything about connectors, their tasks and their offsets.
 
-use super::{Api, ApiResult, ErrorResponse, bad_request, body, is_true, parameters, settings, text};
+use super::{
+    Api, ApiResult, ErrorResponse, bad_request, body, is_true, parameters,
+    rights::{CONFIGURE, DELETE, DESCRIBE, OPERATE, READ_CONFIG, on_connector},
+    settings, text,
+};
 use crate::runtime::{
     control::{Position, Problem},
     herder::{Connector, Refusal, Request, ResetTopics, SetTargetState, Status, Target, TaskId},
@@ -11,28 +15,33 @@ use axum::{
     extract::{Path, RawQuery, State},
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
-    routing::{MethodRouter, get, post, put},
 };
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use web::{Caller, Need, Operation, Routes};
 
-pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Api>)> {
-    vec![
-        ("/connectors", get(list).post(create)),
-        ("/connectors/{name}", get(info).delete(delete)),
-        ("/connectors/{name}/config", get(config).put(put_config).patch(patch_config)),
-        ("/connectors/{name}/status", get(status)),
-        ("/connectors/{name}/restart", post(restart)),
-        ("/connectors/{name}/pause", put(pause)),
-        ("/connectors/{name}/resume", put(resume)),
-        ("/connectors/{name}/stop", put(stop)),
-        ("/connectors/{name}/tasks", get(tasks)),
-        ("/connectors/{name}/tasks/{task}/status", get(task_status)),
-        ("/connectors/{name}/tasks/{task}/restart", post(restart_task)),
-        ("/connectors/{name}/offsets", get(offsets).patch(alter_offsets).delete(reset_offsets)),
-        ("/connectors/{name}/topics", get(topics)),
-        ("/connectors/{name}/topics/reset", put(reset_topics)),
-    ]
+pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
+    routes
+        .get("/connectors", Need::Login, list)
+        .post("/connectors", Need::Cluster(Operation::Alter), create)
+        .get("/connectors/{name}", READ_CONFIG, info)
+        .delete("/connectors/{name}", DELETE, delete)
+        .get("/connectors/{name}/config", READ_CONFIG, config)
+        .put("/connectors/{name}/config", CONFIGURE, put_config)
+        .patch("/connectors/{name}/config", CONFIGURE, patch_config)
+        .get("/connectors/{name}/status", DESCRIBE, status)
+        .post("/connectors/{name}/restart", OPERATE, restart)
+        .put("/connectors/{name}/pause", OPERATE, pause)
+        .put("/connectors/{name}/resume", OPERATE, resume)
+        .put("/connectors/{name}/stop", OPERATE, stop)
+        .get("/connectors/{name}/tasks", READ_CONFIG, tasks)
+        .get("/connectors/{name}/tasks/{task}/status", DESCRIBE, task_status)
+        .post("/connectors/{name}/tasks/{task}/restart", OPERATE, restart_task)
+        .get("/connectors/{name}/offsets", DESCRIBE, offsets)
+        .patch("/connectors/{name}/offsets", OPERATE, alter_offsets)
+        .delete("/connectors/{name}/offsets", OPERATE, reset_offsets)
+        .get("/connectors/{name}/topics", DESCRIBE, topics)
+        .put("/connectors/{name}/topics/reset", OPERATE, reset_topics)
 }
 
 impl Api {
@@ -87,31 +96,38 @@ impl Api {
             return info.into_response();
         }
         let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or(&self.worker_id);
-        let location = format!("http://{host}/connectors/{}", web::percent_encode(name));
+        let location =
+            format!("{}://{host}/connectors/{}", self.connect.security().scheme(), web::percent_encode(name));
         (StatusCode::CREATED, [(header::LOCATION, location)], info).into_response()
     }
 }
 
-async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> ApiResult<Json<Value>> {
+async fn list(State(api): State<Api>, caller: Caller, RawQuery(query): RawQuery) -> ApiResult<Json<Value>> {
     let all = api.connect.look(|herder| {
         herder.connectors().map(|(name, connector)| (name.to_owned(), connector.clone())).collect::<Vec<_>>()
     });
-    let all = all.await?;
+    let mut all = all.await?;
+    let rights = |all: &[(String, Connector)], operation| {
+        all.iter().map(|(name, _)| on_connector(operation, name)).collect::<Vec<_>>()
+    };
+    let mut is_visible = caller.has(&rights(&all, Operation::Describe)).await?.into_iter();
+    all.retain(|_| is_visible.next() == Some(true));
     let expanded: Vec<_> = parameters(query.as_deref(), "expand").collect();
     if expanded.is_empty() {
         return Ok(Json(all.into_iter().map(|(name, _)| name).collect()));
     }
-    let expand = |(name, connector): (String, Connector)| {
+    let shows_config = caller.has(&rights(&all, Operation::DescribeConfigs)).await?;
+    let expand = |((name, connector), shows_config): ((String, Connector), bool)| {
         let mut parts = Map::new();
         if expanded.contains(&"status") {
             parts.insert("status".to_owned(), api.status(&name, &connector));
         }
-        if expanded.contains(&"info") {
+        if expanded.contains(&"info") && shows_config {
             parts.insert("info".to_owned(), api.info(&name, &connector));
         }
         (name, Value::Object(parts))
     };
-    Ok(Json(all.into_iter().map(expand).collect::<Map<_, _>>().into()))
+    Ok(Json(all.into_iter().zip(shows_config).map(expand).collect::<Map<_, _>>().into()))
 }
 
 #[derive(Deserialize)]
@@ -122,10 +138,16 @@ struct Create {
     initial_state: Option<String>,
 }
 
-async fn create(State(api): State<Api>, headers: HeaderMap, bytes: Bytes) -> ApiResult<Response> {
+async fn create(
+    State(api): State<Api>,
+    caller: Caller,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> ApiResult<Response> {
     let Create { name, config, initial_state } = body(&headers, &bytes)?;
     let config = settings(config.ok_or_else(|| bad_request("The request has no `config`"))?)?;
     let name = name.or_else(|| config.get("name").cloned()).unwrap_or_default().trim().to_owned();
+    caller.require(&[on_connector(Operation::AlterConfigs, &name)]).await?;
     let target = match initial_state.as_deref().map(str::to_ascii_uppercase).as_deref() {
         None | Some("RUNNING") => Target::Running,
         Some("PAUSED") => Target::Paused,

@@ -9,13 +9,18 @@ use axum::{
     http::{HeaderMap, Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse, Response},
-    routing::{MethodRouter, post, put},
 };
 use serde_json::{Map, Value};
 use tokio::select;
+use web::{Need, Routes};
 
-pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Api>)> {
-    vec![("/connectors/{name}/tasks", post(put_tasks)), ("/connectors/{name}/fence", put(fence))]
+/// Workers have no user for each other. They sign these requests with the key of their group.
+pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
+    routes.post("/connectors/{name}/tasks", Need::Nothing, put_tasks).put(
+        "/connectors/{name}/fence",
+        Need::Nothing,
+        fence,
+    )
 }
 
 fn conflict() -> ErrorResponse {
@@ -33,7 +38,9 @@ pub(super) async fn forward_request(State(api): State<Api>, request: Request, ne
         match group_view.destination(reads, &path) {
             Destination::Here => next.run(request).await,
             Destination::Nobody => conflict().into_response(),
-            Destination::Other(url) => relay(&url, request).await.unwrap_or_else(IntoResponse::into_response),
+            Destination::Other(url) => {
+                relay(&api, &url, request).await.unwrap_or_else(IntoResponse::into_response)
+            }
         }
     };
     // Without its cluster, the worker knows no connectors, and would answer when the cluster is there.
@@ -47,7 +54,7 @@ pub(super) async fn forward_request(State(api): State<Api>, request: Request, ne
     }
 }
 
-async fn relay(url: &str, request: Request) -> ApiResult<Response> {
+async fn relay(api: &Api, url: &str, request: Request) -> ApiResult<Response> {
     let query = request.uri().query();
     let forwards = match parameters(query, "forward").next() {
         None => "true",
@@ -64,15 +71,17 @@ async fn relay(url: &str, request: Request) -> ApiResult<Response> {
     let passed = [header::CONTENT_TYPE.as_str(), header::AUTHORIZATION.as_str(), SIGNATURE, ALGORITHM];
     let header = |name| Some((name, parts.headers.get(name)?.to_str().ok()?.to_owned()));
     let headers = passed.into_iter().filter_map(header).collect();
-    let sent = forward::send(url, parts.method.clone(), &path, headers, body).await.map_err(|error| {
-        ErrorResponse(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            format!("IO Error trying to forward REST request: {}", error.trace()),
-        )
-    })?;
+    let tls = api.connect.security().client_tls();
+    let sent =
+        forward::send((url, tls), parts.method.clone(), &path, headers, body).await.map_err(|error| {
+            ErrorResponse(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                format!("IO Error trying to forward REST request: {}", error.trace()),
+            )
+        })?;
     let mut response = (sent.status, [(header::CONTENT_TYPE, "application/json")], sent.body).into_response();
-    if let Some(location) = sent.headers.get(header::LOCATION) {
-        response.headers_mut().insert(header::LOCATION, location.clone());
+    for name in [header::LOCATION, header::WWW_AUTHENTICATE, header::RETRY_AFTER] {
+        response.headers_mut().extend(sent.headers.get(&name).map(|value| (name, value.clone())));
     }
     Ok(response)
 }
@@ -106,6 +115,11 @@ async fn fence(
 /// Checks that a request comes from a worker of this group.
 async fn verify(api: &Api, headers: &HeaderMap, bytes: &[u8]) -> ApiResult<()> {
     let Some(group_view) = api.connect.group_view() else { return Err(super::wrong_method().await) };
+    if !group_view.is_sessioned && api.connect.security().login.is_some() {
+        let text = "This worker has a login, so it takes only signed requests, but its group has not agreed on \
+                    `connect.protocol=sessioned`";
+        return Err(ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
+    }
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     group_view.verify(header(SIGNATURE), header(ALGORITHM), bytes).map_err(|unsigned| {
         let status = match unsigned {

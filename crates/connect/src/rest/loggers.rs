@@ -7,13 +7,16 @@ use axum::{
     extract::{Path, RawQuery, State},
     http::{HeaderMap, StatusCode},
     response::{IntoResponse, Response},
-    routing::{MethodRouter, get},
 };
 use serde_json::{Map, Value, json};
 use telemetry::LogLevel;
+use web::{Need, Operation, Routes};
 
-pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Api>)> {
-    vec![("/admin/loggers", get(list)), ("/admin/loggers/{logger}", get(level).put(set_level))]
+pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
+    routes
+        .get("/admin/loggers", Need::Cluster(Operation::Describe), list)
+        .get("/admin/loggers/{logger}", Need::Cluster(Operation::Describe), level)
+        .put("/admin/loggers/{logger}", Need::Cluster(Operation::Alter), set_level)
 }
 
 fn shown(level: LogLevel) -> Value {

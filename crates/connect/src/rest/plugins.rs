@@ -1,6 +1,6 @@
 //! `/connector-plugins`: what the worker has, and checks of configurations.
 
-use super::{Api, ApiResult, ErrorResponse, bad_request, body, parameters, settings};
+use super::{Api, ApiResult, ErrorResponse, bad_request, body, parameters, rights::on_connector, settings};
 use crate::{
     catalogue::Kind,
     config_def::{ConfigInfos, Settings},
@@ -11,17 +11,17 @@ use axum::{
     body::Bytes,
     extract::{Path, RawQuery, State},
     http::{HeaderMap, StatusCode},
-    routing::{MethodRouter, get, put},
 };
 use serde_json::{Value, json};
+use web::{Caller, Need, Operation, Routes};
 
-pub(super) fn routes() -> Vec<(&'static str, MethodRouter<Api>)> {
-    vec![
-        ("/connector-plugins", get(list)),
-        ("/connector-plugins/{plugin}/config", get(definition)),
-        ("/connector-plugins/{plugin}/config/validate", put(validate)),
-        ("/connector-plugins/{plugin}/config/preview", put(preview)),
-    ]
+/// A validation and a preview run the connector, with the worker's files and secrets.
+pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
+    routes
+        .get("/connector-plugins", Need::Login, list)
+        .get("/connector-plugins/{plugin}/config", Need::Login, definition)
+        .put("/connector-plugins/{plugin}/config/validate", Need::Cluster(Operation::Alter), validate)
+        .put("/connector-plugins/{plugin}/config/preview", Need::Cluster(Operation::Alter), preview)
 }
 
 async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Json<Value> {
@@ -48,16 +48,27 @@ async fn definition(State(api): State<Api>, Path(name): Path<String>) -> ApiResu
 
 async fn validate(
     State(api): State<Api>,
+    caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
     bytes: Bytes,
 ) -> ApiResult<Json<ConfigInfos>> {
-    Ok(Json(api.connect.validate(&requested(&api, &name, &headers, &bytes)?).await?))
+    Ok(Json(api.connect.validate(&requested(&api, &caller, &name, &headers, &bytes).await?).await?))
 }
 
 /// Reads a configuration, whose class must be that of the path.
-fn requested(api: &Api, name: &str, headers: &HeaderMap, bytes: &Bytes) -> ApiResult<Settings> {
+async fn requested(
+    api: &Api,
+    caller: &Caller,
+    name: &str,
+    headers: &HeaderMap,
+    bytes: &Bytes,
+) -> ApiResult<Settings> {
     let settings = settings(body(headers, bytes)?)?;
+    // `[hidden]` stands for the passwords of the connector with this name.
+    if let Some(connector) = settings.get("name") {
+        caller.require(&[on_connector(Operation::AlterConfigs, connector.trim())]).await?;
+    }
     let catalogue = api.connect.catalogue();
     if let Some(class) = settings.get("connector.class") {
         let find = |name: &str| catalogue.connector(name.trim()).map(|plugin| &plugin.connector.class);
@@ -78,12 +89,13 @@ const MAX_PREVIEW_RECORDS: usize = 1000;
 /// Returns the first records that the connector would move, `count` of them or ten, with warnings. Kafka Connect does not have this.
 async fn preview(
     State(api): State<Api>,
+    caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     bytes: Bytes,
 ) -> ApiResult<Json<Value>> {
-    let settings = requested(&api, &name, &headers, &bytes)?;
+    let settings = requested(&api, &caller, &name, &headers, &bytes).await?;
     let count = parameters(query.as_deref(), "count").next().map_or(Ok(10), str::parse::<usize>);
     let count = count.map_err(|_| bad_request("`count` must be a number"))?;
     Ok(Json(json!(api.connect.preview(&settings, count.min(MAX_PREVIEW_RECORDS)).await?)))

@@ -124,7 +124,9 @@ impl Clients {
 
     /// Returns the settings that count for all clients.
     fn common(&self) -> Properties {
-        let common = self.worker.iter().filter(|(key, _)| is_client_setting(key));
+        let is_common =
+            |key: &str| is_client_setting(key) && !web::Dialect::Connect.is_only_for_port(key, &self.worker);
+        let common = self.worker.iter().filter(|(key, _)| is_common(key));
         common.map(|(key, value)| (key.as_str(), value.as_str())).collect()
     }
 
@@ -150,11 +152,16 @@ impl Clients {
         .map_err(away)
     }
 
-    /// Connects to the cluster of the worker, for what the worker itself does there.
-    pub(crate) async fn cluster(&self) -> Result<Cluster> {
+    /// Returns how the worker itself connects to its cluster.
+    pub(crate) fn connection_config(&self) -> Result<client::Config> {
         let mut config = client::Config::new(Vec::new());
         warn(self.common().apply(&mut config))?;
-        self.connect(config, None).await
+        Ok(config)
+    }
+
+    /// Connects to the cluster of the worker, for what the worker itself does there.
+    pub(crate) async fn cluster(&self) -> Result<Cluster> {
+        self.connect(self.connection_config()?, None).await
     }
 
     pub(crate) async fn admin(&self, connector: &Settings) -> Result<Admin> {

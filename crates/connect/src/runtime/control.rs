@@ -134,6 +134,7 @@ impl Connect {
         let config = worker_settings::definition().parse(&providers.resolve(settings)?)?;
         let path = config.optional_string("offset.storage.file.filename").map(Into::into);
         let group = GroupConfig::new(&config)?;
+        let security = crate::rest::security::open(&config)?;
         let (messages, inbox) = mpsc::channel(64);
         let (group_view, seen) = watch::channel(GroupView::default());
         let link = group.clone().map(|group| {
@@ -153,6 +154,7 @@ impl Connect {
             group: link,
             budget: Budget::new(memory),
             metrics: Metrics::default(),
+            security,
             catalogue,
             config,
         });
@@ -215,6 +217,11 @@ impl Connect {
     /// Returns the worker's settings.
     pub fn config(&self) -> &crate::config_def::Config {
         &self.shared.config
+    }
+
+    /// Returns the TLS and the login of the REST API.
+    pub fn security(&self) -> &web::Security {
+        &self.shared.security
     }
 
     /// Returns the id of the Kafka cluster. `None` if it cannot be reached now.

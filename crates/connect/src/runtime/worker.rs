@@ -53,6 +53,8 @@ pub(crate) struct WorkerContext {
     pub(crate) group: Option<GroupLink>,
     pub(crate) budget: Budget,
     pub(crate) metrics: Metrics,
+    /// The TLS and the login of the REST API.
+    pub(crate) security: web::Security,
 }
 
 impl WorkerContext {

@@ -37,7 +37,8 @@ fn standalone() -> ConfigDef {
             "org.apache.kafka.connect.storage.SimpleHeaderConverter",
             "Converter of headers.",
         ))
-        .define(key("listeners", Type::List, "http://127.0.0.1:8083", "URL of the REST API. Only the first entry is served."))
+        .define(key("listeners", Type::List, "http://127.0.0.1:8083", "URL of the REST API, with `http://` or `https://`. Only the first entry is served."))
+        .define(Key::new("rest.advertised.listener", Type::String).optional().doc("Must be the scheme of the first entry of `listeners`."))
         .define(
             Key::new("rest.advertised.host.name", Type::String).optional().doc("Host in the worker id, and under which other workers reach this one."),
         )
@@ -106,9 +107,8 @@ fn standalone() -> ConfigDef {
 }
 
 fn policy() -> Policy {
-    const NO_TLS: &str =
-        "the REST API has no TLS; remove it, and put a proxy with TLS in front of the worker";
-    Policy::new()
+    web::Dialect::Connect
+        .policy()
         .without_effect(["plugin.path", "plugin.discovery"], "plug-ins are compiled into the program")
         .without_effect(CONVERTERS.map(|name| format!("{name}.plugin.version")), ONE_VERSION)
         .without_effect(
@@ -121,13 +121,8 @@ fn policy() -> Policy {
             "the worker always stores its own data as JSON without schemas",
         )
         .without_effect(CONFLUENT_LICENSE, "only Confluent's products read it")
-        .refuse(
-            ["rest.extension.classes", "rest.servlet.initializor.classes"],
-            "the REST API has no extensions and no authentication; remove it, and expose the API only on a trusted network",
-        )
-        .refuse(["listeners.https.*", "admin.listeners.https.*"], NO_TLS)
-        .refuse_unless("rest.advertised.listener", &["http"], NO_TLS)
-        .refuse_unless("ssl.client.auth", &["none"], NO_TLS)
+        .refuse(["rest.servlet.initializor.classes"], "Java classes cannot be loaded; remove it")
+        .refuse(["admin.listeners.https.*"], "`/admin` has no listener of its own; remove it")
         .refuse(
             ["admin.listeners"],
             "`/admin` has no listener of its own; remove it, or leave it empty to turn `/admin` off",
@@ -155,6 +150,9 @@ pub fn review_settings(catalogue: &Catalogue, settings: &Settings) -> Result<Vec
     exactly_once(&mut review, settings);
     other_mode(&mut review, settings);
     review.add(listeners(settings));
+    review.add(crate::rest::security::review(settings));
+    let of_port = settings.keys().filter(|key| web::Dialect::Connect.is_only_for_port(key, settings));
+    review.by_policy(&Policy::new().obey(of_port.cloned()));
     review.add(OverridePolicy::review(settings));
     let mut policy = Policy::new().include("", admin_policy()).obey(Properties::known_keys());
     for client in ClientType::ALL {
@@ -227,7 +225,7 @@ fn listeners(settings: &Settings) -> Option<Verdict> {
             Some(Verdict::NoEffect(Notice::new(&others.join(","), reason)))
         }
         Err(_) => {
-            let reason = "expected http://HOST:PORT; the REST API has no TLS";
+            let reason = "expected http://HOST:PORT or https://HOST:PORT";
             Some(Verdict::Refused(Refusal::new("listeners", text, reason)))
         }
     }

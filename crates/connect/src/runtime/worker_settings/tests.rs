@@ -22,8 +22,7 @@ fn check(given: &str, expected: &str) {
 #[test]
 fn protection_that_the_worker_lacks_is_refused() {
     for given in [
-        "rest.extension.classes=org.apache.kafka.connect.rest.basic.auth.extension.BasicAuthSecurityRestExtension",
-        "listeners=https://localhost:8443",
+        "rest.extension.classes=com.example.Login",
         "listeners.https.ssl.keystore.location=server.jks",
         "admin.listeners=http://localhost:8084",
         "ssl.client.auth=required",
@@ -72,6 +71,16 @@ fn values_that_ask_for_what_happens_anyway_are_accepted() {
 }
 
 #[test]
+fn a_login_needs_signed_requests_and_https_a_certificate() {
+    check("listeners=https://localhost:8443", "!ssl.*");
+    check(
+        "listeners=https://localhost:8443 ssl.keystore.location=a ssl.cipher.suites=TLS_AES_256_GCM_SHA384",
+        "",
+    );
+    check("group.id=g mainstem.http.authentication=cluster connect.protocol=eager", "!connect.protocol");
+}
+
+#[test]
 fn settings_without_effect_are_named() {
     for given in [
         "plugin.path=plugins",
@@ -94,13 +103,12 @@ const OF_STANDALONE_MODE: &[&str] = &[
     "header.converter.plugin.version",
     "key.converter.plugin.version",
     "value.converter.plugin.version",
-    "listeners.https.*",
+    "listeners.https.ssl.keystore.location",
     "metric.reporters",
     "metrics.*",
     "plugin.discovery",
     "plugin.path",
     "response.http.headers.config",
-    "rest.advertised.listener",
     "rest.extension.classes",
     "ssl.client.auth",
 ];
@@ -127,7 +135,9 @@ fn every_obeyed_setting_is_read() {
     let policies = [definition().policy(), connector(Kind::Source), connector(Kind::Sink)];
     // These are read behind their prefix.
     let is_read_otherwise = |key: &&str| key.ends_with(".storage.replication.factor");
-    let keys = policies.iter().flat_map(Policy::obeyed).filter(|key| !is_read_otherwise(key));
+    let of_port = web::Dialect::Connect.policy();
+    let keys =
+        policies.iter().flat_map(Policy::obeyed).filter(|key| !is_read_otherwise(key) && !of_port.knows(key));
     testkit::check_settings_are_read(keys, concat!(env!("CARGO_MANIFEST_DIR"), "/src"));
 }
 
@@ -153,6 +163,7 @@ This page is generated from the declarations in the code. [Settings of the conne
 {}
 Settings of [Kafka's clients](../client/README.md), such as `security.protocol`, apply to all clients of the worker. With the prefix `producer.`, `consumer.` or
 `admin.` they apply to one type of client. Settings behind `key.converter.`, `value.converter.` and `header.converter.` go to the converters.
+[Security of the HTTP ports](../security/http.md) has the settings for TLS and for the login of the REST API.
 
 ## Distributed mode
 
