@@ -84,6 +84,8 @@ pub(crate) struct WorkerArguments {
     /// URL of the worker's REST API, with http:// or https://. Default: `$MAINSTEM_CONNECT_URL`, then `http://localhost:8083`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    #[command(flatten)]
+    login: super::rest::LoginArguments,
 }
 
 #[derive(Debug, Args)]
@@ -169,10 +171,10 @@ pub(crate) struct Preview {
 pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Run(arguments) => run::run(arguments),
-        Command::List(List { output, worker }) => output::list(output.format, &all(&Api::new(worker.url)?)?),
+        Command::List(List { output, worker }) => output::list(output.format, &all(&Api::new(worker)?)?),
         Command::Create(arguments) => create(arguments),
         Command::Status(Status { names, output, worker }) => {
-            let api = Api::new(worker.url)?;
+            let api = Api::new(worker)?;
             let (connectors, failure) =
                 if names.is_empty() { (all(&api)?, None) } else { named(&api, &names) };
             if failure.is_none() || !connectors.is_empty() {
@@ -203,7 +205,7 @@ fn each(
     what: &str,
     done: &str,
 ) -> Result<(), Failure> {
-    let api = Api::new(worker.url)?;
+    let api = Api::new(worker)?;
     for name in names {
         let path = format!("{}/{what}", connector_path(name));
         api.send(method.clone(), path.trim_end_matches('/'), None)?;
@@ -213,7 +215,7 @@ fn each(
 }
 
 fn create(Files { files, worker }: Files) -> Result<(), Failure> {
-    let api = Api::new(worker.url)?;
+    let api = Api::new(worker)?;
     let configs = files.iter().map(run::read_connector).collect::<Result<Vec<_>, _>>()?;
     for (name, config) in configs {
         let is_new = api.send(Method::GET, &connector_path(&name), None).is_err();
@@ -377,7 +379,7 @@ impl Row for OffsetRow {
 }
 
 fn offsets(Offsets { name, set, reset, output, worker }: Offsets) -> Result<(), Failure> {
-    let api = Api::new(worker.url)?;
+    let api = Api::new(worker)?;
     let path = format!("{}/offsets", connector_path(&name));
     if reset {
         api.send(Method::DELETE, &path, None)?;
@@ -408,7 +410,7 @@ fn of_plugin(config: &Map<String, Value>, what: &str) -> String {
 }
 
 fn validate(Files { files, worker }: Files) -> Result<(), Failure> {
-    let api = Api::new(worker.url)?;
+    let api = Api::new(worker)?;
     let mut count = 0;
     for file in &files {
         let (name, config) = run::read_connector(file)?;
@@ -454,7 +456,7 @@ impl RecordRow {
 }
 
 fn preview(Preview { file, max_records, output, worker }: Preview) -> Result<(), Failure> {
-    let api = Api::new(worker.url)?;
+    let api = Api::new(worker)?;
     let (_, config) = run::read_connector(&file)?;
     let path = format!("{}?count={max_records}", of_plugin(&config, "preview"));
     let mut response = api.send(Method::PUT, &path, Some(&json!(config)))?;

@@ -1,7 +1,98 @@
-//! What the commands that call a REST API share: the choice of its URL, and the exit codes of failed requests.
+//! What the commands that call a REST API share: the choice of its URL, the login, the certificates, and the exit
+//! codes of failed requests.
 use crate::failure::{Exit, Failure};
-use std::env;
-use web::{ErrorKind, Url};
+use clap::Args;
+use client::{
+    Tls,
+    sasl::Jaas,
+    tls::{Pem, Roots},
+};
+use std::{env, path::PathBuf};
+use web::{Client, Credentials, ErrorKind, Method, Request, Url};
+
+const PASSWORD_VARIABLE: &str = "MAINSTEM_HTTP_PASSWORD";
+const TOKEN_VARIABLE: &str = "MAINSTEM_HTTP_TOKEN";
+
+#[derive(Debug, Args)]
+pub(crate) struct LoginArguments {
+    /// User to log in as, with the password in `$MAINSTEM_HTTP_PASSWORD`. Default: the bearer token in `$MAINSTEM_HTTP_TOKEN`.
+    #[arg(long, value_name = "NAME[:PASSWORD]")]
+    user: Option<String>,
+    /// File with the certificate of the server's issuer. Default: the issuers that the operating system trusts.
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// Settings of a Kafka client, whose `ssl.*` and whose user and password are used for the server.
+    #[arg(long, value_name = "FILE")]
+    client_config: Option<PathBuf>,
+}
+
+/// A server, and how to reach it.
+#[derive(Debug)]
+pub(super) struct Server {
+    pub(super) client: Client,
+    pub(super) url: Url,
+    credentials: Option<Credentials>,
+}
+
+impl Server {
+    pub(super) fn new(url: Url, login: LoginArguments) -> Result<Self, Failure> {
+        let usage = |message: String| Failure::new(Exit::Usage, message);
+        let file =
+            login.client_config.as_deref().map(super::roles::read_settings).transpose()?.unwrap_or_default();
+        let mut client = Client::new();
+        let tls = Tls::from_settings(file.iter().filter(|(key, _)| key.starts_with("ssl.")));
+        (client.tls, _) = tls.map_err(|error| usage(error.to_string()))?;
+        if let Some(path) = login.ca_file {
+            (client.tls.roots, client.tls.roots_opening) = (Roots::Pem(Pem::File(path)), Default::default());
+        }
+        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+        let credentials = match login.user.as_deref().map(|user| (user, user.split_once(':'))) {
+            Some((_, Some((user, password)))) => Some(password_of(user, password)),
+            Some((user, None)) => {
+                let missing = || {
+                    usage(format!("user `{user}` has no password"))
+                        .next_step(format!("set {PASSWORD_VARIABLE}"))
+                };
+                Some(password_of(user, &variable(PASSWORD_VARIABLE).ok_or_else(missing)?))
+            }
+            None if url.credentials().is_some() => None,
+            None => credentials_of(&file)
+                .map_err(|expected| usage(format!("`sasl.jaas.config` must be {expected}")))?
+                .or_else(|| Credentials::parse(&format!("Bearer {}", variable(TOKEN_VARIABLE)?))),
+        };
+        Ok(Self { client, url, credentials })
+    }
+
+    pub(super) fn request(&self, method: Method, path: &str) -> Request {
+        let request = self.client.request(method, &self.url, path);
+        match &self.credentials {
+            Some(credentials) => request.header("Authorization", &credentials.to_header()),
+            None => request,
+        }
+    }
+}
+
+fn password_of(user: &str, password: &str) -> Credentials {
+    Credentials::Password { user: user.to_owned(), password: password.to_owned() }
+}
+
+/// Returns the user in the settings of a Kafka client.
+fn credentials_of(settings: &config::Properties) -> Result<Option<Credentials>, String> {
+    let jaas = settings.get("sasl.jaas.config").map(|text| Jaas::parse(text)).transpose()?;
+    let options = jaas.map(|jaas| jaas.options).unwrap_or_default();
+    let get = |name: &str| settings.get(&format!("sasl.{name}")).or(options.get(name));
+    let is_token = options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    Ok(get("username").zip(get("password")).map(|(name, secret)| match is_token {
+        true => Credentials::DelegationToken { id: name.clone(), hmac: secret.clone() },
+        false => password_of(name, secret),
+    }))
+}
+
+/// Returns the failure for the status 401 or 403.
+pub(super) fn refusal(status: u64, message: &str) -> Failure {
+    let failure = Failure::new(Exit::Authorisation, message);
+    if status == 401 { failure.next_step("log in with --user or --client-config") } else { failure }
+}
 
 /// Returns the URL from the command line, or else from the environment variable, or else the default port on this machine.
 pub(super) fn url(argument: Option<String>, variable: &str, default_port: u16) -> Result<Url, Failure> {
@@ -33,7 +124,8 @@ pub(super) fn failure(error: &web::Error, server: &str, how_to_start: &str) -> F
         reason.strip_prefix("cannot be reached: ").map_or_else(|| format!("it {reason}"), str::to_owned);
     let next_step = match error.kind() {
         ErrorKind::Tls => {
-            "check the scheme of the address; SSL_CERT_FILE names a file of trusted certificates".to_owned()
+            "check the scheme of the address; --ca-file or SSL_CERT_FILE names a file of trusted certificates"
+                .to_owned()
         }
         ErrorKind::NoResponse => {
             format!("the request may have been carried out; if this is no such server, {how_to_start}")

@@ -65,6 +65,8 @@ pub(crate) struct ClientArguments {
     /// URL of the server, with http:// or https://. Default: `$MAINSTEM_SQL_URL`, then `http://localhost:8088`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    #[command(flatten)]
+    login: super::rest::LoginArguments,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -84,14 +86,14 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
-    let ClientArguments { execute, file, format, define, url } = arguments;
+    let ClientArguments { execute, file, format, define, url, login } = arguments;
     let statements = match file {
         Some(path) => Some(read(&path)?),
         None if !execute.is_empty() => Some(execute.join("\n")),
         None if !io::stdin().is_terminal() => Some(read_input()?),
         None => None,
     };
-    let session = Session::new(Api::new(url)?, format, define);
+    let session = Session::new(Api::new(url, login)?, format, define);
     match statements {
         Some(statements) => super::block_on(session.run_all(&statements)),
         None => prompt::run(session),

@@ -1,20 +1,18 @@
 //! Calls the REST API of a worker.
+use super::WorkerArguments;
 use crate::{
     commands::rest,
     failure::{Exit, Failure},
 };
 use serde_json::Value;
 use std::time::Duration;
-use web::{Client, Method, Url};
+use web::Method;
 
 /// A worker gives up its own requests after 90 seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// The REST API of one worker.
-pub(super) struct Api {
-    client: Client,
-    url: Url,
-}
+pub(super) struct Api(rest::Server);
 
 /// Returns the path of a connector.
 pub(super) fn connector_path(name: &str) -> String {
@@ -23,15 +21,16 @@ pub(super) fn connector_path(name: &str) -> String {
 
 impl Api {
     /// Takes the address from the command line, or else from the environment.
-    pub(super) fn new(url: Option<String>) -> Result<Self, Failure> {
-        let mut client = Client::new();
-        client.timeout = Some(REQUEST_TIMEOUT);
-        Ok(Self { client, url: rest::url(url, "MAINSTEM_CONNECT_URL", node::connect::DEFAULT_PORT)? })
+    pub(super) fn new(WorkerArguments { url, login }: WorkerArguments) -> Result<Self, Failure> {
+        let mut server =
+            rest::Server::new(rest::url(url, "MAINSTEM_CONNECT_URL", node::connect::DEFAULT_PORT)?, login)?;
+        server.client.timeout = Some(REQUEST_TIMEOUT);
+        Ok(Self(server))
     }
 
     /// Sends a request, and returns the JSON of the response.
     pub(super) fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value, Failure> {
-        let mut request = self.client.request(method, &self.url, path).header("Accept", "application/json");
+        let mut request = self.0.request(method, path).header("Accept", "application/json");
         if let Some(body) = body {
             request = request.json(body.to_string());
         }
@@ -44,22 +43,23 @@ impl Api {
         let json = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };
         if response.status.is_success() {
             return json.map_err(|_| {
-                Failure::new(Exit::Other, format!("{} did not respond as a Connect worker does", self.url))
+                Failure::new(Exit::Other, format!("{} did not respond as a Connect worker does", self.0.url))
                     .next_step("choose another address with --url")
             });
         }
         let status = response.status.as_u16();
         let exit = match status {
             400 | 415 => Exit::Usage,
-            401 | 403 => Exit::Authorisation,
             404 => Exit::NotFound,
             409 => Exit::Exists,
             _ => Exit::Other,
         };
         let message = json.ok().and_then(|json: Value| json["message"].as_str().map(str::to_owned));
-        Err(Failure::new(
-            exit,
-            message.unwrap_or_else(|| format!("the worker responded with status {status}")),
-        ))
+        let message = message.unwrap_or_else(|| format!("the worker responded with status {status}"));
+        Err(if matches!(status, 401 | 403) {
+            rest::refusal(status.into(), &message)
+        } else {
+            Failure::new(exit, message)
+        })
     }
 }

@@ -67,13 +67,13 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     roles::run(aborted, async move |node| {
         let role = node::connect::start(&settings, settings.bind()?)?;
         let worker = role.worker().clone();
-        let address = node.add(role);
+        let (address, scheme) = (node.add(role), worker.security().scheme());
         for (name, config) in connectors {
             let created = worker.put(&name, config).await;
             created.map_err(|problem| Failure::new(Exit::Usage, format!("connector {name}: {problem}")))?;
         }
         node.ready().await?;
-        Ok(format!("Kafka Connect is ready at http://{address}\n"))
+        Ok(format!("Kafka Connect is ready at {scheme}://{address}\n"))
     })
 }
 

@@ -4,14 +4,11 @@ use crate::{
     failure::{Exit, Failure},
 };
 use serde_json::Value;
-use web::{Client, Method, StreamingResponse, Url};
+use web::{Method, StreamingResponse};
 
 /// The REST API of one server.
 #[derive(Debug)]
-pub(super) struct Api {
-    client: Client,
-    url: Url,
-}
+pub(super) struct Api(rest::Server);
 
 /// A response whose body is read while the server sends it.
 #[derive(Debug)]
@@ -19,17 +16,17 @@ pub(super) struct Response(StreamingResponse);
 
 impl Api {
     /// Takes the address from the command line, or else from the environment.
-    pub(super) fn new(url: Option<String>) -> Result<Self, Failure> {
-        let mut client = Client::new();
+    pub(super) fn new(url: Option<String>, login: rest::LoginArguments) -> Result<Self, Failure> {
+        let mut server =
+            rest::Server::new(rest::url(url, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT)?, login)?;
         // A statement can take any time, and Ctrl-C ends it.
-        client.timeout = None;
-        Ok(Self { client, url: rest::url(url, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT)? })
+        server.client.timeout = None;
+        Ok(Self(server))
     }
 
     /// Sends a request, and returns when the headers of the response are there.
     pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Response, Failure> {
-        let request =
-            self.client.request(Method::POST, &self.url, path).header("Accept", "*/*").json(body.to_string());
+        let request = self.0.request(Method::POST, path).header("Accept", "*/*").json(body.to_string());
         Box::pin(request.stream()).await.map(Response).map_err(|error| {
             rest::failure(
                 &error,

@@ -230,10 +230,10 @@ fn row(line: &str) -> Result<Vec<String>, Failure> {
 }
 
 fn server_error(response: &Value) -> Failure {
-    let message = response["message"].as_str().unwrap_or("the SQL server server_error the statement");
+    let message = response["message"].as_str().unwrap_or("the SQL server refused the statement");
     let exit = match response["error_code"].as_u64().unwrap_or_default() / 100 {
         400 | 417 => Exit::Usage,
-        401 | 403 => Exit::Authorisation,
+        status @ (401 | 403) => return crate::commands::rest::refusal(status, message),
         404 => Exit::NotFound,
         _ => Exit::Other,
     };
