@@ -12,7 +12,9 @@ pub(crate) mod limits;
 pub(crate) mod metrics;
 pub(crate) mod principal;
 pub(crate) mod read_threads;
+pub(crate) mod security;
 
+use self::security::Security;
 use ::metadata::{MetadataImage, Partition};
 use access_control::AccessControl;
 use base::{BrokerEpoch, NodeId, Offset};
@@ -39,6 +41,7 @@ use wire::Text;
 pub(crate) struct NodeContext {
     pub host: Host,
     pub config: ServerConfig,
+    pub security: Arc<Security>,
     pub node_id: NodeId,
     pub cluster_id: Text,
     /// Names of the listeners, by the index that a connection carries.
@@ -63,6 +66,7 @@ impl NodeContext {
     pub(crate) fn new(
         host: Host,
         config: ServerConfig,
+        security: Arc<Security>,
         cluster_id: Text,
         listener_names: Vec<Text>,
         metadata: MetadataFeed,
@@ -83,6 +87,7 @@ impl NodeContext {
             group_settings: GroupSettingsCache::default(),
             host,
             config,
+            security,
             cluster_id,
             listener_names,
             metadata,

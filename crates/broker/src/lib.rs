@@ -22,8 +22,6 @@
 //! - Record bytes are sliced out of the request and written to the log, and read from the log and sliced into
 //!   the reply; they are decoded or copied only where a topic's settings ask for it.
 //! - A topic is answered as created when it can be used here.
-//!
-//! Deliberately absent: authentication and authorization.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

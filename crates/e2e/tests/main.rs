@@ -23,6 +23,7 @@ mod group_offsets;
 mod groups;
 mod log;
 mod log_directories;
+mod login;
 mod many_logs;
 mod metadata;
 mod metrics;

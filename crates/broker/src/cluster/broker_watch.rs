@@ -6,8 +6,10 @@
 //! - A broker that is busy or frozen keeps its sockets, and a machine without power or network sends nothing. Their sessions time out.
 //! - A refusal counts only at an address that accepted a connection before. A controller may be unable to reach a broker's listener at
 //!   all, because of a firewall or because the advertised address works only for clients.
+//! - Nothing is sent, so no credentials are needed. A listener with TLS or SASL closes such a connection after a while, and the next one
+//!   is accepted.
 //! - Controllers that do not lead watch, too. So a new leader knows that the broker on the former leader's node is gone.
-use crate::context::NodeContext;
+use crate::context::{NodeContext, security::inter_broker_listener};
 use ::metadata::{
     BrokerRegistration, Endpoint,
     controller::{Decision, Sessions},
@@ -73,7 +75,7 @@ impl Drop for AbortOnDrop {
 impl BrokerWatch {
     /// Returns `None` for a broker without a listener.
     fn start(node: &Arc<NodeContext>, voter: &Quorum, broker: &BrokerRegistration) -> Option<AbortOnDrop> {
-        let endpoint = broker.endpoint(&node.config.inter_broker_listener).or(broker.endpoints.first())?;
+        let endpoint = broker.endpoint(&inter_broker_listener(&node.config)).or(broker.endpoints.first())?;
         let (node, voter, endpoint) = (node.clone(), voter.clone(), endpoint.clone());
         let watch = Self { node, voter, broker: broker.id, epoch: broker.epoch, endpoint };
         Some(AbortOnDrop(tokio::spawn(watch.run())))

@@ -2,7 +2,7 @@
 //!
 //! What is inside begins with an API key that Kafka does not have. Only nodes that call themselves `mainstem` in ApiVersions may send
 //! it, so that no other program is taken for a controller by mistake.
-use ::transport::{Address, Backoff, Chain, Config, Connection, Dialer, Peers, Purpose};
+use ::transport::{Address, Backoff, Chain, Config, Connection, Credentials, Dialer, Peers, Purpose};
 use base::NodeId;
 use bytes::Bytes;
 use config::ServerConfig;
@@ -32,6 +32,7 @@ const ADDRESSES_PER_CONTROLLER: usize = 2;
 #[derive(Debug)]
 pub(crate) struct ControllerConnections {
     config: Config,
+    credentials: Credentials,
     cluster_id: String,
     /// For each controller, the addresses that were used last; the newest is first.
     routes: Mutex<BTreeMap<NodeId, VecDeque<Route>>>,
@@ -47,7 +48,12 @@ struct Route {
 }
 
 impl ControllerConnections {
-    pub(crate) fn new(config: &ServerConfig, cluster_id: &str, network: Network) -> Self {
+    pub(crate) fn new(
+        config: &ServerConfig,
+        cluster_id: &str,
+        network: Network,
+        credentials: Credentials,
+    ) -> Self {
         let timeout = config.quorum.controller_quorum_request_timeout_ms;
         Self {
             config: Config {
@@ -57,6 +63,7 @@ impl ControllerConnections {
                 network,
                 ..Config::default()
             },
+            credentials,
             cluster_id: cluster_id.to_owned(),
             routes: Mutex::default(),
             listeners: config.network.controller_listener_names.clone(),
@@ -75,7 +82,7 @@ impl ControllerConnections {
         let routes = routes.entry(id).or_default();
         let known = routes.iter().position(|route| route.address == address).and_then(|at| routes.remove(at));
         let route = known.unwrap_or_else(|| {
-            let dialer = Dialer::new(self.config.clone()).expect("without TLS there is no file to read");
+            let dialer = Dialer::with_credentials(self.config.clone(), self.credentials());
             let peers = Peers::new(dialer, RECONNECT).in_cluster(&self.cluster_id);
             peers.set_addresses(BTreeMap::from([(id, address.clone())]));
             Route { address, peers: Arc::new(peers) }
@@ -118,6 +125,10 @@ impl ControllerNetwork for ControllerConnections {
                 }
             }
         })
+    }
+
+    fn credentials(&self) -> Credentials {
+        self.credentials.clone()
     }
 
     fn closed(&self, to: NodeId, endpoints: &[VoterEndpoint]) -> Pin<Box<dyn Future<Output = ()> + Send>> {
@@ -170,7 +181,7 @@ mod tests {
     async fn a_controller_that_has_ended_is_closed_and_refuses_connections() {
         let config =
             ServerConfig::from_properties([("controller.quorum.request.timeout.ms", "60000")]).unwrap();
-        let network = ControllerConnections::new(&config, "cluster", Network::Real);
+        let network = ControllerConnections::new(&config, "cluster", Network::Real, Credentials::default());
         let port = testkit::free_port();
         let endpoints = [VoterEndpoint { listener: "CONTROLLER".into(), host: "127.0.0.1".into(), port }];
         network.closed(NodeId(2), &endpoints).await;

@@ -47,6 +47,7 @@ pub(crate) fn check(
     if let Ok(before) = effective(node, &image, None) {
         THREADS.into_iter().try_for_each(|key| check_threads(key, &before, &after))?;
     }
+    node.security.check(&after)?;
     let is_zero = |key: &str, value: &str| {
         let key = key
             .strip_prefix("listener.name.")

@@ -8,11 +8,11 @@ use config::{Layers, Properties, ServerConfig};
 use host::{Host, network::Network};
 use quorum::{
     ControllerAddresses, MetadataFeed, Observer, ObserverConfig, Quorum, QuorumConfig, QuorumTimeouts,
-    VoterEndpoint, VoterKey, find_cluster_id,
+    VoterEndpoint, VoterKey, find_cluster_id_with,
 };
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use storage::DirectoryId;
-use transport::Address;
+use transport::{Address, Credentials};
 use uuid::Uuid;
 use wire::Text;
 
@@ -28,14 +28,17 @@ impl MetadataSource {
     pub(crate) async fn open(
         host: &Host,
         config: &ServerConfig,
+        credentials: &Credentials,
         cluster_id: &str,
         directory: DirectoryId,
         listeners: &[(String, SocketAddr)],
     ) -> Result<Self, StartError> {
         if config.node.process_roles.controller {
-            return Ok(Self::Voter(open_quorum(host, config, cluster_id, directory, listeners).await?));
+            return Ok(Self::Voter(
+                open_quorum(host, config, credentials, cluster_id, directory, listeners).await?,
+            ));
         }
-        let observer = Observer::start(ObserverConfig {
+        let observer = ObserverConfig {
             dir: config.metadata_log_dir(),
             node_id: config.node.node_id,
             directory_id: directory.0,
@@ -44,8 +47,8 @@ impl MetadataSource {
             snapshot_after_bytes: config.quorum.metadata_log_max_record_bytes_between_snapshots.0,
             snapshot_after: config.quorum.metadata_log_max_snapshot_interval_ms,
             host: host.clone(),
-        });
-        Ok(Self::Observer(observer.await?))
+        };
+        Ok(Self::Observer(Observer::start_with(observer, credentials.clone()).await?))
     }
 
     /// Waits until there is metadata. Several controllers must be able to reach one another before.
@@ -91,8 +94,9 @@ impl MetadataSource {
 pub(crate) async fn cluster_of_controllers(
     config: &ServerConfig,
     network: &Network,
+    credentials: &Credentials,
 ) -> Result<String, StartError> {
-    Ok(find_cluster_id(config.node.node_id, &controllers(config, network)).await?)
+    Ok(find_cluster_id_with(config.node.node_id, &controllers(config, network), credentials.clone()).await?)
 }
 
 fn controllers(config: &ServerConfig, network: &Network) -> ControllerAddresses {
@@ -108,6 +112,7 @@ fn controllers(config: &ServerConfig, network: &Network) -> ControllerAddresses 
 async fn open_quorum(
     host: &Host,
     config: &ServerConfig,
+    credentials: &Credentials,
     cluster_id: &str,
     voter: DirectoryId,
     listeners: &[(String, SocketAddr)],
@@ -156,7 +161,12 @@ async fn open_quorum(
         }
     }
     if !listeners.is_empty() {
-        options.network = Arc::new(ControllerConnections::new(config, cluster_id, host.network.clone()));
+        options.network = Arc::new(ControllerConnections::new(
+            config,
+            cluster_id,
+            host.network.clone(),
+            credentials.clone(),
+        ));
     }
     options.joins = config.other_controllers(|name| host.network.is_own_name(name)).is_some();
     options.known_controllers = options.joins.then(|| controllers(config, &host.network));

@@ -37,7 +37,7 @@ impl OtherBrokers {
             network: node.host.network.clone(),
             ..Config::default()
         };
-        let dialer = Dialer::new(connections).expect("without TLS there is no file to read");
+        let dialer = Dialer::with_credentials(connections, node.security.to_brokers.clone());
         let peers = Arc::new(Peers::new(dialer, RECONNECT).in_cluster(&node.cluster_id));
         Self { node, peers, addresses_at: Mutex::new(Offset::NONE) }
     }

@@ -7,7 +7,8 @@ pub(crate) const LOG_DIRECTORY: &str = "log directory";
 /// Why a broker does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A listener cannot be opened, or must not be, because the settings ask for a protection that does not exist.
+    /// A listener cannot be opened, or must not be: the settings ask for a protection that does not exist
+    /// ([`io::ErrorKind::Unsupported`]), or its settings of TLS or SASL cannot be used ([`io::ErrorKind::InvalidData`]).
     #[error("cannot listen on {address}{}", why_not(source))]
     Bind {
         /// The listener, as the settings name it.
@@ -15,8 +16,8 @@ pub enum StartError {
         /// The cause.
         source: io::Error,
     },
-    /// The listener of this name has a security protocol that is not supported.
-    #[error("listener `{0}` asks for {1}; only PLAINTEXT is served yet")]
+    /// The listener of this name has a security protocol that is not supported. All of Kafka's are now.
+    #[error("listener `{0}` asks for {1}, which is not supported")]
     Protocol(String, &'static str),
     /// A node with the role `broker` has only listeners for controllers.
     #[error("there is no listener for clients in `listeners`")]
@@ -46,6 +47,15 @@ pub enum StartError {
     /// The operating system refused a thread.
     #[error("the threads for connections did not start")]
     Threads(#[source] io::Error),
+}
+
+impl From<super::security::Error> for StartError {
+    fn from(error: super::security::Error) -> Self {
+        Self::Bind {
+            address: error.listener,
+            source: io::Error::new(io::ErrorKind::InvalidData, error.reason),
+        }
+    }
 }
 
 impl StartError {

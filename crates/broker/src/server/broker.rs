@@ -27,6 +27,7 @@ use crate::{
         config_view,
         error::{FatalError, StartError},
         limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory, machine_memory},
+        security::Security,
     },
     coordinators::{
         groups::GroupCoordinator, persister::Persister, share::SharePartitions,
@@ -120,21 +121,23 @@ impl Broker {
         check_features(&config)?;
         let access_control = AccessControl::of(&config)?;
         let admin = AdminPort::open(&host, &config)?;
-        let storage = Arc::new(open_storage(&host, &config, &admin).await?);
+        let security = Arc::new(Security::load(&config)?);
+        let storage = Arc::new(open_storage(&host, &config, &security, &admin).await?);
         let identity = storage.meta_properties().expect("the folders are formatted");
         let directory =
             storage.directory_id_of(&config.metadata_log_dir()).expect("it is one of the folders");
         let controller_addresses = addresses(&for_controllers);
         admin.set_stage(if roles.controller { Stage::ReadingMetadata } else { Stage::FindingController });
+        let (cluster_id, credentials) = (&identity.cluster_id, &security.to_controllers);
         let source =
-            MetadataSource::open(&host, &config, &identity.cluster_id, directory, &controller_addresses)
+            MetadataSource::open(&host, &config, credentials, cluster_id, directory, &controller_addresses)
                 .await?;
 
         let all = bound.iter().chain(&for_controllers);
         let names: Vec<_> = all.map(|(listener, _)| Text::from(listener.name.clone())).collect();
         let advertised = advertised(&host, &config, &bound);
         let cluster_id = Text::from(identity.cluster_id.clone());
-        let node = Arc::new(NodeContext::new(host, config, cluster_id, names, source.feed(), access_control));
+        let node = Arc::new(NodeContext::new(host, config, security, cluster_id, names, source.feed(), access_control));
         let flushes = node.metrics.flushes.clone();
         storage.on_flush(move |took| flushes.lock().record_duration(took));
         let request_memory = node.config.network.queued_max_request_bytes;
@@ -154,6 +157,7 @@ impl Broker {
             tasks: Vec::new(),
             heartbeats: None,
         };
+        broker.tasks.push(tokio::spawn(node.security.clone().run(node.host.threads.clone())));
         broker.admin.set_services(broker.services.clone());
         broker.admin.set_stage(Stage::WaitingForQuorum);
         // The other controllers are answered from now on: without them there may be no leader.
@@ -431,19 +435,6 @@ fn bind(
         if config.is_controller_listener(&listener.name) != for_controllers {
             continue;
         }
-        if listener.protocol != config::SecurityProtocol::Plaintext {
-            let (name, protocol) = (listener.name.clone(), listener.protocol.name());
-            if for_controllers && config.quorum.controller_quorum_voters.0.len() <= 1 {
-                // A node that is alone has nobody to talk to.
-                tracing::warn!(
-                    listener = name,
-                    protocol,
-                    "the listener for controllers stays closed: only PLAINTEXT is served yet"
-                );
-                continue;
-            }
-            return Err(StartError::Protocol(name, protocol));
-        }
         let socket =
             BoundSocket::bind(&host.network, &listener.host, listener.port, SocketOptions::of(config))
                 .map_err(|source| StartError::Bind { address: listener.to_string(), source })?;
@@ -464,6 +455,7 @@ fn check_features(config: &ServerConfig) -> Result<(), StartError> {
 async fn open_storage(
     host: &Host,
     config: &ServerConfig,
+    security: &Security,
     admin: &AdminPort,
 ) -> Result<LogManager, StartError> {
     empty_folders::check(&*host.files, config)?;
@@ -490,7 +482,7 @@ async fn open_storage(
         None if config.node.process_roles.controller => identity::new_cluster_id(),
         None => {
             admin.set_stage(Stage::FindingController);
-            cluster_of_controllers(config, &host.network).await?
+            cluster_of_controllers(config, &host.network, &security.to_controllers).await?
         }
     };
     storage.format(&cluster_id, config.node.node_id)?;

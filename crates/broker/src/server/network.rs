@@ -7,7 +7,10 @@ mod frames;
 mod incoming;
 mod listener;
 mod outbox;
+mod sasl;
 mod shards;
+mod socket;
+mod tls;
 
 pub(crate) use listener::{BoundSocket, SocketOptions};
 pub(crate) use shards::Shards;

@@ -33,6 +33,7 @@ impl Reconfigurer {
             }
         };
         self.connection_limits.configure(Limits::of(&config, &self.node.listener_names));
+        self.node.security.configure(&config);
         self.cleaning.configure(&config.cleaner);
         self.fetchers.configure(&config.replication);
         self.replication.configure(&config);

@@ -10,6 +10,7 @@ mod health;
 mod logs;
 mod replication;
 mod requests;
+mod security;
 mod share;
 mod transactions;
 
@@ -28,6 +29,7 @@ pub(crate) async fn text(services: &Services) -> String {
         logs::write_flushes(&lately, &mut encoder);
     }
     health::write(services, &mut encoder);
+    security::write(&services.node.security, &mut encoder);
     cluster::write(services, &mut encoder);
     replication::write(services, &mut encoder);
     logs::write(services, &mut encoder);

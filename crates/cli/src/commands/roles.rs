@@ -127,6 +127,12 @@ pub(super) fn failure(error: Error, other_directory: &str) -> Failure {
         Error::Bind { .. } => {
             (Exit::Other, Some("stop the program that uses this address, or choose another port"))
         }
+        // The settings of TLS or SASL. The message says what to do.
+        Error::BrokerStart(StartError::Bind { ref source, .. })
+            if source.kind() == ErrorKind::InvalidData =>
+        {
+            (Exit::Usage, None)
+        }
         Error::BrokerStart(StartError::Bind { ref address, ref source }) => {
             (Exit::Other, Some(other_address(address, source.kind())))
         }

@@ -83,8 +83,11 @@ impl SizeReader {
             network: node.host.network.clone(),
             ..Config::default()
         };
-        let dialer = Dialer::new(connections).expect("without TLS there is no file to read");
-        Self { peers: Peers::new(dialer, RECONNECT), listener: node.config.inter_broker_listener.clone() }
+        let dialer = Dialer::with_credentials(connections, node.security.to_brokers.clone());
+        Self {
+            peers: Peers::new(dialer, RECONNECT),
+            listener: crate::context::security::inter_broker_listener(&node.config),
+        }
     }
 
     /// Adds the sizes. A broker that does not respond counts as away, so that it gets no replicas.

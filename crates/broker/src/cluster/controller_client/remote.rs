@@ -76,7 +76,7 @@ impl RemoteController {
         let timeout = config.node.request_timeout_ms;
         let connections =
             Config { client_id: client_id.clone(), request_timeout: timeout, network, ..Config::default() };
-        let dialer = Dialer::new(connections).expect("without TLS there is no file to read");
+        let dialer = Dialer::with_credentials(connections, node.security.to_controllers.clone());
         Self {
             feed: node.metadata.clone(),
             peers: Peers::new(dialer, RECONNECT).in_cluster(&node.cluster_id),

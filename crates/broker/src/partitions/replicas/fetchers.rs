@@ -107,7 +107,7 @@ impl Fetchers {
             network: host.network.clone(),
             ..Config::default()
         };
-        let dialer = Dialer::new(connections).expect("only TLS has files that could be missing");
+        let dialer = Dialer::with_credentials(connections, node.security.to_brokers.clone());
         let common = Common {
             node_id: *node_id,
             cluster_id: node.cluster_id.clone(),

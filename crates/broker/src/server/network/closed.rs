@@ -24,4 +24,10 @@ pub(super) enum CloseReason {
     ForMemory(u64),
     #[error("a request began {0:?} ago and is not whole yet")]
     TooSlow(Duration),
+    #[error("it did not authenticate")]
+    NotAuthenticated,
+    #[error("the authentication took longer than mainstem.authentication.timeout.ms")]
+    AuthenticationTimeout,
+    #[error("its SASL session has ended, and it did not authenticate again")]
+    SessionExpired,
 }

@@ -9,11 +9,15 @@
 //! take all the memory they may. What the connection holds while it waits is counted, and it may be closed for others.
 //! A request that has begun must come in whole in good time.
 //! A frame that cannot be understood closes the connection, as Kafka does; the reason is logged.
+mod authentication;
+
 use super::{
     closed::CloseReason,
     due::DueReplies,
     incoming::Incoming,
     outbox::{Outbox, now_or_never},
+    sasl::SaslSession,
+    socket::Socket,
 };
 use crate::{
     api::{
@@ -36,6 +40,7 @@ use std::{
     task::Poll,
     time::{Duration, Instant},
 };
+use tokio::io::AsyncWriteExt;
 
 /// Bytes of replies at which they are written before the next request is looked at. A client that asks much and
 /// reads nothing then waits for itself.
@@ -53,7 +58,7 @@ const COPIED: usize = 4 << 10;
 const WAIT_FOR_CLIENTS: [ApiKey; 3] = [ApiKey::Fetch, ApiKey::JoinGroup, ApiKey::SyncGroup];
 
 pub(crate) async fn serve(
-    mut stream: Stream,
+    stream: Stream,
     context: Arc<ConnectionContext>,
     mut permit: ConnectionPermit,
     request_memory: Option<Arc<RequestMemory>>,
@@ -77,8 +82,11 @@ pub(crate) async fn serve(
         now,
         held,
         activity,
+        sasl: None,
+        authenticated_by: None,
         context,
     };
+    let mut stream = Socket { stream, tls: None };
     let ended = tokio::select! {
         biased;
         ended = connection.run(&mut stream) => ended,
@@ -87,6 +95,11 @@ pub(crate) async fn serve(
     };
     if let Err(reason) = ended {
         tracing::debug!(peer = %connection.context.peer, %reason, "connection closed");
+        connection.report_unfinished(&reason, &stream);
+    }
+    if stream.tls.is_some() {
+        // Without its last record, a client takes the end for an attack. Nobody waits for a client that does not read.
+        let _ = now_or_never(stream.shutdown()).await;
     }
 }
 
@@ -105,6 +118,10 @@ struct Connection<'a> {
     received: Instant,
     /// The clock, as it was read last: whenever something may have taken long, and no more often.
     now: Instant,
+    /// On a listener with SASL.
+    sasl: Option<Box<SaslSession>>,
+    /// When the SASL exchange that is due or under way must be complete.
+    authenticated_by: Option<Instant>,
     context: Arc<ConnectionContext>,
 }
 
@@ -116,7 +133,10 @@ struct ProduceRequests {
 }
 
 impl Connection<'_> {
-    async fn run(&mut self, stream: &mut Stream) -> Result<(), CloseReason> {
+    async fn run(&mut self, stream: &mut Socket) -> Result<(), CloseReason> {
+        if let Some(listener) = self.listener().cloned() {
+            Box::pin(self.secure(stream, listener)).await?;
+        }
         let idle = self.idle;
         let deadline = tokio::time::sleep(idle.unwrap_or(Duration::MAX / 4));
         tokio::pin!(deadline);
@@ -134,6 +154,7 @@ impl Connection<'_> {
             let must_wait = self.incoming.must_wait()?;
             let reads_on = has_place && !must_wait && wanted.is_none();
             let whole_at = self.incoming.must_be_whole_at(self.now, reads_on)?;
+            let whole_at = self.authenticated_by.or(whole_at);
             if reads_on && self.due.is_empty() {
                 self.held.waits_for_client(self.now);
             } else {
@@ -155,7 +176,10 @@ impl Connection<'_> {
                 }
                 () = self.held.wait_for_memory(wanted.unwrap_or(0)), if wanted.is_some() => {}
                 () = tokio::time::sleep_until(whole_at.unwrap_or(self.now).into()), if whole_at.is_some() => {
-                    return Err(CloseReason::TooSlow(self.incoming.elapsed()));
+                    return Err(match self.authenticated_by {
+                        Some(_) => CloseReason::AuthenticationTimeout,
+                        None => CloseReason::TooSlow(self.incoming.elapsed()),
+                    });
                 }
                 () = &mut deadline, if idle.is_some() => {
                     let limit = idle.expect("the branch is guarded");
@@ -184,7 +208,7 @@ impl Connection<'_> {
     }
 
     /// Whether it stopped because too many are due, so that there may be another frame at hand.
-    async fn handle_frames(&mut self, stream: &mut Stream) -> Result<bool, CloseReason> {
+    async fn handle_frames(&mut self, stream: &mut Socket) -> Result<bool, CloseReason> {
         let mut gathered = ProduceRequests::default();
         let mut has_more = true;
         let mut turn = self.now;
@@ -193,6 +217,11 @@ impl Connection<'_> {
                 has_more = false;
                 break;
             };
+            if self.sasl.as_mut().is_some_and(|session| session.claims(&frame, self.received)) {
+                self.produce(stream, std::mem::take(&mut gathered)).await?;
+                Box::pin(self.authenticate(stream, frame)).await?;
+                continue;
+            }
             let (bytes, received, begun) = (frame.len(), self.received, self.now);
             let started = dispatch::start(&self.context, without_buffer(frame));
             if !matches!(started, Ok((_, Invocation::Produce(..)))) {
@@ -214,10 +243,7 @@ impl Connection<'_> {
                 Invocation::Alone(handling) => handling,
             };
             // Everything before it is answered first; what has been answered need not wait for this one.
-            while !self.due.is_empty() {
-                let (answered, response) = self.due.next().await;
-                self.enqueue(answered, response)?;
-            }
+            self.answer_all_due().await?;
             request_info.begun = self.now;
             self.handle_alone(stream, request_info, handling).await?;
             let is_short = || self.context.services.client_memory.is_short();
@@ -237,7 +263,7 @@ impl Connection<'_> {
         Ok(has_more)
     }
 
-    async fn produce(&mut self, stream: &mut Stream, gathered: ProduceRequests) -> Result<(), CloseReason> {
+    async fn produce(&mut self, stream: &mut Socket, gathered: ProduceRequests) -> Result<(), CloseReason> {
         let ProduceRequests { request_info, requests } = gathered;
         if requests.is_empty() {
             return Ok(());
@@ -259,7 +285,7 @@ impl Connection<'_> {
     /// Writes the replies of earlier requests while produce requests of so many `bytes` wait, as for their transaction's coordinator.
     async fn reply_until<T>(
         &mut self,
-        stream: &mut Stream,
+        stream: &mut Socket,
         mut appending: impl Future<Output = T> + Unpin,
         bytes: usize,
     ) -> Result<T, CloseReason> {
@@ -285,7 +311,7 @@ impl Connection<'_> {
 
     async fn handle_alone(
         &mut self,
-        stream: &mut Stream,
+        stream: &mut Socket,
         request_info: RequestInfo,
         mut handling: Pending<Response>,
     ) -> Result<(), CloseReason> {
@@ -310,6 +336,14 @@ impl Connection<'_> {
             }
         };
         self.enqueue(ResponseInfo { request_info, waited_from, answered: self.now }, response)
+    }
+
+    async fn answer_all_due(&mut self) -> Result<(), CloseReason> {
+        while !self.due.is_empty() {
+            let (answered, response) = self.due.next().await;
+            self.enqueue(answered, response)?;
+        }
+        Ok(())
     }
 
     /// Moves replies that are ready now from the front of the line to the outbox.
@@ -346,7 +380,7 @@ impl Connection<'_> {
         Ok(())
     }
 
-    async fn write(&mut self, stream: &mut Stream) -> Result<(), CloseReason> {
+    async fn write(&mut self, stream: &mut Socket) -> Result<(), CloseReason> {
         if self.outbox.is_empty() {
             return Ok(());
         }
@@ -357,7 +391,7 @@ impl Connection<'_> {
         }
         let mut turn = 0;
         while !self.outbox.is_empty() {
-            self.held.set(self.memory());
+            self.held.set(self.memory() + stream.unsent());
             self.held.waits_for_client(self.now);
             let written = within(self.idle, self.outbox.write_some_to(stream)).await??;
             self.context.counters.bytes_written.add(written);
@@ -369,6 +403,10 @@ impl Connection<'_> {
                 turn = 0;
                 tokio::task::yield_now().await;
             }
+        }
+        if stream.unsent() > 0 {
+            self.held.set(self.memory() + stream.unsent());
+            within(self.idle, stream.flush()).await??;
         }
         self.held.goes_on();
         self.now = Instant::now();
@@ -396,92 +434,4 @@ async fn within<T>(idle: Option<Duration>, awaited: impl Future<Output = T>) -> 
 }
 
 #[cfg(test)]
-mod tests {
-    use crate::testing::TestServer;
-    use protocol::{ProduceRequest, ProduceResponse};
-    use std::{
-        thread,
-        time::{Duration, Instant},
-    };
-    use testkit::{batch, eventually, produce_request};
-
-    /// Of which three quarters are for long requests.
-    const MEMORY: (&str, &str) = ("mainstem.client.memory.bytes", "8000000");
-    /// Longer than one may be idle while others need memory.
-    const LONG: Duration = Duration::from_millis(1500);
-
-    /// One batch of 900 kB for each of the first partitions.
-    fn large_request(partitions: i32) -> ProduceRequest {
-        let batch = batch(&["x".repeat(900_000).as_str()]);
-        let mut request = produce_request("t", 0, batch.clone());
-        for index in 1..partitions {
-            let other = produce_request("t", index, batch.clone()).topic_data.remove(0);
-            request.topic_data[0].partition_data.extend(other.partition_data);
-        }
-        request
-    }
-
-    #[track_caller]
-    fn check(answer: &ProduceResponse) {
-        let mut parts = answer.responses.iter().flat_map(|topic| &topic.partition_responses);
-        assert!(parts.all(|part| part.error_code == 0), "{answer:?}");
-    }
-
-    fn wait_until_used(server: &TestServer, bytes: u64) {
-        let used = || server.services().client_memory.used();
-        eventually("the memory is taken", || (used() >= bytes).then_some(()));
-    }
-
-    /// Its producers are not idle, though nothing is heard of them for long.
-    #[tokio::test(flavor = "multi_thread")]
-    async fn who_waits_for_a_slow_disk_is_not_closed_for_others() {
-        let server = TestServer::start(&[MEMORY]).await;
-        let mut producer = server.connect();
-        producer.create("t", 1);
-        let disk = server.hold_disk("t", 0);
-        let request = large_request(1);
-        for _ in 0..6 {
-            producer.send(9, &request);
-        }
-        wait_until_used(&server, 5_400_000);
-        let mut other = server.connect();
-        let waiting = thread::spawn(move || other.try_ask(9, &request));
-        assert!(!producer.is_closed_within(LONG));
-        assert!(!waiting.is_finished(), "there is no room for it");
-        drop(disk);
-        for _ in 0..6 {
-            check(&producer.receive::<ProduceRequest>(9).1);
-        }
-        check(&waiting.join().unwrap().unwrap());
-    }
-
-    /// It waits for as long as others, who make progress, take the memory.
-    #[tokio::test(flavor = "multi_thread")]
-    async fn a_long_request_waits_for_memory() {
-        let server = TestServer::start(&[MEMORY]).await;
-        server.connect().create("t", 3);
-        let request = large_request(3);
-        let mut uploads = [server.connect(), server.connect()].map(|mut wire| {
-            let (_, frame) = wire.prepare(9, &request);
-            wire.send_bytes(&frame[..200_000]);
-            (wire, frame, 200_000)
-        });
-        wait_until_used(&server, 4_000_000);
-        let mut last = server.connect();
-        let waiting = thread::spawn(move || last.try_ask(9, &request));
-        let begun = Instant::now();
-        while begun.elapsed() < LONG {
-            for (wire, frame, sent) in &mut uploads {
-                wire.send_bytes(&frame[*sent..*sent + 1000]);
-                *sent += 1000;
-                assert!(!wire.is_closed_within(Duration::from_millis(20)));
-            }
-        }
-        assert!(!waiting.is_finished(), "there is no room for it");
-        for (mut wire, frame, sent) in uploads {
-            wire.send_bytes(&frame[sent..]);
-            check(&wire.receive::<ProduceRequest>(9).1);
-        }
-        check(&waiting.join().unwrap().unwrap());
-    }
-}
+mod tests;

@@ -47,6 +47,10 @@ impl Frames {
         Self { buffer: BytesMut::new(), limit, last_frame: 0, busy: READ_SIZE, buffer_size: 0 }
     }
 
+    pub(crate) fn set_limit(&mut self, limit: usize) {
+        self.limit = limit;
+    }
+
     /// The next whole frame, without its length prefix.
     pub(crate) fn next_frame(&mut self) -> Result<Option<Bytes>, Error> {
         let Some(length) = self.announced_length()? else { return Ok(None) };

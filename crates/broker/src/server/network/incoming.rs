@@ -5,13 +5,13 @@ use super::{
     closed::CloseReason,
     frames::{Error, Frames},
     outbox::now_or_never,
+    socket::Socket,
 };
 use crate::{
     api::request::ReadBuffer,
     context::limits::{Lease, RequestMemory},
 };
 use bytes::Bytes;
-use host::network::Stream;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -26,6 +26,7 @@ const MIN_BYTES_PER_SECOND: usize = 16 << 10;
 /// What one socket brings, from its bytes to whole requests.
 pub(super) struct Incoming {
     frames: Frames,
+    longest: usize,
     /// `None` where it has no bound.
     memory: Option<Arc<RequestMemory>>,
     /// Of the request that is coming in.
@@ -39,7 +40,12 @@ impl Incoming {
     /// Requests may be so long, and each has `idle` or [`REQUEST_TIME`], whichever is less.
     pub(super) fn new(longest: usize, memory: Option<Arc<RequestMemory>>, idle: Option<Duration>) -> Self {
         let time = idle.map_or(REQUEST_TIME, |idle| idle.min(REQUEST_TIME));
-        Self { frames: Frames::new(longest), memory, lease: None, begun: None, time }
+        Self { frames: Frames::new(longest), longest, memory, lease: None, begun: None, time }
+    }
+
+    /// Lowers the length that requests may have, or restores it.
+    pub(super) fn restrict(&mut self, longest: Option<usize>) {
+        self.frames.set_limit(longest.map_or(self.longest, |longest| longest.min(self.longest)));
     }
 
     /// The next whole request with its share of the memory, which it keeps until it is answered.
@@ -65,7 +71,7 @@ impl Incoming {
 
     /// Reads what has arrived and returns how many bytes that is. If the next request [must wait](Self::must_wait), waits for
     /// that and reads nothing.
-    pub(super) async fn read(&mut self, stream: &mut Stream) -> Result<usize, CloseReason> {
+    pub(super) async fn read(&mut self, stream: &mut Socket) -> Result<usize, CloseReason> {
         if self.must_wait()?
             && let Some(memory) = &self.memory
         {

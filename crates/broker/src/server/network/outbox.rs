@@ -3,9 +3,9 @@
 //! Records that lie in a file are read when the socket can take them, a piece at a time, into a buffer that the next
 //! connection uses again. What the socket does not take after all is forgotten and read once more, so an answer that waits
 //! for its reader holds no records.
+use super::socket::Socket;
 use crate::{api::request::Part, context::read_threads::on_read_thread};
 use bytes::Buf;
-use host::network::Stream;
 use std::{
     cell::RefCell,
     collections::VecDeque,
@@ -79,7 +79,7 @@ impl Outbox {
     }
 
     /// Writes what the socket takes, if it takes anything. Returns how many bytes that was.
-    pub(crate) async fn write_some_to(&mut self, stream: &mut Stream) -> io::Result<u64> {
+    pub(crate) async fn write_some_to(&mut self, stream: &mut Socket) -> io::Result<u64> {
         let written = match self.parts.front() {
             Some(Part::File(_)) => self.write_piece_to(stream).await?,
             _ => self.write_memory_to(stream).await?,
@@ -90,7 +90,7 @@ impl Outbox {
         Ok(written as u64)
     }
 
-    async fn write_memory_to(&mut self, stream: &mut Stream) -> io::Result<usize> {
+    async fn write_memory_to(&mut self, stream: &mut Socket) -> io::Result<usize> {
         let mut slices = [IoSlice::new(&[]); SLICES];
         let segments = self.parts.iter().map_while(|part| match part {
             Part::Memory(segment) => Some(segment),
@@ -118,7 +118,7 @@ impl Outbox {
         }
     }
 
-    async fn write_piece_to(&mut self, stream: &mut Stream) -> io::Result<usize> {
+    async fn write_piece_to(&mut self, stream: &mut Socket) -> io::Result<usize> {
         loop {
             // Nothing is read before it can be written.
             stream.writable().await?;

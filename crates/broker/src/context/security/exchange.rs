@@ -1,0 +1,184 @@
+//! The server's side of one SASL authentication: messages in, messages out, and a principal at the end.
+//!
+//! An unknown user gets the same responses as one with a wrong password. Only the broker's own log tells them apart.
+use super::{
+    jwt::{Expectations, Token},
+    key_source::KeySource,
+    mechanisms::{EnabledMechanism, ITERATIONS, ScramVerifier, Verifier},
+};
+use crate::context::{principal::Principal, read_threads::on_read_thread};
+use ::metadata::{MetadataImage, ScramMechanism};
+use security::{
+    oauthbearer, plain,
+    scram::{AwaitsProof, ClientFirst, Credential, Hash},
+};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, LazyLock},
+};
+
+/// Makes the salts of unknown users.
+static DECOY_SECRET: LazyLock<[u8; 32]> = LazyLock::new(rand::random);
+
+/// An authentication that waits for the client's next message.
+pub(crate) struct Exchange {
+    pub enabled: Arc<EnabledMechanism>,
+    /// After SCRAM's challenge: the claimed name, and who the client is if it proves the password.
+    scram: Option<(AwaitsProof, String, Result<Login, &'static str>)>,
+}
+
+pub(crate) enum Step {
+    Challenge(Vec<u8>, Box<Exchange>),
+    /// With the server's last message.
+    Done(Vec<u8>, Login),
+}
+
+pub(crate) struct Login {
+    pub principal: Principal,
+    /// When the token expires, in milliseconds since 1970.
+    pub expires_ms: Option<i64>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Failure {
+    /// The name that the client has claimed, if any.
+    pub name: String,
+    /// For the client.
+    pub message: String,
+    /// For the log.
+    pub reason: String,
+}
+
+impl Failure {
+    /// A failure whose reason the client may know.
+    pub(crate) fn public(reason: &dyn std::fmt::Display) -> Self {
+        Self {
+            name: String::new(),
+            message: format!("Authentication failed: {reason}"),
+            reason: reason.to_string(),
+        }
+    }
+}
+
+impl Exchange {
+    pub(crate) fn new(enabled: Arc<EnabledMechanism>) -> Self {
+        Self { enabled, scram: None }
+    }
+
+    pub(crate) async fn respond(
+        self,
+        message: &[u8],
+        image: &MetadataImage,
+        now_ms: i64,
+    ) -> Result<Step, Failure> {
+        let Self { enabled, scram } = self;
+        match (&enabled.verifier, scram) {
+            (Verifier::Plain(users), _) => verify_plain(users, message),
+            (Verifier::OauthBearer(keys, expected), _) => verify_token(keys, expected, message, now_ms).await,
+            (Verifier::Scram(verifier), None) => {
+                let first =
+                    ClientFirst::read(verifier.hash, message).map_err(|error| Failure::public(&error))?;
+                let name = first.username.clone();
+                let (credential, login) = match first.is_token {
+                    true => token_credential(verifier, &name, image, now_ms).await,
+                    false => user_credential(verifier, &name, image),
+                };
+                let (challenge, awaits) =
+                    first.challenge(&credential, &format!("{:032x}", rand::random::<u128>()));
+                Ok(Step::Challenge(challenge, Box::new(Self { enabled, scram: Some((awaits, name, login)) })))
+            }
+            (Verifier::Scram(_), Some((awaits, name, login))) => {
+                let reason = match (awaits.verify(message), login) {
+                    (Ok(signature), Ok(login)) => return Ok(Step::Done(signature, login)),
+                    (Err(error @ security::Error::Malformed { .. }), _) => {
+                        return Err(Failure { name, ..Failure::public(&error) });
+                    }
+                    (_, Err(reason)) => reason,
+                    (Err(_), Ok(_)) => "wrong password",
+                };
+                // Clients and scripts look for Kafka's text.
+                let message = format!(
+                    "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
+                    enabled.mechanism
+                );
+                Err(Failure { name, message, reason: reason.to_owned() })
+            }
+        }
+    }
+}
+
+fn verify_plain(users: &BTreeMap<String, String>, message: &[u8]) -> Result<Step, Failure> {
+    let credentials = plain::Credentials::read(message).map_err(|error| Failure::public(&error))?;
+    let password = users.get(&credentials.username).map(String::as_str);
+    if credentials.check(password).is_err() {
+        let reason = if password.is_some() { "wrong password" } else { "unknown user" }.to_owned();
+        let message = "Authentication failed: Invalid username or password".to_owned();
+        return Err(Failure { name: credentials.username, message, reason });
+    }
+    Ok(Step::Done(Vec::new(), Login { principal: Principal::user(&credentials.username), expires_ms: None }))
+}
+
+fn user_credential(
+    verifier: &ScramVerifier,
+    name: &str,
+    image: &MetadataImage,
+) -> (Credential, Result<Login, &'static str>) {
+    let decoy = Credential::decoy(verifier.hash, &*DECOY_SECRET, name);
+    let mechanism = match verifier.hash {
+        Hash::Sha256 => ScramMechanism::Sha256,
+        Hash::Sha512 => ScramMechanism::Sha512,
+    };
+    let stored = image.scram_credential(name, mechanism).map(|stored| Credential {
+        salt: stored.salt.to_vec(),
+        iterations: stored.iterations.unsigned_abs(),
+        stored_key: stored.stored_key.to_vec(),
+        server_key: stored.server_key.to_vec(),
+    });
+    let own = verifier.own_user.iter().find(|(own, _)| own == name).map(|(_, credential)| credential.clone());
+    match stored.or(own) {
+        Some(credential) => (credential, Ok(Login { principal: Principal::user(name), expires_ms: None })),
+        None => (decoy, Err("unknown user")),
+    }
+}
+
+/// The password of a delegation token follows from its id (KIP-48). It is hashed for any id, so that an unknown one takes as long.
+async fn token_credential(
+    verifier: &ScramVerifier,
+    id: &str,
+    image: &MetadataImage,
+    now_ms: i64,
+) -> (Credential, Result<Login, &'static str>) {
+    let hash = verifier.hash;
+    let decoy = Credential::decoy(hash, &*DECOY_SECRET, id);
+    let Some(secret) = &verifier.token_secret else {
+        return (decoy, Err("delegation tokens need `delegation.token.secret.key`"));
+    };
+    let password = security::delegation::password(secret, id);
+    let credential = on_read_thread(move || Credential::of(hash, &password, decoy.salt, ITERATIONS)).await;
+    let login = image.delegation_token(id).ok_or("unknown delegation token").and_then(|token| {
+        let expires_ms = token.expiration_timestamp_ms.min(token.max_timestamp_ms);
+        if token.is_expired(now_ms) {
+            return Err("the delegation token has expired");
+        }
+        let owner =
+            Principal::parse(&token.owner).ok_or("the owner of the delegation token is no principal")?;
+        Ok(Login { principal: owner.by_token(), expires_ms: Some(expires_ms) })
+    });
+    (credential, login)
+}
+
+/// A refusal ends the exchange at once. RFC 7628 has one more round trip for it, which several clients take for a success.
+async fn verify_token(
+    keys: &KeySource,
+    expected: &Expectations,
+    message: &[u8],
+    now_ms: i64,
+) -> Result<Step, Failure> {
+    let request = oauthbearer::Request::read(message).map_err(|error| Failure::public(&error))?;
+    let invalid = |error| Failure::public(&format_args!("invalid_token: {error}"));
+    let token = Token::parse(&request.token).map_err(invalid)?;
+    let keys = keys.keys_for(&token).await;
+    let (subject, expires_ms) = token.verify(&keys, expected, now_ms).map_err(invalid)?;
+    request.check_identity(&subject).map_err(|error| Failure::public(&error))?;
+    Ok(Step::Done(Vec::new(), Login { principal: Principal::user(&subject), expires_ms: Some(expires_ms) }))
+}

@@ -1,0 +1,130 @@
+//! Finds the JAAS login module of each mechanism of a listener, where Kafka looks for it.
+//!
+//! 1. `listener.name.NAME.MECHANISM.sasl.jaas.config`
+//! 2. the section `NAME.KafkaServer` of the JAAS file, or else its section `KafkaServer`
+//!
+//! Kafka ignores `sasl.jaas.config` without a mechanism in its key. Here it is the last resort.
+use super::providers::fill;
+use config::ServerConfig;
+use security::Mechanism;
+use std::{collections::BTreeMap, env, fs};
+use transport::sasl::Jaas;
+
+const PACKAGE: &str = "org.apache.kafka.common.security";
+
+/// The options of a login module, such as `username` and `user_alice`.
+pub(super) type Options = BTreeMap<String, String>;
+
+/// The options for each mechanism that has a login module.
+#[derive(PartialEq)]
+pub(super) struct LoginModules(Vec<(Mechanism, Options)>);
+
+impl LoginModules {
+    pub(super) fn read(settings: &ServerConfig, listener: &str) -> Result<Self, String> {
+        let general = settings.sasl(listener, None);
+        let java_options = env::var("KAFKA_OPTS").unwrap_or_default();
+        let mut in_file = None;
+        let mut modules = Vec::new();
+        let in_use =
+            [&general.sasl_mechanism_inter_broker_protocol, &general.sasl_mechanism_controller_protocol];
+        let in_use: Vec<_> = general.sasl_enabled_mechanisms.iter().chain(in_use).collect();
+        for mechanism in
+            Mechanism::ALL.into_iter().filter(|known| in_use.iter().any(|name| *name == known.name()))
+        {
+            let (key, class) = (key(listener, mechanism), class(mechanism));
+            let module = match settings.properties.get(&key).filter(|text| !text.trim().is_empty()) {
+                Some(text) => {
+                    let module =
+                        Jaas::parse(text).map_err(|expected| format!("`{key}` must be {expected}"))?;
+                    if module.class != class {
+                        return Err(format!(
+                            "`{key}` names {}, but Mainstem loads no Java classes; use {class}",
+                            module.class
+                        ));
+                    }
+                    Some(module)
+                }
+                None => {
+                    if in_file.is_none() {
+                        in_file =
+                            Some(section(general.mainstem_jaas_file.as_deref(), &java_options, listener)?);
+                    }
+                    let last_resort =
+                        general.sasl_jaas_config.as_deref().and_then(|text| Jaas::parse(text).ok());
+                    in_file.iter().flatten().chain(&last_resort).find(|module| module.class == class).cloned()
+                }
+            };
+            modules.extend(module.map(|module| (mechanism, module.options)));
+        }
+        Ok(Self(modules))
+    }
+
+    pub(super) fn get(&self, mechanism: Mechanism) -> Option<&Options> {
+        self.0.iter().find(|(known, _)| *known == mechanism).map(|(_, options)| options)
+    }
+}
+
+/// Says how to set a login module with these options.
+pub(super) fn advice(listener: &str, mechanism: Mechanism, options: &str) -> String {
+    format!("set `{}={} required {options};`", key(listener, mechanism), class(mechanism))
+}
+
+fn key(listener: &str, mechanism: Mechanism) -> String {
+    format!("listener.name.{listener}.{mechanism}.sasl.jaas.config").to_ascii_lowercase()
+}
+
+fn class(mechanism: Mechanism) -> String {
+    match mechanism {
+        Mechanism::Plain => format!("{PACKAGE}.plain.PlainLoginModule"),
+        Mechanism::Scram(_) => format!("{PACKAGE}.scram.ScramLoginModule"),
+        Mechanism::OauthBearer => format!("{PACKAGE}.oauthbearer.OAuthBearerLoginModule"),
+    }
+}
+
+/// Returns the modules that the JAAS file has for a listener.
+fn section(path: Option<&str>, java_options: &str, listener: &str) -> Result<Vec<Jaas>, String> {
+    let of_java = || system_property(java_options, "java.security.auth.login.config");
+    // A second `=` tells Java to read no other file.
+    let of_java = || of_java().map(|path| path.trim_start_matches('=').trim_start_matches("file:"));
+    let Some(path) = path.filter(|path| !path.is_empty()).or_else(of_java) else { return Ok(Vec::new()) };
+    let text =
+        fs::read_to_string(path).map_err(|error| format!("cannot read the JAAS file {path}: {error}"))?;
+    let mut sections = Jaas::parse_file(&text).map_err(|expected| format!("{path} must have {expected}"))?;
+    let own = sections.remove(&format!("{}.KafkaServer", listener.to_ascii_lowercase()));
+    let mut modules = own.or_else(|| sections.remove("KafkaServer")).unwrap_or_default();
+    for value in modules.iter_mut().flat_map(|module| module.options.values_mut()) {
+        *value = fill(value, "${", |name| {
+            let value = system_property(java_options, name).map(str::to_owned);
+            value.ok_or_else(|| format!("{path} has `${{{name}}}`, but KAFKA_OPTS has no -D{name}"))
+        })?;
+    }
+    Ok(modules)
+}
+
+fn system_property<'a>(java_options: &'a str, name: &str) -> Option<&'a str> {
+    let mut options = java_options.split_whitespace().rev();
+    options.find_map(|option| option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('='))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_of_kafka_opts_has_a_section_for_each_listener() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("jaas.conf");
+        fs::write(
+            &path,
+            r#"KafkaServer { M required a="${secret}!"; }; inner.KafkaServer { N required a=b; };"#,
+        )
+        .unwrap();
+        let options = format!("-Xmx1g -Djava.security.auth.login.config={}", path.display());
+        let value =
+            |options: &str, listener| section(None, options, listener).map(|all| all[0].options["a"].clone());
+        assert_eq!(value(&options, "INNER").as_deref(), Ok("b"));
+        assert_eq!(value(&format!("{options} -Dsecret=x"), "OUTER").as_deref(), Ok("x!"));
+        assert!(value(&options, "OUTER").unwrap_err().ends_with("KAFKA_OPTS has no -Dsecret"));
+        assert!(section(None, "", "OUTER").unwrap().is_empty());
+    }
+}

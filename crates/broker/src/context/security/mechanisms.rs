@@ -1,0 +1,114 @@
+//! The SASL mechanisms of one listener, each with what it checks credentials against.
+use super::{
+    jwt::Expectations,
+    key_source::KeySource,
+    login_modules::{self, LoginModules},
+};
+use config::ServerConfig;
+use security::{
+    Mechanism,
+    scram::{Credential, Hash, MIN_ITERATIONS},
+};
+use std::{collections::BTreeMap, fmt, num::NonZeroU32, sync::Arc, time::Duration};
+
+pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(MIN_ITERATIONS).expect("it is not zero");
+
+pub(crate) struct SaslMechanisms {
+    pub enabled: Vec<Arc<EnabledMechanism>>,
+    /// `sasl.server.max.receive.size`
+    pub max_request_size: usize,
+    pub(super) key_source: Option<Arc<KeySource>>,
+}
+
+pub(crate) struct EnabledMechanism {
+    pub mechanism: Mechanism,
+    /// `connections.max.reauth.ms`
+    pub max_session: Option<Duration>,
+    pub(super) verifier: Verifier,
+}
+
+pub(super) enum Verifier {
+    /// The password of each user.
+    Plain(BTreeMap<String, String>),
+    Scram(ScramVerifier),
+    OauthBearer(Arc<KeySource>, Expectations),
+}
+
+/// What SCRAM needs beside the metadata.
+pub(super) struct ScramVerifier {
+    pub hash: Hash,
+    /// The user of this node's login module, on a listener for controllers. The controllers must authenticate each other before
+    /// they have any metadata.
+    pub own_user: Option<(String, Credential)>,
+    /// `delegation.token.secret.key`
+    pub token_secret: Option<String>,
+}
+
+/// Does not show the secrets.
+impl fmt::Debug for SaslMechanisms {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.enabled.iter().map(|enabled| enabled.mechanism)).finish()
+    }
+}
+
+impl SaslMechanisms {
+    pub(super) fn load(
+        settings: &ServerConfig,
+        listener: &str,
+        modules: &LoginModules,
+        old: Option<&Self>,
+    ) -> Result<Self, String> {
+        let general = settings.sasl(listener, None);
+        if general.sasl_enabled_mechanisms.is_empty() {
+            return Err("`sasl.enabled.mechanisms` is empty, so nobody could connect".to_owned());
+        }
+        let mut key_source = old.and_then(|old| old.key_source.clone());
+        let mut enabled = Vec::new();
+        for name in &general.sasl_enabled_mechanisms {
+            let mechanism = name.parse().map_err(|error| format!("`sasl.enabled.mechanisms`: {error}"))?;
+            let options = modules.get(mechanism);
+            let verifier = match mechanism {
+                Mechanism::Plain => {
+                    let advice = || login_modules::advice(listener, mechanism, "user_NAME=\"PASSWORD\"");
+                    let options = options.ok_or_else(|| format!("PLAIN has no users; {}", advice()))?;
+                    let user = |(option, password): (&String, &String)| {
+                        Some((option.strip_prefix("user_")?.to_owned(), password.clone()))
+                    };
+                    Verifier::Plain(options.iter().filter_map(user).collect())
+                }
+                Mechanism::Scram(hash) => {
+                    let own = options.filter(|_| settings.is_controller_listener(listener));
+                    let own_user = own.and_then(|own| own.get("username").zip(own.get("password")));
+                    let own_user = own_user.map(|(name, password)| {
+                        let salt = rand::random::<[u8; 16]>().to_vec();
+                        (name.clone(), Credential::of(hash, password, salt, ITERATIONS))
+                    });
+                    let token_secret = settings.delegation_tokens().secret().map(str::to_owned);
+                    Verifier::Scram(ScramVerifier { hash, own_user, token_secret })
+                }
+                Mechanism::OauthBearer => {
+                    let oauth = settings.oauthbearer(listener);
+                    let keys =
+                        key_source.map_or_else(|| KeySource::open(&oauth, options).map(Arc::new), Ok)?;
+                    key_source = Some(keys.clone());
+                    Verifier::OauthBearer(keys, Expectations::of(&oauth)?)
+                }
+            };
+            let max_session = u64::try_from(settings.sasl(listener, Some(name)).connections_max_reauth_ms);
+            let max_session = max_session.ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+            enabled.push(Arc::new(EnabledMechanism { mechanism, max_session, verifier }));
+        }
+        Ok(Self { enabled, max_request_size: general.sasl_server_max_receive_size.as_usize(), key_source })
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Arc<EnabledMechanism>> {
+        self.enabled.iter().find(|enabled| enabled.mechanism.name() == name)
+    }
+
+    /// How many keys of the identity provider there are, if OAUTHBEARER is enabled.
+    pub(crate) fn token_keys(&self) -> Option<usize> {
+        self.get(Mechanism::OauthBearer.name())
+            .and(self.key_source.as_ref())
+            .map(|source| source.keys().len())
+    }
+}
