@@ -1,6 +1,10 @@
 //! What both ways of altering settings share: which resources the controller decides.
-use crate::context::NodeContext;
-use ::metadata::ConfigResourceType;
+use crate::{
+    cluster::dynamic_config,
+    context::{NodeContext, config_view::to_properties},
+};
+use ::metadata::{ConfigResource, ConfigResourceType};
+use config::Properties;
 use protocol::ErrorCode;
 use wire::Text;
 
@@ -10,14 +14,29 @@ pub(crate) struct ResourceError {
     pub message: String,
 }
 
-/// Rejects settings of other brokers: whether a value is acceptable is for that broker to say.
-pub(crate) fn check_broker(node: &NodeContext, resource_type: i8, name: &Text) -> Result<(), ResourceError> {
-    let is_broker = resource_type == ConfigResourceType::Broker.to_wire();
-    if is_broker && !name.is_empty() && **name != *node.node_id.to_string() {
-        let message = format!("broker `{name}` is not registered");
-        return Err(ResourceError { code: ErrorCode::INVALID_REQUEST, message });
+/// Rejects settings of other brokers: whether a value is acceptable is for that broker to say. Tries this broker's settings of TLS
+/// and SASL as `change` leaves them.
+pub(crate) fn check_broker(
+    node: &NodeContext,
+    resource_type: i8,
+    name: &Text,
+    change: &dyn Fn(&mut Properties),
+) -> Result<(), ResourceError> {
+    let invalid = |message| ResourceError { code: ErrorCode::INVALID_REQUEST, message };
+    if resource_type != ConfigResourceType::Broker.to_wire() || name.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    if **name != *node.node_id.to_string() {
+        return Err(invalid(format!("broker `{name}` is not registered")));
+    }
+    if node.security.listeners().is_empty() {
+        return Ok(());
+    }
+    let stored =
+        node.image().config(&ConfigResource::broker(node.node_id)).map(to_properties).unwrap_or_default();
+    let mut own = stored.clone();
+    change(&mut own);
+    dynamic_config::check_security(node, &own, &stored).map_err(invalid)
 }
 
 /// Answers for each resource in the order of the request. Those that `answer_here` has no answer for go to the controller, all

@@ -3,7 +3,7 @@
 //! Those that stand in for a topic's settings are not here: a topic asks for them when it is told its own.
 use crate::context::{NodeContext, config_view::to_properties};
 use ::metadata::{ConfigResource, ConfigValues, MetadataImage};
-use config::{Error, Properties, ServerConfig};
+use config::{Error, Properties, ServerConfig, Target};
 
 /// Sizes of pools of threads, which Kafka lets change by no more than half or double at a time.
 const THREADS: [&str; 6] = [
@@ -59,6 +59,19 @@ pub(crate) fn check(
         Some((key, _)) => Err(format!("`{key}` cannot become 0 while the broker runs")),
         None => Ok(()),
     }
+}
+
+/// Whether this broker's listeners could use these values in place of its `stored` ones. Only the broker itself has the files
+/// that they name. Values that the controller will refuse anyway are not tried.
+pub(crate) fn check_security(
+    node: &NodeContext,
+    own: &Properties,
+    stored: &Properties,
+) -> Result<(), String> {
+    let cluster = node.image().config(&ConfigResource::CLUSTER).map(to_properties).unwrap_or_default();
+    let after = config::check_changes(Target::Broker, own, stored)
+        .and_then(|()| node.config.with_dynamic(&readable(cluster), &readable(own.clone())));
+    after.map_or(Ok(()), |after| node.security.check(&after))
 }
 
 fn check_threads(key: &str, before: &ServerConfig, after: &ServerConfig) -> Result<(), String> {

@@ -137,7 +137,15 @@ impl Broker {
         let names: Vec<_> = all.map(|(listener, _)| Text::from(listener.name.clone())).collect();
         let advertised = advertised(&host, &config, &bound);
         let cluster_id = Text::from(identity.cluster_id.clone());
-        let node = Arc::new(NodeContext::new(host, config, security, cluster_id, names, source.feed(), access_control));
+        let node = Arc::new(NodeContext::new(
+            host,
+            config,
+            security,
+            cluster_id,
+            names,
+            source.feed(),
+            access_control,
+        ));
         let flushes = node.metrics.flushes.clone();
         storage.on_flush(move |took| flushes.lock().record_duration(took));
         let request_memory = node.config.network.queued_max_request_bytes;

@@ -23,7 +23,12 @@ pub(crate) async fn handle(context: &RequestContext, request: AlterConfigsReques
     let AlterConfigsRequest { resources, validate_only } = request;
     let answer_here = |resource: &AlterConfigsResource| {
         let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
-        let failed = config_changes::check_broker(context.node(), resource_type, &resource_name).err()?;
+        let replace = |own: &mut config::Properties| {
+            let values = resource.configs.iter().filter_map(|new| Some((&new.name, new.value.as_ref()?)));
+            *own = values.map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        };
+        let failed =
+            config_changes::check_broker(context.node(), resource_type, &resource_name, &replace).err()?;
         Some(AlterConfigsResourceResponse {
             error_code: failed.code.0,
             error_message: Some(Text::from(failed.message)),

@@ -37,7 +37,10 @@ pub(crate) async fn handle(
             alter_log_levels(context, resource, &repeated, validate_only)
         } else {
             // The controller has the answer if nothing is wrong here.
-            Err(config_changes::check_broker(context.node(), resource_type, &resource_name).err()?)
+            Err(config_changes::check_broker(context.node(), resource_type, &resource_name, &|own| {
+                set_and_delete(own, resource)
+            })
+            .err()?)
         };
         let (error_code, error_message) = match outcome {
             Ok(()) => (ErrorCode::NONE.0, None),
@@ -51,6 +54,17 @@ pub(crate) async fn handle(
     };
     let responses = config_changes::answer_each(resources, answer_here, ask).await;
     IncrementalAlterConfigsResponse { responses, ..Default::default() }
+}
+
+/// Applies the operations SET and DELETE. Only the controller works out changes of lists.
+fn set_and_delete(own: &mut config::Properties, resource: &AlterConfigsResource) {
+    for change in &resource.configs {
+        match (change.config_operation, &change.value) {
+            (0, Some(value)) => own.insert(change.name.to_string(), value.to_string()),
+            (1, _) => own.remove(&*change.name),
+            _ => None,
+        };
+    }
 }
 
 /// Levels are this process's own: they are changed here, and no record is written.
