@@ -86,7 +86,8 @@ impl ConsumerGroup {
             && owned.is_some();
         let has_changed =
             after.as_ref().is_some_and(|after| !after.assigned.keys().eq(before.assigned.keys()));
-        let interval = turn.cluster.settings(&self.id).consumer_heartbeat_interval_ms;
+        let interval =
+            turn.heartbeat_interval(turn.cluster.settings(&self.id).consumer_heartbeat_interval_ms);
         let reply = HeartbeatReply {
             member_epoch: progress.epoch,
             heartbeat_interval_ms: i32::try_from(interval.as_millis()).unwrap_or(i32::MAX),
