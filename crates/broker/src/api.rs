@@ -17,3 +17,4 @@ mod routes;
 mod rules;
 pub(crate) mod services;
 pub(crate) mod share_offsets;
+pub(crate) mod throttling;

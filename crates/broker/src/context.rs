@@ -1,5 +1,6 @@
 //! What every other layer may use: the node's settings, ids, metadata and metrics, and a few small tools.
 pub(crate) mod access_control;
+pub(crate) mod client_metrics;
 pub(crate) mod clock;
 pub(crate) mod config_view;
 pub(crate) mod contact;
@@ -11,6 +12,7 @@ pub(crate) mod internal_topics;
 pub(crate) mod limits;
 pub(crate) mod metrics;
 pub(crate) mod principal;
+pub(crate) mod quotas;
 pub(crate) mod read_threads;
 pub(crate) mod security;
 
@@ -18,6 +20,7 @@ use self::security::Security;
 use ::metadata::{MetadataImage, Partition};
 use access_control::AccessControl;
 use base::{BrokerEpoch, NodeId, Offset};
+use client_metrics::ClientMetrics;
 use clock::unix_ms;
 use config::ServerConfig;
 use contact::Contact;
@@ -26,6 +29,7 @@ use host::Host;
 use metrics::Metrics;
 use parking_lot::Mutex;
 use quorum::MetadataFeed;
+use quotas::Quotas;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -51,6 +55,8 @@ pub(crate) struct NodeContext {
     pub metrics: Metrics,
     /// `None` without an authorizer: everybody may do everything.
     pub access_control: Option<AccessControl>,
+    pub quotas: Quotas,
+    pub client_metrics: ClientMetrics,
     broker_epoch: AtomicI64,
     /// The offset after the last metadata record that is applied here.
     applied: watch::Sender<Offset>,
@@ -79,6 +85,8 @@ impl NodeContext {
         Self {
             node_id: config.node.node_id,
             metrics: Metrics::new(shards, listener_names.len()),
+            quotas: Quotas::new(&config),
+            client_metrics: ClientMetrics::new(&config),
             broker_epoch: AtomicI64::new(BrokerEpoch::NONE.0),
             applied: watch::Sender::new(Offset::ZERO),
             running: AtomicBool::new(false),

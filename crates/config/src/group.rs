@@ -108,13 +108,13 @@ known! {
 known! {
     fn client_metrics: Scope::ClientMetrics {
         /// Time between two reports of a client.
-        "interval.ms": INT = "300000", between(100, 3_600_000);
+        "interval.ms": INT = "300000", between(100, 3_600_000), ACTED_ON;
         /// Clients that this subscription is for, as `selector=pattern` pairs. All pairs must match. The selectors
         /// are `client_id`, `client_instance_id`, `client_software_name`, `client_software_version`,
         /// `client_source_address` and `client_source_port`.
-        "match": LIST = "", form::<Selectors>("`selector=pattern` pairs separated by commas");
+        "match": LIST = "", form::<Selectors>("`selector=pattern` pairs separated by commas"), ACTED_ON;
         /// Beginnings of the names of the metrics that clients send. An empty list means none, `*` means all.
-        "metrics": LIST = "";
+        "metrics": LIST = "", ACTED_ON;
     }
 }
 

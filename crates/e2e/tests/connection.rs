@@ -264,7 +264,7 @@ fn a_client_of_another_cluster_is_told_to_bootstrap_again() {
     }
 }
 
-/// The telemetry APIs are not advertised, as nobody receives telemetry.
+/// The telemetry APIs are not advertised, as no subscription asks for any.
 #[test]
 fn telemetry_is_hidden() {
     let broker = TestBroker::start();

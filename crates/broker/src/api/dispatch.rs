@@ -8,6 +8,7 @@ use super::{
     invocation::{Error, Invocation, Responder},
     request::{ConnectionContext, ReadBuffer, Reply, RequestContext},
     routes::route,
+    throttling,
 };
 use bytes::Bytes;
 use protocol::{ApiKey, Message, ProduceRequest, RequestHeader};
@@ -36,6 +37,7 @@ pub(crate) fn start(
         .map_err(|source| Error::Malformed { key, version, source })?;
     connection.counters.api(key).request(version);
     let context = RequestContext { connection: connection.clone(), header, forwarded_for: None };
+    throttling::charge_request(&context, key, length);
     let started = match connection.is_for_controllers {
         true => controller_handlers::route(context, key, reader)?,
         false => route(context, key, reader)?,
@@ -88,6 +90,7 @@ mod tests {
             client_software: Default::default(),
             refused_batches: Default::default(),
             share: Default::default(),
+            throttle: Default::default(),
         });
         let Ok((_, Invocation::Produce(context, request))) = start(&connection, frame.clone()) else {
             panic!("a produce request");

@@ -75,6 +75,7 @@ error_codes! {
     ExpireDelegationTokenResponse: [];
     FetchResponse: [], [responses partitions];
     FetchSnapshotResponse: [], [topics partitions];
+    GetTelemetrySubscriptionsResponse: [];
     HeartbeatResponse: [];
     IncrementalAlterConfigsResponse: [responses];
     InitProducerIdResponse: [];
@@ -91,6 +92,7 @@ error_codes! {
     OffsetDeleteResponse: [], [topics partitions];
     OffsetForLeaderEpochResponse: [topics partitions];
     ProduceResponse: [responses partition_responses];
+    PushTelemetryResponse: [];
     ReadShareGroupStateResponse: [results partitions];
     ReadShareGroupStateSummaryResponse: [results partitions];
     RemoveRaftVoterResponse: [];

@@ -9,6 +9,7 @@
 use crate::api::{
     authorization::{Authorization, permission},
     request::{ApiSpec, Outcome, Phase, RequestContext},
+    throttling,
 };
 use base::{LeaderEpoch, Offset, TopicId};
 use protocol::{ApiKey, ErrorCode};
@@ -55,6 +56,7 @@ pub(crate) mod end_txn;
 pub(crate) mod expire_delegation_token;
 pub(crate) mod fetch;
 pub(crate) mod find_coordinator;
+pub(crate) mod get_telemetry_subscriptions;
 pub(crate) mod heartbeat;
 pub(crate) mod incremental_alter_configs;
 pub(crate) mod init_producer_id;
@@ -71,6 +73,7 @@ pub(crate) mod offset_delete;
 pub(crate) mod offset_fetch;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
+pub(crate) mod push_telemetry;
 pub(crate) mod remove_raft_voter;
 pub(crate) mod renew_delegation_token;
 pub(crate) mod sasl_authenticate;

@@ -4,10 +4,12 @@
 //! functions that are not generic.
 use super::{
     error_codes::ErrorCodes,
-    request::{Outcome, Part, Pending, Phase, Reply, RequestContext, Response, ResponseWithFiles},
+    request::{
+        ConnectionContext, Outcome, Part, Pending, Phase, Reply, RequestContext, Response, ResponseWithFiles,
+    },
     rules::{self, Rule},
+    throttling::ThrottleTime,
 };
-use crate::context::metrics::ShardCounters;
 use bytes::Bytes;
 use protocol::{ApiKey, ProduceRequest, Request};
 use std::{ops::RangeInclusive, sync::Arc};
@@ -51,7 +53,7 @@ pub(super) fn alone<R, A>(
 ) -> Result<Invocation, Error>
 where
     R: Rule + Send + 'static,
-    R::Response: ErrorCodes + Send,
+    R::Response: ErrorCodes + ThrottleTime + Send,
     A: Future<Output: Into<ResponseWithFiles<R::Response>>> + Send + 'static,
 {
     let mut request = decode::<R>(&context, body)?;
@@ -64,11 +66,11 @@ where
         }
         let admission = match rules::admit(&context, &mut request) {
             Ok(admission) => admission,
-            Err(refusal) => return responder.encode(&refusal),
+            Err(refusal) => return responder.encode(refusal),
         };
         let ResponseWithFiles { mut response, files } = handle(context, request).await.into();
         admission.finish(&mut response);
-        fill(responder.encode(&response), files)
+        fill(responder.encode(response), files)
     })))
 }
 
@@ -80,7 +82,7 @@ pub(super) fn two_phase<R>(
 ) -> Result<Invocation, Error>
 where
     R: Rule + 'static,
-    R::Response: ErrorCodes + Send + 'static,
+    R::Response: ErrorCodes + ThrottleTime + Send + 'static,
 {
     let mut request = decode::<R>(context, body)?;
     let phase = match rules::admit(context, &mut request) {
@@ -105,7 +107,7 @@ where
 
 /// What a response needs of its request. It keeps none of the request's memory alive.
 pub(super) struct Responder {
-    counters: Arc<ShardCounters>,
+    connection: Arc<ConnectionContext>,
     key: ApiKey,
     correlation_id: i32,
     version: i16,
@@ -114,7 +116,7 @@ pub(super) struct Responder {
 impl Responder {
     pub(super) fn new(context: &RequestContext, key: ApiKey) -> Self {
         Self {
-            counters: context.connection.counters.clone(),
+            connection: context.connection.clone(),
             key,
             correlation_id: context.header.correlation_id,
             version: context.version(),
@@ -123,10 +125,10 @@ impl Responder {
 
     pub(super) fn reply<R>(self, phase: Phase<Outcome<R>>) -> Reply
     where
-        R: protocol::Response + ErrorCodes + Send + 'static,
+        R: protocol::Response + ErrorCodes + ThrottleTime + Send + 'static,
     {
         let finish = move |outcome: Outcome<R>| match outcome {
-            Outcome::Answer(response) => self.encode(&response),
+            Outcome::Answer(response) => self.encode(response),
             Outcome::Silence => Response::Nothing,
             Outcome::Disconnect => Response::Close,
         };
@@ -136,10 +138,11 @@ impl Responder {
         }
     }
 
-    fn encode<R: protocol::Response + ErrorCodes>(&self, response: &R) -> Response {
-        let api = self.counters.api(self.key);
+    fn encode<R: protocol::Response + ErrorCodes + ThrottleTime>(&self, mut response: R) -> Response {
+        self.connection.throttle.announce(response.throttle_time_ms());
+        let api = self.connection.counters.api(self.key);
         response.each_error_code(|code| api.error(code));
-        match protocol::encode_response(self.correlation_id, response, self.version) {
+        match protocol::encode_response(self.correlation_id, &response, self.version) {
             Ok(segments) => Response::Segments(segments),
             Err(error) => self.failed(&error),
         }

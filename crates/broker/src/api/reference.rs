@@ -14,6 +14,8 @@ This page lists the APIs of Kafka's protocol that Mainstem serves, with their ve
 
 The column *permission* names the operations and resource types that an API checks on a node with an authorizer.
 [ACLs](../security/acls.md) explains them, and says which one a request needs where that depends on its content.
+
+The two APIs for [client metrics](../security/quotas.md#client-metrics) are advertised only while the cluster has a subscription.
 ";
 
 fn page() -> String {

@@ -3,6 +3,7 @@ use crate::{
     api::{
         authorization::{Access, Authorization},
         services::Services,
+        throttling::Throttle,
     },
     context::{
         NodeContext,
@@ -53,6 +54,7 @@ pub(crate) struct ConnectionContext {
     pub refused_batches: Mutex<RefusedBatches>,
     /// Set by the first request of a share session.
     pub share: OnceLock<ShareConnection>,
+    pub throttle: Arc<Throttle>,
 }
 
 /// One request, as its handler sees it.

@@ -80,6 +80,8 @@ serve! {
         DescribeCluster => describe_cluster,
         DescribeProducers => describe_producers,
         UnregisterBroker => unregister_broker,
+        GetTelemetrySubscriptions => get_telemetry_subscriptions,
+        PushTelemetry => push_telemetry,
         ListConfigResources => list_config_resources,
         DescribeTopicPartitions => describe_topic_partitions,
         ConsumerGroupHeartbeat => consumer_group_heartbeat,

@@ -40,6 +40,9 @@ impl ConfigSchema for ControllerSettings {
         if target == Target::Group {
             self.node.config.check_group_changes(&properties, &stored).map_err(|error| error.to_string())?;
         }
+        if target == Target::ClientMetrics {
+            crate::context::client_metrics::Subscription::new(values)?;
+        }
         if target.scope() == Scope::Broker {
             dynamic_config::check(&self.node, resource, values)?;
         }

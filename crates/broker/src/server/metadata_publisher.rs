@@ -155,6 +155,13 @@ impl MetadataPublisher {
     fn apply(&mut self, changes: &Changes) {
         let after = self.image.clone();
         self.groups.apply_metadata(&after, changes);
+        if changes.quotas {
+            self.node.quotas.configure(&after);
+        }
+        if changes.configs.iter().any(|resource| resource.resource_type == ConfigResourceType::ClientMetrics)
+        {
+            self.node.client_metrics.configure(&after);
+        }
         let mut table = TopicTable::clone(&self.topics.load());
         // Closed once more when they are out of the table, for whoever looked them up there after the first time.
         let mut gone = self.remove_topics(&mut table, &changes.topics_deleted);

@@ -3,6 +3,7 @@
 //! Everything is computed at the scrape, from counters and from the state itself. A metric of Kafka's that nothing here
 //! could give a true value is not written: a board then shows a gap, not a zero that would be believed.
 mod cleaner;
+mod clients;
 mod cluster;
 mod disks;
 mod groups;
@@ -38,6 +39,7 @@ pub(crate) async fn text(services: &Services) -> String {
     transactions::write(services, &mut encoder);
     groups::write(services, &mut encoder).await;
     share::write(services, &mut encoder).await;
+    clients::write(&services.node, &mut encoder);
     telemetry::audit::collect(&mut encoder);
     collect_process(&mut encoder);
     encoder.into_text()

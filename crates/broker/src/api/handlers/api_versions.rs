@@ -23,6 +23,9 @@ pub(crate) const SPEC: ApiSpec =
 /// message format v2, so Kafka advertises versions it refuses (KAFKA-18659).
 const ADVERTISED_PRODUCE_MINIMUM: i16 = 0;
 
+/// Kafka advertises these only if a plug-in receives the metrics. Here, a subscription takes its place.
+const TELEMETRY: [ApiKey; 2] = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
+
 pub(crate) async fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let version = context.version();
     if version >= 3 {
@@ -65,8 +68,12 @@ pub(crate) async fn handle(context: &RequestContext, request: ApiVersionsRequest
             min_version_level: level,
         })
         .collect();
+    let mut api_keys = advertised(context.connection.served);
+    if !node.client_metrics.has_subscriptions() {
+        api_keys.retain(|api| !TELEMETRY.map(|key| key as i16).contains(&api.api_key));
+    }
     ApiVersionsResponse {
-        api_keys: advertised(context.connection.served),
+        api_keys,
         supported_features,
         finalized_features_epoch: image.last_offset().0.max(0),
         finalized_features,

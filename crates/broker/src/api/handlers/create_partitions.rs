@@ -2,7 +2,7 @@
 //!
 //! Versions: v2 flexible; v3 quota errors (KIP-599).
 //! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS, INVALID_REPLICA_ASSIGNMENT,
-//! INVALID_REQUEST.
+//! INVALID_REQUEST, THROTTLING_QUOTA_EXCEEDED.
 use super::*;
 use protocol::{CreatePartitionsRequest, CreatePartitionsResponse};
 
@@ -16,5 +16,8 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
-    context.send_to_controller(request).await
+    throttling::within_mutation_quota(context, request, async |request| {
+        context.send_to_controller(request).await
+    })
+    .await
 }

@@ -4,7 +4,7 @@
 //! answer (KIP-525); v6 quota errors (KIP-599); v7 topic id (KIP-516).
 //! Errors, for each topic: TOPIC_ALREADY_EXISTS, INVALID_TOPIC_EXCEPTION, INVALID_PARTITIONS,
 //! INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION,
-//! REQUEST_TIMED_OUT.
+//! REQUEST_TIMED_OUT, THROTTLING_QUOTA_EXCEEDED.
 use super::*;
 use protocol::{CreateTopicsRequest, CreateTopicsResponse};
 
@@ -19,6 +19,10 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 };
 
 pub(crate) async fn handle(context: &RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
+    throttling::within_mutation_quota(context, request, async |request| create(context, request).await).await
+}
+
+async fn create(context: &RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let (creator, version) = (&context.services().topic_creator, context.version());
     match request.validate_only {
         true => creator.create(Some(context.requester()), request, version, None).await,

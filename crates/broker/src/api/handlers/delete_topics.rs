@@ -2,7 +2,7 @@
 //!
 //! Versions: v4 flexible; v5 error message; v6 topics by id (KIP-516).
 //! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED (from v3,
-//! before INVALID_REQUEST), INVALID_REQUEST for a topic named by both or twice.
+//! before INVALID_REQUEST), INVALID_REQUEST for a topic named by both or twice, THROTTLING_QUOTA_EXCEEDED.
 use super::*;
 use protocol::{DeleteTopicsRequest, DeleteTopicsResponse};
 
@@ -17,5 +17,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 };
 
 pub(crate) async fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
-    context.send_to_controller(request).await
+    throttling::within_mutation_quota(context, request, async |request| {
+        context.send_to_controller(request).await
+    })
+    .await
 }

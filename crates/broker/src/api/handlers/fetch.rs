@@ -66,7 +66,19 @@ pub(crate) async fn handle(
     request: FetchRequest,
 ) -> ResponseWithFiles<FetchResponse> {
     let services = context.services();
-    let limits = Limits::of(context, &request);
+    let mut limits = Limits::of(context, &request);
+    let allowance = throttling::admit_fetch(context, limits.follower.is_some());
+    let empty = |throttle_time_ms, session_id| {
+        FetchResponse { throttle_time_ms, session_id, ..Default::default() }.into()
+    };
+    match allowance {
+        Ok(bytes) => {
+            (limits.max_bytes, limits.min_bytes) = (limits.max_bytes.min(bytes), limits.min_bytes.min(bytes));
+        }
+        // Clients discard a session whose first response is empty.
+        Err(throttle_time_ms) if request.session_epoch <= 0 => return empty(throttle_time_ms, 0),
+        Err(_) => {}
+    }
     let admitted = {
         let mut sessions = services.fetch_sessions.lock();
         let request = session_request(context, &request, limits.follower.is_some());
@@ -79,6 +91,9 @@ pub(crate) async fn handle(
             return ResponseWithFiles { response, files: Vec::new() };
         }
     };
+    if let Err(throttle_time_ms) = allowance {
+        return empty(throttle_time_ms, admitted.session_id);
+    }
     let registration = services.fetch_sessions.lock().registration(&admitted);
     let limits = Limits { topic_access: topic_access(context, &admitted, &limits), ..limits };
     let mut fetch = Arc::new(Fetch { context: context.clone(), admitted, limits: Arc::new(limits) });
@@ -93,6 +108,8 @@ pub(crate) async fn handle(
     if let Some(follower) = &fetch.limits.follower {
         let throttled = parts.iter().map(Part::throttled_bytes).sum();
         services.replication.leader_throttle.charge(follower.replica.broker, throttled);
+    } else {
+        throttling::charge_fetched(context, || parts.iter().map(Part::record_bytes).sum());
     }
     count(&fetch, &parts);
     answer(&fetch, parts)

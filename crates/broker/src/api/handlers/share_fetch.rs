@@ -36,11 +36,14 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 const MAX_UNKNOWN_PARTITIONS: usize = 10_000;
 
 pub(crate) async fn handle(context: &RequestContext, request: ShareFetchRequest) -> ShareFetchResponse {
-    Box::pin(fetch(context, request)).await.unwrap_or_else(|error| ShareFetchResponse {
+    let response = Box::pin(fetch(context, request)).await.unwrap_or_else(|error| ShareFetchResponse {
         error_code: error.code.0,
         error_message: Some(error.message),
         ..Default::default()
-    })
+    });
+    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    throttling::charge_fetched(context, || partitions.map(|partition| partition.records.len()).sum());
+    response
 }
 
 async fn fetch(

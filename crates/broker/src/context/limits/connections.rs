@@ -57,10 +57,7 @@ impl Limits {
         Self {
             total: count(network.max_connections).min(for_connections(storage::raise_open_file_limit())),
             rate: network.max_connection_creation_rate,
-            windows: Windows {
-                count: u32::try_from(quota.quota_window_num).unwrap_or(1),
-                length: Duration::from_secs(u64::try_from(quota.quota_window_size_seconds).unwrap_or(1)),
-            },
+            windows: Windows::new(quota.quota_window_num, quota.quota_window_size_seconds),
             per_ip: count(network.max_connections_per_ip),
             overrides: overrides(&network.max_connections_per_ip_overrides.0),
             listeners: listeners.iter().map(|name| of_listener(name.as_ref())).collect(),

@@ -1,7 +1,7 @@
-//! How often something happens, as Kafka measures it: over windows of a fixed length, of which the last few count.
+//! Pure: how often something happens, as Kafka measures it: over windows of a fixed length, of which the last few count.
 //!
 //! A young measurement is judged as if its windows were full, so a burst may begin with the whole of what they
-//! allow. What comes above that waits until the average is below the bound again, but never longer than one window.
+//! allow. What comes above that waits until the average is below the bound again.
 //! Time is an argument. Sources: Kafka's `Rate` and `QuotaUtils`; KIP-612 (connection creation rate).
 use std::{collections::VecDeque, time::Duration};
 
@@ -13,6 +13,11 @@ pub(crate) struct Windows {
 }
 
 impl Windows {
+    pub(crate) fn new(count: i32, seconds: i32) -> Self {
+        let length = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
+        Self { count: u32::try_from(count).unwrap_or(1), length }
+    }
+
     /// How long the windows must have been going before they are judged by their real length.
     fn least(self) -> Duration {
         self.length * self.count.saturating_sub(1)
@@ -21,30 +26,51 @@ impl Windows {
 
 #[derive(Debug, Default)]
 pub(crate) struct Rate {
-    /// When each window began, and how often it happened in it.
-    windows: VecDeque<(Duration, u32)>,
+    /// When each window began, and how much happened in it.
+    windows: VecDeque<(Duration, f64)>,
 }
 
 impl Rate {
-    /// It happens once more. Returns how long to wait so that it is not more often than `per_second`.
+    /// It happens once more. Returns how long to wait so that it is not more often than `per_second`, at most one window.
     pub(crate) fn record(&mut self, now: Duration, windows: Windows, per_second: i32) -> Duration {
-        let is_past = |begun: Duration| begun + windows.length * windows.count <= now;
-        while self.windows.front().is_some_and(|(begun, _)| is_past(*begun)) {
-            self.windows.pop_front();
-        }
-        match self.windows.back_mut() {
-            Some((begun, count)) if *begun + windows.length > now => *count += 1,
-            _ => self.windows.push_back((now, 1)),
-        }
-        let happened: f64 = self.windows.iter().map(|(_, count)| f64::from(*count)).sum();
-        let elapsed = self.elapsed(now, windows).as_secs_f64();
+        self.add(now, windows, 1.0);
         let bound = f64::from(per_second);
-        let rate = happened / elapsed;
-        if elapsed > 0.0 && rate <= bound {
+        let excess = -self.allowance(now, windows, bound);
+        if excess <= 0.0 {
             return Duration::ZERO;
         }
-        let wait = (rate - bound) / bound * elapsed;
-        Duration::try_from_secs_f64(wait).map_or(windows.length, |wait| wait.min(windows.length))
+        Duration::try_from_secs_f64(excess / bound).map_or(windows.length, |wait| wait.min(windows.length))
+    }
+
+    pub(crate) fn add(&mut self, now: Duration, windows: Windows, amount: f64) {
+        match self.windows.back_mut() {
+            Some((begun, sum)) if *begun + windows.length > now => *sum += amount,
+            _ => {
+                self.forget_past(now, windows);
+                self.windows.push_back((now, amount));
+            }
+        }
+    }
+
+    /// Returns how much more may happen now within the bound. It is negative above the bound.
+    pub(crate) fn allowance(&mut self, now: Duration, windows: Windows, per_second: f64) -> f64 {
+        self.forget_past(now, windows);
+        per_second * self.elapsed(now, windows).as_secs_f64() - self.sum()
+    }
+
+    pub(crate) fn per_second(&mut self, now: Duration, windows: Windows) -> f64 {
+        self.forget_past(now, windows);
+        self.sum().max(0.0) / self.elapsed(now, windows).max(Duration::from_millis(1)).as_secs_f64()
+    }
+
+    fn sum(&self) -> f64 {
+        self.windows.iter().map(|(_, sum)| sum).sum()
+    }
+
+    fn forget_past(&mut self, now: Duration, windows: Windows) {
+        while self.windows.front().is_some_and(|(begun, _)| *begun + windows.length * windows.count <= now) {
+            self.windows.pop_front();
+        }
     }
 
     /// Since the oldest window began, with what is missing to [`Windows::least`] in whole windows.

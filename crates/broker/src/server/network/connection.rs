@@ -7,6 +7,7 @@
 //!
 //! Back-pressure is the socket's: nothing is read while a reply cannot be written, too many are due, or requests
 //! take all the memory they may. What the connection holds while it waits is counted, and it may be closed for others.
+//! Nothing is read or begun while the client is above a quota.
 //! A request that has begun must come in whole in good time.
 //! A frame that cannot be understood closes the connection, as Kafka does; the reason is logged.
 mod authentication;
@@ -72,6 +73,7 @@ pub(crate) async fn serve(
     let now = Instant::now();
     let _open = context.counters.connection(context.listener);
     let (activity, closing) = permit.split();
+    let (node, throttle) = (context.services.node.clone(), context.throttle.clone());
     let mut connection = Connection {
         incoming: Incoming::new(longest, request_memory, idle),
         outbox: Outbox::default(),
@@ -82,17 +84,22 @@ pub(crate) async fn serve(
         now,
         held,
         activity,
+        muted_until: None,
         sasl: None,
         authenticated_by: None,
         context,
     };
     let mut stream = Socket { stream, tls: None };
-    let ended = tokio::select! {
-        biased;
-        ended = connection.run(&mut stream) => ended,
-        Ok(()) = closing => Err(CloseReason::ForOthers),
-        () = needed_by_others => Err(CloseReason::ForMemory(connection.held.size())),
+    let ended = {
+        let running = pin!(connection.run(&mut stream));
+        tokio::select! {
+            biased;
+            ended = throttle.measure(&node.quotas, running) => Some(ended),
+            Ok(()) = closing => Some(Err(CloseReason::ForOthers)),
+            () = needed_by_others => None,
+        }
     };
+    let ended = ended.unwrap_or_else(|| Err(CloseReason::ForMemory(connection.held.size())));
     if let Err(reason) = ended {
         tracing::debug!(peer = %connection.context.peer, %reason, "connection closed");
         connection.report_unfinished(&reason, &stream);
@@ -118,6 +125,8 @@ struct Connection<'a> {
     received: Instant,
     /// The clock, as it was read last: whenever something may have taken long, and no more often.
     now: Instant,
+    /// When frames are handled again, if a quota has stopped that.
+    muted_until: Option<Instant>,
     /// On a listener with SASL.
     sasl: Option<Box<SaslSession>>,
     /// When the SASL exchange that is due or under way must be complete.
@@ -149,13 +158,15 @@ impl Connection<'_> {
                 continue;
             }
             self.incoming.release_unused();
-            let wanted = self.wanted_memory()?;
-            let has_place = self.due.len() < MAX_WAITING;
+            let muted_until = self.muted_until.take();
+            let wanted = self.wanted_memory()?.filter(|_| muted_until.is_none());
+            let has_place = self.due.len() < MAX_WAITING && muted_until.is_none();
             let must_wait = self.incoming.must_wait()?;
             let reads_on = has_place && !must_wait && wanted.is_none();
             let whole_at = self.incoming.must_be_whole_at(self.now, reads_on)?;
             let whole_at = self.authenticated_by.or(whole_at);
-            if reads_on && self.due.is_empty() {
+            // A client that is throttled must not keep memory from others.
+            if (reads_on || muted_until.is_some()) && self.due.is_empty() {
                 self.held.waits_for_client(self.now);
             } else {
                 self.held.waits_for_broker();
@@ -180,6 +191,9 @@ impl Connection<'_> {
                         Some(_) => CloseReason::AuthenticationTimeout,
                         None => CloseReason::TooSlow(self.incoming.elapsed()),
                     });
+                }
+                () = async { tokio::time::sleep_until(muted_until.expect("the branch is guarded").into()).await }, if muted_until.is_some() => {
+                    self.now = Instant::now();
                 }
                 () = &mut deadline, if idle.is_some() => {
                     let limit = idle.expect("the branch is guarded");
@@ -213,7 +227,9 @@ impl Connection<'_> {
         let mut has_more = true;
         let mut turn = self.now;
         while self.due.len() + gathered.request_info.len() < MAX_WAITING {
-            let Some((frame, lease)) = self.incoming.next()? else {
+            self.muted_until = self.context.throttle.muted_until();
+            let next = if self.muted_until.is_none() { self.incoming.next()? } else { None };
+            let Some((frame, lease)) = next else {
                 has_more = false;
                 break;
             };

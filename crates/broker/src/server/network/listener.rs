@@ -180,6 +180,15 @@ impl ListeningSocket {
                 tracing::info!(%peer, "connection refused: the limit of max.connections.per.ip");
                 continue;
             };
+            if !is_for_controllers && let Err(delay) = services.node.quotas.admit_connection(peer.ip()) {
+                tracing::debug!(%peer, "connection refused: the quota connection_creation_rate");
+                // Closed at once, the client would be back at once (KIP-612).
+                tokio::spawn(async move {
+                    tokio::time::sleep(delay).await;
+                    drop((stream, permit));
+                });
+                continue;
+            }
             // Moved to the shard's own reactor. Either call fails only on a socket that is already dead.
             let Ok(stream) = self.options.prepare(&stream).and_then(|()| stream.detach()) else { continue };
             let (services, request_memory) = (services.clone(), request_memory.clone());
@@ -196,6 +205,7 @@ impl ListeningSocket {
                     client_software: Mutex::default(),
                     refused_batches: Mutex::default(),
                     share: Default::default(),
+                    throttle: Default::default(),
                 };
                 connection::serve(stream, Arc::new(context), permit, request_memory).await;
             });
