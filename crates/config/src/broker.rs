@@ -6,6 +6,7 @@
 mod access;
 mod cleaner;
 mod group;
+mod http;
 mod log;
 mod log_defaults;
 mod metrics;
@@ -65,6 +66,7 @@ pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLo
         ("SASL", [SaslConfig::settings(), OAuthBearerConfig::settings(), &sasl::known()].concat()),
         ("Access control", [AuthorizerConfig::settings(), DelegationTokenConfig::settings()].concat()),
         ("Tiered storage", remote::known()),
+        ("Security of the admin port", http::known()),
         ("Metrics", metrics::known()),
     ]
 });

@@ -1,3 +1,5 @@
+mod security;
+
 use crate::{Error, Listener, Node, Role, RoleFuture, broker, connect, sql};
 use client::{Admin, Cluster};
 use config::ServerConfig;

@@ -51,23 +51,28 @@ impl Security {
         encoder.into_text()
     }
 
-    /// Fails if passwords would cross a network in plain text, and warns if the port is open to a network.
-    pub(crate) fn check(&self, port: &str, address: SocketAddr) -> Result<(), Refusal> {
-        if address.ip().to_canonical().is_loopback() {
-            return Ok(());
-        }
+    /// Fails if a port with this address would take passwords across a network in plain text.
+    pub fn check(&self, address: SocketAddr) -> Result<(), Refusal> {
+        let is_exposed = self.login.is_some() && self.tls.is_none() && is_on_network(address);
+        if is_exposed && !self.allows_plain_text { Err(settings::needs_tls()) } else { Ok(()) }
+    }
+
+    /// Logs what a port lacks that other machines can reach.
+    pub(crate) fn report(&self, port: &str, address: SocketAddr) {
+        let has_certificates = self.tls.as_ref().is_some_and(ServerTls::requires_certificate);
         match (&self.login, &self.tls) {
-            (Some(_), None) if !self.allows_plain_text => return Err(settings::needs_tls()),
+            _ if !is_on_network(address) => {}
             (Some(_), None) => tracing::info!(port, %address, "this port takes passwords without TLS"),
-            (None, tls)
-                if self.has_cluster_users && !tls.as_ref().is_some_and(ServerTls::requires_certificate) =>
-            {
+            (None, _) if self.has_cluster_users && !has_certificates => {
                 tracing::warn!(port, %address, "the cluster has users, but this port has no login; set `{AUTHENTICATION}=cluster`");
             }
             _ => {}
         }
-        Ok(())
     }
+}
+
+fn is_on_network(address: SocketAddr) -> bool {
+    !address.ip().to_canonical().is_loopback()
 }
 
 impl SecuritySettings {
@@ -112,9 +117,9 @@ impl SecuritySettings {
 }
 
 fn jaas_file_of_environment() -> Option<PathBuf> {
-    let prefix = format!("-D{JAAS_FILE}=");
+    let prefix = "-Djava.security.auth.login.config=";
     JAVA_OPTIONS.iter().filter_map(|name| env::var(name).ok()).find_map(|options| {
-        let path = options.split_whitespace().rev().find_map(|option| option.strip_prefix(&prefix))?;
+        let path = options.split_whitespace().rev().find_map(|option| option.strip_prefix(prefix))?;
         Some(path.trim_matches(['"', '\'', '=']).into())
     })
 }

@@ -91,7 +91,8 @@ fn start(
     stop: BoxFuture<()>,
 ) -> io::Result<BoxFuture<()>> {
     let address = listener.local_addr()?;
-    options.security.check(options.name, address).map_err(io::Error::other)?;
+    options.security.check(address).map_err(io::Error::other)?;
+    options.security.report(options.name, address);
     let mut router = routes.router.layer(DefaultBodyLimit::disable());
     if options.security.login.is_some() {
         router = router.layer(middleware::from_fn(gate::check));

@@ -14,7 +14,7 @@ mod login_modules;
 pub(crate) mod mechanisms;
 mod outbound;
 mod principal_mapping;
-mod providers;
+pub(crate) mod providers;
 pub(crate) mod tls;
 mod token_source;
 

@@ -2,18 +2,23 @@
 //!
 //! `/livez` answers as long as the process serves at all. `/readyz` says whether clients can be sent here, with
 //! the reasons if not. `/metrics` is Prometheus text. The port binds to loopback unless told otherwise and
-//! changes nothing: it has no route that writes.
+//! changes nothing: it has no route that writes. `mainstem.http.*` gives it TLS and a login.
 //!
 //! It is served before the node touches its disks, and until the node has closed them. It has a thread of its own, so that probes do not
 //! wait for a start, and the controller does not wait for a scrape of many partitions.
-use crate::{api::services::Services, context::error::StartError, server::scrape};
+mod login;
+
+use crate::{
+    api::services::Services,
+    context::{error::StartError, security::providers},
+    server::scrape,
+};
 use axum::{
-    Json, Router, extract,
+    Json, extract,
     http::{StatusCode, header},
     response::{IntoResponse, Response},
-    routing::get,
 };
-use config::ServerConfig;
+use config::{Properties, ServerConfig};
 use host::{Host, threads::TaskThread};
 use parking_lot::Mutex;
 use std::{
@@ -21,6 +26,23 @@ use std::{
     net::{SocketAddr, TcpListener},
     sync::{Arc, OnceLock},
 };
+use web::{Dialect, Need, Operation, Routes, Security, SecuritySettings};
+
+/// What the port takes of the broker's settings.
+const SECURITY_SETTINGS: [&str; 12] = [
+    "mainstem.http.authentication",
+    "mainstem.http.behind.proxy",
+    "mainstem.http.ssl.cipher.suites",
+    "mainstem.http.ssl.client.auth",
+    "mainstem.http.ssl.enabled.protocols",
+    "mainstem.http.ssl.key.password",
+    "mainstem.http.ssl.keystore.location",
+    "mainstem.http.ssl.keystore.password",
+    "mainstem.http.ssl.keystore.type",
+    "mainstem.http.ssl.truststore.location",
+    "mainstem.http.ssl.truststore.password",
+    "mainstem.http.ssl.truststore.type",
+];
 
 /// Threads that look up the names of other brokers for a scrape.
 const LOOKUP_THREADS: usize = 2;
@@ -76,10 +98,14 @@ impl AdminPort {
         }
         let (listener, address) =
             bind(&name).map_err(|source| StartError::Bind { address: name.clone(), source })?;
+        let security = security(config, &status, address).map_err(|reason| StartError::Bind {
+            address: name.clone(),
+            source: io::Error::new(io::ErrorKind::InvalidInput, reason),
+        })?;
         let thread = host.threads.tasks("admin".to_owned(), LOOKUP_THREADS).map_err(StartError::Threads)?;
-        let routes = router(status.clone());
+        let routes = routes(status.clone(), security.clone());
         thread.spawn(async move {
-            if let Err(error) = serve(listener, &name, routes).await {
+            if let Err(error) = serve(listener, &name, routes, security).await {
                 tracing::error!(%error, "the admin port stopped");
             }
         });
@@ -107,23 +133,38 @@ fn bind(name: &str) -> io::Result<(TcpListener, SocketAddr)> {
     Ok((listener, address))
 }
 
+fn security(
+    config: &ServerConfig,
+    status: &Arc<NodeStatus>,
+    address: SocketAddr,
+) -> Result<Security, String> {
+    let mut settings = providers::resolve(&config.properties, &Properties::new())?;
+    settings.retain(|key, _| SECURITY_SETTINGS.contains(&key.as_str()));
+    let opened = SecuritySettings::read(Dialect::Mainstem, &settings)
+        .and_then(|settings| settings.open(login::NodeUsers::of(config, status)))
+        .and_then(|security| security.check(address).map(|()| security));
+    opened.map_err(|refusal| refusal.to_string())
+}
+
 /// `web` limits the connections and closes idle ones.
-async fn serve(listener: TcpListener, name: &str, routes: Router) -> io::Result<()> {
+async fn serve(listener: TcpListener, name: &str, routes: Routes, security: Security) -> io::Result<()> {
     let listener = tokio::net::TcpListener::from_std(listener)?;
     let as_text = |status: StatusCode, message: &str| (status, format!("{message}\n")).into_response();
     let mut options = web::ServerOptions::new("admin");
     // The port may be bound by a name that resolves to loopback. Probes then use that name.
     options.allowed_hosts.extend(name.rsplit_once(':').map(|(host, _)| host.to_owned()));
-    web::serve(listener, options, routes, as_text, future::pending()).await
+    options.security = security;
+    web::serve_routes(listener, options, routes, as_text, future::pending()).await
 }
 
-fn router(status: Arc<NodeStatus>) -> Router {
-    Router::new()
-        .route("/livez", get(async || Json(serde_json::json!({ "status": "ok" }))))
-        .route("/readyz", get(readyz))
-        .route("/metrics", get(metrics))
-        .fallback(async || (StatusCode::NOT_FOUND, "there is /livez, /readyz and /metrics\n"))
-        .with_state(status)
+fn routes(status: Arc<NodeStatus>, security: Security) -> Routes {
+    let metrics = move |node: extract::State<Arc<NodeStatus>>| async move { metrics(&node, &security).await };
+    let unknown = async || (StatusCode::NOT_FOUND, "there is /livez, /readyz and /metrics\n");
+    Routes::new()
+        .get("/livez", Need::Nothing, async || Json(serde_json::json!({ "status": "ok" })))
+        .get("/readyz", Need::Nothing, readyz)
+        .get("/metrics", Need::Cluster(Operation::Describe), metrics)
+        .map(|router| router.fallback(unknown).with_state(status))
 }
 
 async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>) -> Response {
@@ -138,10 +179,10 @@ async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>) -> Respon
     (code, Json(serde_json::json!({ "status": status, "reasons": reasons }))).into_response()
 }
 
-async fn metrics(extract::State(node): extract::State<Arc<NodeStatus>>) -> Response {
+async fn metrics(node: &NodeStatus, security: &Security) -> Response {
     let text = match node.services.get() {
         Some(services) if services.node.is_running() => scrape::text(services).await,
         services => scrape::text_while_not_running(services.map(|services| &**services)),
     };
-    ([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text).into_response()
+    ([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text + &security.metrics("admin")).into_response()
 }

@@ -14,7 +14,7 @@ use transport::{
 };
 
 pub(super) const AUTHENTICATION: &str = "mainstem.http.authentication";
-pub(super) const JAAS_FILE: &str = "java.security.auth.login.config";
+pub(super) const JAAS_FILE: &str = "mainstem.jaas.file";
 const BEHIND_PROXY: &str = "mainstem.http.behind.proxy";
 const OWN_PREFIX: &str = "mainstem.http.ssl.";
 const CONNECT_PREFIX: &str = "listeners.https.ssl.";
@@ -176,15 +176,21 @@ fn read_tls(
     let prefix = dialect.tls_prefix(settings);
     let client_auth = read_client_auth(settings, prefix)?;
     let is_on = match dialect {
-        Dialect::Mainstem => first_with_prefix(settings, prefix).is_some(),
+        Dialect::Mainstem => {
+            let asks = |key: &String| {
+                key.starts_with(prefix) && !matches!(value(settings, key), None | Some("none"))
+            };
+            settings.keys().any(asks)
+        }
         _ => dialect.listener(settings).is_some_and(|listener| listener.is_https),
     };
     // A setting of the port that the chosen prefix hides must not protect less than it says.
     let asks_for_certificate =
         |prefix| Ok::<_, Refusal>(read_client_auth(settings, prefix)?.filter(|it| it.1 != ClientAuth::None));
     if !is_on {
-        let stray =
-            first_with_prefix(settings, prefix).filter(|_| prefix != SHARED_PREFIX).map(str::to_owned);
+        let stray = first_with_prefix(settings, prefix)
+            .filter(|_| prefix != SHARED_PREFIX && dialect != Dialect::Mainstem)
+            .map(str::to_owned);
         let shared = if dialect == Dialect::Mainstem { None } else { asks_for_certificate(SHARED_PREFIX)? };
         return match stray.or(shared.map(|(key, _)| key)) {
             Some(key) => Err(Refusal::new(

@@ -24,7 +24,7 @@ pub struct ServerOptions {
     pub allowed_origins: Vec<String>,
     /// Comma-separated methods that those pages may use (`access.control.allow.methods`). Empty means `GET,POST,HEAD`.
     pub allowed_methods: String,
-    /// Maximum time from a new connection, through its TLS handshake, to the end of its first request's headers. Default: 10
+    /// Maximum time from a new connection to the end of its first request's headers, and for its TLS handshake. Default: 10
     /// seconds.
     pub header_timeout: Duration,
     /// Maximum time for each 256 KiB of a request body. A slower one gets 408. Default: 30 seconds.

@@ -6,12 +6,13 @@ use std::{env, fs, path::Path};
 
 /// Whether a key is that of a setting of TLS or SASL, of all listeners or of one.
 pub(super) fn is_security_setting(key: &str) -> bool {
+    let prefixes = ["ssl.", "sasl.", "mainstem.http.ssl."];
     config::lookup(Scope::Broker, key)
-        .is_ok_and(|setting| setting.key.starts_with("ssl.") || setting.key.starts_with("sasl."))
+        .is_ok_and(|setting| prefixes.iter().any(|prefix| setting.key.starts_with(prefix)))
 }
 
 /// Returns the values of `file` with their references filled in, under those of `dynamic`.
-pub(super) fn resolve(file: &Properties, dynamic: &Properties) -> Result<Properties, String> {
+pub(crate) fn resolve(file: &Properties, dynamic: &Properties) -> Result<Properties, String> {
     let names = file.get("config.providers").into_iter().flat_map(|names| names.split(',')).map(str::trim);
     let mut resolved = file.clone();
     for name in names {

@@ -1,0 +1,110 @@
+//! Connect's REST API.
+use super::{AclOperation, AclResourceType, Fixture, eventually};
+use crate::connect::{self as role, Settings};
+use serde_json::{Value, json};
+use std::{fs, net::SocketAddr};
+
+const WORKER: &str = "
+mainstem.http.authentication=cluster
+listeners.https.ssl.keystore.location={folder}/key.pem
+listeners.https.ssl.truststore.location={folder}/ca.pem
+group.id=workers
+heartbeat.interval.ms=200
+config.storage.topic=configs
+config.storage.replication.factor=1
+offset.storage.topic=offsets
+offset.storage.replication.factor=1
+offset.storage.partitions=1
+status.storage.topic=statuses
+status.storage.replication.factor=1
+status.storage.partitions=1
+";
+
+async fn start(fixture: &mut Fixture, settings: &str) -> SocketAddr {
+    let settings = Settings::review(fixture.settings(settings)).unwrap();
+    assert_eq!(settings.notices(), []);
+    let address = fixture.node.add(role::start(&settings, settings.bind().unwrap()).unwrap());
+    fixture.node.ready().await.unwrap();
+    address
+}
+
+/// Returns the address of a worker that goes on running.
+pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
+    let (leader, follower) = (start(fixture, WORKER).await, start(fixture, WORKER).await);
+    let operations = [AclOperation::Describe, AclOperation::AlterConfigs];
+    fixture.allow("reader", &operations, AclResourceType::Group, "connect-shop-").await;
+    let file = fixture.folder.path().join("out.txt");
+    let config = json!({ "connector.class": "FileStreamSink", "topics": "lines", "file": file });
+    for name in ["shop-a", "other"] {
+        // The follower passes it on over TLS.
+        let put = format!("PUT /connectors/{name}/config");
+        eventually("it is created", async || {
+            matches!(fixture.send(follower, "admin", &put, &config).await.0, 200 | 201)
+        })
+        .await;
+    }
+    // One connector runs on the follower, which sends its tasks to the leader with a signature.
+    eventually("both have a task", async || {
+        let (_, all) = fixture.send(leader, "admin", "GET /connectors?expand=status", &Value::Null).await;
+        all.matches(r#""id":0,"state":"RUNNING""#).count() == 2
+    })
+    .await;
+
+    let signed = ["POST /connectors/{name}/tasks", "PUT /connectors/{name}/fence"];
+    let for_all_users =
+        ["GET /", "GET /connectors", "GET /connector-plugins", "GET /connector-plugins/{plugin}/config"];
+    fixture
+        .walk(follower, &connect::rest::route_table(), &[signed[0], signed[1], "GET /health"], &for_all_users)
+        .await;
+    for call in signed {
+        let (status, text) = fixture.send(leader, "", &call.replace("{name}", "other"), &json!([])).await;
+        assert!(status == 400 && text.contains("signature"), "{call}: {status} {text}");
+    }
+
+    for (caller, expected) in
+        [("nobody", json!([])), ("reader", json!(["shop-a"])), ("admin", json!(["other", "shop-a"]))]
+    {
+        assert_eq!(
+            fixture.send(leader, caller, "GET /connectors", &Value::Null).await.1,
+            expected.to_string()
+        );
+    }
+    assert_eq!(
+        fixture.send(leader, "reader", "GET /connectors?expand=info", &Value::Null).await.1,
+        r#"{"shop-a":{}}"#
+    );
+    for (call, expected) in [
+        ("GET /connectors/shop%2Da/status/", 200),
+        ("GET /connectors/shop-b/status", 404),
+        ("GET /connectors/other/status", 403),
+        ("PUT /connectors/shop-a/pause", 202),
+        ("GET /connectors/shop-a/config", 403),
+        ("PUT /connectors/shop-a/config", 403),
+        ("DELETE /connectors/shop-a", 403),
+    ] {
+        assert_eq!(fixture.status(leader, "reader", call).await, expected, "{call}");
+    }
+    check_users_of_a_file(fixture).await;
+    leader
+}
+
+/// Kafka Connect's own settings. The worker's connection to Kafka has no TLS, so `ssl.*` is for the port alone.
+async fn check_users_of_a_file(fixture: &mut Fixture) {
+    let package = "org.apache.kafka.connect.rest.basic.auth.extension";
+    let (jaas, users) =
+        (fixture.folder.path().join("jaas.conf"), fixture.folder.path().join("users.properties"));
+    fs::write(
+        jaas,
+        format!("KafkaConnect {{ {package}.PropertyFileLoginModule required file={users:?}; }};"),
+    )
+    .unwrap();
+    fs::write(users, "operator=secret\r\n").unwrap();
+    let settings = format!(
+        "ssl.keystore.location={{folder}}/key.pem\nrest.extension.classes={package}.BasicAuthSecurityRestExtension\n\
+         mainstem.jaas.file={{folder}}/jaas.conf"
+    );
+    let worker = start(fixture, &settings).await;
+    for (caller, expected) in [("", 401), ("admin", 401), ("operator:wrong", 401), ("operator", 200)] {
+        assert_eq!(fixture.status(worker, caller, "GET /metrics").await, expected, "{caller}");
+    }
+}
