@@ -9,8 +9,8 @@ use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use client::{
     Admin, Cluster,
     admin::{
-        AclBinding, AclOperation, AclPermission, AclResourceType, CLUSTER_NAME, NewToken, PatternType,
-        ResourcePattern, SaltedPassword, ScramChange, ScramMechanism,
+        AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, CLUSTER_NAME, NewToken,
+        PatternType, ResourcePattern, SaltedPassword, ScramChange, ScramMechanism,
     },
     tls::{Pem, Roots},
 };
@@ -107,7 +107,7 @@ impl Fixture {
         let bindings: Vec<_> = operations.iter().map(binding).collect();
         assert!(self.admin.create_acls(&bindings).await.0.iter().all(|(_, result)| result.is_ok()));
         eventually("the ACLs are there", async || {
-            let known = self.admin.describe_acls(&Default::default()).await.unwrap();
+            let known = self.admin.describe_acls(&AclFilter::any()).await.unwrap();
             bindings.iter().all(|binding| known.contains(binding))
         })
         .await;
@@ -159,7 +159,7 @@ impl Fixture {
 
     /// Tries each kind of credentials on `/metrics`.
     async fn check_logins(&self, servers: &[SocketAddr]) {
-        let mechanism = ScramMechanism::Sha256;
+        let mechanism = ScramMechanism::ScramSha256;
         let change = ScramChange {
             user: "scram".to_owned(),
             mechanism,
