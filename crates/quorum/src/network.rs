@@ -71,6 +71,11 @@ pub trait ControllerNetwork: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
+    /// Returns the name of the listener at which this node connects to controllers, if they may have several.
+    fn listener(&self) -> Option<&str> {
+        None
+    }
+
     /// Returns the TLS and SASL for requests to controllers that are no messages of Raft.
     fn credentials(&self) -> transport::Credentials {
         transport::Credentials::default()
@@ -113,9 +118,16 @@ impl Addresses {
         self.configured.get(key).map_or(&voter.endpoints[..], std::slice::from_ref)
     }
 
-    /// Whether messages to the voter go to these endpoints already.
+    /// Whether messages to the voter reach the process with these endpoints already. It may have gained or lost a listener.
     pub(crate) fn is_used(&self, key: &VoterKey, voter: &Voter, endpoints: &[VoterEndpoint]) -> bool {
-        self.used(key, voter) == endpoints
+        let used = self.used(key, voter);
+        let has = |is_same: fn(&VoterEndpoint, &VoterEndpoint) -> bool| {
+            used.iter().any(|old| endpoints.iter().any(|new| is_same(old, new)))
+        };
+        // Each node's settings name one listener of the voters. While those change, the addresses say nothing.
+        let is_other_listener =
+            self.configured.contains_key(key) && !has(|old, new| old.listener == new.listener);
+        is_other_listener || has(|old, new| (&old.host, old.port) == (&new.host, new.port))
     }
 
     /// Where messages to the voter go.

@@ -412,7 +412,7 @@ impl Quorum {
         let snapshot_timer = tokio::spawn(timer.run());
         let contact = Arc::new(LeaderContact::default());
         let (leader_view, leader_watch) =
-            reading::watch_leader(raft.server_metrics(), contact.subscribe(), key, network.addresses.clone());
+            reading::watch_leader(raft.server_metrics(), contact.subscribe(), key, &network);
         let watchdog = Watchdog {
             key,
             raft: raft.clone(),

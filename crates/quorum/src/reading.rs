@@ -9,7 +9,7 @@ use crate::{
     checkpoints::{self, SnapshotId},
     feed::{ControllerAt, VoterSet},
     log_store::LogStore,
-    network::Addresses,
+    network::{Addresses, Network},
     raft_types::Metadata,
     state_machine::blocking,
     watchdog::Absence,
@@ -194,8 +194,9 @@ pub(crate) fn watch_leader(
     mut metrics: WatchReceiverOf<Metadata, RaftServerMetrics<Metadata>>,
     mut absence: watch::Receiver<Absence>,
     own: VoterKey,
-    addresses: Addresses,
+    network: &Network,
 ) -> (LeaderView, JoinHandle<()>) {
+    let (addresses, listener) = (network.addresses.clone(), network.network.listener().map(str::to_owned));
     let (has_leader, other_controller) = (watch::Sender::new(false), watch::Sender::new(None));
     let voter_set = watch::Sender::new(VoterSet::InSettings);
     let view = LeaderView {
@@ -220,7 +221,10 @@ pub(crate) fn watch_leader(
             }
             let is_present = !absence.borrow_and_update().is_of(term);
             publish(&voter_set, VoterSet::of_stored(&now.membership_config));
-            publish(&other_controller, other_leader(&now, own, &addresses).filter(|_| is_present));
+            publish(
+                &other_controller,
+                other_leader(&now, own, &addresses, listener.as_deref()).filter(|_| is_present),
+            );
             publish(&has_leader, now.current_leader.is_some() && is_present);
             tokio::select! {
                 biased;
@@ -241,13 +245,15 @@ fn other_leader(
     metrics: &RaftServerMetrics<Metadata>,
     own: VoterKey,
     addresses: &Addresses,
+    listener: Option<&str>,
 ) -> Option<ControllerAt> {
     let leader = metrics.current_leader.filter(|leader| *leader != own)?;
     let membership = metrics.membership_config.membership();
     let listeners = membership.get_node(&own).map_or(&[][..], |voter| &voter.endpoints);
     let endpoints = addresses.of(&leader, membership.get_node(&leader)?);
     let is_shared = |endpoint: &&VoterEndpoint| listeners.iter().any(|own| own.listener == endpoint.listener);
-    let endpoint = endpoints.iter().find(is_shared).or(endpoints.first())?;
+    let preferred = endpoints.iter().find(|endpoint| Some(&*endpoint.listener) == listener);
+    let endpoint = preferred.or(endpoints.iter().find(is_shared)).or(endpoints.first())?;
     Some(ControllerAt {
         id: leader.id,
         epoch: super::node::epoch_of(metrics.vote.leader_id.term),

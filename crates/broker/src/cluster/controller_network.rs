@@ -66,16 +66,21 @@ impl ControllerConnections {
             credentials,
             cluster_id: cluster_id.to_owned(),
             routes: Mutex::default(),
-            listeners: config.network.controller_listener_names.clone(),
+            listeners: config
+                .network
+                .controller_listener_names
+                .iter()
+                .map(|name| name.to_ascii_uppercase())
+                .collect(),
         }
     }
 
     /// Returns the connections to a controller that listens at these endpoints.
     fn peers(&self, id: NodeId, endpoints: &[VoterEndpoint]) -> io::Result<Arc<Peers>> {
-        let is_ours = |endpoint: &&VoterEndpoint| {
-            self.listeners.iter().any(|name| name.eq_ignore_ascii_case(&endpoint.listener))
-        };
-        let endpoint = endpoints.iter().find(is_ours).or(endpoints.first());
+        // The credentials are for the first of this node's listeners.
+        let named =
+            |name: &String| endpoints.iter().find(|endpoint| name.eq_ignore_ascii_case(&endpoint.listener));
+        let endpoint = self.listeners.iter().find_map(named).or(endpoints.first());
         let endpoint = endpoint.ok_or_else(|| io::Error::other(format!("controller {id} has no address")))?;
         let address = Address { host: endpoint.host.to_string(), port: endpoint.port };
         let mut routes = self.routes.lock();
@@ -125,6 +130,10 @@ impl ControllerNetwork for ControllerConnections {
                 }
             }
         })
+    }
+
+    fn listener(&self) -> Option<&str> {
+        self.listeners.first().map(String::as_str)
     }
 
     fn credentials(&self) -> Credentials {
