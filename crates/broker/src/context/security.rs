@@ -103,6 +103,9 @@ impl Security {
                 Err(reason) => return Err(Error { listener: name.clone(), reason }),
             }
         }
+        for (key, reason) in unused_settings(config) {
+            tracing::warn!("`{key}` has no effect: {reason}");
+        }
         Ok(security)
     }
 
@@ -125,14 +128,19 @@ impl Security {
 
     /// Fails if a listener could not use these settings.
     pub(crate) fn check(&self, config: &ServerConfig) -> Result<(), String> {
-        let changes = self.changes_in(config);
-        if self.listeners.is_empty() || changes == *self.dynamic.lock() {
+        let (changes, present) = (self.changes_in(config), self.dynamic.lock().clone());
+        if self.listeners.is_empty() || changes == present {
             return Ok(());
         }
-        let settings = self.settings(&changes)?;
-        self.listeners.iter().try_for_each(|listener| {
-            let checked = listener.check(&settings);
-            checked.map_err(|reason| Error { listener: listener.name.clone(), reason }.to_string())
+        let (before, after) = (self.settings(&present).ok(), self.settings(&changes)?);
+        // A broken file of one listener must not prevent the repair of another one.
+        let is_concerned = |listener: &&Arc<SecureListener>| {
+            before.as_ref().is_none_or(|before| listener.differs(before, &after))
+        };
+        self.listeners.iter().filter(is_concerned).try_for_each(|listener| {
+            listener
+                .check(&after)
+                .map_err(|reason| Error { listener: listener.name.clone(), reason }.to_string())
         })
     }
 
@@ -180,4 +188,57 @@ impl Security {
 pub(crate) fn inter_broker_listener(config: &ServerConfig) -> String {
     let name = config.network.inter_broker_listener_name.as_deref();
     name.unwrap_or(config.network.security_inter_broker_protocol.name()).to_ascii_uppercase()
+}
+
+/// Finds settings that look as if they protected a listener, and that Kafka ignores, too.
+fn unused_settings(config: &ServerConfig) -> Vec<(&str, &'static str)> {
+    let mut unused = Vec::new();
+    for key in config.properties.keys().filter(|key| providers::is_security_setting(key)) {
+        let Some((listener, _)) = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'))
+        else {
+            continue;
+        };
+        if *key != key.to_ascii_lowercase() {
+            unused.push((&**key, "write the listener and the mechanism in lower case"));
+        } else if config.protocol_of(listener).is_none() {
+            unused.push((key, "`listener.security.protocol.map` has no such listener"));
+        }
+    }
+    let is_requested = config.properties.get("ssl.client.auth").is_some_and(|value| value.trim() != "none");
+    let ignores_it = |listener: &config::Listener| {
+        let own = format!("listener.name.{}.ssl.client.auth", listener.name.to_ascii_lowercase());
+        listener.protocol == SecurityProtocol::SaslSsl && !config.properties.contains_key(&own)
+    };
+    if is_requested && config.listeners.iter().any(ignores_it) {
+        unused.push((
+            "ssl.client.auth",
+            "on a listener with SASL_SSL, only `listener.name.NAME.ssl.client.auth` counts",
+        ));
+    }
+    unused
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_that_no_listener_reads_is_named() {
+        for (key, value, is_unused) in [
+            ("listener.name.sasl_ssl.ssl.client.auth", "required", false),
+            ("listener.name.SASL_SSL.ssl.client.auth", "required", true),
+            ("listener.name.sasl_ssl.PLAIN.sasl.jaas.config", "M required;", true),
+            ("listener.name.other.ssl.client.auth", "required", true),
+            ("ssl.client.auth", "required", true),
+            ("ssl.client.auth", "none", false),
+        ] {
+            let config =
+                ServerConfig::from_properties([("listeners", "PLAINTEXT://:1,SASL_SSL://:2"), (key, value)]);
+            assert_eq!(
+                unused_settings(&config.unwrap()).iter().any(|(named, _)| *named == key),
+                is_unused,
+                "{key}"
+            );
+        }
+    }
 }

@@ -132,6 +132,11 @@ impl SecureListener {
         self.mechanisms()?.key_source.clone().filter(|source| source.begin_watch())
     }
 
+    /// Whether this listener gets other values from `after` than from `before`.
+    pub(super) fn differs(&self, before: &ServerConfig, after: &ServerConfig) -> bool {
+        Inputs::read(&self.name, self.protocol, before) != Inputs::read(&self.name, self.protocol, after)
+    }
+
     pub(super) fn check(&self, settings: &ServerConfig) -> Result<(), String> {
         self.prepare(settings).map(drop)
     }
