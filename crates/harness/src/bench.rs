@@ -16,6 +16,7 @@ mod failover;
 mod moves;
 mod probe;
 mod streams;
+mod tls;
 
 use crate::{
     interop::{
@@ -222,6 +223,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),
         Some(("streams", rest)) => streams::run(&streams::Options::parse(rest)?),
+        Some(("tls", rest)) => tls::run(&Options::parse(rest)?),
         _ => one_node(&Options::parse(arguments)?),
     }
 }

@@ -32,6 +32,7 @@ mod pipeline;
 pub(crate) mod process;
 pub(crate) mod provision;
 mod released;
+pub(crate) mod security;
 mod session;
 mod shells;
 mod sql;
@@ -306,6 +307,33 @@ const SUITES: &[Suite] = &[
         minutes: 2,
         waits: true,
         run: cluster::run,
+    },
+    Suite {
+        name: "security",
+        about: "Java and kcat with TLS, client certificates and SASL",
+        always: true,
+        needs: &[Need::Kafka, Need::Kcat, Need::Openssl],
+        minutes: 1,
+        waits: false,
+        run: security::run,
+    },
+    Suite {
+        name: "security-clients",
+        about: "the same with clients for Go, Python and JavaScript, and delegation tokens",
+        always: false,
+        needs: &[Need::Kafka, Need::Openssl, Need::SecurityClients],
+        minutes: 2,
+        waits: true,
+        run: security::run_others,
+    },
+    Suite {
+        name: "security-rollout",
+        about: "a cluster goes from plaintext to TLS with SCRAM in rolling restarts, under load",
+        always: false,
+        needs: &[Need::Kafka, Need::Kcat, Need::Openssl],
+        minutes: 4,
+        waits: true,
+        run: security::rollout::run,
     },
     Suite {
         name: "pipeline",

@@ -49,6 +49,8 @@ cargo xtask COMMAND
           --broker mainstem|kafka
   bench streams          our stream processing beside Kafka Streams
           --runs N  --events N  --broker mainstem|kafka  --only TEXT
+  bench tls              bytes through TLS for each processor second, ours beside Apache Kafka
+          --runs N  --gib N  --broker mainstem|kafka|both
   chaos [ROW...|all]     nodes that really fail while clients write; without a row, the list of rows
           --episodes N  --minutes N  --seed N  --binary PATH
           --from PATH               the binary of an earlier release, for the row of the rolling upgrade

@@ -155,8 +155,16 @@ async fn scram_authenticates_over_both_transports() {
 
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
-async fn oauthbearer_authenticates_with_extensions() {
-    works("SASL", &format!("security.protocol=SASL_PLAINTEXT\n{UNSECURED}")).await;
+async fn unsigned_tokens_authenticate_with_extensions_until_they_expire() {
+    let settings = format!("security.protocol=SASL_PLAINTEXT\n{UNSECURED}");
+    works("SASL", &settings).await;
+    let expired = settings.replace(
+        "unsecuredLoginStringClaim_sub",
+        "unsecuredLoginNumberClaim_exp=\"1000\" unsecuredLoginStringClaim_sub",
+    );
+    let error = refused("SASL", &expired).await;
+    assert!(matches!(error, Error::Sasl(sasl::Error::Refused { .. })), "{error:?}");
+    outlives_its_sessions(UNSECURED).await;
 }
 
 #[tokio::test]
@@ -171,13 +179,6 @@ async fn wrong_credentials_are_told_at_once() {
             assert_eq!(error.code(), Some(ErrorCode::SASL_AUTHENTICATION_FAILED));
         }
     }
-    let settings = format!("security.protocol=SASL_PLAINTEXT\n{UNSECURED}");
-    let expired = settings.replace(
-        "unsecuredLoginStringClaim_sub",
-        "unsecuredLoginNumberClaim_exp=\"1000\" unsecuredLoginStringClaim_sub",
-    );
-    let error = refused("SASL", &expired).await;
-    assert!(matches!(error, Error::Sasl(sasl::Error::Refused { .. })), "{error:?}");
 }
 
 #[tokio::test]
@@ -195,20 +196,24 @@ async fn a_missing_mechanism_names_those_that_there_are() {
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_connection_outlives_its_sessions() {
-    for settings in [user("PLAIN"), user("SCRAM-SHA-256"), UNSECURED.to_owned()] {
-        let settings = format!("security.protocol=SASL_PLAINTEXT\n{settings}");
-        let config = config("REAUTH", &settings);
-        let session: u64 = variable("MAINSTEM_TEST_SESSION_MS").parse().unwrap();
-        let cluster = Cluster::connect(config).await.unwrap();
-        let connection = cluster.any().await.unwrap();
-        let until = Instant::now() + Duration::from_millis(session * 3);
-        let mut asked = 0;
-        while Instant::now() < until {
-            // The broker ends a connection that is used after its session.
-            let answer = connection.request(&protocol::DescribeClusterRequest::default()).await;
-            answer.unwrap_or_else(|error| panic!("request {asked} of {settings}: {error}"));
-            asked += 1;
-        }
-        assert!(asked > 10, "{asked} requests");
+    for settings in [user("PLAIN"), user("SCRAM-SHA-256")] {
+        outlives_its_sessions(&settings).await;
     }
+}
+
+async fn outlives_its_sessions(settings: &str) {
+    let settings = format!("security.protocol=SASL_PLAINTEXT\n{settings}");
+    let config = config("REAUTH", &settings);
+    let session: u64 = variable("MAINSTEM_TEST_SESSION_MS").parse().unwrap();
+    let cluster = Cluster::connect(config).await.unwrap();
+    let connection = cluster.any().await.unwrap();
+    let until = Instant::now() + Duration::from_millis(session * 3);
+    let mut asked = 0;
+    while Instant::now() < until {
+        // The broker ends a connection that is used after its session.
+        let answer = connection.request(&protocol::DescribeClusterRequest::default()).await;
+        answer.unwrap_or_else(|error| panic!("request {asked} of {settings}: {error}"));
+        asked += 1;
+    }
+    assert!(asked > 10, "{asked} requests");
 }

@@ -362,6 +362,11 @@ fn launch(
         }
         Kind::Kafka => {
             let mut command = process::command("java");
+            // Kafka reads the keys for tokens only from addresses that Java was told.
+            let settings = fs::read_to_string(&properties)?;
+            let keys =
+                settings.lines().find_map(|line| line.strip_prefix("sasl.oauthbearer.jwks.endpoint.url="));
+            command.args(keys.map(|url| format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")));
             command.args(JAVA_RUNS_LONG).args(class_path(libraries)).arg("kafka.Kafka");
             command
         }

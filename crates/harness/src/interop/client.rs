@@ -48,20 +48,27 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.count_ignored(&built::ignored(&program)?, names.iter().map(String::as_str));
     let (waiting, ready): (Vec<_>, Vec<_>) =
         names.into_iter().partition(|name| session.kind == Kind::Mainstem && waits.reason(name).is_some());
-    check_all(session, &program, session.kind, &ready)?;
+    let security = Security::new(session.folder("certificates"))?;
+    check_all(session, &program, session.kind, &security, &ready)?;
     if !waiting.is_empty() {
         println!("    against Apache Kafka, as our broker lacks what they need:");
-        check_all(session, &program, Kind::Kafka, &waiting)?;
+        check_all(session, &program, Kind::Kafka, &security, &waiting)?;
     }
     Ok(())
 }
 
 /// On one broker, which has all that its kind offers; those of several brokers on a cluster of their own, afterwards.
-fn check_all(session: &mut Session<'_>, program: &Path, kind: Kind, names: &[String]) -> Result<()> {
+fn check_all(
+    session: &mut Session<'_>,
+    program: &Path,
+    kind: Kind,
+    security: &Security,
+    names: &[String],
+) -> Result<()> {
     let (several, one): (Vec<&String>, Vec<&String>) =
         names.iter().partition(|name| name.starts_with(SEVERAL));
     if !one.is_empty() {
-        let under_test = TestBroker::start(session, kind)?;
+        let under_test = TestBroker::start(session, kind, security)?;
         check_each(session, program, &one, &under_test.environment, || Ok(()));
     }
     if !several.is_empty() {
@@ -102,22 +109,15 @@ struct TestBroker {
 }
 
 impl TestBroker {
-    fn start(session: &Session<'_>, kind: Kind) -> Result<Self> {
-        let security = match kind {
-            Kind::Mainstem => None,
-            Kind::Kafka => Some(Security::new(session.folder("certificates"))?),
-        };
-        let settings = security.as_ref().map(Security::settings).unwrap_or_default();
-        let access = if kind == Kind::Kafka { ACCESS } else { &[] };
+    fn start(session: &Session<'_>, kind: Kind, security: &Security) -> Result<Self> {
+        let settings = security.settings(kind);
         let settings = settings.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         let settings: Vec<_> =
-            OVERRIDES.iter().chain(access).chain(GROUPS).copied().chain(settings).collect();
+            OVERRIDES.iter().chain(ACCESS).chain(GROUPS).copied().chain(settings).collect();
         let broker = session.broker_of(kind, kind.name(), &settings)?;
-        let mut environment = vec![("MAINSTEM_TEST_BOOTSTRAP".to_owned(), broker.address.clone())];
-        if let Some(security) = &security {
-            security.add_users(&session.tools.kafka_libraries(), &broker.address)?;
-            environment.extend(security.environment());
-        }
+        Security::add_users(session.tools, &broker.address)?;
+        let mut environment = security.environment();
+        environment.push(("MAINSTEM_TEST_BOOTSTRAP".to_owned(), broker.address.clone()));
         Ok(Self { _broker: broker, environment })
     }
 }

@@ -233,14 +233,14 @@ impl Group {
     }
 }
 
-fn has_acknowledged(producer: &mut Process, count: usize) -> Result<()> {
+pub(super) fn has_acknowledged(producer: &mut Process, count: usize) -> Result<()> {
     producer.until("acknowledgement", CLIENT_TIMEOUT, |said| {
         named(said, "producer_send_success").count() >= count
     })
 }
 
 /// Ends a producer, and returns what it has printed. All that it sent must have been acknowledged.
-fn finished(mut producer: Process) -> Result<String> {
+pub(super) fn finished(mut producer: Process) -> Result<String> {
     producer.stop(CLIENT_TIMEOUT)?;
     let said = producer.output();
     let refused = named(&said, "producer_send_error").next();

@@ -4,6 +4,7 @@
 //! test that needs a broker. A test of the source that is in neither is a failure, as is one that skips itself.
 
 use super::{
+    broker::free_ports,
     nodes::{Nodes, Setup},
     process::{self, Outcome},
     provision::KAFKA,
@@ -31,6 +32,8 @@ const WORKERS: usize = 6;
 /// What a test may take beyond three times what it took on the reference.
 const GRACE: Duration = Duration::from_secs(120);
 const LISTS: &str = "interop/librdkafka";
+/// The flags of the list that choose the settings of the broker.
+const SCENARIOS: [&str; 3] = ["noautocreate", "acls", "sasl"];
 /// What a test looks for that reads from the nearest replica.
 const RACKS: [&str; 3] = ["RACK1", "RACK2", "RACK3"];
 const REPLICATED: &[(&str, &str)] =
@@ -43,6 +46,23 @@ const COORDINATORS: &[(&str, &str)] = &[
     ("group.consumer.heartbeat.interval.ms", "500"),
     ("group.consumer.session.timeout.ms", "45000"),
 ];
+
+/// The tests create ACLs that deny, and may do everything else.
+const ACLS: &[(&str, &str)] = &[
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("allow.everyone.if.no.acl.found", "true"),
+];
+const SASL: &[(&str, &str)] = &[
+    ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT"),
+    ("sasl.enabled.mechanisms", "PLAIN"),
+    (
+        "listener.name.sasl.plain.sasl.jaas.config",
+        "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"secret\";",
+    ),
+    ("connections.max.reauth.ms", "10000"),
+];
+const SASL_CLIENT: &str =
+    "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\nsasl.username=alice\nsasl.password=secret\n";
 
 /// What one process runs: all tests of a number, or one part of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +105,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     units.sort_by_key(|unit| std::cmp::Reverse(unit.seconds));
     let kafka_home = prepare_java(session)?;
     let setups = [
+        (false, "acls", "true"),
+        (false, "sasl", "true"),
         (false, "default", "true"),
         (false, "noautocreate", "false"),
         (true, "default", "true"),
@@ -110,7 +132,14 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             let folder = session.folder("several").join(&name);
             let nodes = Nodes::start(session.tools, &folder, setup)?;
             run_units(session, &nodes.bootstrap(), &kafka_home, units)?;
+        } else if scenario == "sasl" {
+            let address = format!("127.0.0.1:{}", free_ports::<1>()?[0]);
+            let listener = format!("SASL://{address}");
+            let settings = [&settings[..], SASL, &[("listeners", &listener)]].concat();
+            let _broker = session.broker_of(session.kind, &name, &settings)?;
+            run_units(session, &address, &kafka_home, units)?;
         } else {
+            let settings = [&settings[..], if scenario == "acls" { ACLS } else { &[] }].concat();
             let broker = session.broker_of(session.kind, &name, &settings)?;
             run_units(session, &broker.address, &kafka_home, units)?;
         }
@@ -142,8 +171,10 @@ fn prepare_java(session: &Session<'_>) -> Result<PathBuf> {
 
 fn run_units(session: &mut Session<'_>, brokers: &str, kafka_home: &Path, units: Vec<Unit>) -> Result<()> {
     let logs = session.logs()?;
-    let configuration = logs.join(format!("{}.conf", units.first().map_or("", |unit| unit.scenario)));
-    fs::write(&configuration, format!("metadata.broker.list={brokers}\n"))?;
+    let scenario = units.first().map_or("", |unit| unit.scenario);
+    let configuration = logs.join(format!("{scenario}.conf"));
+    let login = if scenario == "sasl" { SASL_CLIENT } else { "" };
+    fs::write(&configuration, format!("metadata.broker.list={brokers}\n{login}"))?;
     let queue = Mutex::new(units.into_iter());
     let (results, done) = mpsc::channel();
     let runner = Runner {
@@ -216,7 +247,9 @@ impl Runner {
 
     fn outcome(&self, unit: &Unit) -> Result<Outcome> {
         let mut runner = process::command(self.tests.join("test-runner"));
-        runner.args(["-p1", "-L", "-V", KAFKA, "-s", unit.scenario]).current_dir(&self.tests);
+        // The runner knows only these two scenarios.
+        let scenario = if unit.scenario == "noautocreate" { unit.scenario } else { "default" };
+        runner.args(["-p1", "-L", "-V", KAFKA, "-s", scenario]).current_dir(&self.tests);
         // Where CI is set, the runner skips its latency tests, which would then count as failed.
         runner.env_remove("CI");
         runner.env("LD_LIBRARY_PATH", "../src:../src-cpp").env("TESTS", &unit.number);
@@ -274,9 +307,10 @@ fn units(list: &str) -> Result<Vec<Unit>> {
         let name = words.next().context("a name")?;
         let seconds: u32 = words.next().with_context(|| format!("{line}: how long?"))?.parse()?;
         let flags: Vec<&str> = words.collect();
-        let unknown = flags.iter().find(|flag| !["noautocreate", "several", "kip848"].contains(flag));
+        let unknown =
+            flags.iter().find(|flag| !SCENARIOS.contains(flag) && !["several", "kip848"].contains(flag));
         ensure!(unknown.is_none(), "{line}: what is `{}`?", unknown.unwrap_or(&""));
-        let scenario = if flags.contains(&"noautocreate") { "noautocreate" } else { "default" };
+        let scenario = SCENARIOS.into_iter().find(|scenario| flags.contains(scenario)).unwrap_or("default");
         let several = flags.contains(&"several");
         let consumer_protocol = flags.contains(&"kip848");
         let (test, part) =

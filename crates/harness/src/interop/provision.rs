@@ -32,6 +32,8 @@ const POWERSHELL: &str = "powershell=7";
 const BROWSER_TOOLS: [&str; 2] = ["playwright-core@1.66.1", "axe-core@4.14.1"];
 const DEPLOYMENT_TOOLS: &[&str] = &["kubernetes-helm=4", "docker-compose=5"];
 const RDKAFKA_SYS: &str = "4.10.0+2.12.1";
+const KAFKA_PYTHON: &str = "kafka-python==3.0.13";
+const KAFKAJS: &str = "kafkajs@2.2.4";
 const PYTHON_CLIENT: [&str; 2] = ["confluent-kafka==2.16.2", "crc32c==2.9.post0"];
 /// ksql-python-ng does not start with a later httpx.
 const SQL_PYTHON_CLIENTS: &[&str] =
@@ -58,6 +60,8 @@ pub(crate) enum Need {
     Librdkafka,
     /// `confluent-kafka` for Python.
     PythonClient,
+    /// Clients for Go, Python and JavaScript that have TLS and SASL.
+    SecurityClients,
     /// Clients of ksqlDB.
     SqlClients,
     Openssl,
@@ -95,6 +99,7 @@ impl Need {
                 ("/usr/include/rapidjson/rapidjson.h", "rapidjson-dev"),
             ],
             Self::PythonClient => &[("/usr/bin/pip3", "python3-pip")],
+            Self::SecurityClients => &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")],
             Self::SqlClients | Self::FranzGo => &[],
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Databases => &[
@@ -136,6 +141,7 @@ impl Need {
             Self::TieredStorage => test_fixtures(tools, "tiered-storage", &["kafka-storage"]),
             Self::Librdkafka => librdkafka_sources(tools).and_then(|()| build_librdkafka(tools)),
             Self::PythonClient => python_client(tools),
+            Self::SecurityClients => security_clients(tools),
             Self::SqlClients => sql_clients(tools),
             Self::Browser => browser_tools(tools),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
@@ -220,6 +226,11 @@ impl Tools {
     /// A folder for `PYTHONPATH` that has the [`PYTHON_CLIENT`].
     pub(crate) fn python_packages(&self) -> PathBuf {
         self.root.join("python-client")
+    }
+
+    /// A folder with packages for Python, `node_modules`, and the program `login` if there is Go.
+    pub(crate) fn security_clients(&self) -> PathBuf {
+        self.root.join("security-clients")
     }
 
     /// The class path of Kafka Streams.
@@ -487,16 +498,40 @@ fn flink(tools: &Tools) -> Result<()> {
     piece(&folder, &pom, || fetch_libraries(&folder, &pom))
 }
 
+/// Returns the program `go`, or `None` where nothing can install it.
+fn go(tools: &Tools) -> Result<Option<PathBuf>> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _turn = ONE_AT_A_TIME.lock().expect("nobody panics with it");
+    if on_path("/usr/bin/go") {
+        return Ok(Some(PathBuf::from("go")));
+    }
+    conda(tools, "go", &[GO])?;
+    Ok(has_micromamba().then(|| tools.root.join("go/bin/go")))
+}
+
+fn security_clients(tools: &Tools) -> Result<()> {
+    let (folder, go) = (tools.security_clients(), go(tools)?);
+    let source = fs::read_to_string(workspace::root().join("interop/security/login.go"))?;
+    let python = [PYTHON_CLIENT[0], KAFKA_PYTHON];
+    piece(&folder, &format!("{python:?} {KAFKAJS} {FRANZ_GO} {go:?}\n{source}"), || {
+        let mut pip = Command::new("python3");
+        pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
+        steps::quiet(pip.arg(&folder).args(python))?;
+        let mut npm = Command::new("npm");
+        npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
+        steps::quiet(npm.arg(&folder).arg(KAFKAJS))?;
+        let Some(go) = &go else { return Ok(()) };
+        fs::write(folder.join("login.go"), &source)?;
+        let module = format!("module login\n\ngo 1.26.0\n\nrequire github.com/twmb/franz-go {FRANZ_GO}\n");
+        fs::write(folder.join("go.mod"), module)?;
+        steps::quiet(Command::new(go).args(["build", "-mod=mod", "login.go"]).current_dir(&folder))?;
+        Ok(())
+    })
+}
+
 /// A Go module has its tests with it, and `go` is the client that fetches it.
 fn franz_go(tools: &Tools) -> Result<()> {
-    let go = if on_path("/usr/bin/go") {
-        PathBuf::from("go")
-    } else if has_micromamba() {
-        conda(tools, "go", &[GO])?;
-        tools.root.join("go/bin/go")
-    } else {
-        return Ok(());
-    };
+    let Some(go) = go(tools)? else { return Ok(()) };
     let folder = tools.root.join("franz-go");
     piece(&folder, FRANZ_GO, || {
         fs::write(

@@ -1,6 +1,12 @@
-//! Listeners with TLS and SASL on an Apache Kafka broker, with certificates made on the spot.
+//! Listeners with TLS and SASL for the tests of the Rust client, with certificates made on the spot.
 
-use super::super::{broker, process, session::CLIENT_TIMEOUT};
+use super::super::{
+    broker::{self, Kind},
+    process,
+    provision::Tools,
+    security::add_user,
+    session::CLIENT_TIMEOUT,
+};
 use anyhow::{Context, Result};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 use std::{
@@ -42,7 +48,7 @@ impl Security {
     }
 
     /// Settings of the broker, beyond what every broker of the suites has.
-    pub(super) fn settings(&self) -> Vec<(String, String)> {
+    pub(super) fn settings(&self, kind: Kind) -> Vec<(String, String)> {
         let mut lines: Vec<(String, String)> = Vec::new();
         let mut map = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT".to_owned();
         let mut listeners = Vec::new();
@@ -64,6 +70,8 @@ impl Security {
                 let mechanisms = match *name {
                     // One that lacks a mechanism.
                     "SASLTLS" => "PLAIN,SCRAM-SHA-512",
+                    // The tests have only unsigned tokens.
+                    _ if kind == Kind::Mainstem => "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
                     _ => "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
                 };
                 line("sasl.enabled.mechanisms", mechanisms);
@@ -92,20 +100,9 @@ impl Security {
     }
 
     /// SCRAM's credentials lie in the cluster's metadata, so the broker must run.
-    pub(super) fn add_users(&self, libraries: &Path, address: &str) -> Result<()> {
-        // Kafka alters one credential of a user at a time.
-        for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
-            let mut command = broker::java(libraries, "org.apache.kafka.tools.ConfigCommand");
-            command.args(["--bootstrap-server", address, "--alter", "--entity-type", "users"]);
-            command.args([
-                "--entity-name",
-                USER,
-                "--add-config",
-                &format!("{mechanism}=[password={PASSWORD}]"),
-            ]);
-            process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok().context("adding a SCRAM user")?;
-        }
-        Ok(())
+    pub(super) fn add_users(tools: &Tools, address: &str) -> Result<()> {
+        let mechanisms = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
+        mechanisms.into_iter().try_for_each(|mechanism| add_user(tools, address, mechanism, USER, PASSWORD))
     }
 
     fn file(&self, name: &str) -> String {
