@@ -121,7 +121,7 @@ fn a_client_needs_a_valid_certificate_of_a_trusted_issuer() {
         match secured.open_as(None) {
             Ok(_) => assert_eq!(mode, "requested"),
             Err(error) => {
-                assert!(mode == "required" && error.contains("requires a client certificate"), "{error}")
+                assert!(mode == "required" && error.contains("requires a client certificate"), "{error}");
             }
         }
     }

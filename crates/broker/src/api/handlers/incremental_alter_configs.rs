@@ -38,7 +38,7 @@ pub(crate) async fn handle(
         } else {
             // The controller has the answer if nothing is wrong here.
             Err(config_changes::check_broker(context.node(), resource_type, &resource_name, &|own| {
-                set_and_delete(own, resource)
+                set_and_delete(own, resource);
             })
             .err()?)
         };
