@@ -1,7 +1,7 @@
 //! DescribeClientQuotas (key 48, v0-v1): the quotas that match a filter (KIP-546).
 //!
 //! Versions: v1 flexible.
-//! Errors: INVALID_REQUEST for an entity type that is unknown or named twice, or a match type that is unknown.
+//! Errors: INVALID_REQUEST for an entity type that is unknown or named twice, `ip` beside another one, or a match type that is unknown.
 use super::*;
 use protocol::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse,
@@ -69,7 +69,8 @@ fn fault(components: &[ComponentData]) -> Option<String> {
             return Some(format!("match type {} is not known", component.match_type));
         }
     }
-    None
+    let has_ip = components.iter().any(|component| &*component.entity_type == "ip");
+    (has_ip && components.len() > 1).then(|| "entity type `ip` cannot be combined with others".to_owned())
 }
 
 /// Whether an entity has every component asked for, and with `strict` nothing else.
