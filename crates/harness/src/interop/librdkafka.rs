@@ -135,7 +135,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         } else if scenario == "sasl" {
             let address = format!("127.0.0.1:{}", free_ports::<1>()?[0]);
             let listener = format!("SASL://{address}");
-            let settings = [&settings[..], SASL, &[("listeners", &listener)]].concat();
+            let settings = [&settings[..], SASL, ACLS, &[("listeners", &listener)]].concat();
             let _broker = session.broker_of(session.kind, &name, &settings)?;
             run_units(session, &address, &kafka_home, units)?;
         } else {
@@ -173,8 +173,13 @@ fn run_units(session: &mut Session<'_>, brokers: &str, kafka_home: &Path, units:
     let logs = session.logs()?;
     let scenario = units.first().map_or("", |unit| unit.scenario);
     let configuration = logs.join(format!("{scenario}.conf"));
-    let login = if scenario == "sasl" { SASL_CLIENT } else { "" };
-    fs::write(&configuration, format!("metadata.broker.list={brokers}\n{login}"))?;
+    let own = match scenario {
+        "sasl" => SASL_CLIENT,
+        // A test has five seconds for four runs of Kafka's tool for ACLs.
+        "acls" => "test.timeout.multiplier=3\n",
+        _ => "",
+    };
+    fs::write(&configuration, format!("metadata.broker.list={brokers}\n{own}"))?;
     let queue = Mutex::new(units.into_iter());
     let (results, done) = mpsc::channel();
     let runner = Runner {
