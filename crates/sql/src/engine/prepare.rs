@@ -1,0 +1,252 @@
+//! Validates a statement, and decides what it does.
+use super::{
+    Command, CommandId, Engine, ExternalRequest, Origin, Outcome, Response, Session, StatementError, Topics,
+    VERSION, Write, insertion, settings, stored_settings, to_json_map, topics,
+};
+use crate::{
+    functions::Functions,
+    plan::{DdlCommand, Plan, Planner, Settings},
+    registry::with_columns,
+    text::{Error, ParsedStatement, QuerySelection, Statement, quoted},
+};
+use config::policy::Notice;
+
+impl Engine {
+    /// Validates a statement, and decides what it does. Only the session changes. `now_ms` is the time for rows that are inserted without one.
+    pub fn prepare(
+        &self,
+        parsed: &ParsedStatement,
+        session: &mut Session,
+        topics: &Topics,
+        now_ms: i64,
+    ) -> std::result::Result<Outcome, StatementError> {
+        let inferred;
+        let parsed = match &self.registry {
+            None => parsed,
+            Some(registry) => {
+                inferred = with_columns(parsed, &self.settings_for(session), registry)?;
+                &inferred
+            }
+        };
+        let text = parsed.text.as_str();
+        let write = |id: CommandId| {
+            let command = self.command(text, session, None);
+            Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
+        };
+        match &parsed.statement {
+            Statement::List(listing) => Ok(self.list(*listing, session, topics)),
+            Statement::CreateConnector { .. } | Statement::DropConnector { .. } => {
+                Ok(Outcome::External(ExternalRequest::Connect(Box::new(parsed.statement.clone()))))
+            }
+            Statement::Describe(description) => self.describe(description, topics),
+            Statement::Explain(inner) => self.explain(inner, text, session).map(Outcome::Response),
+            Statement::ExplainQuery(id) => self.explain_query(id).map(Outcome::Response),
+            Statement::Terminate(selection) => {
+                let is_broken = matches!(selection, QuerySelection::Id(id) if self.broken.contains_key(id));
+                if !is_broken {
+                    self.chosen(selection).map_err(StatementError::NotFound)?;
+                }
+                write(selected(selection, "terminate"))
+            }
+            Statement::Pause(selection) => {
+                self.chosen(selection).map_err(StatementError::NotFound)?;
+                write(selected(selection, "pause"))
+            }
+            Statement::Resume(selection) => {
+                self.chosen(selection).map_err(StatementError::NotFound)?;
+                write(selected(selection, "resume"))
+            }
+            Statement::AlterSystem { name, value } => {
+                let setting = [(name.clone(), value.clone())].into();
+                match self.review(Origin::AlterSystem, &setting).map_err(StatementError::Setting)?.first() {
+                    Some(notice) => Ok(Outcome::Response(Response::Warning(notice.to_string()))),
+                    None => write(CommandId::new("cluster", name, "alter")),
+                }
+            }
+            Statement::SetProperty { name, value } => {
+                let setting = [(name.clone(), value.clone())].into();
+                let notices = self.review(Origin::Session, &setting).map_err(StatementError::Setting)?;
+                settings::override_with(&mut session.properties, &setting);
+                let warning = |notice: &Notice| Outcome::Response(Response::Warning(notice.to_string()));
+                Ok(notices.first().map_or(Outcome::SessionChanged, warning))
+            }
+            Statement::UnsetProperty(name) => {
+                session.properties.remove(name);
+                Ok(Outcome::SessionChanged)
+            }
+            Statement::Define { name, value } => {
+                session.variables.retain(|known, _| !known.eq_ignore_ascii_case(name));
+                session.variables.insert(name.clone(), value.clone());
+                Ok(Outcome::SessionChanged)
+            }
+            Statement::Undefine(name) => {
+                let before = session.variables.len();
+                session.variables.retain(|known, _| !known.eq_ignore_ascii_case(name));
+                if session.variables.len() < before {
+                    return Ok(Outcome::SessionChanged);
+                }
+                let warning = format!("Cannot undefine variable '{name}' which was never defined");
+                Ok(Outcome::Response(Response::Warning(warning)))
+            }
+            Statement::InsertValues(insert) => {
+                self.check_inserts()?;
+                let settings = self.settings_for(session);
+                self.planner(&settings).plan(parsed, 0)?;
+                let source = self.catalogue.source(&insert.target);
+                let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
+                Ok(Outcome::Insert(insertion(
+                    source,
+                    insert,
+                    Functions::built_in(),
+                    now_ms,
+                    self.registry.as_ref(),
+                )?))
+            }
+            Statement::AssertTopic { exists, topic, properties, timeout } => {
+                let expected = topics::expected(properties)?;
+                let timeout_ms = self.timeout_ms(*timeout, session, "ksql.assert.topic.default.timeout.ms");
+                let (exists, topic) = (*exists, topic.clone());
+                Ok(Outcome::External(ExternalRequest::AssertTopic { exists, topic, expected, timeout_ms }))
+            }
+            Statement::AssertSchema { exists, subject, id, timeout } => {
+                let id = id.map(i32::try_from).transpose();
+                let id = id.map_err(|_| Error::new("the id of a schema is an INTEGER"))?;
+                let timeout_ms = self.timeout_ms(*timeout, session, "ksql.assert.schema.default.timeout.ms");
+                let (exists, subject) = (*exists, subject.clone());
+                Ok(Outcome::External(ExternalRequest::AssertSchema { exists, subject, id, timeout_ms }))
+            }
+            Statement::Query(_) | Statement::Print(_) => Err(StatementError::NeedsQueryEndpoint),
+            _ => self.plan(parsed, session, topics),
+        }
+    }
+
+    pub(super) fn planner<'a>(&'a self, settings: &'a Settings) -> Planner<'a> {
+        Planner { catalogue: &self.catalogue, functions: Functions::built_in(), settings }
+    }
+
+    pub(super) fn command(&self, statement: &str, session: &Session, plan: Option<Plan>) -> Command {
+        // Everybody who reads the topic sees this, so the server's passwords are no part of it.
+        let mut original_properties = to_json_map(&self.settings.0);
+        original_properties.retain(|name, _| settings::is_public(name));
+        original_properties.insert(stored_settings::REVIEWED.to_owned(), "true".into());
+        Command {
+            statement: statement.to_owned(),
+            streams_properties: to_json_map(&session.properties),
+            original_properties,
+            plan,
+            version: Some(VERSION),
+        }
+    }
+
+    /// Statements that change the catalogue or start a query.
+    fn plan(
+        &self,
+        parsed: &ParsedStatement,
+        session: &Session,
+        topics: &Topics,
+    ) -> std::result::Result<Outcome, StatementError> {
+        let (statement, text) = (&parsed.statement, parsed.text.as_str());
+        let settings = self.settings_for(session);
+        let Some(mut plan) = self.planner(&settings).plan(parsed, self.next_number)? else {
+            return Ok(Outcome::Response(Response::Warning(unchanged(statement))));
+        };
+        if let (Some(query), Statement::CreateAs(create)) = (&mut plan.query_plan, statement)
+            && let Some(id) = self.creating_query(&create.name)
+        {
+            // A query that is replaced goes on where it was, so it keeps its id.
+            query.query_id = id;
+        }
+        if let (Some(query), Statement::InsertInto { .. }) = (&plan.query_plan, statement)
+            && self.queries.contains_key(&query.query_id)
+        {
+            return Err(StatementError::QueryIdInUse(query.query_id.clone()));
+        }
+        let limit = self.number(&Session::default(), "ksql.query.persistent.active.limit");
+        if let (Some(query), Some(limit)) = (&plan.query_plan, limit)
+            && !self.queries.contains_key(&query.query_id)
+            && self.queries.len() >= limit
+        {
+            return Err(StatementError::TooManyQueries(limit));
+        }
+        if self.registry.is_none() {
+            check_formats(&plan)?;
+        }
+        if plan.query_plan.as_ref().is_some_and(|query| query.query_id == "CLUSTER") {
+            // TERMINATE CLUSTER; would end all queries.
+            return Err(Error::new("Query ID 'CLUSTER' cannot be used.").into());
+        }
+        let creates = topics::needed(statement, &plan, &self.catalogue, topics)?;
+        let deletes = match statement {
+            Statement::DropSource { delete_topic: true, name, .. } => {
+                let source = self.catalogue.source(name);
+                if source.is_some_and(|source| source.read_only) {
+                    return Err(StatementError::ReadOnlySource(name.clone()));
+                }
+                source.map(|source| source.topic.clone())
+            }
+            _ => None,
+        };
+        let id = command_id(&plan);
+        let command = self.command(text, session, Some(plan));
+        Ok(Outcome::Write(Box::new(Write { id, command, creates, deletes })))
+    }
+}
+
+/// Rejects a stream or table whose records nobody could read or write.
+fn check_formats(plan: &Plan) -> std::result::Result<(), StatementError> {
+    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = &plan.ddl_command else {
+        return Ok(());
+    };
+    let formats = [&create.formats.key_format, &create.formats.value_format];
+    match formats.iter().find(|info| info.format.infers_schema()) {
+        Some(info) => Err(StatementError::NeedsRegistry(info.format)),
+        None => Ok(()),
+    }
+}
+
+fn selected(selection: &QuerySelection, kind: &str) -> CommandId {
+    let id = match selection {
+        QuerySelection::All => "ALL",
+        QuerySelection::Id(id) => id.as_str(),
+    };
+    CommandId::new(kind, id, "execute")
+}
+
+fn command_id(plan: &Plan) -> CommandId {
+    match (&plan.ddl_command, &plan.query_plan) {
+        (Some(DdlCommand::CreateStream(create)), _) => {
+            CommandId::new("stream", &quoted(&create.source_name), "create")
+        }
+        (Some(DdlCommand::CreateTable(create)), _) => {
+            CommandId::new("table", &quoted(&create.source_name), "create")
+        }
+        (Some(DdlCommand::DropSource { source_name }), _) => {
+            CommandId::new("stream", &quoted(source_name), "drop")
+        }
+        (Some(DdlCommand::RegisterType { type_name, .. }), _) => CommandId::new("type", type_name, "create"),
+        (Some(DdlCommand::DropType { type_name }), _) => CommandId::new("type", type_name, "drop"),
+        (Some(DdlCommand::AlterSource { source_name, .. }), _) => {
+            CommandId::new("stream", &quoted(source_name), "alter")
+        }
+        (None, Some(query)) => CommandId::new("stream", &quoted(&query.query_id), "create"),
+        (None, None) => CommandId::new("command", "none", "execute"),
+    }
+}
+
+/// Why a statement with IF EXISTS or IF NOT EXISTS does nothing.
+fn unchanged(statement: &Statement) -> String {
+    match statement {
+        Statement::CreateSource(create) => {
+            let kind = create.kind.to_string().to_lowercase();
+            format!("Cannot add {kind} {}: A source with the same name already exists.", quoted(&create.name))
+        }
+        Statement::CreateAs(create) => {
+            let kind = create.kind.to_string().to_lowercase();
+            format!("Cannot add {kind} {}: A source with the same name already exists.", quoted(&create.name))
+        }
+        Statement::DropSource { name, .. } => format!("Source {} does not exist.", quoted(name)),
+        Statement::CreateType { name, .. } => format!("Type {name} already exists."),
+        Statement::DropType { name, .. } => format!("Type {name} does not exist."),
+        _ => "The statement changes nothing.".to_owned(),
+    }
+}
