@@ -8,10 +8,12 @@ mod fjall;
 #[cfg(feature = "disk")]
 mod long_keys;
 mod memory;
+mod prefixed;
 
 #[cfg(feature = "disk")]
 pub use self::fjall::Disk;
 pub use memory::Memory;
+pub(crate) use prefixed::{Prefix, Prefixed};
 
 use crate::error::BoxError;
 use bytes::Bytes;

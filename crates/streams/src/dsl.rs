@@ -11,6 +11,7 @@ mod options;
 mod stream;
 mod suppressed;
 mod table;
+mod table_reader;
 mod windowed;
 
 pub use builder::StreamsBuilder;
@@ -21,4 +22,5 @@ pub use options::{Consumed, Grouped, Joined, Materialized, Produced, Repartition
 pub use stream::{Branches, KStream};
 pub use suppressed::Suppressed;
 pub use table::{GlobalTable, KTable};
+pub use table_reader::TableReader;
 pub use windowed::{SessionStream, WindowedStream, Windowing};

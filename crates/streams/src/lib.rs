@@ -75,7 +75,7 @@ pub use drops::DropReason;
 pub use dsl::{
     Branches, CogroupWindowing, CogroupedSessions, CogroupedStream, CogroupedWindows, Consumed, GlobalTable,
     Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized, Produced, Repartitioned,
-    SessionStream, StreamJoined, StreamsBuilder, Suppressed, WindowedStream, Windowing,
+    SessionStream, StreamJoined, StreamsBuilder, Suppressed, TableReader, WindowedStream, Windowing,
 };
 pub use error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord};
 pub use operators::calls::AsyncProcessor;
@@ -88,8 +88,9 @@ pub use record::{
 pub use run::{Concurrency, TaskHost};
 pub use runtime::{Application, Config, GroupProtocol, Guarantee, LocalStore, Settings, Status};
 pub use runtime::{ApplicationFailure, Handle, Health, RestoreEvent, shutdown_signal};
+pub use runtime::{PageFuture, PageTransport};
 pub use runtime::{KeyLocation, Queries, QueryError, QueryServer, QueryStore, Scan, StoreEntry, StoreType};
-pub use store::State;
+pub use store::{ChangeBudget, State};
 pub use task::{Commit, GlobalTables, Part, Progress, Step, StepLimit, Task, TaskOptions};
 pub use time::{
     punctuation::{Clock, Timer},

@@ -206,6 +206,16 @@ impl Task {
         }
     }
 
+    /// Also reads another partition of one of its topics. For an owner that runs several partitions in one task.
+    pub fn add_input(&mut self, at: &TopicPartition) -> Result<(), Error> {
+        if !self.reads(at) {
+            let known = self.inputs.partitions.iter().find(|partition| partition.at.topic == at.topic);
+            let source = known.ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?.source;
+            self.inputs.partitions.push(Partition::new(at.clone(), source));
+        }
+        Ok(())
+    }
+
     /// The partitions that the task reads, with the offsets from which it goes on. `None` if it has read nothing yet.
     pub fn positions(&self) -> Vec<(TopicPartition, Option<i64>)> {
         self.inputs.partitions.iter().map(|partition| (partition.at.clone(), partition.position)).collect()

@@ -91,6 +91,12 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         Self { next_name: Some(name.into()), ..self.clone() }
     }
 
+    /// Returns how queries read this table from a key-value store: its own, or that of the table which it is filtered
+    /// and mapped from. `None` for a table with windows, and for the result of a join by key that has no store.
+    pub fn reader(&self) -> Option<super::TableReader<K, V>> {
+        self.view.reader()
+    }
+
     /// Every change of the table as a record. A deleted key is a record with a null value.
     pub fn to_stream(&self) -> KStream<K, V> {
         let name = self.graph.name(self.next_name.as_deref(), "KTABLE-TOSTREAM-");

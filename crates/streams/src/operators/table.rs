@@ -5,6 +5,7 @@
 //! task starts.
 
 use crate::{
+    TableReader,
     drops::DropReason,
     error::{Error, Failure, call},
     record::{Change, Datum, Record, StreamRecord, TableRecord},
@@ -49,6 +50,11 @@ pub(crate) trait View<K, V>: Send + Sync {
     /// Whether the table is the result of a join by key.
     fn is_join(&self) -> bool {
         false
+    }
+
+    /// Reads the table from one key-value store, if that is possible.
+    fn reader(&self) -> Option<TableReader<K, V>> {
+        None
     }
 }
 
@@ -107,6 +113,11 @@ impl<K: Datum, V: Datum> View<K, V> for StoredTable<K, V> {
 
     fn is_versioned(&self) -> bool {
         matches!(self.spec.kind, StoreKind::Versioned { .. })
+    }
+
+    fn reader(&self) -> Option<TableReader<K, V>> {
+        let is_readable = self.stored.load(Ordering::Relaxed) && self.spec.kind == StoreKind::KeyValue;
+        is_readable.then(|| TableReader::new(&self.format))
     }
 }
 
@@ -283,6 +294,14 @@ impl<K: Datum, V: Datum, V2: Datum> View<K, V2> for DerivedTable<K, V, V2> {
 
     fn is_versioned(&self) -> bool {
         self.store.as_ref().map_or_else(|| self.parent.is_versioned(), |store| store.is_versioned())
+    }
+
+    fn reader(&self) -> Option<TableReader<K, V2>> {
+        if let Some(store) = &self.store {
+            return store.reader();
+        }
+        let derive = Arc::clone(&self.derive);
+        Some(self.parent.reader()?.then(move |key, value| derive(key, value)))
     }
 }
 

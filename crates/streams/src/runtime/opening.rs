@@ -83,6 +83,9 @@ pub(crate) async fn open(
 /// The result is an offset, so that the task commits it even if no record comes. Otherwise each restart would jump to the
 /// end again, past the records that were written meanwhile.
 async fn first_offset(shared: &Shared, at: &TopicPartition) -> Result<Option<i64>, client::Error> {
+    if let Some(offset) = shared.tuning.start_offsets.get(at) {
+        return Ok(Some(*offset));
+    }
     if shared.reads_from_start(at) {
         return Ok(None);
     }

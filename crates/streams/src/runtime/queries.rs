@@ -19,7 +19,7 @@ mod scan;
 mod store;
 
 pub use error::QueryError;
-pub use http::QueryServer;
+pub use http::{PageFuture, PageTransport, QueryServer};
 pub use local_store::LocalStore;
 pub use scan::{Scan, StoreEntry};
 pub use store::{KeyLocation, QueryStore, StoreType};
@@ -63,12 +63,13 @@ pub struct Queries {
     shared: Weak<Shared>,
     timeout: Duration,
     secret: Option<Arc<str>>,
+    transport: Option<Arc<dyn PageTransport>>,
 }
 
 impl Handle {
     /// Returns the interactive queries of the application.
     pub fn queries(&self) -> Queries {
-        Queries { shared: Arc::downgrade(&self.shared), timeout: Duration::from_secs(10), secret: None }
+        Queries { shared: Arc::downgrade(&self.shared), timeout: Duration::from_secs(10), secret: None, transport: None }
     }
 }
 
@@ -85,6 +86,13 @@ impl Queries {
     #[must_use]
     pub fn with_secret(self, secret: &str) -> Self {
         Self { secret: Some(http::authorization(secret).into()), ..self }
+    }
+
+    /// Sends requests to other instances through a program's own client. The program hands them to
+    /// [`respond`](Self::respond) there, and protects them itself.
+    #[must_use]
+    pub fn with_transport(self, transport: Arc<dyn PageTransport>) -> Self {
+        Self { transport: Some(transport), ..self }
     }
 
     /// Opens a store of any type, with the serdes that the topology uses for it.

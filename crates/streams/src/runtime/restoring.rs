@@ -9,6 +9,7 @@ use super::{
     shared::{Shared, now_ms},
 };
 use crate::{
+    ChangeBudget,
     assign::TaskId,
     error::Error,
     record::InputRecord,
@@ -84,6 +85,8 @@ struct Reading<'a> {
     shared: &'a Shared,
     id: TaskId,
     restoration: Restoration,
+    /// Tells the restores of other applications in the same state what this one holds.
+    budget: ChangeBudget,
     /// When the brokers were last asked for the ends.
     confirmed: Instant,
 }
@@ -107,7 +110,7 @@ impl<'a> Reading<'a> {
         // Queries must not read a store while it is cleared.
         shared.changelogs.forget_lag(id);
         restoration.begin(&logs, now)?;
-        let reading = Self { shared, id, restoration, confirmed };
+        let reading = Self { shared, id, restoration, budget: config.state.restore_budget(), confirmed };
         reading.publish_lag();
         Ok(Some(reading))
     }
@@ -172,6 +175,7 @@ impl<'a> Reading<'a> {
                 _ = ticks.tick() => {
                     if self.restoration.has_advanced() || saved.is_none_or(|at| at.elapsed() >= IDLE_SAVE_INTERVAL) {
                         self.restoration.save()?;
+                        self.budget.set(0);
                         saved = Some(Instant::now());
                     }
                     let known = self.publish_lag().and_then(|lag| i64::try_from(lag).ok());
@@ -192,6 +196,10 @@ impl<'a> Reading<'a> {
                     if self.restoration.unsaved_bytes() >= budget {
                         self.restoration.save()?;
                     }
+                }
+                if self.budget.set(self.restoration.unsaved_bytes()) {
+                    self.restoration.save()?;
+                    self.budget.set(0);
                 }
             }
         }

@@ -11,7 +11,7 @@ mod tests;
 pub(crate) use clients::{Client, Clients};
 
 use super::{Config, GroupProtocol, Guarantee, Health, RestoreEvent, listeners::Listeners};
-use crate::{Decision, Error, ErrorKind, ErrorPolicy, State};
+use crate::{Decision, Error, ErrorKind, ErrorPolicy, State, TopicPartition};
 use ::config::policy::{Notice, Policy, Refusal, Refusals, Verdict};
 use client::properties::{self, admin_policy};
 use std::{
@@ -66,6 +66,10 @@ pub(crate) struct Tuning {
     pub(crate) instance_id: Option<String>,
     /// Inputs that begin at their log start offset, whatever `auto.offset.reset` says.
     pub(crate) read_from_start: BTreeSet<String>,
+    /// Where partitions without a committed offset begin.
+    pub(crate) start_offsets: BTreeMap<TopicPartition, i64>,
+    /// Whether the local state follows its changelogs until the first assignment.
+    pub(crate) follows_at_start: bool,
     /// How many other instances keep a copy of each task's state.
     pub(crate) standbys: usize,
     /// How many more copies there are at a time for tasks that are to move.
@@ -88,6 +92,8 @@ impl Default for Tuning {
             rebalance_timeout: None,
             instance_id: None,
             read_from_start: BTreeSet::new(),
+            start_offsets: BTreeMap::new(),
+            follows_at_start: false,
             standbys: 0,
             max_warmups: 2,
             acceptable_lag: 10_000,
@@ -227,6 +233,18 @@ impl Settings {
     /// stream that is joined with it begins at the end.
     pub fn read_from_start(&mut self, topic: impl Into<String>) {
         self.tuning.read_from_start.insert(topic.into());
+    }
+
+    /// Lets a partition begin at an offset if the group has none for it, whatever `auto.offset.reset` says.
+    pub fn start_at(&mut self, partition: TopicPartition, offset: i64) {
+        self.tuning.start_offsets.insert(partition, offset);
+    }
+
+    /// Makes the instance a standby of the tasks whose state it has, until the group has given it its tasks. Queries that
+    /// [accept standbys](crate::QueryStore::with_standbys) are then answered at once after a restart, and need not wait
+    /// until the group has noticed that the earlier process is gone.
+    pub fn follow_state_at_start(&mut self) {
+        self.tuning.follows_at_start = true;
     }
 
     /// Sets how long a stop may take after the record that is being processed. The default is two seconds.

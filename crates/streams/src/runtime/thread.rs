@@ -91,6 +91,8 @@ pub(super) struct StreamThread {
     pending: Option<Pending>,
     /// The bytes of all changes that wait for a commit.
     uncommitted: usize,
+    /// Tells the other applications in the same state about these bytes.
+    budget: crate::ChangeBudget,
     commit_at: Instant,
     /// When tasks that others wait for commit next.
     progress_at: Instant,
@@ -152,6 +154,11 @@ impl StreamThread {
         let member = Membership::join(&shared, number);
         let mut outputs = Outputs::new(&shared, member.session());
         outputs.open(&name).await?;
+        let mut standbys = Standbys::new(Arc::clone(&shared));
+        if number == 0 && shared.tuning.follows_at_start {
+            // The first assignment ends them.
+            standbys.keep(&super::member::offset_sums(&shared).into_keys().collect());
+        }
         let now = Instant::now();
         Ok(Self {
             number,
@@ -171,10 +178,11 @@ impl StreamThread {
             opening: JoinSet::new(),
             aborts: BTreeMap::new(),
             closing: JoinSet::new(),
-            standbys: Standbys::new(Arc::clone(&shared)),
+            standbys,
             histories: BTreeMap::new(),
             pending: None,
             uncommitted: 0,
+            budget: shared.config.state.change_budget(),
             commit_at: now + config.commit_interval(),
             progress_at: now,
             report_at: now,

@@ -26,6 +26,10 @@ pub(crate) enum MetaRow<'a> {
     Observed { name: &'a str, partition: i32 },
     /// What an operator keeps beside a store.
     Mark { name: &'a str, partition: i32 },
+    /// The number of a namespace.
+    Namespace { name: &'a str },
+    /// The number that the next new namespace gets.
+    NextNamespace,
 }
 
 impl MetaRow<'_> {
@@ -38,6 +42,8 @@ impl MetaRow<'_> {
         };
         match self {
             Self::NextStore => part("next"),
+            Self::NextNamespace => part("next namespace"),
+            Self::Namespace { name } => ["namespace", name].into_iter().for_each(part),
             Self::Store { name, partition } => {
                 ["store", name, &partition.to_string()].into_iter().for_each(part);
             }

@@ -11,7 +11,7 @@ use crate::{
     error::Error,
 };
 use bytes::Bytes;
-use std::sync::{Arc, Mutex, PoisonError, atomic::AtomicU64};
+use std::sync::{Arc, Mutex, PoisonError, atomic::{AtomicU64, AtomicUsize}};
 use uuid::Uuid;
 
 /// The state that an application keeps on this machine. Clones share it.
@@ -19,11 +19,15 @@ use uuid::Uuid;
 pub struct State {
     pub(super) backend: Arc<dyn Backend>,
     /// Held while a store gets its number.
-    numbering: Arc<Mutex<()>>,
+    pub(super) numbering: Arc<Mutex<()>>,
     /// Bytes of entries that stores have read and keep.
     pub(super) kept: Arc<AtomicU64>,
     /// Bytes with which stores remember the keys of their segments.
-    hashed: Arc<AtomicU64>,
+    pub(super) hashed: Arc<AtomicU64>,
+    /// Bytes of changes that wait for a commit.
+    pub(super) changed: Arc<AtomicUsize>,
+    /// Bytes that restores have not written yet.
+    pub(super) restored: Arc<AtomicUsize>,
     /// Tells rows that were written since the backend was opened from those that an older version may have left outdated.
     pub(super) session: i64,
 }
@@ -37,6 +41,8 @@ impl State {
             numbering: Arc::default(),
             kept: Arc::default(),
             hashed: Arc::default(),
+            changed: Arc::default(),
+            restored: Arc::default(),
             session,
         }
     }

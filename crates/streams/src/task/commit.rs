@@ -38,7 +38,7 @@ impl Task {
     }
 
     /// Estimates the size of these changes, in bytes.
-    pub(crate) fn uncommitted_bytes(&self) -> usize {
+    pub fn uncommitted_bytes(&self) -> usize {
         self.run.stores.uncommitted_bytes() + self.run.held.bytes
     }
 

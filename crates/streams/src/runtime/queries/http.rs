@@ -26,6 +26,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
+    pin::Pin,
     time::Duration,
 };
 use tokio::{net::TcpListener, sync::oneshot, task::JoinHandle};
@@ -37,6 +38,16 @@ const MAX_PAGE_BYTES: usize = 1 << 20;
 const MAX_REQUEST_BYTES: usize = 8 << 20;
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The status and the body of a response, or why none came.
+pub type PageFuture<'a> = Pin<Box<dyn Future<Output = Result<(u16, Bytes), String>> + Send + 'a>>;
+
+/// Carries requests for pages to other instances. It is for a program that has several applications behind one port, or
+/// its own authentication. See [`Queries::with_transport`].
+pub trait PageTransport: Send + Sync {
+    /// Sends a request, which is JSON, to the instance of an application at `host`.
+    fn send<'a>(&'a self, host: &'a Host, application: &'a str, body: Vec<u8>, timeout: Duration) -> PageFuture<'a>;
+}
 
 /// Serves the queries of other instances until it is stopped or dropped. Made by [`Queries::serve`].
 #[derive(Debug)]
@@ -67,6 +78,11 @@ impl Queries {
     /// Whoever reaches it can read every store, unless [`with_secret`](Self::with_secret) was called before.
     pub fn router<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.routes().with_state(())
+    }
+
+    /// Responds to a request that another instance has sent through its [`PageTransport`]. No secret is checked.
+    pub async fn respond(&self, body: &[u8]) -> Response {
+        serve_page(self, body).await.unwrap_or_else(|(status, message)| refusal(status, &message))
     }
 
     fn routes(&self) -> Router {
@@ -133,6 +149,10 @@ async fn respond(
     if queries.secret.as_ref().is_some_and(|secret| !is_same_secret(secret.as_bytes(), sent)) {
         return Err((StatusCode::UNAUTHORIZED, "the secret is wrong; give all instances the same".into()));
     }
+    serve_page(queries, body).await
+}
+
+async fn serve_page(queries: &Queries, body: &[u8]) -> Result<Response, (StatusCode, String)> {
     let not_served = |reason: String| (StatusCode::SERVICE_UNAVAILABLE, reason);
     let request: RequestBody = serde_json::from_slice(body)
         .map_err(|error| (StatusCode::BAD_REQUEST, format!("the request cannot be read: {error}")))?;
@@ -195,27 +215,22 @@ pub(super) async fn request(
         max_bytes: request.max_bytes,
         max_lag: request.max_lag,
     };
-    let is_bare_ipv6 = host.name.contains(':') && !host.name.starts_with('[');
-    let url =
-        if is_bare_ipv6 { format!("http://[{}]:{}", host.name, host.port) } else { format!("http://{host}") };
-    let url = web::Url::parse(&url)
-        .map_err(|error| failed(format!("its address is not valid: {}", error.reason())))?;
-    let mut client = web::Client::new();
-    (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
-    client.max_response_bytes = MAX_RESPONSE_BYTES;
-    let mut call = client.request(web::Method::POST, &url, PATH);
-    if let Some(secret) = &queries.secret {
-        call = call.header("Authorization", secret);
-    }
     let body = serde_json::to_vec(&body).expect("a request has only text and numbers");
-    let response = match call.json(body).send().await {
-        Ok(response) => response,
-        Err(error) => return Ok(PageResponse::NotServed(error.reason().to_owned())),
+    let sent = match &queries.transport {
+        Some(transport) => transport.send(host, application, body, timeout).await,
+        None => {
+            let url = url_of(host).map_err(|error| failed(format!("its address is not valid: {}", error.reason())))?;
+            send(queries, &url, body, timeout).await
+        }
     };
-    let text = || response.text().chars().take(500).collect::<String>();
-    match response.status {
+    let (status, body) = match sent {
+        Ok(response) => response,
+        Err(reason) => return Ok(PageResponse::NotServed(reason)),
+    };
+    let text = || String::from_utf8_lossy(&body).chars().take(500).collect::<String>();
+    match StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY) {
         StatusCode::OK => {
-            let PageBody { entries, next, lag } = serde_json::from_slice(&response.body)
+            let PageBody { entries, next, lag } = serde_json::from_slice(&body)
                 .map_err(|error| failed(format!("its response is not a page: {error}")))?;
             let entries = entries.into_iter().map(StoredEntry::from).collect();
             Ok(PageResponse::Page { page: Page { entries, next: next.map(|next| next.0) }, lag })
@@ -226,6 +241,25 @@ pub(super) async fn request(
         }
         status => Err(failed(format!("{status}: {}", text()))),
     }
+}
+
+fn url_of(host: &Host) -> Result<web::Url, web::UrlError> {
+    let is_bare_ipv6 = host.name.contains(':') && !host.name.starts_with('[');
+    let url =
+        if is_bare_ipv6 { format!("http://[{}]:{}", host.name, host.port) } else { format!("http://{host}") };
+    web::Url::parse(&url)
+}
+
+async fn send(queries: &Queries, url: &web::Url, body: Vec<u8>, timeout: Duration) -> Result<(u16, Bytes), String> {
+    let mut client = web::Client::new();
+    (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
+    client.max_response_bytes = MAX_RESPONSE_BYTES;
+    let mut call = client.request(web::Method::POST, url, PATH);
+    if let Some(secret) = &queries.secret {
+        call = call.header("Authorization", secret);
+    }
+    let response = call.json(body).send().await.map_err(|error| error.reason().to_owned())?;
+    Ok((response.status.as_u16(), response.body))
 }
 
 #[derive(Serialize, Deserialize)]

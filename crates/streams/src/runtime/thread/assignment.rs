@@ -320,6 +320,7 @@ impl StreamThread {
             self.readers.remove(at);
         }
         self.uncommitted -= running.uncommitted;
+        self.budget.set(self.uncommitted);
         self.member.runs(id, false);
         self.shared.ended(id);
         self.shared.metrics.closed.increment();

@@ -54,7 +54,7 @@ impl StreamThread {
             .state
             .uncommitted_budget()
             .min(self.shared.tuning.cache_bytes.unwrap_or(usize::MAX));
-        self.uncommitted > budget / self.shared.wakers.len()
+        self.budget.set(self.uncommitted) || self.uncommitted > budget / self.shared.wakers.len()
     }
 
     pub(super) fn has_uncommitted_work(&self) -> bool {
@@ -227,6 +227,7 @@ impl StreamThread {
             // One large batch becomes a file at once. Several smaller ones would take the way through the journal.
             self.shared.config.state.write(WriteBatch::merge(batches))?;
         }
+        self.budget.set(self.uncommitted);
         self.schedule(scope, has_advanced);
         self.purge();
         Ok(None)
