@@ -24,7 +24,7 @@ mod topics;
 
 pub use command::{Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write};
 pub use error::StatementError;
-pub use insert::{Insertion, insertion, row_from_json};
+pub use insert::{Insertion, insertion, insertions, row_from_json};
 pub use pull::LookupKey;
 pub use response::{
     ConnectorPlugin, ConnectorSummary, Outcome, PropertyValue, QueryDescription, QuerySummary, Response,

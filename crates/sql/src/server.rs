@@ -526,6 +526,10 @@ impl Server {
                     self.0.parts.cluster.write(record).await?;
                     None
                 }
+                Outcome::InsertAll(records) => {
+                    self.write_all(records).await?;
+                    None
+                }
                 Outcome::Write(mut write) => {
                     let mut warnings = with_clause_notices(&parsed.statement, &write);
                     if write.command.plan.as_ref().is_some_and(|plan| plan.query_plan.is_some()) {
@@ -543,6 +547,20 @@ impl Server {
             *known = Some(topics);
             return Ok(response);
         }
+    }
+
+    /// Writes the rows of one statement in order. An error says how many were written.
+    async fn write_all(&self, records: Vec<Insertion>) -> Result<(), Failure> {
+        let count = records.len();
+        for (written, record) in records.into_iter().enumerate() {
+            let mut failure = match self.0.parts.cluster.write(record).await {
+                Ok(_) => continue,
+                Err(error) => Failure::from(error),
+            };
+            failure.message += &format!("\nThe first {written} of {count} rows were written.");
+            return Err(failure);
+        }
+        Ok(())
     }
 
     /// Writes a command that was planned with all before `next_offset`, and waits until it is applied here.

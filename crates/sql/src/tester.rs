@@ -10,7 +10,7 @@ pub use script::{ScriptTest, script_tests};
 
 use crate::{
     catalogue::{Catalogue, QueryUsage, Source},
-    engine::{check_setting, insertion},
+    engine::{check_setting, insertions},
     functions::Functions,
     plan::{Plan, Planner, Settings},
     registry::{register, with_columns},
@@ -110,11 +110,13 @@ impl Bench {
             (Statement::InsertValues(insert), _) => {
                 let source = self.catalogue.source(&insert.target);
                 let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
-                let inserted = insertion(source, insert, functions, NOW, Some(&registry))?;
-                let (key, value) = (inserted.key.map(Into::into), inserted.value.map(Into::into));
-                let record =
-                    InputRecord { timestamp: inserted.timestamp, key, value, ..InputRecord::default() };
-                self.send(&inserted.topic, &record)
+                for inserted in insertions(source, insert, functions, NOW, Some(&registry))? {
+                    let (key, value) = (inserted.key.map(Into::into), inserted.value.map(Into::into));
+                    let record =
+                        InputRecord { timestamp: inserted.timestamp, key, value, ..InputRecord::default() };
+                    self.send(&inserted.topic, &record)?;
+                }
+                Ok(())
             }
             (Statement::SetProperty { name, value }, _) => {
                 check_setting(name, value)?;

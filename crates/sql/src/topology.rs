@@ -7,6 +7,7 @@ mod aggregate;
 mod edges;
 mod join;
 mod rows;
+mod union;
 
 // Earlier names.
 pub use self::ResultRow as HandedRow;
@@ -80,6 +81,7 @@ pub fn topology(plan: &Step, functions: &Functions, host: Arc<Host>) -> Result<T
         functions,
         host,
         names: BTreeMap::new(),
+        topics: BTreeMap::new(),
         only_final: false,
     };
     topology_builder.sink(sink)?;
@@ -107,6 +109,7 @@ pub fn transient(
         functions,
         host,
         names: BTreeMap::new(),
+        topics: BTreeMap::new(),
         only_final: false,
     };
     let relation = topology_builder.build(&plan.physical_plan)?;
@@ -151,6 +154,8 @@ struct TopologyBuilder<'a> {
     host: Arc<Host>,
     /// How often each name was used.
     names: BTreeMap<String, usize>,
+    /// The rows of each topic that is read. Subqueries can read one twice.
+    topics: BTreeMap<String, KStream<Key, Row>>,
     /// Whether windows send one result, when they close.
     only_final: bool,
 }
@@ -166,6 +171,9 @@ impl TopologyBuilder<'_> {
 
     fn build(&mut self, step: &Step) -> Result<Relation> {
         match step {
+            _ if step.union_inputs().is_some() => self.union(step),
+            // A union of one table gives it the new key, and stores it.
+            Step::TableSelectKey(_) => self.union(step),
             Step::StreamSource(source) | Step::WindowedStreamSource(source) => self.source(source),
             Step::TableSource(source) | Step::TableSourceV1(source) => {
                 let relation = self.source(source)?;
@@ -260,9 +268,12 @@ impl TopologyBuilder<'_> {
         let timestamps = Arc::clone(&reader);
         let consumed = Consumed::with(KeySerde::new(codec, &key, step.window_info), Raw)
             .timestamps(move |record, _| timestamps.time(record));
-        let stream = self.builder.stream(&step.topic_name, consumed);
+        let stream = self.topics.entry(step.topic_name.clone()).or_insert_with(|| {
+            let stream = self.builder.stream(&step.topic_name, consumed);
+            stream.process_values(&[], move || Read(Arc::clone(&reader)))
+        });
         Ok(Relation {
-            flow: Flow::Stream(stream.process_values(&[], move || Read(Arc::clone(&reader)))),
+            flow: Flow::Stream(stream.clone()),
             key,
             columns: schema.processing(step.window_info.is_some()).fields(),
             window: step.window_info,

@@ -4,6 +4,8 @@ mod joins;
 mod names;
 
 pub use aggregates::aggregation;
-pub(crate) use aggregates::{Aggregates, check_grouping};
+pub(crate) use aggregates::{Aggregates, check_grouping, with_aliases};
 pub(crate) use joins::{Criteria, criteria};
-pub(crate) use names::{Alias, Names, SelectedColumn, check_where, unqualified, with_times};
+pub(crate) use names::{
+    Alias, NameGenerator, Names, SelectedColumn, Subquery, check_where, listed, unqualified, with_times,
+};

@@ -17,7 +17,7 @@ pub use self::QueryUsage as Uses;
 
 use crate::{
     plan::DdlCommand,
-    text::{Error, Field, SourceKind, SqlType, nearest, quoted},
+    text::{Column, Error, Field, SourceKind, SqlType, nearest, quoted},
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
@@ -174,7 +174,7 @@ impl Catalogue {
                 return Err(Error::new(message));
             }
             if let Some(reason) = old.difference(&new) {
-                return Err(Error::new(format!("Cannot upgrade data source '{name}': {reason}")));
+                return Err(Error::new(format!("Cannot upgrade data source: {reason}")));
             }
         }
         self.sources.insert(new.name.clone(), Arc::new(new));
@@ -204,7 +204,7 @@ impl Catalogue {
         Ok(())
     }
 
-    fn alter(&mut self, name: &str, added: &[crate::text::Column]) -> Result<(), Error> {
+    fn alter(&mut self, name: &str, added: &[Column]) -> Result<(), Error> {
         let old =
             self.sources.get(name).ok_or_else(|| Error::new(format!("Source {name} does not exist.")))?;
         let mut new = Source::clone(old);
@@ -226,39 +226,45 @@ impl Catalogue {
 impl Source {
     /// Why another source cannot take the place of this one.
     fn difference(&self, new: &Source) -> Option<String> {
-        let differs = |what: &str, old: &dyn std::fmt::Debug, new: &dyn std::fmt::Debug| {
-            Some(format!(
-                "DataSource '{}' has {what} = {old:?} which is not upgradeable to {new:?}",
-                self.name
-            ))
-        };
+        let mut reasons = Vec::new();
         if self.kind != new.kind {
-            return differs("type", &self.kind, &new.kind);
+            reasons.push(self.not_upgradeable("type", &format!("K{}", self.kind), &format!("K{}", new.kind)));
         }
-        if self.topic != new.topic {
-            return differs("topic", &self.topic, &new.topic);
+        if (&self.topic, &self.formats, self.window) != (&new.topic, &new.formats, new.window) {
+            let topic = |source: &Source| {
+                let formats = &source.formats;
+                let window = source.window.map_or_else(String::new, |window| format!(" {window:?}"));
+                format!("{} {formats}{window}", source.topic)
+            };
+            reasons.push(self.not_upgradeable("topic", &topic(self), &topic(new)));
         }
-        if self.formats != new.formats {
-            return differs("formats", &self.formats, &new.formats);
-        }
-        if self.window != new.window {
-            return differs("window", &self.window, &new.window);
-        }
-        let changed: Vec<String> = {
-            let (old, new) = (&self.schema.0, &new.schema.0);
-            let same = |index: usize| new.get(index).is_some_and(|column| *column == old[index]);
-            (0..old.len()).filter(|index| !same(*index)).map(|index| schema::column(&old[index])).collect()
+        let (was, is) = (&self.schema, &new.schema);
+        let changed = |old: &mut dyn Iterator<Item = &Column>, new: &mut dyn Iterator<Item = &Column>| {
+            old.filter(|column| new.next() != Some(column)).map(schema::column).collect::<Vec<_>>()
         };
-        let keys = new.schema.key().count() != self.schema.key().count();
-        (keys || !changed.is_empty()).then(|| {
-            format!(
-                "DataSource '{}' has schema = {} which is not upgradeable to {}. (The following columns are changed, \
-                 missing or reordered: [{}])",
-                self.name,
-                self.schema,
-                new.schema,
-                changed.join(", ")
-            )
-        })
+        let keys = changed(&mut was.key(), &mut is.key());
+        let others =
+            [changed(&mut was.value(), &mut is.value()), changed(&mut was.headers(), &mut is.headers())]
+                .concat();
+        let columns = if !keys.is_empty() || was.key().count() != is.key().count() {
+            Some(("Key columns must be identical. The following key", keys))
+        } else {
+            Some(("The following", others)).filter(|(_, others)| !others.is_empty())
+        };
+        if let Some((start, columns)) = columns {
+            let schema = self.not_upgradeable("schema", &was.to_string(), &is.to_string());
+            reasons.push(format!(
+                "{schema}. ({start} columns are changed, missing or reordered: [{}])",
+                columns.join(", ")
+            ));
+        }
+        Some(reasons.join("\n\tAND ")).filter(|reasons| !reasons.is_empty())
+    }
+
+    pub(crate) fn not_upgradeable(&self, property: &str, old: &str, new: &str) -> String {
+        format!(
+            "DataSource '{}' has {property} = {old} which is not upgradeable to {new}",
+            quoted(&self.name)
+        )
     }
 }

@@ -4,17 +4,25 @@
 //! as JSON into the command topic, where it is read for ever, so names of fields and kinds never change.
 mod build;
 mod ddl;
+mod insert;
 mod query;
+mod sorting;
 mod steps;
+mod tree;
+mod upgrade;
 
 pub use build::{Planner, Settings};
 pub use ddl::{AddedColumns, CreateSourceCommand, DdlCommand, TypeText};
 pub use query::{key_name, window_info};
+pub(crate) use sorting::SORT_COLUMN_PREFIX;
+pub use sorting::Sorting;
 pub use steps::{
     AggregateStep, FilterStep, FlatMapStep, ForeignKeyJoinStep, GroupByKeyStep, GroupByStep, JoinType,
     RefinementInfo, Seconds, SelectExpression, SelectKeyStep, SelectStep, SinkStep, SourceStep, Step,
     StepProperties, StreamStreamJoinStep, SuppressStep, TableJoinStep,
 };
+
+pub use upgrade::upgraded;
 
 use crate::catalogue::Schema;
 use serde::{Deserialize, Serialize};

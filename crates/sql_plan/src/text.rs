@@ -18,7 +18,10 @@ mod query;
 mod script;
 mod sql_type;
 mod statement;
+mod subquery;
 mod tree;
+mod type_syntax;
+mod unsupported;
 
 pub use complete::{SourceNames, complete};
 pub use lexer::Position;

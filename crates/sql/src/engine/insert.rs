@@ -1,14 +1,18 @@
 //! Makes records of the values that a client inserts.
+mod keys;
+
 use super::Result;
 use crate::{
     catalogue::Source,
     eval::{RowError, Scope, Scratch, cast, compile, printed},
     format::{Codec, Topic, from_json, json::Json},
     functions::Functions,
-    text::{Column, Error, Field, InsertValues, SourceKind, SqlType, nearest, quoted},
+    text::{
+        Column, Error, Expression, Field, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted,
+    },
 };
 use schema::{data::Value, registry::Registry};
-use std::sync::Arc;
+use std::{cmp::Ordering, sync::Arc};
 
 /// A record for a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +27,7 @@ pub struct Insertion {
     pub value: Option<Vec<u8>>,
 }
 
-/// The record that INSERT VALUES writes. The statement has been checked against the catalogue.
+/// The record that INSERT VALUES with one row writes. The statement has been checked against the catalogue.
 pub fn insertion(
     source: &Source,
     insert: &InsertValues,
@@ -31,38 +35,93 @@ pub fn insertion(
     now_ms: i64,
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<Insertion> {
-    let failed = |reason: &dyn std::fmt::Display| {
-        Error::new(format!("Failed to insert values into '{}'. {reason}", source.name))
+    let records = insertions(source, insert, functions, now_ms, registry)?;
+    let [record] = records.try_into().map_err(|_| Error::new("the statement has more than one row"))?;
+    Ok(record)
+}
+
+/// The records that INSERT VALUES or DELETE writes. The statement has been checked against the catalogue.
+///
+/// One wrong row fails the whole statement.
+pub fn insertions(
+    source: &Source,
+    insert: &InsertValues,
+    functions: &Functions,
+    now_ms: i64,
+    registry: Option<&Arc<dyn Registry>>,
+) -> Result<Vec<Insertion>> {
+    let (is_delete, keys);
+    let rows = match insert.rows() {
+        InsertedRows::Values(rows) => {
+            is_delete = false;
+            rows
+        }
+        InsertedRows::Tombstones(condition) => {
+            (is_delete, keys) = (true, keys::named_by(condition, source)?);
+            keys.iter().map(Vec::as_slice).collect()
+        }
+        _ => return Err(Error::new("the statement writes no rows")),
+    };
+    let action = if is_delete { "delete rows from" } else { "insert values into" };
+    let failed = |error: Error| Error {
+        message: format!("Failed to {action} '{}'. {}", source.name, error.message),
+        ..error
     };
     let names: Vec<&str> = if insert.columns.is_empty() {
         columns(source).map(|column| column.name.as_str()).collect()
     } else {
         insert.columns.iter().map(String::as_str).collect()
     };
-    let scope = Scope::new(&[], functions);
+    let writer = RecordWriter::new(source, registry).map_err(failed)?;
     // Equal statements at equal times give equal values.
     let mut scratch = Scratch::new(now_ms, now_ms.unsigned_abs());
-    let mut row = NewRow::new(source, now_ms);
-    for (name, expression) in names.into_iter().zip(&insert.values) {
-        let program = compile(expression, &scope).map_err(|error| failed(&error.message))?;
-        let value = program.run(&[], &mut scratch).map_err(|error| failed(&error))?;
-        let wanted = if name == "ROWTIME" { &SqlType::Bigint } else { row.kind_of(name)? };
-        let value = match &program.kind {
-            None => Value::Null,
-            Some(kind) => {
-                fitted(value.clone(), kind, wanted).map_err(|error| failed(&error))?.ok_or_else(|| {
-                    let shown = printed(&value, kind).unwrap_or_else(|_| "...".to_owned());
-                    let base = kind.base_name();
-                    failed(&format!(
-                        "Expected type {wanted} for field {} but got {base}({shown})",
-                        quoted(name)
-                    ))
-                })?
-            }
-        };
-        row.set(name, value);
+    let mut record = |expressions: &[Expression]| {
+        let mut row = NewRow::new(source, now_ms);
+        for (name, expression) in names.iter().zip(expressions) {
+            let wanted = if *name == "ROWTIME" { &SqlType::Bigint } else { row.kind_of(name)? };
+            row.set(name, constant(expression, (name, wanted), functions, &mut scratch)?);
+        }
+        writer.record(&row, is_delete)
+    };
+    let is_numbered = rows.len() > 1 && !is_delete;
+    let numbered = |(index, row): (usize, &[Expression])| {
+        record(row).map_err(|error| {
+            failed(error).hint(is_numbered.then(|| format!("This is row {}. No row was written.", index + 1)))
+        })
+    };
+    rows.into_iter().enumerate().map(numbered).collect()
+}
+
+/// Computes the value of the column with this name and type.
+fn constant(
+    expression: &Expression,
+    (name, wanted): (&str, &SqlType),
+    functions: &Functions,
+    scratch: &mut Scratch,
+) -> Result<Value> {
+    if expression.any(&|part| matches!(part, Expression::Column { .. })) {
+        let hint = "Text stands in single quotes.".to_owned();
+        return Err(Error::new(format!("Unsupported column reference in insert value: {expression}"))
+            .hint(Some(hint)));
     }
-    row.record(registry).map_err(|error| failed(&error.message))
+    let program = compile(expression, &Scope::new(&[], functions))?;
+    let value = program.run(&[], scratch).map_err(|error| Error::new(error.to_string()))?;
+    let Some(kind) = &program.kind else { return Ok(Value::Null) };
+    fitted(value.clone(), kind, wanted).ok().flatten().ok_or_else(|| {
+        let shown = printed(&value, kind).unwrap_or_else(|_| "...".to_owned());
+        let form = match (kind, wanted) {
+            (SqlType::String, SqlType::Timestamp) => ". Timestamp format must be yyyy-mm-ddThh:mm:ss[.S]",
+            (SqlType::String, SqlType::Time) => ". Time format must be hh:mm:ss[.S]",
+            (SqlType::String, SqlType::Date) => ". Date format must be yyyy-mm-dd",
+            (SqlType::String, SqlType::Bytes) => ". BYTES are written in base64",
+            _ => "",
+        };
+        Error::new(format!(
+            "Expected type {wanted} for field {} but got {}({shown}){form}",
+            quoted(name),
+            kind.base_name()
+        ))
+    })
 }
 
 /// The record for a JSON object whose fields are columns.
@@ -89,26 +148,26 @@ pub fn row_from_json(
         })?;
         row.set(&name, value);
     }
-    row.record(registry)
+    RecordWriter::new(source, registry)?.record(&row, false)
 }
 
 /// The columns that a record has: keys first.
 fn columns(source: &Source) -> impl Iterator<Item = &Column> {
-    source.schema.0.iter().filter(|column| !matches!(column.role, crate::text::ColumnRole::Headers(_)))
+    source.schema.key().chain(source.schema.value())
 }
 
 struct NewRow<'a> {
     source: &'a Source,
     timestamp: i64,
-    key: Vec<Value>,
+    /// `None` for a column that is not given.
+    key: Vec<Option<Value>>,
     value: Vec<Value>,
 }
 
 impl<'a> NewRow<'a> {
     fn new(source: &'a Source, now_ms: i64) -> Self {
-        let nulls = |count| vec![Value::Null; count];
         let (keys, values) = (source.schema.key().count(), source.schema.value().count());
-        Self { source, timestamp: now_ms, key: nulls(keys), value: nulls(values) }
+        Self { source, timestamp: now_ms, key: vec![None; keys], value: vec![Value::Null; values] }
     }
 
     fn kind_of(&self, name: &str) -> Result<&'a SqlType> {
@@ -125,36 +184,58 @@ impl<'a> NewRow<'a> {
         if name == "ROWTIME" {
             self.timestamp = value.as_i64().unwrap_or(self.timestamp);
         } else if let Some(index) = schema.key().position(|column| column.name == name) {
-            self.key[index] = value;
+            self.key[index] = Some(value);
         } else if let Some(index) = schema.value().position(|column| column.name == name) {
             self.value[index] = value;
         }
     }
+}
 
-    fn record(self, registry: Option<&Arc<dyn Registry>>) -> Result<Insertion> {
-        let Source { schema, formats, kind, topic, .. } = self.source;
-        if *kind == SourceKind::Table && self.key.iter().all(Value::is_null) {
-            let names: Vec<String> = schema.key().map(|column| quoted(&column.name)).collect();
-            return Err(Error::new(format!(
-                "Value for primary key column(s) {} is required for tables",
-                names.join(", ")
-            )));
-        }
-        if self.timestamp < 0 {
-            return Err(Error::new(format!("ROWTIME cannot be {}: it is before 1970", self.timestamp)));
-        }
+/// Serializes rows for the topic of a source.
+struct RecordWriter {
+    keys: Codec,
+    values: Codec,
+}
+
+impl RecordWriter {
+    fn new(source: &Source, registry: Option<&Arc<dyn Registry>>) -> Result<Self> {
+        let Source { schema, formats, topic, .. } = source;
         let field = |column: &Column| Field { name: column.name.clone(), kind: column.kind.clone() };
         let topic_of = |is_key| Topic { registry, name: topic, is_key };
         let (keys, values) = (schema.key().map(field).collect(), schema.fields());
-        let keys = Codec::for_topic(&formats.key_format, &formats.key_features, keys, topic_of(true))?;
-        let values =
-            Codec::for_topic(&formats.value_format, &formats.value_features, values, topic_of(false))?;
-        let error = |error: RowError| Error::new(error.to_string());
+        Ok(Self {
+            keys: Codec::for_topic(&formats.key_format, &formats.key_features, keys, topic_of(true))?,
+            values: Codec::for_topic(
+                &formats.value_format,
+                &formats.value_features,
+                values,
+                topic_of(false),
+            )?,
+        })
+    }
+
+    fn record(&self, row: &NewRow<'_>, is_tombstone: bool) -> Result<Insertion> {
+        let Source { schema, kind, topic, .. } = row.source;
+        let key: Vec<Value> = row.key.iter().map(|part| part.clone().unwrap_or_default()).collect();
+        let is_null = key.iter().all(Value::is_null);
+        let missing = schema.key().zip(&row.key).filter(|(_, part)| is_null || part.is_none());
+        let missing: Vec<&str> = missing.map(|(column, _)| column.name.as_str()).collect();
+        if *kind == SourceKind::Table && !missing.is_empty() {
+            let missing = missing.join(", ");
+            return Err(Error::new(format!(
+                "Value for primary key column(s) {missing} is required for tables"
+            )));
+        }
+        if row.timestamp < 0 {
+            return Err(Error::new(format!("ROWTIME cannot be {}: it is before 1970", row.timestamp)));
+        }
+        let failed = |part: &str, error: RowError| Error::new(format!("Could not serialize {part}: {error}"));
+        let value = (!is_tombstone).then_some(row.value.as_slice());
         Ok(Insertion {
             topic: topic.clone(),
-            timestamp: self.timestamp,
-            key: keys.write(Some(&self.key)).map_err(error)?,
-            value: values.write(Some(&self.value)).map_err(error)?,
+            timestamp: row.timestamp,
+            key: self.keys.write(Some(&key)).map_err(|error| failed("key", error))?,
+            value: self.values.write(value).map_err(|error| failed("value", error))?,
         })
     }
 }
@@ -187,9 +268,7 @@ pub(super) fn fitted(
             Some(Value::map(fitting))
         }
         (Value::Struct(values), T::Struct(from), T::Struct(to)) => {
-            if from.iter().any(|field| to.iter().all(|wanted| wanted.name != field.name)) {
-                return Ok(None);
-            }
+            // Fields that the column lacks are left out, as in ksqlDB.
             let mut fitting = Vec::new();
             for wanted in to.iter() {
                 let index = from.iter().position(|field| field.name == wanted.name);
@@ -206,7 +285,14 @@ pub(super) fn fitted(
         (value, T::Integer | T::Bigint | T::Decimal { .. }, T::Bigint | T::Decimal { .. } | T::Double)
             if !matches!((from, to), (T::Decimal { .. }, T::Bigint)) =>
         {
-            cast(from, to).map(|cast| cast(value)).transpose()?
+            let converted = cast(from, to).map(|cast| cast(value.clone())).transpose()?;
+            let is_exact = |converted: &Value| match (converted.to_decimal(), value.to_decimal()) {
+                (Some(converted), Some(given)) if *to != T::Double => {
+                    Value::from(converted).compare(&given.into()).is_some_and(Ordering::is_eq)
+                }
+                _ => true,
+            };
+            converted.filter(is_exact)
         }
         (value, T::String, T::Date | T::Time | T::Timestamp) => {
             cast(from, to).map(|cast| cast(value)).transpose()?

@@ -1,11 +1,11 @@
 //! Validates a statement, and decides what it does.
 use super::{
     Command, CommandId, Engine, ExternalRequest, Origin, Outcome, Response, Session, StatementError, Topics,
-    VERSION, Write, insertion, settings, stored_settings, to_json_map, topics,
+    VERSION, Write, insertions, settings, stored_settings, to_json_map, topics,
 };
 use crate::{
     functions::Functions,
-    plan::{DdlCommand, Plan, Planner, Settings},
+    plan::{DdlCommand, Plan, Planner, Settings, upgraded},
     registry::with_columns,
     text::{Error, ParsedStatement, QuerySelection, Statement, quoted},
 };
@@ -94,13 +94,9 @@ impl Engine {
                 self.planner(&settings).plan(parsed, 0)?;
                 let source = self.catalogue.source(&insert.target);
                 let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
-                Ok(Outcome::Insert(insertion(
-                    source,
-                    insert,
-                    Functions::built_in(),
-                    now_ms,
-                    self.registry.as_ref(),
-                )?))
+                let records =
+                    insertions(source, insert, Functions::built_in(), now_ms, self.registry.as_ref())?;
+                Ok(records.try_into().map_or_else(Outcome::InsertAll, |[only]: [_; 1]| Outcome::Insert(only)))
             }
             Statement::AssertTopic { exists, topic, properties, timeout } => {
                 let expected = topics::expected(properties)?;
@@ -138,6 +134,28 @@ impl Engine {
         }
     }
 
+    /// Lets the query of CREATE OR REPLACE go on with the id, the offsets and the state of the one that it replaces.
+    fn replace_query(&self, plan: &mut Plan) -> Result<(), Error> {
+        let (Some(_), Some(query)) = (&plan.ddl_command, &mut plan.query_plan) else { return Ok(()) };
+        let writers: Vec<_> = self.queries.iter().filter(|(_, it)| it.plan.sink == query.sink).collect();
+        match writers[..] {
+            [] => {}
+            [(id, old)] => {
+                query.physical_plan = upgraded(&old.plan.physical_plan, query.physical_plan.clone())?;
+                query.query_id.clone_from(id);
+            }
+            _ => {
+                let ids: Vec<&str> = writers.iter().map(|(id, _)| id.as_str()).collect();
+                return Err(Error::new(format!(
+                    "REPLACE for sink {} is not supported because there are multiple queries writing into it: [{}]",
+                    quoted(&query.sink),
+                    ids.join(", ")
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Statements that change the catalogue or start a query.
     fn plan(
         &self,
@@ -150,12 +168,7 @@ impl Engine {
         let Some(mut plan) = self.planner(&settings).plan(parsed, self.next_number)? else {
             return Ok(Outcome::Response(Response::Warning(unchanged(statement))));
         };
-        if let (Some(query), Statement::CreateAs(create)) = (&mut plan.query_plan, statement)
-            && let Some(id) = self.creating_query(&create.name)
-        {
-            // A query that is replaced goes on where it was, so it keeps its id.
-            query.query_id = id;
-        }
+        self.replace_query(&mut plan)?;
         if let (Some(query), Statement::InsertInto { .. }) = (&plan.query_plan, statement)
             && self.queries.contains_key(&query.query_id)
         {

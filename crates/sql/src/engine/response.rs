@@ -20,6 +20,8 @@ pub enum Outcome {
     Write(Box<Write>),
     /// The statement produces this record.
     Insert(Insertion),
+    /// The statement produces these records, in this order.
+    InsertAll(Vec<Insertion>),
     /// The statement needs Connect, the cluster or the schema registry.
     External(ExternalRequest),
 }

@@ -236,7 +236,7 @@ fn inserted_values_become_records() {
     inserts("(city) VALUES (UCASE('b'))", Ok((&[], r#"{"CITY":"B","PRICE":null}"#)));
     inserts("VALUES (1, 2, 3)", Err("Expected type STRING for field `CITY` but got INTEGER(2)"));
     inserts("(id) VALUES ('x')", Err("Failed to insert values into 'ORDERS'. Expected type INTEGER"));
-    inserts("VALUES (1)", Err("Got 1 values"));
+    inserts("VALUES (1)", Err("Expected a value for each column"));
     inserts("(prize) VALUES (1)", Err("Did you mean PRICE?"));
 }
 

@@ -23,7 +23,7 @@ pub(super) fn needed(
     let (kind, properties, like) = match statement {
         Statement::CreateSource(it) => (it.kind, SourceProperties::read(&it.properties, false)?, None),
         Statement::CreateAs(it) => {
-            let source = catalogue.source(&it.query.from.name);
+            let source = catalogue.source(&it.query.first_source());
             let like = source.and_then(|source| topics.get(&source.topic)).copied();
             (it.kind, SourceProperties::read(&it.properties, true)?, like)
         }

@@ -35,6 +35,9 @@ impl Engine {
             Outcome::SessionChanged => Reply::Nothing,
             Outcome::Write(write) => Reply::Write(write),
             Outcome::Insert(record) => Reply::Insert(record),
+            Outcome::InsertAll(_) => {
+                return Err(Error::new("a `Reply` holds one record; use `Engine::prepare` for more"));
+            }
             Outcome::External(request) => Reply::Elsewhere(request),
         })
     }

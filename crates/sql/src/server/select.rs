@@ -84,7 +84,7 @@ impl Server {
                         Failure { kind: FailureKind::BadRequest, statement: None, ..failure }
                     }
                 })?;
-                self.run(selection, &query.from.name)
+                self.run(selection, &query.first_source())
             }
             Statement::Print(print) => {
                 let topics = self.0.parts.cluster.topics().await?;

@@ -1,3 +1,5 @@
+mod language;
+
 use super::script_tests;
 
 #[test]

@@ -1,17 +1,19 @@
 //! Takes aggregate functions out of expressions, and checks what stands beside them.
-use super::names::{Names, is_system, unqualified};
+use super::names::{Names, SelectedColumn, is_system};
 use crate::{
     eval::{Scope, Scratch, compile},
     functions::{Aggregation, Argument, Body, Functions},
-    text::{Call, Error, Expression, Field, Location, SqlType},
+    text::{Call, Error, Expression, Field, SqlType},
 };
 use schema::data::Value;
 
 type Result<T> = std::result::Result<T, Error>;
 
 /// The calls of aggregate functions in a query, each once.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Aggregates {
+    /// What `COUNT(*)` counts: something that is never NULL.
+    pub star: Expression,
     /// With the names that columns have inside the query.
     pub calls: Vec<Call>,
     pub kinds: Vec<Aggregation>,
@@ -50,17 +52,24 @@ impl Aggregates {
     fn add(&mut self, call: &Call, names: &Names, columns: &[Field], functions: &Functions) -> Result<usize> {
         let mut call = call.clone();
         if call.arguments.is_empty() {
-            // COUNT(*) counts what every record has.
-            let source = names.sources.first().map(|alias| alias.name.clone());
-            call.arguments.push(Expression::Column {
-                source,
-                name: "ROWTIME".to_owned(),
-                at: Location::default(),
+            call.arguments.push(self.star.clone());
+        }
+        let mut nested = None;
+        for argument in &call.arguments {
+            argument.walk(&mut |part| match part {
+                Expression::Call(inner) if is_aggregate(part, functions) => {
+                    nested = nested.or(Some(&inner.name))
+                }
+                _ => {}
             });
         }
-        if call.arguments.iter().any(|argument| argument.any(&|part| is_aggregate(part, functions))) {
-            let shown = unqualified(&Expression::Call(call)).to_string().replace("(*)", "()");
-            return Err(Error::new(format!("Aggregate functions can not be nested: {shown}")));
+        if let Some(inner) = nested {
+            let hint = "Put the inner aggregate into a subquery.".to_owned();
+            return Err(Error::new(format!(
+                "Aggregate functions can not be nested: {}({inner}())",
+                call.name
+            ))
+            .hint(Some(hint)));
         }
         call.arguments = call.arguments.iter().map(|argument| names.internal(argument)).collect();
         if let Some(index) = self.calls.iter().position(|known| *known == call) {
@@ -141,4 +150,25 @@ pub(crate) fn check_grouping(
     let mut missing = Vec::new();
     expression.children(&mut |part| missing.extend(check_grouping(part, group_by, functions)));
     missing
+}
+
+/// Replaces the aliases in HAVING by what they stand for. A column that is grouped by or aggregated hides an alias.
+pub(crate) fn with_aliases(
+    having: &Expression,
+    selected: &[SelectedColumn],
+    group_by: &[Expression],
+    names: &Names,
+    functions: &Functions,
+) -> Expression {
+    having.rewrite(&mut |part| {
+        let is_grouped = || names.qualified(part, "HAVING", &[]).is_ok_and(|it| group_by.contains(&it));
+        if is_aggregate(part, functions) || is_grouped() {
+            return Some(part.clone());
+        }
+        let Expression::Column { source: None, name, .. } = part else { return None };
+        selected
+            .iter()
+            .find(|column| column.named && column.name == *name)
+            .map(|column| column.expression.clone())
+    })
 }

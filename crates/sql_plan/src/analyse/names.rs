@@ -3,9 +3,12 @@ use crate::{
     catalogue::{PSEUDO_COLUMNS, Source, WINDOW_BOUNDS},
     eval::{Scope, compile, parse_timestamp},
     functions::Functions,
-    text::{Error, Expression, Field, Location, Query, SelectItem, SqlType, TimeUnit, nearest, quoted},
+    plan::{KeyPart, SORT_COLUMN_PREFIX, Step},
+    text::{
+        Error, Expression, Field, Location, Query, SelectItem, SortKey, SqlType, TimeUnit, nearest, quoted,
+    },
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -13,7 +16,28 @@ type Result<T> = std::result::Result<T, Error>;
 #[derive(Clone, Debug)]
 pub(crate) struct Alias {
     pub name: String,
+    /// For a subquery, this describes its result.
     pub source: Arc<Source>,
+    pub subquery: Option<Arc<Subquery>>,
+}
+
+/// The plan of a subquery. Its rows have only the selected columns.
+#[derive(Debug)]
+pub(crate) struct Subquery {
+    pub step: Step,
+    pub columns: Vec<Field>,
+    /// Which columns come from the key.
+    pub key_parts: Vec<Option<KeyPart>>,
+}
+
+impl Alias {
+    /// The columns that expressions can read.
+    pub(crate) fn columns(&self) -> Vec<Field> {
+        match &self.subquery {
+            Some(subquery) => subquery.columns.clone(),
+            None => self.source.schema.processing(self.source.window.is_some()).fields(),
+        }
+    }
 }
 
 /// The sources of a query.
@@ -22,6 +46,8 @@ pub(crate) struct Names {
     pub sources: Vec<Alias>,
     /// Whether `*` has the bounds of the window that is in the key. Results in topics have them in their own key.
     pub shows_windows: bool,
+    /// How many queries stand around this one.
+    pub depth: usize,
 }
 
 /// A column of the result.
@@ -54,6 +80,9 @@ impl Names {
     }
 
     fn has(alias: &Alias, name: &str) -> bool {
+        if let Some(subquery) = &alias.subquery {
+            return subquery.columns.iter().any(|column| column.name == name);
+        }
         let window = alias.source.window.is_some();
         alias.source.schema.column(name).is_some()
             || PSEUDO_COLUMNS.iter().any(|(pseudo, _)| *pseudo == name)
@@ -71,6 +100,15 @@ impl Names {
     ) -> Result<Expression> {
         let mut problem = None;
         let resolved = expression.rewrite(&mut |part| {
+            if let Expression::Lambda { parameters, .. } = part {
+                let is_column =
+                    |name: &&String| self.sources.iter().any(|it| it.source.schema.column(name).is_some());
+                if let Some(name) = parameters.iter().find(is_column) {
+                    problem.get_or_insert(Error::new(format!(
+                        "Lambda function argument can't be a column name: {name}"
+                    )));
+                }
+            }
             let Expression::Column { source, name, at } = part else { return None };
             match self.source_of(source.as_deref(), name, *at, clause, extra) {
                 Ok(replacement) => Some(replacement),
@@ -111,15 +149,6 @@ impl Names {
             [] if source.is_none() && extra.contains(&name) => {
                 Ok(Expression::Column { source: None, name: name.to_owned(), at })
             }
-            [] if clause != "SELECT"
-                && clause != "WHERE"
-                && WINDOW_BOUNDS.iter().any(|(bound, _)| *bound == name) =>
-            {
-                let message = format!(
-                    "Window bounds column {name} can only be used in the SELECT clause of windowed aggregations"
-                );
-                Err(Error::new(message).at(at))
-            }
             [] => {
                 if let Some(unit) = TimeUnit::named(name).filter(|_| source.is_none()) {
                     return Ok(Expression::Unit(unit));
@@ -128,12 +157,22 @@ impl Names {
                 let known = self.sources.iter().flat_map(|alias| alias.source.schema.0.iter());
                 let near = nearest(name, known.map(|column| column.name.as_str()));
                 let near = near.map(|near| format!("Did you mean {near}?"));
-                Err(Error::new(format!("{clause} column '{full}' cannot be resolved.")).at(at).hint(near))
+                let in_subquery =
+                    is_system(name) && self.sources.iter().any(|alias| alias.subquery.is_some());
+                let select_it = in_subquery.then(|| format!("Select {name} in the subquery, with an alias."));
+                let mut message = format!("{at}: {clause} column '{full}' cannot be resolved.");
+                if clause == "PARTITION BY" {
+                    message += &format!(
+                        " '{full}' must be a column in the source schema since PARTITION BY is applied on the input."
+                    );
+                }
+                Err(Error::new(message).at(at).hint(select_it.or(near)))
             }
             several => {
-                let names: Vec<String> =
+                let mut names: Vec<String> =
                     several.iter().map(|alias| format!("{}.{name}", alias.name)).collect();
-                let names = names.join(" or ");
+                names.sort();
+                let names = listed(&names, "or");
                 Err(Error::new(format!("{at}: Column '{name}' is ambiguous. Could be {names}.")).at(at))
             }
         }
@@ -154,19 +193,18 @@ impl Names {
         })
     }
 
-    /// How messages show an expression: with sources only where there are several.
+    /// How ksqlDB's messages show an expression.
     pub(crate) fn shown(&self, expression: &Expression) -> String {
-        if self.joined() { expression.to_string() } else { unqualified(expression).to_string() }
+        self.internal(expression).to_string()
     }
 
     /// All columns that expressions can read, by their names inside the query.
     pub(crate) fn columns(&self) -> Vec<Field> {
         let mut fields = Vec::new();
         for alias in &self.sources {
-            let schema = alias.source.schema.processing(alias.source.window.is_some());
-            fields.extend(schema.value().map(|column| Field {
+            fields.extend(alias.columns().into_iter().map(|column| Field {
                 name: self.internal_name(&alias.name, &column.name),
-                kind: column.kind.clone(),
+                kind: column.kind,
             }));
         }
         fields
@@ -183,10 +221,10 @@ impl Names {
         key: &[(Expression, String)],
         extra: &[&str],
     ) -> Result<Vec<SelectedColumn>> {
-        let mut generated = NameGenerator { names: self, used: Vec::new(), next: 0 };
+        let mut generated = NameGenerator::new(self);
         let extra: Vec<&str> =
             key.iter().map(|(_, name)| name.as_str()).chain(extra.iter().copied()).collect();
-        let mut selected = Vec::new();
+        let mut selected: Vec<SelectedColumn> = Vec::new();
         for item in &query.select {
             match item {
                 SelectItem::All { source, at } => {
@@ -207,7 +245,13 @@ impl Names {
                     let columns = self.columns();
                     let kind = compile(&self.internal(&base), &Scope::new(&columns, functions))?.kind;
                     let Some(SqlType::Struct(fields)) = kind else {
-                        let message = format!("Cannot reference field of non-struct: {}", self.shown(&base));
+                        let message = match self.internal(&base) {
+                            Expression::Field { name, .. } => format!("Field {name} is not a STRUCT type."),
+                            Expression::Column { name, .. } => {
+                                format!("Column {} is not a STRUCT type.", quoted(&name))
+                            }
+                            other => format!("{other} is not a STRUCT type."),
+                        };
                         return Err(Error::new(message).at(*at));
                     };
                     for field in fields.iter() {
@@ -216,9 +260,18 @@ impl Names {
                         selected.push(SelectedColumn { expression, name: field.name.clone(), named: false });
                     }
                 }
+                SelectItem::Expression { value, alias: Some(name), .. }
+                    if let Some(key) = SortKey::in_column(value) =>
+                {
+                    let expression = self.sort_key(key, &selected, &extra)?;
+                    selected.push(SelectedColumn { expression, name: name.clone(), named: true });
+                }
                 SelectItem::Expression { value, alias, at } => {
                     let expression = self.qualified(value, "SELECT", &extra)?;
-                    if let Some(alias) = alias.as_ref().filter(|alias| is_system(alias)) {
+                    let is_own = |alias: &str| matches!(value, Expression::Column { name, .. } if name.eq_ignore_ascii_case(alias));
+                    let reserved = alias.as_ref().map(|alias| alias.to_uppercase());
+                    if let Some(alias) = reserved.as_ref().filter(|alias| is_system(alias) && !is_own(alias))
+                    {
                         let message = format!(
                             "{} is a reserved column name. You cannot use it as an alias for a column.",
                             quoted(alias)
@@ -231,6 +284,28 @@ impl Names {
             }
         }
         Ok(selected)
+    }
+
+    /// Resolves a key of ORDER BY: a position, the name of a selected column, or an expression over the sources.
+    fn sort_key(&self, key: &Expression, selected: &[SelectedColumn], extra: &[&str]) -> Result<Expression> {
+        let mut visible = selected.iter().filter(|column| !column.name.starts_with(SORT_COLUMN_PREFIX));
+        if let Expression::Integer(position) = key {
+            let index = usize::try_from(*position).ok().and_then(|position| position.checked_sub(1));
+            let column = index.and_then(|index| visible.nth(index)).map(|column| column.expression.clone());
+            return column.ok_or_else(|| {
+                Error::new(format!("ORDER BY position {position} is not in the SELECT list."))
+            });
+        }
+        let with_aliases = key.rewrite(&mut |part| {
+            let Expression::Column { source: None, name, .. } = part else { return None };
+            // Inside an expression, a column of a source hides an alias.
+            let is_hidden = part != key && self.sources.iter().any(|alias| Self::has(alias, name));
+            visible
+                .clone()
+                .find(|column| column.name == *name && !is_hidden)
+                .map(|column| column.expression.clone())
+        });
+        self.qualified(&with_aliases, "ORDER BY", extra)
     }
 
     /// Whether an expression is a key column of a source.
@@ -251,7 +326,9 @@ impl Names {
             let bounds = WINDOW_BOUNDS.iter().filter(|_| shows_windows && alias.source.window.is_some());
             let pseudo = PSEUDO_COLUMNS.iter().filter(|_| self.joined() && new_keys);
             let bounds = bounds.map(|(name, _)| *name);
-            let names: Vec<&str> = if new_keys {
+            let names: Vec<&str> = if let Some(subquery) = &alias.subquery {
+                subquery.columns.iter().map(|column| column.name.as_str()).collect()
+            } else if new_keys {
                 rest.chain(pseudo.map(|(name, _)| *name)).chain(bounds).chain(key()).collect()
             } else {
                 key().chain(bounds).chain(rest).collect()
@@ -271,36 +348,53 @@ impl Names {
 }
 
 /// Makes names for columns that the statement does not name.
-struct NameGenerator<'a> {
+pub(crate) struct NameGenerator<'a> {
     names: &'a Names,
-    used: Vec<String>,
-    next: usize,
+    /// The names of the sources' columns and those that were made, as stem and number.
+    used: BTreeSet<(String, usize)>,
 }
 
-impl NameGenerator<'_> {
-    fn name(&mut self, expression: &Expression) -> String {
-        let exists = |name: &str| self.names.sources.iter().filter(|alias| Names::has(alias, name)).count();
+/// Splits `NAME_2` into `NAME` and 2. A name without a number has 0.
+fn numbered(name: &str) -> (String, usize) {
+    let split =
+        name.rsplit_once('_').and_then(|(stem, number)| Some((stem.to_owned(), number.parse().ok()?)));
+    split.unwrap_or_else(|| (name.to_owned(), 0))
+}
+
+impl<'a> NameGenerator<'a> {
+    pub(crate) fn new(names: &'a Names) -> Self {
+        let columns = names.sources.iter().flat_map(|alias| &alias.source.schema.0);
+        Self { names, used: columns.map(|column| numbered(&column.name)).collect() }
+    }
+
+    pub(crate) fn name(&mut self, expression: &Expression) -> String {
+        let sources = |name: &str| self.names.sources.iter().filter(|alias| Names::has(alias, name)).count();
         match expression {
-            Expression::Column { source: Some(source), name, .. } if exists(name) > 1 => {
+            Expression::Column { source: Some(source), name, .. } if sources(name) > 1 => {
                 format!("{source}_{name}")
             }
             Expression::Column { name, .. } => name.clone(),
-            Expression::Field { name, .. } => {
-                let taken = |name: &String| exists(name) > 0 || self.used.contains(name);
-                let numbered = (1..).map(|number| format!("{name}_{number}"));
-                let free = std::iter::once(name.clone()).chain(numbered).find(|name| !taken(name));
-                let free = free.unwrap_or_default();
-                self.used.push(free.clone());
-                free
-            }
-            _ => loop {
-                let name = format!("KSQL_COL_{}", self.next);
-                self.next += 1;
-                if exists(&name) == 0 {
-                    return name;
-                }
-            },
+            Expression::Field { name, .. } if self.used.insert(numbered(name)) => name.clone(),
+            Expression::Field { name, .. } => self.next(&numbered(name).0),
+            _ => self.next("KSQL_COL"),
         }
+    }
+
+    /// Returns the stem with the first number that is free.
+    pub(crate) fn next(&mut self, stem: &str) -> String {
+        let taken = self.used.range((stem.to_owned(), 0)..=(stem.to_owned(), usize::MAX));
+        let number = taken.zip(0..).take_while(|((_, taken), number)| taken == number).count();
+        self.used.insert((stem.to_owned(), number));
+        if number == 0 && stem != "KSQL_COL" { stem.to_owned() } else { format!("{stem}_{number}") }
+    }
+}
+
+/// Writes `A, B and C`, with this word before the last.
+pub(crate) fn listed(items: &[String], word: &str) -> String {
+    match items {
+        [] => String::new(),
+        [only] => only.clone(),
+        [rest @ .., last] => format!("{} {word} {last}", rest.join(", ")),
     }
 }
 

@@ -193,6 +193,20 @@ pub struct Formats {
     pub value_features: Vec<Feature>,
 }
 
+impl fmt::Display for Formats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let part = |info: &FormatInfo, features: &[Feature]| {
+            format!("{} {:?} {features:?}", info.format, info.properties)
+        };
+        write!(
+            f,
+            "(key {}, value {})",
+            part(&self.key_format, &self.key_features),
+            part(&self.value_format, &self.value_features)
+        )
+    }
+}
+
 impl Formats {
     /// The formats for a schema. A single key column is written bare where that is a choice.
     pub fn new(key: FormatInfo, value: FormatInfo, schema: &Schema, value_feature: Option<Feature>) -> Self {

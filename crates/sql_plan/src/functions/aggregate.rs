@@ -123,6 +123,11 @@ pub(super) fn functions() -> Vec<Function> {
             "The approximate number of distinct values.",
             vec![form("(value T) -> BIGINT", |kinds, _| Ok(count_distinct(&kinds[0])))],
         ),
+        define(
+            "COUNT_DISTINCT_EXACT",
+            "The exact number of distinct values, also written `COUNT(DISTINCT value)`. It keeps each value.",
+            vec![form("(value T) -> BIGINT", count_distinct_exact)],
+        ),
         by_offset(
             "EARLIEST_BY_OFFSET",
             "The value with the lowest offset, or the first values.",
@@ -451,13 +456,13 @@ fn items(state: Value) -> Vec<Value> {
 
 fn collect(kind: &SqlType, distinct: bool) -> Aggregation {
     let push = move |items: &mut Vec<Value>, value: Value| {
-        if items.len() < MAX_COLLECTED && !(distinct && items.contains(&value)) {
+        if items.len() < MAX_COLLECTED && !(distinct && items.iter().any(|item| is_same(item, &value))) {
             items.push(value);
         }
     };
     let undo: Step = Box::new(|state, arguments, _| {
         let mut items = items(state);
-        if let Some(index) = items.iter().position(|item| *item == arguments[0]) {
+        if let Some(index) = items.iter().rposition(|item| is_same(item, &arguments[0])) {
             items.remove(index);
         }
         Ok(Value::Array(items.into()))
@@ -518,7 +523,8 @@ fn histogram() -> Aggregation {
 fn attr(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Aggregation, String> {
     fn change(state: Value, value: &Value, by: i64) -> Value {
         let mut counts = items(state);
-        let index = counts.iter().position(|count| count.as_struct().is_some_and(|parts| parts[0] == *value));
+        let index =
+            counts.iter().position(|count| count.as_struct().is_some_and(|parts| is_same(&parts[0], value)));
         let count = index.and_then(|index| counts[index].as_struct()?[1].as_i64()).unwrap_or_default() + by;
         if let Some(index) = index {
             counts.remove(index);
@@ -550,6 +556,32 @@ fn attr(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Aggregation, Stri
             })
         }),
     })
+}
+
+fn count_distinct_exact(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Aggregation, String> {
+    let finish = |state: &Value| {
+        let values = state.as_array().unwrap_or_default().iter().filter_map(Value::as_struct);
+        Ok(Value::Int64(values.filter(|parts| !parts[0].is_null()).count() as i64))
+    };
+    Ok(Aggregation { result: SqlType::Bigint, finish: Box::new(finish), ..attr(kinds, &[])? })
+}
+
+/// Whether two values are the same, with the entries of maps in any order.
+fn is_same(left: &Value, right: &Value) -> bool {
+    match (left, right) {
+        (Value::Map(left), Value::Map(right)) => {
+            let is_in_right = |(key, value): &(Value, Value)| {
+                right.iter().any(|it| is_same(&it.0, key) && is_same(&it.1, value))
+            };
+            left.len() == right.len() && left.iter().all(is_in_right)
+        }
+        (Value::Array(left), Value::Array(right)) | (Value::Struct(left), Value::Struct(right)) => {
+            left.len() == right.len()
+                && left.iter().zip(right.iter()).all(|(left, right)| is_same(left, right))
+        }
+        (Value::Float64(left), Value::Float64(right)) => left == right || (left.is_nan() && right.is_nan()),
+        _ => left == right,
+    }
 }
 
 /// EARLIEST_BY_OFFSET and LATEST_BY_OFFSET: values with the sequence that they came in.

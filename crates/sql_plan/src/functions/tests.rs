@@ -17,9 +17,10 @@ fn gives(expression: &str, json: &str) {
 
 #[test]
 fn the_table_has_all_functions_and_signatures_of_ksqldb() {
-    let functions = Functions::built_in();
-    assert_eq!(functions.iter().count(), 149);
-    assert_eq!(functions.iter().map(|function| function.forms.len()).sum::<usize>(), 316);
+    let functions =
+        || Functions::built_in().iter().filter(|function| function.name != "COUNT_DISTINCT_EXACT");
+    assert_eq!(functions().count(), 149);
+    assert_eq!(functions().map(|function| function.forms.len()).sum::<usize>(), 316);
 }
 
 #[test]

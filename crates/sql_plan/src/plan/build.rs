@@ -1,5 +1,7 @@
 //! From a statement to its plan.
-use super::{AddedColumns, CreateSourceCommand, DdlCommand, Plan, Reads, TransientPlan, TypeText, query};
+use super::{
+    AddedColumns, CreateSourceCommand, DdlCommand, Plan, Reads, TransientPlan, TypeText, insert, query,
+};
 use crate::{
     catalogue::{
         Catalogue, Feature, Format, FormatInfo, Formats, Schema, SourceProperties, TimestampColumn,
@@ -7,8 +9,8 @@ use crate::{
     },
     functions::Functions,
     text::{
-        Column, ColumnRole, CreateSource, Error, InsertValues, ParsedStatement, Position, Query, SourceKind,
-        SqlType, Statement, quoted,
+        Column, ColumnRole, CreateSource, Error, ParsedStatement, Position, Query, SourceKind, SqlType,
+        Statement, quoted,
     },
 };
 use std::collections::BTreeMap;
@@ -22,6 +24,10 @@ pub struct Settings(pub BTreeMap<String, String>);
 impl Settings {
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    pub(super) fn is_off(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"))
     }
 
     /// Returns the default format of `part`, which is `key` or `value`, if one is set.
@@ -77,7 +83,7 @@ impl Planner<'_> {
                 (None, Some(query::insert_into(self, (target, at), properties, query, number)?))
             }
             Statement::InsertValues(insert) => {
-                self.check_insert(insert)?;
+                insert::check(self.catalogue, insert)?;
                 return Ok(None);
             }
             Statement::DropSource { kind, if_exists, name, .. } => {
@@ -106,7 +112,41 @@ impl Planner<'_> {
         if let Some(command) = &plan.ddl_command {
             self.catalogue.clone().apply(command)?;
         }
+        self.check_replacement(&plan)?;
         Ok(Some(plan))
+    }
+
+    /// The rules of CREATE OR REPLACE that stored commands were not held to.
+    fn check_replacement(&self, plan: &Plan) -> Result<()> {
+        let Some(DdlCommand::CreateStream(new) | DdlCommand::CreateTable(new)) = &plan.ddl_command else {
+            return Ok(());
+        };
+        let Some(old) = self.catalogue.source(&new.source_name) else { return Ok(()) };
+        if plan.query_plan.as_ref().is_some_and(|query| query.sources.contains(&old.name)) {
+            return Err(Error::new(format!("Source name '{}' should not be referenced itself.", old.name)));
+        }
+        if old.read_only {
+            let kind = old.kind.to_string().to_lowercase();
+            let message = format!(
+                "Cannot add {kind} '{}': CREATE OR REPLACE is not supported on source {kind}s.",
+                old.name
+            );
+            return Err(Error::new(message));
+        }
+        if old.timestamp == new.timestamp_column {
+            return Ok(());
+        }
+        let shown = |timestamp: &Option<TimestampColumn>| {
+            let optional = |text: Option<String>| {
+                text.map_or("Optional.empty".to_owned(), |text| format!("Optional[{text}]"))
+            };
+            optional(timestamp.clone().map(|it| {
+                format!("TimestampColumn{{column={}, format={}}}", quoted(&it.column), optional(it.format))
+            }))
+        };
+        let reason =
+            old.not_upgradeable("timestampColumn", &shown(&old.timestamp), &shown(&new.timestamp_column));
+        Err(Error::new(format!("Cannot upgrade data source: {reason}")))
     }
 
     /// The plan of a push query or pull query.
@@ -318,59 +358,6 @@ impl Planner<'_> {
             ksql_type: kind.to_string(),
             new_columns: AddedColumns(columns.0),
         })
-    }
-
-    /// Checks that values can be inserted: that the source and its columns are there and may be written.
-    fn check_insert(&self, insert: &InsertValues) -> Result<()> {
-        let name = &insert.target;
-        let Some(source) = self.catalogue.source(name) else {
-            let message = format!("Cannot insert values into an unknown stream/table: {}", quoted(name));
-            return Err(Error::new(message).hint(self.catalogue.near(name)));
-        };
-        let kind = source.kind.to_string().to_lowercase();
-        if source.read_only {
-            return Err(Error::new(format!("Cannot insert values into read-only {kind}: {name}")));
-        }
-        if source.window.is_some() {
-            return Err(Error::new("Cannot insert values into windowed stream/table!"));
-        }
-        let headers: Vec<&str> = insert
-            .columns
-            .iter()
-            .filter(|name| source.schema.headers().any(|it| it.name == **name))
-            .map(String::as_str)
-            .collect();
-        if !headers.is_empty() {
-            return Err(Error::new(format!("Cannot insert into HEADER columns: {}", headers.join(", "))));
-        }
-        for column in &insert.columns {
-            if matches!(column.as_str(), "ROWPARTITION" | "ROWOFFSET") {
-                return Err(Error::new(format!("Inserting into column {} is not allowed.", quoted(column))));
-            }
-            if column != "ROWTIME" && source.schema.column(column).is_none() {
-                let near = crate::text::nearest(column, source.schema.0.iter().map(|it| it.name.as_str()));
-                let message = format!("Column name {} does not exist.", quoted(column));
-                return Err(Error::new(message).hint(near.map(|near| format!("Did you mean {near}?"))));
-            }
-        }
-        let expected = if insert.columns.is_empty() {
-            source.schema.0.len() - source.schema.headers().count()
-        } else {
-            insert.columns.len()
-        };
-        if insert.values.len() != expected {
-            let message = if insert.columns.is_empty() {
-                format!(
-                    "Expected a value for each column. Expected Columns: [{}]. Got {} values.",
-                    source.schema,
-                    insert.values.len()
-                )
-            } else {
-                format!("Expected number columns and values to match: {expected}, {}", insert.values.len())
-            };
-            return Err(Error::new(message));
-        }
-        Ok(())
     }
 }
 

@@ -1,12 +1,15 @@
 //! From a query to its steps.
+mod aggregate;
 mod group;
 mod join;
 mod persistent;
 mod project;
 mod reshape;
+mod subquery;
 mod transient;
+mod union;
 
-pub use group::window_info;
+pub use aggregate::window_info;
 pub(super) use persistent::{create_as, insert_into};
 pub(super) use transient::transient;
 
@@ -15,13 +18,14 @@ use crate::{
     catalogue::{Format, FormatInfo, Formats, Schema, WINDOW_BOUNDS, WindowInfo, is_system_column},
     eval::Scope,
     functions::Functions,
-    plan::{FilterStep, KeyPart, Planner, SourceStep, Step, StepProperties},
-    text::{Emit, Error, Expression, Field, Location, Query, SourceKind, SqlType, quoted},
+    plan::{FilterStep, KeyPart, Planner, SourceStep, Step, StepProperties, sorting::unsorted},
+    text::{Emit, Error, Expression, Field, Location, Query, SelectItem, SourceKind, SqlType, quoted},
 };
 use group::grouped;
 use join::joined;
 use project::projected;
 use reshape::{exploded, partitioned};
+use std::sync::Arc;
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -43,6 +47,11 @@ impl Stage {
             key_features: Vec::new(),
             value_features: Vec::new(),
         }
+    }
+
+    /// The formats for an internal topic whose key can have any columns.
+    fn json_formats(&self) -> Formats {
+        Formats { key_format: FormatInfo::plain(Format::Json), ..self.formats() }
     }
 }
 
@@ -71,47 +80,93 @@ struct Outcome {
     key_parts: Vec<Option<KeyPart>>,
 }
 
+/// Maximum number of steps between a source and the result. Readers of JSON limit how deep a plan can be.
+const MAX_PLAN_HEIGHT: usize = 116;
+
 /// Plans a query up to its sink.
-fn result(
-    planner: &Planner<'_>,
-    query: &Query,
-    sink: Option<&str>,
-    wanted: Option<SourceKind>,
-) -> Result<Outcome> {
-    let names = names(planner, query)?;
-    let windowed_table =
-        |alias: &Alias| alias.source.kind == SourceKind::Table && alias.source.window.is_some();
+fn result(planner: &Planner<'_>, query: &Query, sink: Option<&str>, depth: usize) -> Result<Outcome> {
+    let names = names(planner, query, depth)?;
+    let windowed_table = |alias: &Alias| {
+        alias.subquery.is_none() && alias.source.kind == SourceKind::Table && alias.source.window.is_some()
+    };
     if names.sources.iter().any(windowed_table) {
         return Err(Error::new("KSQL does not support persistent queries on windowed tables."));
     }
-    planned(planner, query, &names, sink, wanted)
+    planned(planner, query, &names, sink)
 }
 
-fn planned(
-    planner: &Planner<'_>,
-    query: &Query,
-    names: &Names,
-    sink: Option<&str>,
-    wanted: Option<SourceKind>,
-) -> Result<Outcome> {
+/// Makes all rows one group if the query has aggregates and no GROUP BY.
+fn with_one_group(query: &Query, functions: &Functions) -> Query {
+    let is_call = |part: &Expression| is_aggregate(part, functions);
+    let has_call =
+        |item: &SelectItem| matches!(item, SelectItem::Expression { value, .. } if value.any(&is_call));
+    let one_group = query.select.iter().any(has_call).then(|| vec![Expression::Integer(1)]);
+    Query { group_by: query.group_by.clone().or(one_group), ..query.clone() }
+}
+
+fn planned(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&str>) -> Result<Outcome> {
+    if !query.order_by().is_empty() {
+        return Err(unsorted());
+    }
+    if query.emit == Some(Emit::Final) && planner.settings.is_off("ksql.suppress.enabled") {
+        return Err(Error::new(
+            "Suppression is currently disabled. You can enable it by setting ksql.suppress.enabled to true",
+        ));
+    }
+    let outcome = clauses(planner, query, names, sink)?;
+    if outcome.stage.step.height() > MAX_PLAN_HEIGHT {
+        return Err(Error::new(format!("The plan of the query is more than {MAX_PLAN_HEIGHT} steps deep."))
+            .hint(Some("Split it into several queries with CREATE ... AS SELECT.".to_owned())));
+    }
+    if names.depth == 0 {
+        check_topics(planner, query)?;
+    }
+    Ok(outcome)
+}
+
+/// Refuses two sources over one topic: a query reads each topic in one way.
+fn check_topics(planner: &Planner<'_>, query: &Query) -> Result<()> {
+    let sources: Vec<_> = query.sources().iter().filter_map(|name| planner.catalogue.source(name)).collect();
+    for (index, source) in sources.iter().enumerate() {
+        if let Some(other) = sources[..index].iter().find(|other| other.topic == source.topic) {
+            let message = format!(
+                "Invalid topology: Topic {} has already been registered by another source.",
+                source.topic
+            );
+            let hint = format!(
+                "{} and {} have the same topic. Copy one of them with CREATE ... AS SELECT.",
+                other.name, source.name
+            );
+            return Err(Error::new(message).hint(Some(hint)));
+        }
+    }
+    Ok(())
+}
+
+fn clauses(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&str>) -> Result<Outcome> {
     let functions = planner.functions;
-    let stateful = if query.group_by.is_some() { "GROUP BY" } else { "JOIN" };
+    let stateful = if names.joined() { "JOIN" } else { "GROUP BY" };
     let kafka: Vec<&str> = names
         .sources
         .iter()
         .filter(|alias| alias.source.formats.value_format.format == Format::Kafka)
-        .map(|alias| alias.source.name.as_str())
+        .map(|alias| alias.name.as_str())
         .collect();
     if !kafka.is_empty() && (names.joined() || query.group_by.is_some()) {
         return Err(Error::new(format!(
             "Source(s) {} are using the 'KAFKA' value format. This format does not yet support {stateful}.",
             kafka.join(", ")
+        ))
+        .hint(Some(
+            "Copy the source first, with CREATE ... WITH (VALUE_FORMAT='JSON') AS SELECT.".to_owned(),
         )));
     }
     let (mut stage, mut key) = if names.joined() { joined(query, names, functions)? } else { single(names) };
 
+    let bounds = own_bounds(query);
     if let Some(filter) = &query.filter {
-        let resolved = names.qualified(filter, "WHERE", &[])?;
+        let resolved = names.qualified(filter, "WHERE", &bounds)?;
+        check_bounds(&resolved, query)?;
         let internal = names.internal(&with_times(&resolved)?);
         check_where(&internal, &names.shown(&resolved), "WHERE", &stage.columns, functions)?;
         stage = filtered(stage, "WhereFilter", internal);
@@ -128,20 +183,15 @@ fn planned(
     {
         keys.push((viable[0].clone(), name.clone()));
     }
-    let bounds: Vec<&str> = if query.window.is_some() {
-        WINDOW_BOUNDS.iter().map(|(name, _)| *name).collect()
-    } else {
-        Vec::new()
-    };
     let mut selected = names.selected(query, functions, &keys, &bounds)?;
     let is_reserved = |column: &&SelectedColumn| {
         let is_key = keys.iter().any(|(expression, _)| *expression == column.expression);
-        !column.named && !is_key && is_system_column(&column.name)
+        (column.named || !is_key) && is_system_column(&column.name.to_uppercase())
     };
     if let Some(reserved) = selected.iter().find(is_reserved).filter(|_| sink.is_some()) {
         return Err(Error::new(format!(
             "Reserved column name in select: {}. Please remove or alias the column.",
-            quoted(&reserved.name)
+            quoted(&reserved.name.to_uppercase())
         )));
     }
     stage = exploded(stage, &mut selected, query, names, functions)?;
@@ -149,11 +199,11 @@ fn planned(
     let has = |expression: &Expression| expression.any(&|part| is_aggregate(part, functions));
     let aggregates =
         selected.iter().any(|column| has(&column.expression)) || query.having.as_ref().is_some_and(has);
-    if query.group_by.is_none() && query.window.is_some() {
+    if query.group_by.is_none() && query.window.is_some() && !aggregates {
         return Err(Error::new("WINDOW clause requires a GROUP BY clause."));
     }
     if query.group_by.is_some() || aggregates {
-        return grouped(stage, query, names, selected, (sink, wanted), functions);
+        return grouped(stage, query, names, selected, sink, functions);
     }
     if query.emit == Some(Emit::Final) {
         return Err(Error::new("EMIT FINAL is only supported for windowed aggregations."));
@@ -168,27 +218,58 @@ fn is_aggregate(part: &Expression, functions: &Functions) -> bool {
     matches!(part, Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()))
 }
 
-fn names(planner: &Planner<'_>, query: &Query) -> Result<Names> {
-    let relations = std::iter::once(&query.from).chain(query.joins.iter().map(|join| &join.right));
+/// The names of the bounds of the query's own window, if it has one.
+fn own_bounds(query: &Query) -> Vec<&'static str> {
+    WINDOW_BOUNDS.iter().map(|(name, _)| *name).filter(|_| query.window.is_some()).collect()
+}
+
+/// Refuses the bounds of the query's own window in an expression that is computed before there is a window.
+fn check_bounds(expression: &Expression, query: &Query) -> Result<()> {
+    let is_used = |bound: &&str| {
+        expression.any(&|part| matches!(part, Expression::Column { name, .. } if name == bound))
+    };
+    let Some(name) = own_bounds(query).into_iter().find(is_used) else { return Ok(()) };
+    Err(Error::new(format!(
+        "Window bounds column {name} can only be used in the SELECT clause of windowed aggregations and can not be passed \
+         to aggregate functions.\nSee https://github.com/confluentinc/ksql/issues/4397"
+    )))
+}
+
+fn names(planner: &Planner<'_>, query: &Query, depth: usize) -> Result<Names> {
     let mut sources: Vec<Alias> = Vec::new();
-    for relation in relations {
-        let Some(source) = planner.catalogue.source(&relation.name) else {
-            let message = format!("{}: Source {} does not exist.", relation.at, quoted(&relation.name));
-            return Err(Error::new(message).at(relation.at).hint(planner.catalogue.near(&relation.name)));
+    for relation in query.relations() {
+        let alias = if let Some(queries) = relation.subquery() {
+            subquery::alias(planner, &queries, &relation.alias, sources.len(), depth + 1)?
+        } else {
+            let Some(source) = planner.catalogue.source(&relation.name) else {
+                let message = format!("{}: Source {} does not exist.", relation.at, quoted(&relation.name));
+                return Err(Error::new(message).at(relation.at).hint(planner.catalogue.near(&relation.name)));
+            };
+            if sources.iter().any(|known| known.subquery.is_none() && known.source.name == source.name) {
+                return Err(self_join(&source.name, sources.len()));
+            }
+            Alias { name: relation.alias.clone(), source: Arc::clone(source), subquery: None }
         };
-        if let Some(known) = sources.iter().find(|known| known.source.name == source.name) {
-            let name = &known.source.name;
-            return Err(Error::new(if query.joins.len() == 1 {
-                format!("Can not join '{name}' to '{name}': self joins are not yet supported.")
-            } else {
-                format!(
-                    "N-way joins do not support multiple occurrences of the same source. Source: '{name}'"
-                )
-            }));
+        if sources.iter().any(|known| known.name == alias.name) {
+            let message = format!(
+                "{}: Two sources have the name {}. Give each its own alias.",
+                relation.at, alias.name
+            );
+            return Err(Error::new(message).at(relation.at));
         }
-        sources.push(Alias { name: relation.alias.clone(), source: source.clone() });
+        sources.push(alias);
     }
-    Ok(Names { sources, shows_windows: false })
+    Ok(Names { sources, shows_windows: false, depth })
+}
+
+fn self_join(name: &str, sources_before: usize) -> Error {
+    let message = if sources_before == 1 {
+        format!("Can not join '{name}' to '{name}': self joins are not yet supported.")
+    } else {
+        format!("N-way joins do not support multiple occurrences of the same source. Source: '{name}'.")
+    };
+    Error::new(message)
+        .hint(Some(format!("Put one side into a subquery: JOIN (SELECT * FROM {name}) AS other.")))
 }
 
 fn source_stage(alias: &Alias, context: &str) -> Stage {
@@ -206,6 +287,7 @@ fn source_stage(alias: &Alias, context: &str) -> Stage {
         force_changelog: None,
     };
     let step = match (source.kind, source.window.is_some()) {
+        _ if let Some(subquery) = &alias.subquery => subquery.step.clone(),
         (SourceKind::Stream, false) => Step::StreamSource(step),
         (SourceKind::Stream, true) => Step::WindowedStreamSource(step),
         (SourceKind::Table, false) => Step::TableSource(step),
@@ -213,7 +295,7 @@ fn source_stage(alias: &Alias, context: &str) -> Stage {
     };
     Stage {
         step,
-        columns: source.schema.processing(source.window.is_some()).fields(),
+        columns: alias.columns(),
         kind: source.kind,
         window: source.window,
         key_format: source.formats.key_format.clone(),
@@ -246,7 +328,7 @@ fn filtered(stage: Stage, context: &str, filter_expression: Expression) -> Stage
 
 fn kind_of(expression: &Expression, columns: &[Field], functions: &Functions) -> Result<SqlType> {
     let kind = Scope::new(columns, functions).kind_of(expression)?;
-    kind.ok_or_else(|| Error::new(format!("The type of {expression} cannot be inferred. Cast it to a type.")))
+    kind.ok_or_else(|| Error::new("Can't infer a type of null. Please explicitly cast it to a required type, e.g. CAST(null AS VARCHAR)."))
 }
 
 /// The name that an expression has as a key, before the projection names it. Its columns have their names inside the
@@ -255,5 +337,14 @@ pub fn key_name(expression: &Expression, generated: usize) -> String {
     match expression {
         Expression::Column { name, .. } | Expression::Field { name, .. } => name.clone(),
         _ => format!("KSQL_COL_{generated}"),
+    }
+}
+
+/// Refuses an expression that stands twice in GROUP BY or PARTITION BY.
+fn check_distinct(expressions: &[Expression], clause: &str) -> Result<()> {
+    let mut seen = std::collections::BTreeSet::new();
+    match expressions.iter().find(|expression| !seen.insert(expression.to_string())) {
+        Some(twice) => Err(Error::new(format!("Duplicate {clause} expression: {twice}"))),
+        None => Ok(()),
     }
 }

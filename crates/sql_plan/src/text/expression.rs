@@ -1,10 +1,10 @@
-//! Reads expressions and types.
+//! Reads expressions.
 //!
 //! Operators, from loose to tight: OR; AND; NOT; one comparison or predicate; `||`; `+ -`; `* / %`; signs.
 use super::{
-    Arithmetic, Branch, Call, Comparison, Error, Expression, Field, Location, SqlType, TimeUnit,
+    Arithmetic, Branch, Call, Comparison, Error, Expression, Location, SqlType, TimeUnit,
     lexer::{Kind, Token},
-    parser::Parser,
+    parser::{MAX_EXPRESSION_HEIGHT, Parser},
 };
 
 type Result<T> = std::result::Result<T, Error>;
@@ -31,18 +31,42 @@ impl Parser<'_> {
     /// Reads operands with the operators between them that bind at least as tightly as `lowest`.
     fn operators(&mut self, lowest: u8) -> Result<Expression> {
         self.nested(|parser| {
-            let mut left = parser.prefixed(lowest)?;
-            let mut highest = PRODUCT;
-            while let Some(level) = level(parser.peek(), parser.peek_at(1)) {
-                if level < lowest || level > highest {
-                    break;
-                }
-                left = parser.infix(left, level)?;
-                // There is one predicate at most: `a = b = c` is an error.
-                highest = if level == PREDICATE { AND } else { highest };
-            }
-            Ok(left)
+            let first = parser.prefixed(lowest)?;
+            parser.operators_behind(first, lowest)
         })
+    }
+
+    fn operators_behind(&mut self, mut left: Expression, lowest: u8) -> Result<Expression> {
+        let mut highest = PRODUCT;
+        while let Some(level) = level(self.peek(), self.peek_at(1)) {
+            if level < lowest || level > highest {
+                break;
+            }
+            left = self.infix(left, level)?;
+            // There is one predicate at most: `a = b = c` is an error.
+            highest = if level == PREDICATE { AND } else { highest };
+        }
+        Ok(left)
+    }
+
+    /// Reads an expression in brackets. Plans store `a + b + c` as `((a + b) + c)`, so brackets that open together are
+    /// read in a loop.
+    fn bracketed(&mut self) -> Result<Expression> {
+        let mut open = 0;
+        while self.take("(") {
+            open += 1;
+            if open > MAX_EXPRESSION_HEIGHT {
+                return Err(self.too_large());
+            }
+        }
+        let mut inner = self.expression()?;
+        self.need(")")?;
+        for _ in 1..open {
+            inner = self.postfixed(inner)?;
+            inner = self.operators_behind(inner, OR)?;
+            self.need(")")?;
+        }
+        Ok(inner)
     }
 
     fn prefixed(&mut self, lowest: u8) -> Result<Expression> {
@@ -165,7 +189,11 @@ impl Parser<'_> {
     }
 
     pub(super) fn primary(&mut self) -> Result<Expression> {
-        let mut base = self.operand()?;
+        let base = self.operand()?;
+        self.postfixed(base)
+    }
+
+    fn postfixed(&mut self, mut base: Expression) -> Result<Expression> {
         loop {
             let at = Location(self.peek().at);
             if self.take("[") {
@@ -203,12 +231,7 @@ impl Parser<'_> {
                 self.advance();
                 return self.number(true);
             }
-            Kind::Symbol if token.is("(") => {
-                self.advance();
-                let inner = self.expression()?;
-                self.need(")")?;
-                return Ok(inner);
-            }
+            Kind::Symbol if token.is("(") => return self.bracketed(),
             Kind::Variable => {
                 let mut error = self.wrong(token.at, format!("{} has no value.", token.text));
                 error.hint =
@@ -374,7 +397,13 @@ impl Parser<'_> {
         Ok(Expression::Column { source: None, name, at })
     }
 
-    fn call(&mut self, name: String, at: Location) -> Result<Expression> {
+    fn call(&mut self, mut name: String, at: Location) -> Result<Expression> {
+        if matches!(name.as_str(), "COUNT" | "MIN" | "MAX") && self.peek().is("DISTINCT") {
+            self.advance();
+            if name == "COUNT" {
+                "COUNT_DISTINCT_EXACT".clone_into(&mut name);
+            }
+        }
         let mut height = 0;
         let argument = |parser: &mut Self| {
             let argument = parser.argument()?;
@@ -440,7 +469,8 @@ impl Parser<'_> {
         let (outer, at) = (self.parameters.len(), self.peek().at);
         for parameter in &parameters {
             if self.parameters.contains(parameter) {
-                let message = format!("Lambda function arguments must be unique. Duplicate: {parameter}");
+                let message =
+                    format!("Reusing lambda arguments in nested lambda is not allowed: {parameter}");
                 return Err(self.wrong(at, message));
             }
             self.parameters.push(parameter.clone());
@@ -449,112 +479,6 @@ impl Parser<'_> {
         self.parameters.truncate(outer);
         self.grow(self.height)?;
         Ok(Expression::Lambda { parameters, body })
-    }
-
-    pub(super) fn sql_type(&mut self) -> Result<SqlType> {
-        let mut kind = self.nested(Self::plain_type)?;
-        while self.peek().is("ARRAY") {
-            self.advance();
-            self.grow(self.height)?;
-            kind = SqlType::array(kind);
-        }
-        self.height = 1;
-        Ok(kind)
-    }
-
-    fn plain_type(&mut self) -> Result<SqlType> {
-        self.height = 1;
-        let (token, behind) = (self.peek(), self.peek_at(1));
-        if token.is("ARRAY") && behind.is("<") {
-            self.advance();
-            self.advance();
-            let item = self.sql_type()?;
-            self.need(">")?;
-            return Ok(SqlType::array(item));
-        }
-        if token.is("MAP") && behind.is("<") {
-            self.advance();
-            self.advance();
-            let key = self.sql_type()?;
-            self.need(",")?;
-            let value = self.sql_type()?;
-            self.need(">")?;
-            return Ok(SqlType::map(key, value));
-        }
-        if token.is("STRUCT") && (behind.is("<") || behind.is("<>")) {
-            return self.struct_type();
-        }
-        if self.take("DECIMAL") {
-            return self.decimal_type();
-        }
-        let name = self.name()?;
-        if self.peek().is("(") {
-            self.advance();
-            self.list(")", Self::type_parameter)?;
-        }
-        Ok(match name.to_ascii_uppercase().as_str() {
-            "BOOLEAN" => SqlType::Boolean,
-            "INT" | "INTEGER" => SqlType::Integer,
-            "BIGINT" => SqlType::Bigint,
-            "DOUBLE" => SqlType::Double,
-            "STRING" | "VARCHAR" => SqlType::String,
-            "BYTES" => SqlType::Bytes,
-            "TIME" => SqlType::Time,
-            "DATE" => SqlType::Date,
-            "TIMESTAMP" => SqlType::Timestamp,
-            _ => SqlType::Named(name),
-        })
-    }
-
-    /// `VARCHAR(255)`: the length means nothing, as in ksqlDB.
-    fn type_parameter(&mut self) -> Result<()> {
-        if !self.take("STRING") {
-            if !self.at_kind(Kind::Integer, "INTEGER_VALUE") {
-                return Err(self.unexpected());
-            }
-            self.advance();
-        }
-        Ok(())
-    }
-
-    fn struct_type(&mut self) -> Result<SqlType> {
-        let at = self.advance().at;
-        if self.take("<>") {
-            return Ok(SqlType::Struct([].into()));
-        }
-        self.advance();
-        if self.take(">") {
-            return Ok(SqlType::Struct([].into()));
-        }
-        let fields = self.list(">", |parser| Ok(Field { name: parser.name()?, kind: parser.sql_type()? }))?;
-        for (position, field) in fields.iter().enumerate() {
-            if fields[..position].iter().any(|other| other.name == field.name) {
-                let message =
-                    format!("Duplicate field names found in STRUCT: '{} {}'", field.name, field.kind);
-                return Err(self.wrong(at, message));
-            }
-        }
-        Ok(SqlType::Struct(fields.into()))
-    }
-
-    fn decimal_type(&mut self) -> Result<SqlType> {
-        let at = self.peek().at;
-        self.need("(")?;
-        let precision = self.integer()?;
-        self.need(",")?;
-        let scale = self.integer()?;
-        self.need(")")?;
-        let wrong = |message: String| Err(self.wrong(at, message));
-        match (u32::try_from(precision), u32::try_from(scale)) {
-            (Ok(0) | Err(_), _) => {
-                wrong(format!("DECIMAL precision must be >= 1: DECIMAL({precision},{scale})"))
-            }
-            (_, Err(_)) => wrong(format!("DECIMAL scale must be >= 0: DECIMAL({precision},{scale})")),
-            (Ok(precision), Ok(scale)) if precision < scale => {
-                wrong(format!("DECIMAL precision must be >= scale: DECIMAL({precision},{scale})"))
-            }
-            (Ok(precision), Ok(scale)) => Ok(SqlType::Decimal { precision, scale }),
-        }
     }
 
     /// Reads an integer with its sign.

@@ -1,8 +1,8 @@
 //! Prints statements as ksqlDB's `SqlFormatter` does. All end with a semicolon.
 use super::{
-    Column, ColumnRole, CreateSource, Description, Emit, Expression, InsertValues, Join, Listing, Property,
-    Query, QuerySelection, Relation, SelectItem, SourceKind, Span, SqlType, Statement, Window, WindowShape,
-    quoted_if_needed,
+    Column, ColumnRole, CreateSource, Description, Emit, Expression, InsertValues, InsertedRows, Join,
+    Listing, Property, Query, QuerySelection, Relation, SelectItem, SourceKind, Span, SqlType, Statement,
+    Window, WindowShape, quoted_if_needed,
 };
 use std::fmt::Write;
 
@@ -56,7 +56,12 @@ fn without_semicolon(statement: &Statement) -> String {
             let with = if properties.is_empty() { String::new() } else { format!("{} ", with(properties)) };
             format!("INSERT INTO {} {with}{}", quoted_if_needed(target), query(it))
         }
-        Statement::InsertValues(it) => format!("INSERT INTO {}", values(it, "VALUES")),
+        Statement::InsertValues(it) => match it.rows() {
+            InsertedRows::Values(_) => format!("INSERT INTO {}", values(it, "VALUES")),
+            InsertedRows::Tombstones(keys) => {
+                format!("DELETE FROM {} WHERE {keys}", quoted_if_needed(&it.target))
+            }
+        },
         Statement::DropSource { kind, if_exists, name, delete_topic } => {
             let kind = if *kind == SourceKind::Stream { "STREAM" } else { "TABLE" };
             let topic = if *delete_topic { " DELETE TOPIC" } else { "" };
@@ -198,7 +203,10 @@ fn values(insert: &InsertValues, keyword: &str) -> String {
         let columns = insert.columns.iter().map(|name| quoted_if_needed(name)).collect::<Vec<_>>();
         let _ = write!(text, " ({})", columns.join(", "));
     }
-    let _ = write!(text, " {keyword} ({})", joined(&insert.values));
+    if let InsertedRows::Values(rows) = insert.rows() {
+        let rows: Vec<String> = rows.into_iter().map(joined).collect();
+        let _ = write!(text, " {keyword} ({})", rows.join("), ("));
+    }
     text
 }
 
@@ -217,11 +225,11 @@ fn join(text: &mut String, expressions: &[Expression]) {
 
 pub(super) fn query(query: &Query) -> String {
     let mut text = "SELECT".to_owned();
-    if let [only] = query.select.as_slice() {
+    if let [only] = query.projection() {
         text.push(' ');
         select_item(&mut text, only);
     } else {
-        for (position, item) in query.select.iter().enumerate() {
+        for (position, item) in query.projection().iter().enumerate() {
             text.push_str(if position == 0 { "\n  " } else { ",\n  " });
             select_item(&mut text, item);
         }
@@ -236,6 +244,12 @@ pub(super) fn query(query: &Query) -> String {
     optional(&mut text, "\nGROUP BY ", query.group_by.as_ref().map(keys));
     optional(&mut text, "\nPARTITION BY ", query.partition_by.as_ref().map(keys));
     optional(&mut text, "\nHAVING ", query.having.as_ref());
+    for (position, key) in query.order_by().iter().enumerate() {
+        let start = if position == 0 { "\nORDER BY" } else { "," };
+        let direction = if key.descending { "DESC" } else { "ASC" };
+        let nulls = if key.nulls_first { "FIRST" } else { "LAST" };
+        let _ = write!(text, "{start} {} {direction} NULLS {nulls}", key.value);
+    }
     match query.emit {
         Some(Emit::Changes) => text.push_str("\nEMIT CHANGES"),
         Some(Emit::Final) => text.push_str("\nEMIT FINAL"),
@@ -265,7 +279,9 @@ fn select_item(text: &mut String, item: &SelectItem) {
 }
 
 fn relation(relation: &Relation) -> String {
-    format!("{} {}", quoted_if_needed(&relation.name), quoted_if_needed(&relation.alias))
+    let source =
+        relation.subquery_text().map_or_else(|| quoted_if_needed(&relation.name), |text| format!("({text})"));
+    format!("{source} {}", quoted_if_needed(&relation.alias))
 }
 
 fn join_clause(text: &mut String, join: &Join) {

@@ -6,12 +6,17 @@ use super::{
     Error, ParsedStatement, Position, lexer,
     lexer::{Kind, Token},
     messages::nearest,
+    subquery::NamedQuery,
+    tree::extensions::MARK,
+    unsupported,
 };
 
 /// How deep brackets, types and statements may be nested: each level takes room on the stack.
 const MAX_DEPTH: usize = 100;
+/// The same for stored text, which has brackets around each operation.
+const MAX_STORED_DEPTH: usize = 250;
 /// How high an expression's tree may be. `a + b + c` is as high as it has operators.
-const MAX_EXPRESSION_HEIGHT: usize = 500;
+pub(super) const MAX_EXPRESSION_HEIGHT: usize = 500;
 /// Maximum number of tokens of a statement. Planning takes several hundred bytes of memory for each.
 const MAX_TOKENS: usize = 100_000;
 
@@ -27,6 +32,7 @@ pub(super) struct Parser<'a> {
     expected: Vec<&'static str>,
     expected_at: usize,
     depth: usize,
+    max_depth: usize,
     /// Height of the expression that was read last.
     pub(super) height: usize,
     pub(super) script: bool,
@@ -35,6 +41,12 @@ pub(super) struct Parser<'a> {
     /// Sources that columns are qualified with, and those that the statement reads.
     pub(super) qualifiers: Vec<(String, Position)>,
     pub(super) sources: Vec<String>,
+    /// The queries of the WITH clauses around the current place.
+    pub(super) named_queries: Vec<NamedQuery>,
+    /// How many sources and subqueries the statement reads, with each name from WITH replaced.
+    pub(super) relations: usize,
+    /// How much text has replaced names from WITH.
+    pub(super) replaced_bytes: usize,
 }
 
 impl<'a> Parser<'a> {
@@ -59,7 +71,13 @@ impl<'a> Parser<'a> {
 
     /// Returns a parser for a part of a stored plan. It has no limit: what was accepted once must be read for ever.
     pub(super) fn for_plan(text: &'a str) -> Self {
-        Self::with_tokens(text, lexer::tokens(text).collect(), false)
+        Self { max_depth: MAX_STORED_DEPTH, ..Self::with_tokens(text, lexer::tokens(text).collect(), false) }
+    }
+
+    /// Gives all tokens this position.
+    pub(super) fn located(mut self, at: Position) -> Self {
+        self.tokens.iter_mut().for_each(|token| token.at = at);
+        self
     }
 
     fn with_tokens(text: &'a str, tokens: Vec<Token<'a>>, script: bool) -> Self {
@@ -71,11 +89,15 @@ impl<'a> Parser<'a> {
             expected: Vec::new(),
             expected_at: 0,
             depth: 0,
+            max_depth: MAX_DEPTH,
             height: 0,
             script,
             parameters: Vec::new(),
             qualifiers: Vec::new(),
             sources: Vec::new(),
+            named_queries: Vec::new(),
+            relations: 0,
+            replaced_bytes: 0,
         }
     }
 
@@ -85,6 +107,7 @@ impl<'a> Parser<'a> {
             self.start = self.cursor;
             self.qualifiers.clear();
             self.sources.clear();
+            (self.relations, self.replaced_bytes) = (0, 0);
             let first = self.peek();
             let statement = self.statement()?;
             self.need(";")?;
@@ -204,6 +227,11 @@ impl<'a> Parser<'a> {
     /// Reads a name: in upper case unless it is quoted.
     pub(super) fn name(&mut self) -> Result<String> {
         let token = self.peek();
+        if token.kind == Kind::QuotedName && token.text[1..].starts_with(MARK) {
+            return Err(
+                self.wrong(token.at, format!("{}: A name cannot begin with the character U+0000.", token.at))
+            );
+        }
         if Self::is_name(token) {
             self.advance();
             return Ok(if token.kind == Kind::QuotedName {
@@ -220,12 +248,13 @@ impl<'a> Parser<'a> {
         let mut error = self.error(
             token.at,
             format!(
-                "line {}:{}: \"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as \
+                "line {}:{}: Syntax Error\n\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as \
                  an identifier by escaping it as '{word}' ",
                 token.at.line, token.at.column
             ),
         );
-        error.hint = Some(format!("Write `{}` in backticks.", word.to_ascii_uppercase()));
+        let in_backticks = || format!("Write `{}` in backticks.", word.to_ascii_uppercase());
+        error.hint = Some(self.unsupported_feature().unwrap_or_else(in_backticks));
         Err(error)
     }
 
@@ -246,7 +275,7 @@ impl<'a> Parser<'a> {
     /// Reads one more level of nesting.
     pub(super) fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.depth += 1;
-        if self.depth > MAX_DEPTH {
+        if self.depth > self.max_depth {
             return Err(self.too_large());
         }
         let value = read(self);
@@ -260,7 +289,7 @@ impl<'a> Parser<'a> {
         if self.height > MAX_EXPRESSION_HEIGHT { Err(self.too_large()) } else { Ok(()) }
     }
 
-    fn too_large(&self) -> Error {
+    pub(super) fn too_large(&self) -> Error {
         let message = "Error processing statement: Statement is too large to parse. This may be caused by having too \
                        many nested expressions in the statement.";
         self.error(self.peek().at, message.to_owned())
@@ -309,7 +338,14 @@ impl<'a> Parser<'a> {
         error
     }
 
+    fn unsupported_feature(&self) -> Option<String> {
+        unsupported::advice(&self.tokens[self.start..], self.cursor - self.start)
+    }
+
     fn hint(&self, token: Token<'_>, expected: &[&'static str]) -> Option<String> {
+        if let Some(advice) = self.unsupported_feature() {
+            return Some(advice);
+        }
         let keywords = || {
             let word = |name: &&&str| name.len() > 1 && name.bytes().all(|b| b.is_ascii_uppercase());
             expected.iter().filter(word).copied().filter(|name| !matches!(*name, "IDENTIFIER" | "STRING"))

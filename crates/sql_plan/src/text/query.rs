@@ -1,14 +1,14 @@
 //! Reads SELECT with its clauses.
 use super::{
-    Emit, Error, Expression, Join, JoinKind, Location, Query, Relation, SelectItem, Span, TimeUnit, Window,
-    WindowShape, Within, lexer::Kind, parser::Parser,
+    Error, Expression, Join, JoinKind, Location, Query, SelectItem, Span, TimeUnit, Window, WindowShape,
+    Within, lexer::Kind, parser::Parser,
 };
 
 type Result<T> = std::result::Result<T, Error>;
 
 impl Parser<'_> {
-    /// Reads a query. One that is kept running emits changes, even if it does not say so.
-    pub(super) fn query(&mut self, persistent: bool) -> Result<Query> {
+    /// Reads a SELECT up to its HAVING clause.
+    pub(super) fn select(&mut self) -> Result<Query> {
         let at = Location(self.peek().at);
         self.need("SELECT")?;
         let mut select = vec![self.select_item()?];
@@ -26,17 +26,7 @@ impl Parser<'_> {
         let group_by = if self.take_all(&["GROUP", "BY"]) { Some(self.keys()?) } else { None };
         let partition_by = if self.take_all(&["PARTITION", "BY"]) { Some(self.keys()?) } else { None };
         let having = if self.take("HAVING") { Some(self.expression()?) } else { None };
-        let emit = if self.take("EMIT") {
-            if self.take("FINAL") {
-                Some(Emit::Final)
-            } else {
-                self.need("CHANGES")?;
-                Some(Emit::Changes)
-            }
-        } else {
-            persistent.then_some(Emit::Changes)
-        };
-        let limit = self.limit()?;
+        let (emit, limit) = (None, None);
         Ok(Query { select, from, joins, window, filter, group_by, partition_by, having, emit, limit, at })
     }
 
@@ -64,24 +54,6 @@ impl Parser<'_> {
         }
         let alias = if self.take("AS") || Self::is_name(self.peek()) { Some(self.name()?) } else { None };
         Ok(SelectItem::Expression { value, alias, at })
-    }
-
-    fn relation(&mut self) -> Result<Relation> {
-        let at = Location(self.peek().at);
-        let name = self.name()?;
-        // These two words are names too, unless a clause begins with them. Who completes a statement means the clause.
-        let next = self.peek_at(1);
-        let emit =
-            self.peek().is("EMIT") && (next.is("CHANGES") || next.is("FINAL") || next.kind == Kind::End);
-        let clause = emit || (self.peek().is("PARTITION") && (next.is("BY") || next.kind == Kind::End));
-        let alias = if self.take("AS") || (!clause && Self::is_name(self.peek())) {
-            self.name()?
-        } else {
-            name.clone()
-        };
-        self.sources.push(name.clone());
-        self.sources.push(alias.clone());
-        Ok(Relation { name, alias, at })
     }
 
     fn join_kind(&mut self) -> Result<Option<JoinKind>> {

@@ -12,12 +12,13 @@ impl Parser<'_> {
     }
 
     fn any_statement(&mut self) -> Result<Statement> {
-        if self.at("SELECT") {
+        if self.at_query() {
             return self.query(false).map(Statement::Query);
         }
         match () {
             () if self.take("CREATE") => self.create(),
             () if self.take("INSERT") => self.insert(),
+            () if self.take("DELETE") => self.delete(),
             () if self.take("DROP") => self.drop_statement(),
             () if self.take("LIST") || self.take("SHOW") => self.listing(),
             () if self.take("DESCRIBE") => self.description(),
@@ -190,19 +191,38 @@ impl Parser<'_> {
     fn insert(&mut self) -> Result<Statement> {
         self.need("INTO")?;
         let target = self.name()?;
-        if self.at("SELECT") || self.at("WITH") {
-            let properties = self.with()?;
+        if self.at_query() || self.at("WITH") {
+            let properties = if self.at_query() { Vec::new() } else { self.with()? };
             return Ok(Statement::InsertInto { target, properties, query: self.query(true)? });
         }
-        self.insert_values(target, "VALUES").map(Statement::InsertValues)
+        let InsertValues { target, columns, values } = self.insert_values(target, "VALUES")?;
+        let mut rows = vec![values];
+        while self.take(",") {
+            rows.push(self.row()?);
+        }
+        Ok(Statement::InsertValues(InsertValues::of_rows(target, columns, rows)))
+    }
+
+    fn delete(&mut self) -> Result<Statement> {
+        self.need("FROM")?;
+        let target = self.name()?;
+        self.sources.push(target.clone());
+        if !self.take("WHERE") {
+            let hint = "DELETE needs a WHERE clause that names keys. To delete all rows, use DROP TABLE ... DELETE TOPIC.";
+            return Err(Error { hint: Some(hint.to_owned()), ..self.unexpected() });
+        }
+        Ok(Statement::InsertValues(InsertValues::deletion(target, self.expression()?)))
+    }
+
+    fn row(&mut self) -> Result<Vec<Expression>> {
+        self.need("(")?;
+        if self.take(")") { Ok(Vec::new()) } else { self.list(")", Self::value) }
     }
 
     fn insert_values(&mut self, target: String, keyword: &'static str) -> Result<InsertValues> {
         let columns = if self.take("(") { self.list(")", Self::name)? } else { Vec::new() };
         self.need(keyword)?;
-        self.need("(")?;
-        let values = if self.take(")") { Vec::new() } else { self.list(")", Self::value)? };
-        Ok(InsertValues { target, columns, values })
+        Ok(InsertValues { target, columns, values: self.row()? })
     }
 
     fn drop_statement(&mut self) -> Result<Statement> {

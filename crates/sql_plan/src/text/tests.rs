@@ -165,3 +165,18 @@ fn a_statement_has_a_limited_number_of_tokens() {
     assert!(error.message.ends_with("It has more than 100000 tokens."), "{error}");
     assert!(super::parse_expression(&condition(60_000)).is_ok(), "a stored plan has no limit");
 }
+
+#[test]
+fn new_syntax_is_printed_and_read_again() {
+    for text in [
+        "INSERT INTO t (a) VALUES (1), (2);",
+        "DELETE FROM t WHERE k IN (1, 2);",
+        "SELECT a, COUNT(DISTINCT b) FROM t ORDER BY a DESC, 2 NULLS FIRST LIMIT 3;",
+        "WITH w AS (SELECT a FROM s UNION ALL SELECT a FROM t) SELECT w.a FROM w JOIN w v ON w.a = v.a EMIT CHANGES;",
+        "(SELECT a FROM s LIMIT 1) UNION ALL SELECT a FROM t ORDER BY a;",
+        "INSERT INTO s WITH (query_id='a') WITH w AS (SELECT * FROM t) SELECT * FROM w;",
+    ] {
+        let statement = super::parse(text).unwrap().remove(0).statement;
+        assert_eq!(super::parse(&statement.to_string()).unwrap()[0].statement, statement, "{statement}");
+    }
+}

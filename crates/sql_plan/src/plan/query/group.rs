@@ -1,17 +1,18 @@
 //! GROUP BY: aggregates, their windows, and HAVING.
 use super::{
-    Key, KeyOrigin, Outcome, Result, Stage, column_of, filtered, is_aggregate, key_name, kind_of,
+    Key, KeyOrigin, Outcome, Result, Stage,
+    aggregate::{Grouping, aggregated},
+    check_bounds, check_distinct, column_of, filtered, is_aggregate, key_name, kind_of, own_bounds,
     project::{missing_key, projected},
 };
 use crate::{
-    analyse::{Aggregates, Names, SelectedColumn, check_grouping, check_where, unqualified},
-    catalogue::{Format, Schema, WINDOW_BOUNDS, WindowInfo, WindowKind},
-    functions::Functions,
-    plan::{
-        AggregateStep, GroupByKeyStep, GroupByStep, RefinementInfo, SelectExpression, SelectStep, Step,
-        StepProperties, SuppressStep,
+    analyse::{
+        Aggregates, Names, SelectedColumn, check_grouping, check_where, listed, unqualified, with_aliases,
     },
-    text::{ColumnRole, Emit, Error, Expression, Field, Query, SourceKind, SqlType, Window, WindowShape},
+    catalogue::{Format, Schema},
+    functions::Functions,
+    plan::{RefinementInfo, Step, StepProperties, SuppressStep},
+    text::{Call, ColumnRole, Emit, Error, Expression, JoinKind, Location, Query, SourceKind, SqlType},
 };
 
 pub(super) fn grouped(
@@ -19,31 +20,10 @@ pub(super) fn grouped(
     query: &Query,
     names: &Names,
     selected: Vec<SelectedColumn>,
-    (sink, wanted): (Option<&str>, Option<SourceKind>),
+    sink: Option<&str>,
     functions: &Functions,
 ) -> Result<Outcome> {
-    let group_by: Vec<Expression> = match &query.group_by {
-        Some(expressions) if expressions.is_empty() => {
-            return Err(Error::new("GROUP BY requires at least one expression"));
-        }
-        Some(expressions) => {
-            expressions.iter().map(|it| names.qualified(it, "GROUP BY", &[])).collect::<Result<_>>()?
-        }
-        None => Vec::new(),
-    };
-    for expression in &group_by {
-        let mut found = None;
-        expression.walk(&mut |part| {
-            if let (Expression::Call(call), true) = (part, is_aggregate(part, functions)) {
-                found.get_or_insert(call.name.clone());
-            }
-        });
-        if let Some(name) = found {
-            let message =
-                format!("GROUP BY does not support aggregate functions: {name} is an aggregate function.");
-            return Err(Error::new(message));
-        }
-    }
+    let group_by = groups(query, names, &selected, functions)?;
     // Unknown functions are told before anything about grouping.
     for column in &selected {
         let mut unknown = None;
@@ -56,60 +36,91 @@ pub(super) fn grouped(
         });
         unknown.map_or(Ok(()), Err)?;
     }
-    let mut aggregates = Aggregates::default();
+    let mut aggregates = Aggregates { star: star(query, names), calls: Vec::new(), kinds: Vec::new() };
     let mut rewritten = Vec::new();
     for column in &selected {
+        let mut checked = Ok(());
+        column.expression.walk(&mut |part| {
+            if checked.is_ok() && is_aggregate(part, functions) {
+                checked = check_bounds(part, query);
+            }
+        });
+        checked?;
         rewritten.push(aggregates.take_from(&column.expression, names, &stage.columns, functions)?);
     }
-    let uncovered: Vec<String> = selected
-        .iter()
-        .filter(|column| !check_grouping(&column.expression, &group_by, functions).is_empty())
-        .map(|column| names.shown(&column.expression))
-        .collect();
-    let advice = "Either add the column(s) to the GROUP BY or remove them from the";
-    if !uncovered.is_empty() {
-        let columns = uncovered.join(", ");
-        let message =
-            format!("Non-aggregate SELECT expression(s) not part of GROUP BY: {columns}\n{advice} SELECT.");
-        return Err(Error::new(message));
-    }
-    if group_by.is_empty() {
-        let calls: Vec<String> =
-            aggregates.calls.iter().map(|call| Expression::Call(call.clone()).to_string()).collect();
-        let kind = wanted.unwrap_or(SourceKind::Stream);
-        return Err(Error::new(format!(
-            "CREATE {kind} AS SELECT statement does not support aggregate function [{}] without a GROUP BY clause.",
-            calls.join(", ")
-        )));
-    }
-    let having = match &query.having {
-        Some(having) => {
-            let resolved = names.qualified(having, "HAVING", &[])?;
-            let missing = check_grouping(&resolved, &group_by, functions);
-            if !missing.is_empty() {
-                let columns: Vec<String> = missing.iter().map(|column| names.shown(column)).collect();
-                let message = format!(
-                    "Non-aggregate HAVING expression not part of GROUP BY: {}\n{advice} HAVING.",
-                    columns.join(", ")
-                );
-                return Err(Error::new(message));
-            }
-            Some((aggregates.take_from(&resolved, names, &stage.columns, functions)?, names.shown(&resolved)))
+    let having = query.having.as_ref().map(|having| {
+        let having = with_aliases(having, &selected, &group_by, names, functions);
+        let resolved = names.qualified(&having, "HAVING", &own_bounds(query))?;
+        check_bounds(&resolved, query).map(|()| resolved)
+    });
+    let resolved_having = having.transpose()?;
+    let having = match &resolved_having {
+        Some(resolved) => {
+            Some((aggregates.take_from(resolved, names, &stage.columns, functions)?, names.shown(resolved)))
         }
         None => None,
     };
+    if aggregates.calls.is_empty() {
+        let message = "GROUP BY requires aggregate functions in either the SELECT or HAVING clause.";
+        return Err(
+            Error::new(message).hint(Some("For the distinct values, add HAVING COUNT(*) > 0.".to_owned()))
+        );
+    }
+    check_covered(&selected, resolved_having.as_ref(), &group_by, names, functions)?;
+    if group_by.is_empty() {
+        let calls: Vec<String> =
+            aggregates.calls.iter().map(|call| Expression::Call(call.clone()).to_string()).collect();
+        return Err(Error::new(format!(
+            "CREATE TABLE AS SELECT statement does not support aggregate function [{}] without a GROUP BY clause.",
+            calls.join(", ")
+        ))
+        .hint(Some("For one row, select a constant and GROUP BY it.".to_owned())));
+    }
+    if stage.kind == SourceKind::Table && query.window.is_some() {
+        return Err(Error::new("Windowing not supported for table aggregations."));
+    }
+    if stage.kind == SourceKind::Table && stage.window.is_some() {
+        let hint =
+            "Store it with CREATE TABLE ... AS SELECT, and read its topic with CREATE STREAM.".to_owned();
+        return Err(
+            Error::new("The result of a windowed subquery cannot be aggregated again.").hint(Some(hint))
+        );
+    }
     check_aggregates(&aggregates, &stage)?;
 
     let mut keys: Vec<(Expression, String)> = Vec::new();
     let mut key_schema = Schema::default();
+    let mut key_expressions = Vec::new();
     for expression in &group_by {
-        let internal = names.internal(expression);
+        let mut internal = names.internal(expression);
+        if key_schema.column(&key_name(&internal, keys.len())).is_some() {
+            // Two fields have the same name, and a key column is named after its field.
+            internal = Expression::Call(Call {
+                name: "AS_VALUE".to_owned(),
+                arguments: vec![internal],
+                at: Location::default(),
+            });
+        }
         let name = key_name(&internal, keys.len());
         let kind = kind_of(&internal, &stage.columns, functions)?;
         key_schema.push(&name, kind, ColumnRole::Key);
         keys.push((expression.clone(), name));
+        key_expressions.push(internal);
     }
-    let stage = aggregated(stage, &group_by, &key_schema, &aggregates, query.window.as_ref(), names);
+    let filter = query.filter.as_ref().map(|filter| names.qualified(filter, "WHERE", &[])).transpose()?;
+    let clauses = selected
+        .iter()
+        .map(|column| &column.expression)
+        .chain(&filter)
+        .chain(&group_by)
+        .chain(&resolved_having);
+    let grouping = Grouping {
+        is_keyed: is_keyed(&stage, query, &group_by, names),
+        columns: read_columns(clauses, &aggregates.star, names, functions),
+        expressions: key_expressions,
+        schema: key_schema,
+    };
+    let stage = aggregated(stage, grouping, &aggregates, query.window.as_ref(), names);
     let stage = match having {
         Some((condition, shown)) => {
             let internal = names.internal(&grouped_columns(&condition, &keys));
@@ -153,6 +164,115 @@ pub(super) fn grouped(
     Ok(outcome)
 }
 
+/// Resolves the expressions of GROUP BY.
+fn groups(
+    query: &Query,
+    names: &Names,
+    selected: &[SelectedColumn],
+    functions: &Functions,
+) -> Result<Vec<Expression>> {
+    let Some(expressions) = &query.group_by else { return Ok(Vec::new()) };
+    if expressions.is_empty() {
+        return Err(Error::new("GROUP BY requires at least one expression"));
+    }
+    check_distinct(expressions, "GROUP BY")?;
+    let resolve = |expression: &Expression| {
+        let is_alias = selected.iter().any(|it| it.named && Expression::column(&it.name) == *expression);
+        let resolved = names.qualified(expression, "GROUP BY", &own_bounds(query)).map_err(|error| {
+            let hint =
+                is_alias.then(|| "An alias in GROUP BY is not supported. Repeat its expression.".to_owned());
+            Error { hint: hint.or(error.hint), ..error }
+        })?;
+        check_bounds(&resolved, query)?;
+        let mut found = None;
+        resolved.walk(&mut |part| {
+            if let (Expression::Call(call), true) = (part, is_aggregate(part, functions)) {
+                found.get_or_insert(call.name.clone());
+            }
+        });
+        found.map_or(Ok(resolved), |name| {
+            Err(Error::new(format!(
+                "GROUP BY does not support aggregate functions: {name} is an aggregate function."
+            )))
+        })
+    };
+    expressions.iter().map(resolve).collect()
+}
+
+/// Returns what `COUNT(*)` counts. ksqlDB takes the time of the first source, which is NULL in some rows of outer joins.
+fn star(query: &Query, names: &Names) -> Expression {
+    let can_be_absent = query.joins.iter().any(|join| matches!(join.kind, JoinKind::Right | JoinKind::Full));
+    let first = &names.sources[0];
+    if can_be_absent || first.subquery.is_some() {
+        Expression::Integer(1)
+    } else {
+        column_of(first, "ROWTIME")
+    }
+}
+
+/// Checks that SELECT and HAVING read only what is grouped by or aggregated.
+fn check_covered(
+    selected: &[SelectedColumn],
+    having: Option<&Expression>,
+    group_by: &[Expression],
+    names: &Names,
+    functions: &Functions,
+) -> Result<()> {
+    let missing = |expression: &Expression| check_grouping(expression, group_by, functions);
+    let uncovered = selected.iter().filter(|column| !missing(&column.expression).is_empty());
+    let uncovered: Vec<String> = uncovered.map(|column| names.shown(&column.expression)).collect();
+    if !uncovered.is_empty() {
+        return Err(Error::new(format!(
+            "Non-aggregate SELECT expression(s) not part of GROUP BY: {}\nEither add the column(s) to the GROUP BY or remove \
+             them from the SELECT.",
+            uncovered.join(", ")
+        )));
+    }
+    let uncovered: Vec<String> =
+        having.into_iter().flat_map(missing).map(|column| names.shown(&column)).collect();
+    if !uncovered.is_empty() {
+        return Err(Error::new(format!(
+            "Non-aggregate HAVING expression not part of GROUP BY: {}\nConsider switching the HAVING clause to a WHERE clause \
+             before the GROUP BY.",
+            uncovered.join(", ")
+        )));
+    }
+    Ok(())
+}
+
+/// Whether the rows already have the key that they are grouped by.
+fn is_keyed(stage: &Stage, query: &Query, group_by: &[Expression], names: &Names) -> bool {
+    let first = &names.sources[0];
+    let key = first.source.schema.key().map(|column| column_of(first, &column.name));
+    stage.window.is_none()
+        && !names.joined()
+        && query.partition_by.is_none()
+        && key.eq(group_by.iter().cloned())
+}
+
+/// Returns the columns of the sources that these expressions read, each once.
+fn read_columns<'a>(
+    expressions: impl Iterator<Item = &'a Expression>,
+    star: &Expression,
+    names: &Names,
+    functions: &Functions,
+) -> Vec<Expression> {
+    let mut columns = Vec::new();
+    for expression in expressions {
+        expression.walk(&mut |part| {
+            let is_star = matches!(part, Expression::Call(call) if call.arguments.is_empty())
+                && is_aggregate(part, functions);
+            let part = if is_star { star } else { part };
+            if matches!(part, Expression::Column { source: Some(_), .. })
+                && !columns.contains(&names.internal(part))
+            {
+                columns.push(names.internal(part));
+            }
+        });
+    }
+    columns
+}
+
 /// Like [`projected`], but key expressions are columns by now.
 fn projected_group(
     stage: Stage,
@@ -193,15 +313,11 @@ fn grouped_columns(expression: &Expression, keys: &[(Expression, String)]) -> Ex
 fn check_aggregates(aggregates: &Aggregates, stage: &Stage) -> Result<()> {
     if stage.kind == SourceKind::Table {
         let pairs = aggregates.calls.iter().zip(&aggregates.kinds);
-        let mut fixed: Vec<&str> =
-            pairs.filter(|(_, kind)| !kind.can_undo()).map(|(call, _)| call.name.as_str()).collect();
+        let mut fixed: Vec<String> =
+            pairs.filter(|(_, kind)| !kind.can_undo()).map(|(call, _)| call.name.clone()).collect();
         fixed.dedup();
-        if let Some((last, rest)) = fixed.split_last() {
-            let (names, plural) = if rest.is_empty() {
-                ((*last).to_owned(), "")
-            } else {
-                (format!("{} and {last}", rest.join(", ")), "s")
-            };
+        if !fixed.is_empty() {
+            let (names, plural) = (listed(&fixed, "and"), if fixed.len() > 1 { "s" } else { "" });
             return Err(Error::new(format!(
                 "The aggregation function{plural} {names} cannot be applied to a table source, only to a stream source."
             )));
@@ -217,126 +333,4 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage) -> Result<()> {
         ));
     }
     Ok(())
-}
-
-/// Groups rows and aggregates them: four steps.
-fn aggregated(
-    stage: Stage,
-    group_by: &[Expression],
-    key_schema: &Schema,
-    aggregates: &Aggregates,
-    window: Option<&Window>,
-    names: &Names,
-) -> Stage {
-    // The columns that the functions and keys read, each once; expressions get a name of their own.
-    let mut required: Vec<SelectExpression> = Vec::new();
-    let mut require = |expression: &Expression| {
-        if let Some(known) = required.iter().find(|known| known.expression == *expression) {
-            return Expression::column(&known.name);
-        }
-        let name = match expression {
-            Expression::Column { name, .. } => name.clone(),
-            _ => format!("KSQL_INTERNAL_COL_{}", required.len()),
-        };
-        required.push(SelectExpression { expression: expression.clone(), name: name.clone() });
-        Expression::column(name)
-    };
-    let group_by_expressions: Vec<Expression> = group_by.iter().map(|it| names.internal(it)).collect();
-    for expression in &group_by_expressions {
-        expression.walk(&mut |part| {
-            if matches!(part, Expression::Column { .. }) {
-                require(part);
-            }
-        });
-    }
-    let mut functions = Vec::new();
-    for call in &aggregates.calls {
-        let mut call = call.clone();
-        let is_column =
-            |argument: &Expression| argument.any(&|part| matches!(part, Expression::Column { .. }));
-        for (index, argument) in call.arguments.iter_mut().enumerate() {
-            if index == 0 || is_column(argument) {
-                *argument = require(argument);
-            }
-        }
-        functions.push(Expression::Call(call));
-    }
-    let formats = stage.formats();
-    let windowed = window.is_some();
-    let already_keyed = stage.window.is_none()
-        && !names.joined()
-        && names.sources[0].source.schema.key().count() == group_by.len()
-        && group_by
-            .iter()
-            .zip(names.sources[0].source.schema.key())
-            .all(|(expression, column)| *expression == column_of(&names.sources[0], &column.name));
-    let non_aggregate_columns: Vec<String> = required.iter().map(|column| column.name.clone()).collect();
-    let prepare = SelectStep {
-        properties: StepProperties::new("Aggregate/Prepare"),
-        source: Box::new(stage.step),
-        key_column_names: Vec::new(),
-        select_expressions: required,
-    };
-    let group = StepProperties::new("Aggregate/GroupBy");
-    let (stream, table) = (stage.kind == SourceKind::Stream, stage.kind == SourceKind::Table);
-    let grouped = if stream && already_keyed {
-        Step::StreamGroupByKey(GroupByKeyStep {
-            properties: group,
-            source: Box::new(Step::StreamSelect(prepare)),
-            internal_formats: formats.clone(),
-        })
-    } else {
-        let source = Box::new(if table { Step::TableSelect(prepare) } else { Step::StreamSelect(prepare) });
-        let step = GroupByStep {
-            properties: group,
-            source,
-            internal_formats: formats.clone(),
-            group_by_expressions,
-        };
-        if table { Step::TableGroupBy(step) } else { Step::StreamGroupBy(step) }
-    };
-    let step = AggregateStep {
-        properties: StepProperties::new("Aggregate/Aggregate"),
-        source: Box::new(grouped),
-        internal_formats: formats,
-        non_aggregate_columns,
-        aggregation_functions: functions,
-        window_expression: window.map(|window| format!(" {window}")),
-    };
-    let step = match (table, windowed) {
-        (true, _) => Step::TableAggregate(step),
-        (false, true) => Step::StreamWindowedAggregate(step),
-        (false, false) => Step::StreamAggregate(step),
-    };
-    let mut columns: Vec<Field> = key_schema
-        .key()
-        .map(|column| Field { name: column.name.clone(), kind: column.kind.clone() })
-        .collect();
-    columns.extend(aggregates.kinds.iter().enumerate().map(|(index, kind)| Field {
-        name: format!("KSQL_AGG_VARIABLE_{index}"),
-        kind: kind.result.clone(),
-    }));
-    if windowed {
-        columns.extend(
-            WINDOW_BOUNDS.iter().map(|(name, kind)| Field { name: (*name).to_owned(), kind: kind.clone() }),
-        );
-    }
-    Stage {
-        step,
-        columns,
-        kind: SourceKind::Table,
-        // Groups without a window are a plain table, also where their source has windows.
-        window: window.map(window_info),
-        ..stage
-    }
-}
-
-/// What a window adds to keys.
-pub fn window_info(window: &Window) -> WindowInfo {
-    let (kind, size) = match window.shape {
-        WindowShape::Tumbling { size } => (WindowKind::Tumbling, Some(size)),
-        WindowShape::Hopping { size, .. } => (WindowKind::Hopping, Some(size)),
-        WindowShape::Session { .. } => (WindowKind::Session, None),
-    };
-    WindowInfo { kind, size: size.map(|size| size.milliseconds() as f64 / 1000.0) }
 }

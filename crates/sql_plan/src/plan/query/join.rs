@@ -1,77 +1,107 @@
 //! JOIN: which kind it is, what it is joined by, and what the key of its result is.
-use super::{Key, KeyOrigin, Result, Stage, column_of, key_name, kind_of, source_stage};
+//!
+//! A join on several columns is a join on one STRUCT of them. Both sides get that key first, and the result gets the
+//! columns back as its key.
+mod rules;
+
+use super::{
+    Key, KeyOrigin, Result, Stage, column_of, filtered, key_name, kind_of,
+    project::{selecting, unchanged},
+    source_stage,
+};
 use crate::{
-    analyse::{Alias, Criteria, Names, criteria},
-    catalogue::{WindowInfo, WindowKind},
+    analyse::{Alias, Criteria, NameGenerator, Names, criteria},
+    catalogue::{Format, FormatInfo},
     functions::Functions,
     plan::{
         ForeignKeyJoinStep, JoinType, Seconds, SelectExpression, SelectKeyStep, SelectStep, Step,
         StepProperties, StreamStreamJoinStep, TableJoinStep,
     },
-    text::{Error, Expression, Field, Join, JoinKind, Query, SourceKind},
+    text::{Branch, Comparison, Expression, Field, Join, JoinKind, Location, Query, SourceKind},
 };
+use rules::{Matching, matching};
 
-/// The key column of a join whose criteria match no column of a source: `ROWKEY`, or with the first number that is free.
-fn synthetic(names: &Names) -> String {
-    let taken = |name: &String| names.sources.iter().any(|alias| alias.source.schema.column(name).is_some());
-    let numbered = (1..).map(|number| format!("ROWKEY_{number}"));
-    std::iter::once("ROWKEY".to_owned()).chain(numbered).find(|name| !taken(name)).unwrap_or_default()
+/// One side of a join.
+struct Side {
+    stage: Stage,
+    key: Vec<KeyColumn>,
+}
+
+#[derive(Clone)]
+struct KeyColumn {
+    /// Its name inside the query.
+    name: String,
+    /// The expressions that have its value.
+    equal: Vec<Expression>,
+}
+
+impl Side {
+    fn of(alias: &Alias, names: &Names, side: &str) -> Self {
+        let column = |name: &str| KeyColumn {
+            name: names.internal_name(&alias.name, name),
+            equal: vec![column_of(alias, name)],
+        };
+        Self {
+            stage: prefixed(alias, names, side),
+            key: alias.source.schema.key().map(|key| column(&key.name)).collect(),
+        }
+    }
+
+    /// Returns the key column that each expression is, if they are the whole key.
+    fn key_of<'a>(&self, expressions: impl Iterator<Item = &'a Expression>) -> Option<Vec<&KeyColumn>> {
+        let find = |expression| self.key.iter().find(|column| column.equal.contains(expression));
+        let found: Vec<&KeyColumn> = expressions.map(find).collect::<Option<_>>()?;
+        let is_found = |column: &KeyColumn| found.iter().any(|it| it.name == column.name);
+        (found.len() == self.key.len() && self.key.iter().all(is_found)).then_some(found)
+    }
+}
+
+/// One JOIN clause with what its planning needs.
+struct Clause<'a> {
+    join: &'a Join,
+    /// The position among the joins of the query.
+    index: usize,
+    /// The name of its step.
+    context: String,
+    names: &'a Names,
+    functions: &'a Functions,
 }
 
 pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Result<(Stage, Key)> {
-    let mut left = prefixed(&names.sources[0], names, "Left");
-    let mut viable: Vec<Expression> = names.sources[0]
-        .source
-        .schema
-        .key()
-        .map(|column| column_of(&names.sources[0], &column.name))
-        .collect();
-    let mut origin = KeyOrigin::Join;
-    let mut columns: Vec<Vec<Expression>> = Vec::new();
     let mut conditions = Vec::new();
     for (index, join) in query.joins.iter().enumerate() {
         let known = Names { sources: names.sources[..=index + 1].to_vec(), ..names.clone() };
         conditions.push(criteria(&join.on, &names.sources[index + 1].name, &known)?);
     }
+    let (mut left, mut origin) = (Side::of(&names.sources[0], names, "Left"), KeyOrigin::Join);
     for (index, (join, criteria)) in query.joins.iter().zip(conditions).enumerate() {
-        let alias = &names.sources[index + 1];
-        let right = prefixed(alias, names, "Right");
         let context = "L_".repeat(query.joins.len() - 1 - index) + "Join";
-        let both: Vec<Field> = left.columns.iter().chain(&right.columns).cloned().collect();
-        let is_keyed =
-            if index == 0 { names.is_key(&criteria.left) } else { viable.contains(&criteria.left) };
-        let foreign;
-        (left, foreign) =
-            join_stages(left, right, join, &criteria, &context, (names, index, is_keyed), &both, functions)?;
-        left.columns = both;
-        if foreign {
-            origin = KeyOrigin::ForeignKey;
-            columns = names.sources[0]
-                .source
-                .schema
-                .key()
-                .map(|it| vec![column_of(&names.sources[0], &it.name)])
-                .collect();
-            continue;
-        }
-        let is_column = |side: &Expression| matches!(side, Expression::Column { .. });
-        viable = match (join.kind, is_column(&criteria.left), is_column(&criteria.right)) {
-            (JoinKind::Full, ..) | (_, false, false) => {
-                let kind = kind_of(&names.internal(&criteria.left), &left.columns, functions)?;
-                left.columns.push(Field { name: synthetic(names), kind });
-                vec![Expression::column(synthetic(names))]
-            }
-            (_, true, false) => vec![criteria.left.clone()],
-            (_, false, true) => vec![criteria.right.clone()],
-            (_, true, true) if index > 0 && viable.contains(&criteria.left) => {
-                viable.into_iter().chain([criteria.right.clone()]).collect()
-            }
-            (_, true, true) => vec![criteria.left.clone(), criteria.right.clone()],
-        };
-        origin = KeyOrigin::Join;
-        columns = vec![viable.clone()];
+        let clause = Clause { join, index, context, names, functions };
+        let right = Side::of(&names.sources[index + 1], names, "Right");
+        let matching = matching(&clause, &left, &right, criteria)?;
+        origin = if matching.is_foreign { KeyOrigin::ForeignKey } else { KeyOrigin::Join };
+        left = clause.plan(left, right, &matching)?;
     }
-    Ok((left, Key { origin, columns }))
+    // A query around this one takes a selected key column for the key, so there it must never be NULL in place of it.
+    let is_viable = |expression: &Expression| match expression {
+        Expression::Column { source: Some(source), .. } => {
+            names.depth == 0 || !can_be_absent(source, query, names)
+        }
+        other => matches!(other, Expression::Column { .. }),
+    };
+    let columns = left.key.into_iter().map(|column| column.equal.into_iter().filter(is_viable).collect());
+    Ok((left.stage, Key { origin, columns: columns.collect() }))
+}
+
+/// Whether an outer join fills the columns of a source with NULL.
+fn can_be_absent(source: &str, query: &Query, names: &Names) -> bool {
+    let position = names.sources.iter().position(|alias| alias.name == source).unwrap_or_default();
+    query.joins.iter().enumerate().any(|(index, join)| match join.kind {
+        JoinKind::Inner => false,
+        JoinKind::Left => position == index + 1,
+        JoinKind::Right => position <= index,
+        JoinKind::Full => position <= index + 1,
+    })
 }
 
 /// A source of a join, with the alias before the name of each column.
@@ -104,193 +134,222 @@ fn prefixed(alias: &Alias, names: &Names, side: &str) -> Stage {
     Stage { step, columns, ..stage }
 }
 
-/// Joins two stages. Also tells whether it is a join by foreign key.
-#[expect(clippy::too_many_arguments, reason = "the rules of a join look at everything about both sides")]
-fn join_stages(
-    left: Stage,
-    right: Stage,
-    join: &Join,
-    criteria: &Criteria,
-    context: &str,
-    (names, index, left_is_keyed): (&Names, usize, bool),
-    columns: &[Field],
-    functions: &Functions,
-) -> Result<(Stage, bool)> {
-    let (left_alias, right_alias) = (&names.sources[0], &names.sources[index + 1]);
-    let (left_key, right_key) = (names.internal(&criteria.left), names.internal(&criteria.right));
-    let shown = &criteria.shown;
-    let right_is_primary = right_alias.source.schema.key().count() == 1 && names.is_key(&criteria.right);
-    if left.kind == SourceKind::Table && right.kind == SourceKind::Stream {
-        let kind = match join.kind {
-            JoinKind::Inner => "[INNER]",
-            JoinKind::Left => "LEFT [OUTER]",
-            JoinKind::Right => "RIGHT [OUTER]",
-            JoinKind::Full => "[FULL] OUTER",
+impl Clause<'_> {
+    fn plan(&self, left: Side, right: Side, matching: &Matching) -> Result<Side> {
+        let Matching { keys, others, is_foreign } = matching;
+        let right_columns = right.stage.columns.clone();
+        let mut columns: Vec<Field> = left.stage.columns.iter().chain(&right_columns).cloned().collect();
+        let synthetic = NameGenerator::new(self.names).next("ROWKEY");
+        let equal: Vec<Vec<Expression>> = keys.iter().map(|criteria| self.equal(&left, criteria)).collect();
+        let is_column =
+            |expression: &&Expression| matches!(expression, Expression::Column { source: Some(_), .. });
+        let has_columns = equal.iter().all(|equal| equal.iter().any(|it| is_column(&it)));
+        let key_name = match equal.as_slice() {
+            [only] => only.iter().find(is_column).map(|column| key_name(&self.names.internal(column), 0)),
+            _ => None,
         };
-        return Err(Error::new(format!(
-            "Invalid join order: table-stream joins are not supported; only stream-table joins. Got {} {kind} JOIN {}.",
-            left_alias.name, right_alias.name
-        )));
+        let key_name = key_name.unwrap_or_else(|| synthetic.clone());
+        let left_value = self.key_value(keys, |criteria| &criteria.left);
+        let kind = kind_of(&left_value, &columns, self.functions)?;
+        if crate::catalogue::has_map(&kind) {
+            return Err(crate::catalogue::map_key(&key_name, &kind));
+        }
+        let old_key = left.key.clone();
+        let left =
+            if *is_foreign { left.stage } else { self.keyed(left, keys, "Left", |criteria| &criteria.left) };
+        let right = self.keyed(right, keys, "Right", |criteria| &criteria.right);
+        let step = self.step(&left, right, matching, key_name.clone());
+        if !is_foreign && key_name == synthetic {
+            columns.retain(|column| column.name != synthetic);
+            columns.push(Field { name: synthetic.clone(), kind });
+        }
+        let stage = Stage { step, columns, ..left };
+        let mut result = match equal.as_slice() {
+            _ if *is_foreign => Side { stage, key: old_key },
+            [only] if has_columns => {
+                Side { stage, key: vec![KeyColumn { name: key_name, equal: only.clone() }] }
+            }
+            _ if has_columns => self.with_key_columns(stage, keys, equal, &synthetic),
+            _ => {
+                let own = if keys.len() == 1 { equal.concat() } else { Vec::new() };
+                let equal = std::iter::once(Expression::column(&synthetic)).chain(own).collect();
+                Side { stage, key: vec![KeyColumn { name: synthetic, equal }] }
+            }
+        };
+        if keys.len() > 1
+            && !is_foreign
+            && matches!(result.stage.key_format.format, Format::Kafka | Format::None)
+        {
+            result.stage.key_format = FormatInfo::plain(Format::Json);
+        }
+        Ok(Side { stage: self.matched(result.stage, others, &right_columns), ..result })
     }
-    if right.kind == SourceKind::Table && !right_is_primary {
-        return Err(Error::new(if left.kind == SourceKind::Stream {
-            format!(
-                "Invalid join condition: stream-table joins require to join on the table's primary key. Got {shown}."
-            )
-        } else {
-            format!(
-                "Invalid join condition: table-table joins require to join on the primary key of the right input table. Got \
-                 {shown}."
-            )
-        }));
+
+    /// Returns the expressions that have the value of one column of the result's key.
+    fn equal(&self, left: &Side, criteria: &Criteria) -> Vec<Expression> {
+        if self.join.kind == JoinKind::Full {
+            return Vec::new();
+        }
+        let known = left.key.iter().find(|column| column.equal.contains(&criteria.left));
+        let mut equal = known.map_or_else(|| vec![criteria.left.clone()], |column| column.equal.clone());
+        equal.retain(|expression| !matches!(expression, Expression::Column { source: None, .. }));
+        equal.push(criteria.right.clone());
+        equal
     }
-    let (left_kind, right_kind) =
-        (kind_of(&left_key, columns, functions)?, kind_of(&right_key, columns, functions)?);
-    if left_kind != right_kind {
-        return Err(Error::new(format!(
-            "Invalid join condition: types don't match. Got {}{{{left_kind}}} = {}{{{right_kind}}}.",
-            criteria.left, criteria.right
-        )));
+
+    /// Returns what one side's rows are joined by. It is NULL if a part is, because NULL equals nothing.
+    fn key_value(&self, keys: &[Criteria], side: fn(&Criteria) -> &Expression) -> Expression {
+        let mut parts: Vec<Expression> =
+            keys.iter().map(|criteria| self.names.internal(side(criteria))).collect();
+        if parts.len() == 1 {
+            return parts.remove(0);
+        }
+        let present =
+            parts.iter().map(|part| Expression::IsNull { value: Box::new(part.clone()), not: true });
+        when(all(present.collect()), Expression::Struct(field_names(keys).into_iter().zip(parts).collect()))
     }
-    check_windows(&left, &right, names, criteria)?;
-    let join_type = match join.kind {
-        JoinKind::Inner => JoinType::Inner,
-        JoinKind::Left => JoinType::Left,
-        JoinKind::Right => JoinType::Right,
-        JoinKind::Full => JoinType::Outer,
-    };
-    let key_col_name = match (&criteria.left, &criteria.right, join.kind) {
-        (_, _, JoinKind::Full) => synthetic(names),
-        (Expression::Column { .. }, ..) => key_name(&left_key, 0),
-        (_, Expression::Column { .. }, _) => key_name(&right_key, 0),
-        _ => synthetic(names),
-    };
-    if crate::catalogue::has_map(&left_kind) {
-        return Err(crate::catalogue::map_key(&key_col_name, &left_kind));
+
+    /// Gives a side the key that it is joined by.
+    fn keyed(&self, side: Side, keys: &[Criteria], name: &str, of: fn(&Criteria) -> &Expression) -> Stage {
+        let key = match side.key_of(keys.iter().map(of)) {
+            Some(_) if keys.len() == 1 => return side.stage,
+            Some(columns) if side.stage.kind == SourceKind::Table => {
+                let parts = columns.iter().map(|column| Expression::column(&column.name));
+                Expression::Struct(field_names(keys).into_iter().zip(parts).collect())
+            }
+            _ => self.key_value(keys, of),
+        };
+        let prefix = if keys.len() == 1 { "" } else { self.context.trim_end_matches("Join") };
+        with_key(side.stage, &format!("{prefix}{name}SourceKeyed"), vec![key])
     }
-    let properties = StepProperties::new(context);
-    let (left_formats, right_formats) = (left.formats(), right.formats());
-    let kind = left.kind;
-    let common = Stage { step: left.step.clone(), columns: Vec::new(), ..left };
-    match (kind, right.kind) {
-        (SourceKind::Stream, SourceKind::Stream) => {
-            let Some(within) = &join.within else {
-                return Err(Error::new(
-                    "Stream-Stream joins must have a WITHIN clause specified. None was provided.",
-                ));
-            };
+
+    /// Splits the STRUCT that is the key of a join into key columns.
+    fn with_key_columns(
+        &self,
+        stage: Stage,
+        keys: &[Criteria],
+        equal: Vec<Vec<Expression>>,
+        whole: &str,
+    ) -> Side {
+        let part = |(criteria, name): (&Criteria, String)| match (stage.kind, self.join.kind) {
+            (SourceKind::Table, _) => {
+                Expression::Field { base: Box::new(Expression::column(whole)), name, at: Location::default() }
+            }
+            (SourceKind::Stream, JoinKind::Right) => self.names.internal(&criteria.right),
+            (SourceKind::Stream, _) => self.names.internal(&criteria.left),
+        };
+        let parts: Vec<Expression> = keys.iter().zip(field_names(keys)).map(part).collect();
+        let column = |(index, equal)| KeyColumn { name: key_name(&parts[index], index), equal };
+        let key = equal.into_iter().enumerate().map(column).collect();
+        Side { stage: with_key(stage, &format!("{}/KeyColumns", self.context), parts), key }
+    }
+
+    fn step(&self, left: &Stage, right: Stage, matching: &Matching, key_col_name: String) -> Step {
+        let properties = StepProperties::new(&self.context);
+        let join_type = match self.join.kind {
+            JoinKind::Inner => JoinType::Inner,
+            JoinKind::Left => JoinType::Left,
+            JoinKind::Right => JoinType::Right,
+            JoinKind::Full => JoinType::Outer,
+        };
+        let formats =
+            |stage: &Stage| if matching.keys.len() > 1 { stage.json_formats() } else { stage.formats() };
+        let right_internal_formats = formats(&right);
+        let (left_source, right_source) = (Box::new(left.step.clone()), Box::new(right.step));
+        if let Some(within) = &self.join.within {
             let span = |milliseconds| Seconds { milliseconds };
-            let step = Step::StreamStreamJoin(StreamStreamJoinStep {
+            return Step::StreamStreamJoin(StreamStreamJoinStep {
                 properties,
                 join_type,
                 key_col_name,
-                left_internal_formats: left_formats,
-                right_internal_formats: right_formats,
-                left_source: Box::new(keyed(common.step.clone(), left_key, left_is_keyed, "Left")),
-                right_source: Box::new(keyed(right.step, right_key, names.is_key(&criteria.right), "Right")),
+                left_internal_formats: formats(left),
+                right_internal_formats,
+                left_source,
+                right_source,
                 before_millis: span(within.before.milliseconds()),
                 after_millis: span(within.after.milliseconds()),
                 grace_millis: within.grace.map(|grace| span(grace.milliseconds())),
             });
-            Ok((Stage { step, ..common }, false))
         }
-        (_, SourceKind::Table) if join.within.is_some() => {
-            let kind = if kind == SourceKind::Stream { "Stream" } else { "Table" };
-            Err(Error::new(format!(
-                "A window definition was provided for a {kind}-Table join. These joins are not windowed. Please drop the \
-                 window definition (i.e. the WITHIN clause) and try to execute your {kind}-Table join again."
-            )))
-        }
-        (SourceKind::Stream, _) => {
-            if matches!(join.kind, JoinKind::Full | JoinKind::Right) {
-                let kind = if join.kind == JoinKind::Full { "Full" } else { "Right" };
-                return Err(Error::new(format!(
-                    "{kind} outer joins between streams and tables are not supported."
-                )));
-            }
-            let step = Step::StreamTableJoin(TableJoinStep {
+        if matching.is_foreign {
+            let foreign_key = self.key_value(&matching.keys, |criteria| &criteria.left);
+            return Step::ForeignKeyJoin(ForeignKeyJoinStep {
                 properties,
                 join_type,
-                key_col_name,
-                internal_formats: Some(left_formats),
-                left_source: Box::new(keyed(common.step.clone(), left_key, left_is_keyed, "Left")),
-                right_source: Box::new(right.step),
+                left_join_column_name: matches!(foreign_key, Expression::Column { .. })
+                    .then(|| key_name(&foreign_key, 0)),
+                left_join_expression: Some(foreign_key),
+                formats: left.formats(),
+                left_source,
+                right_source,
             });
-            Ok((Stage { step, ..common }, false))
         }
-        (SourceKind::Table, _) => {
-            let left_is_primary = left_alias.source.schema.key().count() == 1 && names.is_key(&criteria.left);
-            if left_is_primary || index > 0 {
-                let step = Step::TableTableJoin(TableJoinStep {
-                    properties,
-                    join_type,
-                    key_col_name,
-                    internal_formats: None,
-                    left_source: Box::new(common.step.clone()),
-                    right_source: Box::new(right.step),
-                });
-                return Ok((Stage { step, ..common }, false));
-            }
-            if matches!(join.kind, JoinKind::Full | JoinKind::Right) {
-                let message = format!("{} JOIN on a foreign key is not supported", join.kind);
-                return Err(Error::new(message));
-            }
-            let step = Step::ForeignKeyJoin(ForeignKeyJoinStep {
-                properties,
-                join_type,
-                left_join_column_name: matches!(criteria.left, Expression::Column { .. })
-                    .then_some(key_col_name),
-                left_join_expression: Some(left_key),
-                formats: left_formats,
-                left_source: Box::new(common.step.clone()),
-                right_source: Box::new(right.step),
-            });
-            Ok((Stage { step, ..common }, true))
+        let internal_formats = (left.kind == SourceKind::Stream).then(|| formats(left));
+        let step = TableJoinStep {
+            properties,
+            join_type,
+            key_col_name,
+            internal_formats,
+            left_source,
+            right_source,
+        };
+        if left.kind == SourceKind::Stream { Step::StreamTableJoin(step) } else { Step::TableTableJoin(step) }
+    }
+
+    /// Applies the equalities that are not about the key of a table. A row has at most one partner by then.
+    fn matched(&self, stage: Stage, others: &[Criteria], right_columns: &[Field]) -> Stage {
+        if others.is_empty() {
+            return stage;
         }
+        let equality = |criteria: &Criteria| Expression::Comparison {
+            operator: Comparison::Equal,
+            left: Box::new(self.names.internal(&criteria.left)),
+            right: Box::new(self.names.internal(&criteria.right)),
+            at: Location::default(),
+        };
+        let (condition, context) =
+            (all(others.iter().map(equality).collect()), format!("{}/Match", self.context));
+        if self.join.kind == JoinKind::Inner {
+            return filtered(stage, &context, condition);
+        }
+        let mut selected = unchanged(&stage.columns);
+        for column in selected.iter_mut().filter(|it| right_columns.iter().any(|right| right.name == it.name))
+        {
+            column.expression = when(condition.clone(), column.expression.clone());
+        }
+        selecting(stage, &context, Vec::new(), selected)
     }
 }
 
-/// Gives a stream the key that it is joined by.
-fn keyed(step: Step, key: Expression, already: bool, side: &str) -> Step {
-    if already {
-        return step;
+/// Returns the names of the fields of a key of several columns: those of the right columns, where they differ.
+fn field_names(keys: &[Criteria]) -> Vec<String> {
+    let mut names: Vec<String> = Vec::new();
+    for (index, criteria) in keys.iter().enumerate() {
+        let name = key_name(&criteria.right, index);
+        names.push(if names.contains(&name) { format!("KSQL_COL_{index}") } else { name });
     }
-    Step::StreamSelectKey(SelectKeyStep {
-        properties: StepProperties::new(format!("{side}SourceKeyed")),
-        source: Box::new(step),
-        internal_formats: None,
-        key_expressions: vec![key],
-    })
+    names
 }
 
-fn check_windows(left: &Stage, right: &Stage, names: &Names, criteria: &Criteria) -> Result<()> {
-    let (Some(left_window), Some(right_window)) = (left.window, right.window) else {
-        let other_key = |stage: &Stage, side: &Expression| stage.window.is_some() && !names.is_key(side);
-        if other_key(left, &criteria.left) || other_key(right, &criteria.right) {
-            let see = "See https://github.com/confluentinc/ksql/issues/4385.";
-            return Err(Error::new(format!(
-                "Implicit repartitioning of windowed sources is not supported. {see}"
-            )));
-        }
-        return Ok(());
+fn all(mut conditions: Vec<Expression>) -> Expression {
+    if conditions.len() == 1 {
+        return conditions.remove(0);
+    }
+    let right = Box::new(all(conditions.split_off(conditions.len() / 2)));
+    Expression::Logical { or: false, left: Box::new(all(conditions)), right, at: Location::default() }
+}
+
+fn when(condition: Expression, result: Expression) -> Expression {
+    Expression::Case { operand: None, branches: vec![Branch { condition, result }], otherwise: None }
+}
+
+fn with_key(stage: Stage, context: &str, key_expressions: Vec<Expression>) -> Stage {
+    let is_table = stage.kind == SourceKind::Table;
+    let step = SelectKeyStep {
+        properties: StepProperties::new(context),
+        internal_formats: is_table.then(|| stage.json_formats()),
+        source: Box::new(stage.step),
+        key_expressions,
     };
-    let session = |window: WindowInfo| window.kind == WindowKind::Session;
-    if session(left_window) != session(right_window) {
-        let name = |window: WindowInfo| format!("{:?}", window.kind).to_uppercase();
-        return Err(Error::new(format!(
-            "Incompatible windowed sources.\nLeft source: {}\nRight source: {}\nSession windowed sources can only be joined \
-             to other session windowed sources, and may still not result in expected behaviour as session bounds must be an \
-             exact match for the join to work\nHopping and tumbling windowed sources can only be joined to other hopping and \
-             tumbling windowed sources",
-            name(left_window),
-            name(right_window)
-        )));
-    }
-    if !names.is_key(&criteria.left) || !names.is_key(&criteria.right) {
-        let see = "See https://github.com/confluentinc/ksql/issues/4385.";
-        return Err(Error::new(format!(
-            "Implicit repartitioning of windowed sources is not supported. {see}"
-        )));
-    }
-    Ok(())
+    Stage { step: if is_table { Step::TableSelectKey(step) } else { Step::StreamSelectKey(step) }, ..stage }
 }

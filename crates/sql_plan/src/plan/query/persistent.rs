@@ -1,12 +1,12 @@
 //! CREATE ... AS SELECT and INSERT INTO: queries with a topic for their results.
-use super::{Outcome, Result, result};
+use super::{Outcome, Result, result, subquery::projection};
 use crate::{
     catalogue::{Format, FormatInfo, Formats, Schema, SourceProperties},
     plan::{
         CreateSourceCommand, DdlCommand, Planner, QueryPlan, SinkStep, Step, StepProperties,
         build::{check_wrapping, timestamp},
     },
-    text::{ColumnRole, CreateAs, Error, Expression, Location, Property, Query, SourceKind, SqlType, quoted},
+    text::{Column, CreateAs, Error, Expression, Location, Property, Query, SourceKind, SqlType, quoted},
 };
 
 pub(in crate::plan) fn create_as(
@@ -19,7 +19,7 @@ pub(in crate::plan) fn create_as(
     if create.query.limit.is_some() {
         return Err(Error::new(format!("CREATE {kind} AS SELECT statements don't support LIMIT clause.")));
     }
-    let outcome = result(planner, &create.query, Some(&create.name), Some(kind))?;
+    let outcome = result(planner, &create.query, Some(&create.name), 0)?;
     if outcome.stage.kind != kind {
         let (produced, article) = (outcome.stage.kind, "a");
         return Err(Error::new(format!(
@@ -79,19 +79,12 @@ pub(in crate::plan) fn create_as(
         SourceKind::Table => ("CTAS", Step::TableSink(sink), DdlCommand::CreateTable(command)),
     };
     let plan = QueryPlan {
-        sources: read_by(&create.query),
+        sources: create.query.sources(),
         sink: create.name.clone(),
         physical_plan: sink,
         query_id: format!("{prefix}_{}_{number}", create.name),
     };
     Ok((command, plan))
-}
-
-fn read_by(query: &Query) -> Vec<String> {
-    std::iter::once(&query.from)
-        .chain(query.joins.iter().map(|join| &join.right))
-        .map(|it| it.name.clone())
-        .collect()
 }
 
 pub(in crate::plan) fn insert_into(
@@ -115,24 +108,24 @@ pub(in crate::plan) fn insert_into(
     if sink.read_only {
         return Err(Error::new(format!("Cannot insert into read-only stream: {target}")));
     }
-    let outcome = result(planner, query, Some(target), None)?;
+    if sink.schema.headers().next().is_some() {
+        return Err(Error::new(format!("Cannot insert into {target} because it has header columns")));
+    }
+    if query.limit.is_some() {
+        return Err(Error::new("INSERT INTO ... SELECT statements don't support LIMIT clause."));
+    }
+    let mut outcome = result(planner, query, Some(target), 0)?;
     if outcome.stage.kind == SourceKind::Table {
         return Err(Error::new(format!(
             "Incompatible data sink and query result. Data sink ({target}) type is KSTREAM but select query result is KTABLE."
         )));
     }
-    let columns = |schema: &Schema| -> Vec<(String, SqlType, bool)> {
-        let column =
-            |it: &crate::text::Column| (it.name.clone(), it.kind.clone(), it.role == ColumnRole::Key);
-        schema.key().chain(schema.value()).map(column).collect()
-    };
-    let fits = |(found, wanted): (&(String, SqlType, bool), &(String, SqlType, bool))| {
-        let kinds =
-            found.1 == wanted.1 || crate::eval::widened(&found.1, &wanted.1).as_ref() == Some(&wanted.1);
-        found.0 == wanted.0 && found.2 == wanted.2 && kinds
-    };
-    let (found, wanted) = (columns(&outcome.schema), columns(&sink.schema));
-    if found.len() != wanted.len() || !found.iter().zip(&wanted).all(fits) {
+    if outcome.stage.window.map(|window| window.kind) != sink.window.map(|window| window.kind) {
+        return Err(Error::new(format!(
+            "Into can't change windowing: the result and {target} have different windows."
+        )));
+    }
+    if !convert(&mut outcome, &sink.schema) {
         return Err(Error::new(format!(
             "Incompatible schema between results and sink.\nResult schema is {}\nSink schema is {}",
             outcome.schema, sink.schema
@@ -148,6 +141,7 @@ pub(in crate::plan) fn insert_into(
             other => other.to_string().to_uppercase(),
         }
     });
+    id.as_deref().map_or(Ok(()), check_query_id)?;
     let step = SinkStep {
         properties: StepProperties::new(target),
         source: Box::new(outcome.stage.step),
@@ -156,9 +150,63 @@ pub(in crate::plan) fn insert_into(
         timestamp_column: sink.timestamp.clone(),
     };
     Ok(QueryPlan {
-        sources: read_by(query),
+        sources: query.sources(),
         sink: target.to_owned(),
         physical_plan: Step::StreamSink(step),
         query_id: id.unwrap_or_else(|| format!("INSERTQUERY_{number}")),
     })
+}
+
+/// Casts the selected numbers to the wider types of the sink's columns. Returns false if the columns do not fit.
+fn convert(outcome: &mut Outcome, sink: &Schema) -> bool {
+    let is_same =
+        |(found, wanted): (&Column, &Column)| found.name == wanted.name && found.kind == wanted.kind;
+    let (found, Some(select)) = (&outcome.schema, projection(&mut outcome.stage.step)) else { return false };
+    let has_same_keys = found.key().count() == sink.key().count() && found.key().zip(sink.key()).all(is_same);
+    if !has_same_keys || found.0.len() != sink.0.len() {
+        return false;
+    }
+    for (selected, (found, wanted)) in
+        select.select_expressions.iter_mut().zip(found.value().zip(sink.value()))
+    {
+        if is_same((found, wanted)) {
+            continue;
+        }
+        let is_wider = crate::eval::widened(&found.kind, &wanted.kind).as_ref() == Some(&wanted.kind);
+        if found.name != wanted.name || !(is_wider || is_literal_of(&selected.expression, &wanted.kind)) {
+            return false;
+        }
+        selected.expression =
+            Expression::Cast { value: Box::new(selected.expression.clone()), kind: wanted.kind.clone() };
+    }
+    true
+}
+
+/// Whether an expression is a number whose digits fit a DECIMAL type.
+fn is_literal_of(expression: &Expression, kind: &SqlType) -> bool {
+    let SqlType::Decimal { precision, scale } = *kind else { return false };
+    let digits = match expression {
+        Expression::Integer(_) | Expression::Bigint(_) | Expression::Decimal(_) => expression.to_string(),
+        Expression::Double(number) => number.to_string(),
+        _ => return false,
+    };
+    let (whole, fraction) = digits.split_once('.').unwrap_or((&digits, ""));
+    whole.trim_start_matches(['-', '0']).len() <= (precision - scale) as usize
+        && fraction.len() <= scale as usize
+}
+
+fn check_query_id(id: &str) -> Result<()> {
+    const PREFIXES: [&str; 4] = ["INSERTQUERY_", "CTAS_", "CSAS_", "CST_"];
+    if PREFIXES.iter().any(|prefix| id.starts_with(prefix)) {
+        let prefixes = PREFIXES.join(", ");
+        return Err(Error::new(format!(
+            "Query IDs must not start with a reserved query ID prefix ({prefixes}). Got '{id}'."
+        )));
+    }
+    if id.is_empty() || !id.chars().all(|character| character.is_ascii_alphanumeric() || character == '_') {
+        return Err(Error::new(format!(
+            "Query IDs may contain only alphanumeric characters and '_'. Got: '{id}'"
+        )));
+    }
+    Ok(())
 }

@@ -1,11 +1,11 @@
 //! SELECT: which columns are keys, which are values, and how they are computed.
-use super::{Key, KeyOrigin, Outcome, Result, Stage, kind_of};
+use super::{Key, KeyOrigin, Outcome, Result, Stage, kind_of, subquery::HIDDEN_KEY};
 use crate::{
-    analyse::{Names, SelectedColumn},
+    analyse::{Names, SelectedColumn, listed},
     catalogue::Schema,
     functions::Functions,
-    plan::{KeyPart, SelectExpression, SelectStep, Step, StepProperties},
-    text::{ColumnRole, Error, Expression, SourceKind, SqlType, quoted},
+    plan::{KeyPart, SORT_COLUMN_PREFIX, SelectExpression, SelectStep, Step, StepProperties},
+    text::{ColumnRole, Error, Expression, Field, SourceKind, SqlType, quoted},
 };
 
 /// Splits the selected columns into keys and values, and makes the step that computes them.
@@ -49,22 +49,21 @@ pub(super) fn projected(
             missing.push(viable);
             continue;
         };
-        if found.len() > 1 && key.origin != KeyOrigin::Join {
+        if found.len() > 1 {
             let advice = "Each key column must only be in the projection once. If you intended to copy the key into the \
                           value, then consider using the AS_VALUE function to indicate which key reference should be copied.";
-            let aliases: Vec<&str> = found.iter().map(|index| selected[*index].name.as_str()).collect();
+            let mut aliases: Vec<String> = found.iter().map(|index| selected[*index].name.clone()).collect();
             return Err(Error::new(if key.origin == KeyOrigin::GroupBy {
                 let aliases: Vec<String> = aliases.iter().map(|alias| quoted(alias)).collect();
                 format!(
                     "The projection contains a key column more than once: {}.\n{advice}",
-                    aliases.join(" and ")
+                    listed(&aliases, "and")
                 )
             } else {
-                let name = match &viable[0] {
-                    Expression::Column { name, .. } => quoted(name),
-                    other => quoted(&shown(other)),
-                };
-                let aliases = aliases.join(" and ");
+                let name =
+                    quoted(&super::key_name(&names.internal(&selected[found[0]].expression), taken.len()));
+                aliases.sort();
+                let aliases = listed(&aliases, "and");
                 format!(
                     "The projection contains a key column ({name}) more than once, aliased as: {aliases}.\n{advice}"
                 )
@@ -92,14 +91,23 @@ pub(super) fn projected(
 
 fn add_column(schema: &mut Schema, name: &str, kind: SqlType) -> Result<()> {
     if schema.column(name).is_some() {
-        let message = format!("Duplicate column name: {}. Give one of them an alias.", quoted(name));
-        return Err(Error::new(message));
+        let message = format!("Duplicate value columns found in schema: {} {kind}", quoted(name));
+        return Err(Error::new(message).hint(Some("Give one of them an alias.".to_owned())));
     }
     schema.push(name, kind, ColumnRole::Value);
     Ok(())
 }
 
-fn selecting(
+/// Selects these columns as they are.
+pub(super) fn unchanged(columns: &[Field]) -> Vec<SelectExpression> {
+    let select = |column: &Field| SelectExpression {
+        expression: Expression::column(&column.name),
+        name: column.name.clone(),
+    };
+    columns.iter().map(select).collect()
+}
+
+pub(super) fn selecting(
     stage: Stage,
     context: &str,
     key_column_names: Vec<String>,
@@ -129,19 +137,44 @@ fn without_sink(
 ) -> Result<Outcome> {
     let (mut schema, mut select_expressions, mut key_parts) = (Schema::default(), Vec::new(), Vec::new());
     for (column, kind) in selected.iter().zip(kinds) {
+        let is_nested = matches!(kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));
+        if is_nested && column.name.starts_with(SORT_COLUMN_PREFIX) {
+            let message = format!(
+                "ORDER BY cannot compare {}, which has the type {kind}.",
+                names.shown(&column.expression)
+            );
+            return Err(Error::new(message).hint(Some("Sort by one of its elements or fields.".to_owned())));
+        }
         add_column(&mut schema, &column.name, kind)?;
-        let bound = |name: &str| matches!(&column.expression, Expression::Column { name: found, .. } if found == name);
-        key_parts.push(match key.columns.iter().position(|viable| viable.contains(&column.expression)) {
-            Some(index) => Some(KeyPart::Column(index)),
-            None if bound("WINDOWSTART") && !names.joined() => Some(KeyPart::WindowStart),
-            None if bound("WINDOWEND") && !names.joined() => Some(KeyPart::WindowEnd),
-            None => None,
-        });
+        let index = key.columns.iter().position(|viable| viable.contains(&column.expression));
+        key_parts.push(index.map(KeyPart::Column).or_else(|| window_bound(&column.expression, names)));
         let expression = names.internal(&column.expression);
         select_expressions.push(SelectExpression { expression, name: column.name.clone() });
     }
-    let stage = selecting(stage, context, Vec::new(), select_expressions);
+    let key_name =
+        |index: usize| match key_parts.iter().position(|part| *part == Some(KeyPart::Column(index))) {
+            Some(position) => selected[position].name.clone(),
+            None => format!("{HIDDEN_KEY}{index}"),
+        };
+    let key_names = (0..key.columns.len()).filter(|_| names.depth > 0).map(key_name).collect();
+    let stage = selecting(stage, context, key_names, select_expressions);
     Ok(Outcome { stage: Stage { columns: schema.fields(), ..stage }, schema, key_parts })
+}
+
+/// Returns which bound of the key's window a selected column is.
+fn window_bound(selected: &Expression, names: &Names) -> Option<KeyPart> {
+    let (Expression::Column { source, name, .. }, [only]) = (selected, names.sources.as_slice()) else {
+        return None;
+    };
+    match (&only.subquery, name.as_str()) {
+        (Some(subquery), _) if source.is_some() => {
+            let index = subquery.columns.iter().position(|column| column.name == *name)?;
+            subquery.key_parts[index].filter(|part| !matches!(part, KeyPart::Column(_)))
+        }
+        (_, "WINDOWSTART") => Some(KeyPart::WindowStart),
+        (_, "WINDOWEND") => Some(KeyPart::WindowEnd),
+        _ => None,
+    }
 }
 
 pub(super) fn missing_key(
@@ -151,16 +184,26 @@ pub(super) fn missing_key(
     sink: &str,
     shown: &dyn Fn(&Expression) -> String,
 ) -> Error {
-    if key.origin == KeyOrigin::ForeignKey {
-        let name = |viable: &&Vec<Expression>| match &viable[0] {
-            Expression::Column { name, .. } => quoted(name),
-            other => other.to_string(),
+    let name = |viable: &&Vec<Expression>| super::key_name(&viable[0], 0);
+    if let Some(hidden) = missing.iter().map(name).find(|name| name.starts_with(HIDDEN_KEY)) {
+        let hint = if hidden.ends_with("UNION") {
+            "Two tables can have the same key. Select a different constant in each part of UNION ALL, such as 'a' AS origin, which becomes a key column. Or use GROUP BY around it."
+        } else {
+            "Select all key columns in the subquery, and in each part of a UNION ALL at the same position."
         };
+        let message = format!(
+            "The query used to build {} reads a subquery that does not select its key.",
+            quoted(sink)
+        );
+        return Error::new(message).hint(Some(hint.to_owned()));
+    }
+    if key.origin == KeyOrigin::ForeignKey {
+        let columns = if missing.len() == 1 { "column" } else { "columns" };
         return Error::new(format!(
-            "Primary key column missing in projection. For foreign-key table-table joins, the projection must include all \
-             primary key columns from the left input table ({}). Missing column: {}.",
+            "Primary key {columns} missing in projection. For foreign-key table-table joins, the projection must include all \
+             primary key columns from the left input table ({}). Missing {columns}: {}.",
             quoted(&names.sources[0].name),
-            missing.iter().map(name).collect::<Vec<_>>().join(", ")
+            missing.iter().map(|viable| quoted(&name(viable))).collect::<Vec<_>>().join(", ")
         ));
     }
     let what = match key.origin {
@@ -170,31 +213,29 @@ pub(super) fn missing_key(
         KeyOrigin::Join | KeyOrigin::ForeignKey => "join expression",
     };
     // A join can have several expressions for one key column; the others have one for each.
-    let join = key.origin == KeyOrigin::Join;
-    let listed: Vec<String> = match key.origin {
-        KeyOrigin::Join => missing[0].iter().map(shown).collect(),
-        KeyOrigin::PartitionBy => key.columns.iter().map(|viable| shown(&viable[0])).collect(),
-        _ => missing.iter().map(|viable| shown(&viable[0])).collect(),
+    let join = key.origin == KeyOrigin::Join && key.columns.len() == 1;
+    let wanted: Vec<String> = match key.origin {
+        _ if join => missing[0].iter().map(shown).collect(),
+        KeyOrigin::GroupBy => missing.iter().map(|viable| shown(&viable[0])).collect(),
+        _ => key.columns.iter().map(|viable| shown(&viable[0])).collect(),
     };
-    let plural = if listed.len() > 1 { "s" } else { "" };
-    let all = match listed.split_last() {
-        Some((last, [])) => last.clone(),
-        Some((last, rest)) => format!("{} {} {last}", rest.join(", "), if join { "or" } else { "and" }),
-        None => String::new(),
+    let plural = if wanted.len() > 1 { "s" } else { "" };
+    let (keys, all, example) = match join {
+        true => ("", listed(&wanted, "or"), wanted[0].clone()),
+        false => (plural, listed(&wanted, "and"), wanted.join(", ")),
     };
-    let example = if join { listed[0].clone() } else { listed.join(", ") };
-    let is_synthetic = join && matches!(missing[0][0], Expression::Column { source: None, .. });
-    let synthetic = if is_synthetic {
-        format!(
+    let (see, synthetic) = if join && matches!(missing[0][0], Expression::Column { source: None, .. }) {
+        let synthetic = format!(
             "\n{example} was added as a synthetic key column because the join criteria did not match any source column. \
-             This expression must be included in the projection and may be aliased."
-        )
+             This expression must be included in the projection and may be aliased. "
+        );
+        ("See https://cnfl.io/2LV7ouS.", synthetic)
     } else {
-        String::new()
+        ("", String::new())
     };
     Error::new(format!(
-        "Key missing from projection (ie, SELECT). See https://cnfl.io/2LV7ouS.\nThe query used to build {} must include \
-         the {what}{plural} {all} in its projection (eg, SELECT {example}...).{synthetic}",
+        "Key{keys} missing from projection (ie, SELECT). {see}\nThe query used to build {} must include the \
+         {what}{plural} {all} in its projection (eg, SELECT {example}...).{synthetic}",
         quoted(sink)
     ))
 }

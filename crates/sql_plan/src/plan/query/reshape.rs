@@ -1,11 +1,11 @@
 //! PARTITION BY and table functions: steps that change keys, or how many rows there are.
-use super::{Result, Stage, is_aggregate, key_name, kind_of};
+use super::{Result, Stage, check_distinct, is_aggregate, key_name, kind_of};
 use crate::{
-    analyse::{Names, SelectedColumn},
+    analyse::{NameGenerator, Names, SelectedColumn},
     eval::Scope,
     functions::{Argument, Functions},
     plan::{FlatMapStep, SelectKeyStep, Step, StepProperties},
-    text::{Error, Expression, Field, Query, SourceKind, SqlType},
+    text::{Error, Expression, Field, Query, SourceKind, SqlType, quoted},
 };
 
 pub(super) fn partitioned(
@@ -17,6 +17,7 @@ pub(super) fn partitioned(
     if partition_by.is_empty() {
         return Err(Error::new("PARTITION BY requires at least one expression"));
     }
+    check_distinct(partition_by, "PARTITION BY")?;
     if stage.window.is_some() {
         let see = "See https://github.com/confluentinc/ksql/issues/4385.";
         return Err(Error::new(format!(
@@ -24,13 +25,16 @@ pub(super) fn partitioned(
         )));
     }
     if stage.kind == SourceKind::Table {
-        return Err(Error::new("PARTITION BY is not supported on tables: the key of a table is fixed."));
+        let message = "Cannot repartition a TABLE source. PARTITION BY is not supported on tables.";
+        return Err(
+            Error::new(message).hint(Some("Use GROUP BY to get a table with another key.".to_owned()))
+        );
     }
     let nulls = partition_by.iter().filter(|expression| **expression == Expression::Null).count();
     if nulls > 0 && partition_by.len() > 1 {
         return Err(Error::new("Cannot PARTITION BY multiple columns including NULL"));
     }
-    let mut keys = Vec::new();
+    let (mut keys, mut generated) = (Vec::new(), NameGenerator::new(names));
     let mut key_expressions = Vec::new();
     let mut columns = stage.columns.clone();
     for expression in partition_by {
@@ -42,7 +46,8 @@ pub(super) fn partitioned(
             if columns.iter().all(|column| column.name != name) {
                 columns.push(Field { name: name.clone(), kind });
             }
-            keys.push((resolved, name));
+            let is_column = matches!(internal, Expression::Column { .. });
+            keys.push((resolved, if is_column { name } else { generated.name(&internal) }));
         }
         key_expressions.push(internal);
     }
@@ -74,6 +79,29 @@ pub(super) fn exploded(
     }
     if stage.kind == SourceKind::Table {
         return Err(Error::new("Table source is not supported with table functions"));
+    }
+    for column in selected.iter() {
+        let mut problem = None;
+        column.expression.walk(&mut |part| {
+            let mut inner = None;
+            if matches!(part, Expression::Case { operand: None, .. }) || is_table(part) {
+                part.children(&mut |child| {
+                    child.walk(&mut |it| inner = inner.or(Some(it).filter(|it| is_table(it))))
+                });
+            }
+            problem = problem.take().or(match (part, inner) {
+                (Expression::Call(outer), Some(Expression::Call(inner))) => Some(format!(
+                    "Table functions cannot be nested: {}({}())",
+                    quoted(&outer.name),
+                    quoted(&inner.name)
+                )),
+                (_, Some(_)) => Some(format!("Table functions cannot be used in CASE: {part}")),
+                (_, None) => None,
+            });
+        });
+        if let Some(message) = problem {
+            return Err(Error::new(message).hint(Some("Call the inner function in a subquery.".to_owned())));
+        }
     }
     let mut table_functions: Vec<Expression> = Vec::new();
     let mut columns = stage.columns.clone();

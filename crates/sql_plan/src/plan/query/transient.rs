@@ -1,8 +1,8 @@
 //! Plans push queries and pull queries.
-use super::{Result, is_aggregate, names, planned};
+use super::{Result, names, planned, with_one_group};
 use crate::{
     plan::{Planner, Reads, TransientPlan},
-    text::{Expression, Query, SelectItem, SourceKind},
+    text::{Query, SourceKind},
 };
 use std::sync::Arc;
 
@@ -12,28 +12,19 @@ pub(in crate::plan) fn transient(
     query: &Query,
     reads: Reads,
 ) -> Result<TransientPlan> {
-    let is_call = |part: &Expression| is_aggregate(part, planner.functions);
-    let aggregates = query
-        .select
-        .iter()
-        .any(|item| matches!(item, SelectItem::Expression { value, .. } if value.any(&is_call)));
-    let mut query = query.clone();
-    if aggregates && query.group_by.is_none() {
-        // All rows are one group.
-        query.group_by = Some(vec![Expression::Integer(1)]);
-    }
-    let mut names = names(planner, &query)?;
+    let query = with_one_group(query, planner.functions);
+    let mut names = names(planner, &query, 0)?;
     names.shows_windows = true;
     let kind = names.sources[0].source.kind;
-    let sources = names.sources.iter().map(|alias| alias.source.name.clone()).collect();
-    for alias in &mut names.sources {
+    let sources = query.sources();
+    for alias in names.sources.iter_mut().filter(|alias| alias.subquery.is_none()) {
         let source = &mut alias.source;
         // What others have materialised is read as it changes, without a state of its own.
         if source.kind == SourceKind::Table && (reads == Reads::Latest || source.window.is_some()) {
             Arc::make_mut(source).kind = SourceKind::Stream;
         }
     }
-    let outcome = planned(planner, &query, &names, None, None)?;
+    let outcome = planned(planner, &query, &names, None)?;
     let is_table = outcome.stage.kind == SourceKind::Table || kind == SourceKind::Table;
     Ok(TransientPlan {
         schema: outcome.schema,

@@ -1,0 +1,62 @@
+//! UNION ALL.
+use super::{Flow, Relation, Result, TopologyBuilder, edges::Key, records, rows::Row};
+use crate::{
+    eval::{Program, Scope, compile},
+    plan::{SelectKeyStep, Step, key_name},
+    text::{Error, Field, SqlType},
+};
+use std::sync::Arc;
+use streams::{Materialized, StreamRecord};
+
+impl TopologyBuilder<'_> {
+    /// Merges the inputs. The planner has given the rows of different tables different keys.
+    pub(super) fn union(&mut self, step: &Step) -> Result<Relation> {
+        let (relation, is_table) = self.merged(step)?;
+        if !is_table {
+            return Ok(relation);
+        }
+        let name = self.name(step, "Rows");
+        let store = Materialized::named(&name).keys(relation.key_serde()).values(relation.row_serde());
+        let table = records(relation.flow).named(format!("{name}-ToTable")).to_table(store);
+        Ok(Relation { flow: Flow::Table(table), ..relation })
+    }
+
+    /// Returns the records of all inputs as one stream, and whether they are changes of tables.
+    fn merged(&mut self, step: &Step) -> Result<(Relation, bool)> {
+        let Some((left, right)) = step.union_inputs() else {
+            return match step {
+                Step::TableSelectKey(it) => Ok((self.changes_with_key(it)?, true)),
+                _ => Ok((self.build(step)?, false)),
+            };
+        };
+        let ((left, is_table), (right, _)) = (self.merged(left)?, self.merged(right)?);
+        let flow = Flow::Stream(records(left.flow).merge(&records(right.flow)));
+        Ok((Relation { flow, ..left }, is_table))
+    }
+
+    /// Returns the changes of a table under keys that are computed from the old ones. The union has the only store.
+    fn changes_with_key(&mut self, step: &SelectKeyStep) -> Result<Relation> {
+        let relation = self.build(&step.source)?;
+        let scope = Scope::new(&relation.key, self.functions);
+        let programs = step.key_expressions.iter().map(|part| compile(part, &scope));
+        let programs = programs.collect::<std::result::Result<Vec<Program>, Error>>()?;
+        let field = |(index, (part, program)): (usize, (_, &Program))| Field {
+            name: key_name(part, index),
+            kind: program.kind.clone().unwrap_or(SqlType::String),
+        };
+        let key = step.key_expressions.iter().zip(&programs).enumerate().map(field).collect();
+        let host = Arc::clone(&self.host);
+        let with_key = move |record: StreamRecord<Key, Row>| {
+            let Some(old) = &record.key else { return Vec::new() };
+            let what = "Error computing the key of a row of UNION ALL";
+            let columns = host
+                .run(|scratch| programs.iter().map(|it| it.evaluate(&old.columns, scratch, &what)).collect());
+            vec![record.with_key(Key::of(columns, None))]
+        };
+        Ok(Relation {
+            flow: Flow::Stream(records(relation.flow).flat_map_records(with_key)),
+            key,
+            ..relation
+        })
+    }
+}
