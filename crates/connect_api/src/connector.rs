@@ -17,19 +17,23 @@ use crate::{
     Error, Result,
     config_def::Settings,
     payload::Parts,
-    record::{Document, Header, Record, SinkRecord, SourceOffsets, SourceRecord},
+    record::{Document, Header, Record, SinkRecord, SourceOffsets, SourceRecord, WrittenRecord},
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
 use bytes::Bytes;
 use client::{ByteCount, TopicPartition};
 use schema::data::Data;
-use std::{collections::BTreeMap, pin::Pin, time::Duration};
+use std::{
+    collections::BTreeMap,
+    pin::Pin,
+    time::{Duration, Instant},
+};
 
 /// What the asynchronous methods return, as the traits are used as `dyn`. Write `Box::pin(async move { ... })`.
 pub type Step<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Divides the work of a connector among tasks. It reads its configuration, and may look at the other system, but never
-/// talks to Kafka.
+/// Divides the work of a connector among tasks. It reads its configuration, and may look at the other system. If it must
+/// look at the worker's Kafka cluster, [`Config::clients`](crate::config_def::Config::clients) has the settings for that.
 ///
 /// A connector with a single task needs none of its own; see [`ConnectorPlugin`](crate::plugin::ConnectorPlugin).
 pub trait Connector: Send {
@@ -106,6 +110,14 @@ pub trait SourceTask: Send {
     /// `room` is how many bytes the worker can take. A single record may be larger.
     fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>>;
 
+    /// Returns positions that the source has reached without a record, such as the end of an empty file. It is called after each
+    /// successful poll, also after one without records. Return each position once.
+    ///
+    /// A position lies behind all records of its source partition that were returned so far. It is committed like the offset of a record.
+    fn take_positions(&mut self) -> SourceOffsets {
+        SourceOffsets::new()
+    }
+
     /// Says where transactions end among the records that `poll` has just returned. With `transaction.boundary=connector`, it is
     /// called after each successful poll, also after one without records.
     fn define_transactions(&mut self, records: &[SourceRecord], context: &mut TransactionContext) {
@@ -130,6 +142,21 @@ pub trait SourceTask: Send {
     /// Returns what the task waits for before it can return records that are there. The status of the task shows it.
     fn waits_for(&self) -> Option<String> {
         None
+    }
+
+    /// Is called when the connector is paused. The task releases what would hinder others until the next poll, such as an open query.
+    fn paused(&mut self) {}
+
+    /// Returns whether the worker must call [`SourceTask::written`]. It is asked once, after [`SourceTask::start`].
+    fn wants_written_records(&self) -> bool {
+        false
+    }
+
+    /// Tells where records are in Kafka, in the order of each source partition. It is called between two polls, and before
+    /// [`SourceTask::delivered`] covers these records. Records that were dropped, skipped or aborted are left out.
+    fn written<'a>(&'a mut self, records: &'a [WrittenRecord]) -> Step<'a, Result<()>> {
+        let _ = records;
+        Box::pin(async { Ok(()) })
     }
 
     /// All records up to these positions are in Kafka, and the positions have been committed. A source that keeps data
@@ -164,6 +191,14 @@ pub trait SinkTask: Send {
     ///
     /// After a retriable error, the same records come again.
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>>;
+
+    /// Returns when `put` must be called even if no records come, for example to close a file on time. It then gets none.
+    ///
+    /// The worker asks again after every call. The timer also runs while the connector is paused, but not during
+    /// [`SinkReply::pause`] or the backoff after a retriable error.
+    fn call_again_at(&self) -> Option<Instant> {
+        None
+    }
 
     /// Writes what `put` took, as far as it must, and returns what is durable in the other system. Only that is
     /// committed.

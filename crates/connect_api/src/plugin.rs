@@ -2,6 +2,7 @@
 
 use crate::{
     Result,
+    clients::ClientSettings,
     config_def::{Config, ConfigDef, Settings},
     connector::{Connector, SinkTask, SourceTask, Step},
 };
@@ -103,10 +104,13 @@ impl fmt::Debug for TaskPlugin {
 impl TaskPlugin {
     /// Creates a task. `definition` is that of its connector.
     pub fn create(&self, definition: &ConfigDef, settings: &Settings) -> Result<Task> {
-        let config = definition.parse(settings)?;
+        self.create_from(&definition.parse(settings)?)
+    }
+
+    fn create_from(&self, config: &Config) -> Result<Task> {
         Ok(match self {
-            Self::Source(create) => Task::Source(create(&config)?),
-            Self::Sink(create) => Task::Sink(create(&config)?),
+            Self::Source(create) => Task::Source(create(config)?),
+            Self::Sink(create) => Task::Sink(create(config)?),
         })
     }
 }
@@ -168,6 +172,20 @@ impl ConnectorPlugin {
     ) -> Self {
         self.connector.create = Arc::new(move |config| Ok(Box::new(connector(config)?)));
         self
+    }
+
+    /// Creates the [`Connector`] as a worker does. It finds `clients` in [`Config::clients`].
+    pub fn create_connector(
+        &self,
+        settings: &Settings,
+        clients: ClientSettings,
+    ) -> Result<Box<dyn Connector>> {
+        (self.connector.create)(&self.connector.definition.parse(settings)?.with_clients(clients))
+    }
+
+    /// Creates a task as a worker does. It finds `clients` in [`Config::clients`].
+    pub fn create_task(&self, settings: &Settings, clients: ClientSettings) -> Result<Task> {
+        self.task.create_from(&self.connector.definition.parse(settings)?.with_clients(clients))
     }
 
     /// Returns whether it is a source or a sink.

@@ -1,6 +1,6 @@
 //! Records on their way between connectors and topics, and the source offsets.
 
-use client::TopicPartition;
+use client::{TopicPartition, producer::RecordMetadata};
 use schema::data::{Data, Text};
 use std::{
     collections::{BTreeMap, HashMap},
@@ -77,6 +77,32 @@ pub struct SourceRecord {
     /// Where to go on after this record. `None` if reading cannot go on there, as in the middle of a transaction. The
     /// next record that has an offset then covers this one.
     pub offset: Option<SourceOffset>,
+}
+
+/// Where a record of a source is in Kafka.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct WrittenRecord {
+    /// The source partition that it came from.
+    pub source_partition: SourcePartition,
+    /// The source offset that it carried.
+    pub source_offset: Option<SourceOffset>,
+    /// Where it was written, after all transformations.
+    pub at: TopicPartition,
+    /// Its offset there. `None` with `acks=0`, and if the broker only answered a repeated request.
+    pub offset: Option<i64>,
+}
+
+impl WrittenRecord {
+    /// Joins the origin of a record with what the producer says about it.
+    pub fn new(
+        source_partition: SourcePartition,
+        source_offset: Option<SourceOffset>,
+        metadata: RecordMetadata,
+    ) -> Self {
+        let at = TopicPartition::new(metadata.topic, metadata.partition);
+        Self { source_partition, source_offset, at, offset: metadata.offset }
+    }
 }
 
 /// A record for a sink connector.

@@ -15,6 +15,7 @@ use client::{
     producer::{self, TransactionalProducer},
     properties::{self, admin_policy, consumer_policy, producer_policy},
 };
+use connect_api::clients::ClientSettings;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OnceCell;
 
@@ -128,12 +129,28 @@ impl Clients {
         common.map(|(key, value)| (key.as_str(), value.as_str())).collect()
     }
 
-    /// Returns the settings of one kind of client, and whether it has any of its own.
-    fn properties(&self, client: ClientType, connector: &Settings) -> (Properties, bool) {
+    /// Returns the settings that only one kind of client of a connector has.
+    fn own(&self, client: ClientType, connector: &Settings) -> Settings {
         let mut own = with_prefix(&self.worker, client.worker_prefix());
         // The worker has named the unknown ones at its start.
         own.retain(|key, _| client.policy().knows(key));
         own.extend(with_prefix(connector, client.override_prefix()));
+        own
+    }
+
+    /// Returns what a connector needs to make clients of its own.
+    pub(crate) fn settings(&self, connector: &Settings) -> ClientSettings {
+        let common = self.worker.clone().into_iter().filter(|(key, _)| is_client_setting(key));
+        let common: Settings = common.collect();
+        let of = |client| common.clone().into_iter().chain(self.own(client, connector)).collect();
+        let mut settings = ClientSettings::default();
+        [settings.producer, settings.consumer, settings.admin] = ClientType::ALL.map(of);
+        settings
+    }
+
+    /// Returns the settings of one kind of client, and whether it has any of its own.
+    fn properties(&self, client: ClientType, connector: &Settings) -> (Properties, bool) {
+        let own = self.own(client, connector);
         let mut properties = self.common();
         own.iter().for_each(|(key, value)| properties.set(key, value));
         (properties, !own.is_empty())

@@ -293,8 +293,7 @@ impl Connect {
         let shared = self.shared.clone();
         // In a task of its own, so that a panic of the connector is a response.
         let tried = tokio::spawn(async move {
-            let mut connector =
-                validation::plugin(&shared.catalogue, &resolved)?.connector.create(&resolved)?;
+            let mut connector = shared.connector(&resolved)?;
             let late = |_| {
                 Error::new(format!("the connector does not reach its other system within {CHECK_TIMEOUT:?}"))
             };
@@ -361,7 +360,7 @@ impl Connect {
             let (shared, settings) = (self.shared.clone(), resolved.clone());
             let create = async move {
                 let plugin = validation::plugin(&shared.catalogue, &settings)?;
-                let connector = plugin.connector.create(&settings)?;
+                let connector = shared.connector(&settings)?;
                 if plugin.kind() != Kind::Source {
                     return Ok::<_, Error>(Vec::new());
                 }

@@ -19,6 +19,8 @@ pub(crate) struct Deliveries<D> {
     /// The part of the last record, which the next one probably has, too.
     last: usize,
     pending: usize,
+    /// The new safe positions of parts that have left `parts`.
+    safe: SourceOffsets,
 }
 
 #[derive(Debug)]
@@ -39,7 +41,7 @@ struct Entry<D> {
 
 impl<D> Default for Deliveries<D> {
     fn default() -> Self {
-        Self { parts: Vec::new(), places: HashMap::new(), last: 0, pending: 0 }
+        Self { parts: Vec::new(), places: HashMap::new(), last: 0, pending: 0, safe: SourceOffsets::new() }
     }
 }
 
@@ -67,15 +69,19 @@ impl<D> Deliveries<D> {
         self.parts[self.last].entries.push_back(Entry { delivery, offset });
     }
 
-    /// Lets go of the records that were delivered, in order. `outcome` returns `None` for one that is still under way.
-    /// The first failure ends it.
+    /// Lets go of the records that were delivered, in order. `outcome` gets each with its origin, and returns `None` for one
+    /// that is still under way. The first failure ends it.
     pub(crate) fn advance<E>(
         &mut self,
-        mut outcome: impl FnMut(&D) -> Option<Result<(), E>>,
+        mut outcome: impl FnMut(&D, &SourcePartition, Option<&SourceOffset>) -> Option<Result<(), E>>,
     ) -> Result<(), E> {
         for part in &mut self.parts {
             while let Some(entry) = part.entries.front() {
-                match entry.delivery.as_ref().map(&mut outcome) {
+                match entry
+                    .delivery
+                    .as_ref()
+                    .map(|sent| outcome(sent, &part.partition, entry.offset.as_ref()))
+                {
                     Some(None) => break,
                     Some(Some(failed @ Err(_))) => return failed,
                     None | Some(Some(Ok(()))) => {}
@@ -87,13 +93,26 @@ impl<D> Deliveries<D> {
                 }
             }
         }
+        self.forget_finished();
         Ok(())
+    }
+
+    /// Keeps time and memory flat for a source with many parts, such as one for each file.
+    fn forget_finished(&mut self) {
+        let count = self.parts.len();
+        for Part { partition, safe, .. } in self.parts.extract_if(.., |part| part.entries.is_empty()) {
+            self.places.remove(&partition);
+            self.safe.extend(safe.map(|safe| (partition, safe)));
+        }
+        if self.parts.len() < count {
+            self.places.extend(self.parts.iter().map(|part| part.partition.clone()).zip(0..));
+        }
     }
 
     /// Returns the positions that became safe since the last call.
     pub(crate) fn take_safe(&mut self) -> SourceOffsets {
         let safe = self.parts.iter_mut().filter_map(|part| Some((part.partition.clone(), part.safe.take()?)));
-        safe.collect()
+        std::mem::take(&mut self.safe).into_iter().chain(safe).collect()
     }
 
     /// The number of records that were not let go of.

@@ -99,7 +99,7 @@ pub(crate) async fn findings(shared: &Arc<WorkerContext>, settings: &Settings) -
     if !is_sink && chain.has_searched() {
         return Ok(Vec::new());
     }
-    let connector = plugin.connector.create(settings)?;
+    let connector = shared.connector(settings)?;
     let (mut looked, mut has_good, mut misfits) = (0, !is_sink, Vec::new());
     let take = {
         let (looked, has_good, misfits) = (&mut looked, &mut has_good, &mut misfits);
@@ -161,13 +161,12 @@ async fn read(
     max_wait: Duration,
     mut take: impl FnMut(&Chain, Option<Record>) -> Result<bool>,
 ) -> Result<Vec<Error>> {
-    let plugin = crate::runtime::validation::plugin(&shared.catalogue, settings)?.clone();
-    let mut connector = plugin.connector.create(settings)?;
+    let mut connector = shared.connector(settings)?;
     let mut bad = BadRecords { may_skip: may_skip(settings), errors: Vec::new() };
     let deadline = Instant::now() + max_wait;
     let own = connector.tasks(1).await?.into_iter().next();
     let own = own.ok_or_else(|| Error::new("the connector has found no work"))?;
-    match plugin.task.create(&plugin.connector.definition, &own)? {
+    match shared.task(settings, &own)? {
         Task::Source(mut task) => {
             task.will_be_shown();
             task.start(&SourceOffsets::new()).await?;

@@ -35,6 +35,9 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait while other tasks use all memory.
 const WAIT_FOR_MEMORY: Duration = Duration::from_millis(50);
 
+/// The minimum time between two calls by the timer of a task, so that a timer in the past does not use a whole processor.
+const MIN_TIMER_INTERVAL: Duration = Duration::from_millis(10);
+
 /// What the status shows until the task has partitions.
 const JOINS: &str = "its consumer group, which after a crash first waits until the sessions of the lost members have timed out";
 
@@ -72,6 +75,7 @@ pub(crate) struct Sink {
     committed: Offsets,
     /// Records that the task took since the last commit, or that it holds back.
     uncommitted: u64,
+    last_put: Instant,
 }
 
 impl Sink {
@@ -91,6 +95,7 @@ impl Sink {
             taken,
             committed,
             uncommitted: 0,
+            last_put: Instant::now(),
         }
     }
 
@@ -135,6 +140,9 @@ impl Sink {
                 Command::Run if is_full => WAIT_FOR_MEMORY,
                 _ => POLL_TIMEOUT,
             };
+            let timer = self.timer().map(|at| at.max(not_before));
+            let patience =
+                timer.map_or(patience, |at| patience.min(at.saturating_duration_since(Instant::now())));
             let mut commands = self.context.commands.clone();
             let event = select! {
                 biased;
@@ -161,8 +169,12 @@ impl Sink {
                 }
                 None => {}
             }
-            if !is_paused && (!is_more || self.read.len() >= BATCH) {
-                match self.put(consumer).await? {
+            let is_due = self.timer().is_some_and(|at| at.max(not_before) <= Instant::now());
+            if is_due || !is_paused && (!is_more || self.read.len() >= BATCH) {
+                if !is_paused && self.batch.is_empty() {
+                    self.convert().await?;
+                }
+                match self.put(consumer, is_due).await? {
                     Some(pause) => {
                         attempts += 1;
                         not_before =
@@ -177,6 +189,12 @@ impl Sink {
             }
         }
         Ok(())
+    }
+
+    /// Returns when the task wants a call. A batch that it could not take yet comes first, and waits for the end of a pause.
+    fn timer(&self) -> Option<Instant> {
+        let at = self.task.call_again_at().filter(|_| self.batch.is_empty())?;
+        Some(at.max(self.last_put + MIN_TIMER_INTERVAL))
     }
 
     fn has_records(&self) -> bool {
@@ -194,16 +212,14 @@ impl Sink {
     }
 
     /// Hands records over. Returns the pause that the task wants; the inner `None` lets the worker choose it.
-    async fn put(&mut self, consumer: &mut Consumer) -> Result<Option<Option<Duration>>> {
-        if self.batch.is_empty() {
-            self.convert().await?;
-        }
-        if self.batch.is_empty() {
+    async fn put(&mut self, consumer: &mut Consumer, is_due: bool) -> Result<Option<Option<Duration>>> {
+        if self.batch.is_empty() && !is_due {
             self.send_letters().await?;
             self.note_taken(consumer);
             return Ok(None);
         }
         let started = Instant::now();
+        self.last_put = started;
         let Self { context, task, batch, .. } = self;
         let reply = match Context::within(context.stall, "`put`", task.put(batch)).await {
             Ok(reply) => reply,
@@ -213,8 +229,12 @@ impl Sink {
             }
             Err(error) => return Err(error),
         };
-        self.context.metrics.waits(None);
-        self.context.metrics.put(self.batch.len(), started.elapsed());
+        if !consumer.assignment().is_empty() {
+            self.context.metrics.waits(None);
+        }
+        if !self.batch.is_empty() {
+            self.context.metrics.put(self.batch.len(), started.elapsed());
+        }
         self.uncommitted += self.batch.len() as u64;
         self.context.metrics.active.set(self.uncommitted);
         let first = reply.rejected.iter().map(|(place, _)| *place).min();

@@ -9,7 +9,7 @@ pub(crate) mod transactional;
 use crate::{
     Error, Result,
     connector::SourceTask,
-    record::{Document, Record, SourceOffset, SourceOffsets, SourcePartition, SourceRecord},
+    record::{Document, Record, SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord},
     runtime::{
         budget::Permit,
         chain::EncodedRecord,
@@ -35,6 +35,9 @@ use tokio::{
 /// The pause after a poll that returned nothing at once, so that a connector that does not wait does not use a whole
 /// processor.
 const EMPTY_POLL_BACKOFF: Duration = Duration::from_millis(10);
+
+/// A position without a record is committed this soon. It can be one that the next task would not find again, such as "now".
+const POSITION_COMMIT_DELAY: Duration = Duration::from_secs(1);
 
 /// What a record takes in memory beside its keys and values.
 const OVERHEAD: usize = 100;
@@ -72,6 +75,7 @@ impl Source {
             deliveries: Deliveries::default(),
             unsaved: SourceOffsets::new(),
             saved: SourceOffsets::new(),
+            written: task.wants_written_records().then(Vec::new),
             commit_at,
         };
         let outcome = sender.work(&mut *task).await;
@@ -96,6 +100,8 @@ struct Sender {
     unsaved: SourceOffsets,
     /// Committed positions that the task was not told yet.
     saved: SourceOffsets,
+    /// Delivered records that the task was not told yet. `None` if it does not ask for them.
+    written: Option<Vec<WrittenRecord>>,
     commit_at: Instant,
 }
 
@@ -103,8 +109,14 @@ impl Sender {
     /// Polls and sends until the task must stop.
     async fn work(&mut self, task: &mut dyn SourceTask) -> Result<()> {
         let mut attempts = 0;
-        while self.may_go_on().await? {
+        while self.may_go_on(task).await? {
             let polled = self.poll(task).await;
+            let positions =
+                if let Ok(Some(_)) = polled { task.take_positions() } else { SourceOffsets::new() };
+            // A task whose polls never wait gives `meanwhile` no turn.
+            if self.commit_at <= Instant::now() {
+                self.commit().await?;
+            }
             self.confirm(task).await?;
             match polled {
                 Ok(Some(records)) => {
@@ -113,10 +125,10 @@ impl Sender {
                         sleep(EMPTY_POLL_BACKOFF).await;
                     }
                     // What came during a pause waits for its end.
-                    if !self.may_go_on().await? {
+                    if !self.may_go_on(task).await? {
                         break;
                     }
-                    self.send_all(records).await?;
+                    self.send_all(records, positions).await?;
                 }
                 Ok(None) => break,
                 Err(mut error) => match error.take_record() {
@@ -133,12 +145,13 @@ impl Sender {
     }
 
     /// Waits while the task is paused. Returns `false` when it must stop.
-    async fn may_go_on(&mut self) -> Result<bool> {
+    async fn may_go_on(&mut self, task: &mut dyn SourceTask) -> Result<bool> {
         loop {
             match self.context.command() {
                 Command::Run => return Ok(true),
                 Command::Stop => return Ok(false),
                 Command::Pause => {
+                    task.paused();
                     let mut commands = self.context.commands.clone();
                     self.meanwhile(Context::next_command(&mut commands)).await?;
                 }
@@ -212,7 +225,7 @@ impl Sender {
         Ok(())
     }
 
-    async fn send_all(&mut self, records: Vec<SourceRecord>) -> Result<()> {
+    async fn send_all(&mut self, records: Vec<SourceRecord>, positions: SourceOffsets) -> Result<()> {
         let mut prepared = Vec::with_capacity(records.len());
         let mut size = 0;
         for SourceRecord { record, partition, offset } in records {
@@ -241,6 +254,10 @@ impl Sender {
                 None => passed.push((partition, offset)),
             }
         }
+        if !positions.is_empty() {
+            self.commit_at = self.commit_at.min(Instant::now() + POSITION_COMMIT_DELAY);
+        }
+        passed.extend(positions.into_iter().map(|(partition, offset)| (partition, Some(offset))));
         self.pass(&mut passed).await?;
         self.advance()
     }
@@ -294,10 +311,15 @@ impl Sender {
 
     /// Notes what was delivered.
     fn advance(&mut self) -> Result<()> {
-        let Self { context, deliveries, dead_letters, late, .. } = self;
+        let Self { context, deliveries, dead_letters, late, written, .. } = self;
         let dead_letters = dead_letters.as_ref().filter(|_| context.policy.skips);
-        let advanced = deliveries.advance(|sent| match sent.delivery.outcome()? {
-            Ok(_) => Some(Ok(())),
+        let advanced = deliveries.advance(|sent, partition, offset| match sent.delivery.outcome()? {
+            Ok(metadata) => {
+                if let Some(written) = written {
+                    written.push(WrittenRecord::new(partition.clone(), offset.cloned(), metadata));
+                }
+                Some(Ok(()))
+            }
             Err(error) => {
                 let failure = not_sent(&error);
                 if let (Some(dead_letters), Some(record)) = (dead_letters, &sent.record) {
@@ -341,8 +363,12 @@ impl Sender {
         Ok(())
     }
 
-    /// Tells the task which positions were committed.
+    /// Tells the task where its records are, and which positions were committed.
     async fn confirm(&mut self, task: &mut dyn SourceTask) -> Result<()> {
+        if let Some(written) = self.written.as_mut().filter(|written| !written.is_empty()).map(std::mem::take)
+        {
+            Context::within(self.context.stall, "`written`", task.written(&written)).await?;
+        }
         if self.saved.is_empty() {
             return Ok(());
         }

@@ -5,9 +5,9 @@
 
 use crate::{
     Error, Result,
-    catalogue::{Catalogue, ConnectorPlugin},
+    catalogue::Catalogue,
     config_def::{Config, ConfigDef, Settings},
-    connector::SourceTask,
+    connector::{Connector, SourceTask},
     distributed::fencing::{GroupLink, StartingTask},
     plugins::providers::Providers,
     runtime::{
@@ -65,6 +65,17 @@ impl WorkerContext {
 
     pub(crate) fn definition(&self, settings: &Settings) -> Result<ConfigDef> {
         validation::definition(&self.catalogue, &self.defaults, settings)
+    }
+
+    /// Creates the connector that a resolved configuration names.
+    pub(crate) fn connector(&self, settings: &Settings) -> Result<Box<dyn Connector>> {
+        validation::plugin(&self.catalogue, settings)?
+            .create_connector(settings, self.clients.settings(settings))
+    }
+
+    /// Creates a task of that connector with its `own` settings.
+    pub(crate) fn task(&self, settings: &Settings, own: &Settings) -> Result<Task> {
+        validation::plugin(&self.catalogue, settings)?.create_task(own, self.clients.settings(settings))
     }
 
     /// Returns the worker's group if its sources write in transactions.
@@ -179,8 +190,7 @@ impl Worker {
             }
             let stays = async {
                 let (_, resolved) = resolve(&shared, &written).await?;
-                let plugin = validation::plugin(&shared.catalogue, &resolved)?;
-                Ok::<_, Error>(plugin.connector.create(&resolved)?.removed().await)
+                Ok::<_, Error>(shared.connector(&resolved)?.removed().await)
             };
             match stays.await {
                 Ok(stays) => stays.iter().for_each(|what| tracing::warn!(connector = name, "{what}")),
@@ -337,8 +347,7 @@ async fn generate_task_configs(
     }
     let definition = shared.definition(&settings)?;
     let max_tasks = usize::try_from(definition.parse(&settings)?.int("tasks.max")).unwrap_or(1);
-    let plugin = validation::plugin(&shared.catalogue, &settings)?;
-    let mut connector = plugin.connector.create(&settings)?;
+    let mut connector = shared.connector(&settings)?;
     let work = async {
         loop {
             let tasks = connector.tasks(max_tasks).await?;
@@ -409,7 +418,6 @@ async fn run_task(
 ) -> Result<()> {
     // In distributed mode, tasks start from stored settings, also if their connector has failed.
     review::stored(&shared.catalogue, &shared.defaults, &settings)?;
-    let plugin: ConnectorPlugin = validation::plugin(&shared.catalogue, &settings)?.clone();
     let config = shared.definition(&settings)?.parse(&settings)?;
     let Start { id, run, command, reports, startup } = start;
     let name = id.connector.clone();
@@ -430,8 +438,8 @@ async fn run_task(
         run,
     };
     let own = shared.resolve(&own).await?;
-    match plugin.task.create(&plugin.connector.definition, &own)? {
-        Task::Source(task) => Box::pin(run_source(&shared, context, task, &plugin, &config)).await,
+    match shared.task(&settings, &own)? {
+        Task::Source(task) => Box::pin(run_source(&shared, context, task, &config)).await,
         Task::Sink(task) => {
             let dead_letters = DeadLetters::open(&shared.clients, &config, &settings).await?;
             let consumer = shared.clients.consumer(&name, &settings).await?;
@@ -448,14 +456,13 @@ async fn run_source(
     shared: &Arc<WorkerContext>,
     context: Context,
     task: Box<dyn SourceTask>,
-    plugin: &ConnectorPlugin,
     config: &Config,
 ) -> Result<()> {
     let settings = config.settings();
     let mut support = ExactlyOnceSupport::Unknown;
     if shared.exactly_once().is_some() || exactly_once::is_required(config) {
         // A worker with other settings may have accepted the configuration.
-        let connector = plugin.connector.create(settings)?;
+        let connector = shared.connector(settings)?;
         if let Some(finding) =
             exactly_once::findings(&shared.defaults, config, &*connector).into_iter().next()
         {

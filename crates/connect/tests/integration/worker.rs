@@ -1,5 +1,6 @@
 //! A worker on a real broker, with connectors made for the test.
 
+mod contract;
 mod errors;
 mod exactly_once;
 mod flow;

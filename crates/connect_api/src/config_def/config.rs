@@ -1,6 +1,7 @@
 //! Parsed values of settings.
 
 use super::{Default, Error, Key, Settings, Type, with_prefix};
+use crate::clients::ClientSettings;
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 /// A secret text. It is printed as `[hidden]`.
@@ -126,6 +127,7 @@ fn parse_as(kind: Type, text: &str) -> Result<Value, String> {
 pub struct Config {
     values: BTreeMap<String, Value>,
     settings: Settings,
+    clients: Option<Box<ClientSettings>>,
 }
 
 impl fmt::Debug for Config {
@@ -136,7 +138,16 @@ impl fmt::Debug for Config {
 
 impl Config {
     pub(super) fn new(values: BTreeMap<String, Value>, settings: Settings) -> Self {
-        Self { values, settings }
+        Self { values, settings, clients: None }
+    }
+
+    pub(crate) fn with_clients(self, clients: ClientSettings) -> Self {
+        Self { clients: Some(Box::new(clients)), ..self }
+    }
+
+    /// Returns the settings for clients of the worker's Kafka cluster. A worker gives them to each connector and task that it creates.
+    pub fn clients(&self) -> Option<&ClientSettings> {
+        self.clients.as_deref()
     }
 
     /// Returns the value of a key.

@@ -12,7 +12,6 @@ use crate::{
         exactly_once::Boundary,
         herder::{Connector, Target},
         offsets::Changes,
-        validation,
     },
 };
 use client::{Admin, ErrorCode, TopicPartition, admin::CommittedOffset};
@@ -116,8 +115,7 @@ impl Connect {
         let changes: Option<Changes> = match positions {
             None => None,
             Some(positions) => {
-                let plugin = validation::plugin(&self.shared.catalogue, &settings).map_err(invalid)?;
-                let connector = plugin.connector.create(&settings).map_err(invalid)?;
+                let connector = self.shared.connector(&settings).map_err(invalid)?;
                 let check = |Position { partition, offset }: Position| {
                     let missing = || Problem::Invalid("Partition objects cannot be null".to_owned());
                     let partition = partition.ok_or_else(missing)?;

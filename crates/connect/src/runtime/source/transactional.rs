@@ -14,7 +14,7 @@ use super::{
 use crate::{
     Error, Result,
     connector::SourceTask,
-    record::{SourceOffsets, SourceRecord},
+    record::{SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord},
     runtime::{
         budget::Permit,
         connector_offsets::TransactionalOffsets,
@@ -66,6 +66,8 @@ impl TransactionalSource {
             in_flight: VecDeque::new(),
             size: 0,
             committed: SourceOffsets::new(),
+            sent: task.wants_written_records().then(Vec::new),
+            written: Vec::new(),
         };
         let outcome = sender.work(&mut *task).await;
         // Otherwise readers would wait for the transaction's timeout.
@@ -119,12 +121,16 @@ struct Sender {
     size: u64,
     /// Committed offsets that the task was not told yet.
     committed: SourceOffsets,
+    /// The records of the open transaction. `None` if the task does not ask where they are written.
+    sent: Option<Vec<(SourcePartition, Option<SourceOffset>, Delivery)>>,
+    /// Committed records that the task was not told yet.
+    written: Vec<WrittenRecord>,
 }
 
 impl Sender {
     async fn work(&mut self, task: &mut dyn SourceTask) -> Result<()> {
         let mut attempts = 0;
-        while self.may_go_on().await? {
+        while self.may_go_on(task).await? {
             self.confirm(task).await?;
             let budget = self.context.budget.clone();
             let Some(room) = self.meanwhile(budget.room()).await? else { break };
@@ -136,12 +142,13 @@ impl Sender {
                     attempts = 0;
                     self.context.metrics.polled(records.len(), started.elapsed());
                     let is_empty = records.is_empty();
+                    let positions = task.take_positions();
                     let ends = self.requested_ends(task, &records)?;
                     // What came during a pause waits for its end.
-                    if !self.may_go_on().await? {
+                    if !self.may_go_on(task).await? {
                         break;
                     }
-                    self.send_all(records, ends).await?;
+                    self.send_all(records, positions, ends).await?;
                     if is_empty {
                         sleep(EMPTY_POLL_BACKOFF).await;
                     }
@@ -193,7 +200,7 @@ impl Sender {
     }
 
     /// Waits while the task is paused. Returns `false` when it must stop.
-    async fn may_go_on(&mut self) -> Result<bool> {
+    async fn may_go_on(&mut self, task: &mut dyn SourceTask) -> Result<bool> {
         loop {
             if self.is_pause_requested() {
                 self.commit_if_possible().await?;
@@ -201,7 +208,10 @@ impl Sender {
             match self.command() {
                 Command::Run => return Ok(true),
                 Command::Stop => return Ok(false),
-                Command::Pause => Context::next_command(&mut self.context.commands).await,
+                Command::Pause => {
+                    task.paused();
+                    Context::next_command(&mut self.context.commands).await;
+                }
             }
         }
     }
@@ -245,8 +255,11 @@ impl Sender {
     async fn send_all(
         &mut self,
         records: Vec<SourceRecord>,
-        ends: BTreeMap<usize, TransactionEnd>,
+        positions: SourceOffsets,
+        mut ends: BTreeMap<usize, TransactionEnd>,
     ) -> Result<()> {
+        // The positions belong to the transaction that ends with the poll.
+        let last_end = ends.remove(&records.len());
         if let Some(end) = ends.get(&0) {
             self.end_transaction(*end).await?;
         }
@@ -263,6 +276,14 @@ impl Sender {
         }
         self.in_flight.extend(last.map(|last| (last, self.context.budget.take(bytes as u64))));
         self.context.metrics.active.set(self.size);
+        // Between two transactions of the connector, nothing else would commit them.
+        let alone = (self.is_defined_by_task && self.boundaries.is_empty()).then_some(TransactionEnd::Commit);
+        for (partition, offset) in positions {
+            self.boundaries.add(&partition, Some(offset));
+        }
+        if let Some(end) = last_end.or(alone) {
+            self.end_transaction(end).await?;
+        }
         self.end_poll().await
     }
 
@@ -297,6 +318,9 @@ impl Sender {
                 let delivery = sent.await.map_err(refused)?;
                 self.context.metrics.written.increment();
                 self.size += 1;
+                if let Some(sent) = &mut self.sent {
+                    sent.push((partition.clone(), offset.clone(), delivery.clone()));
+                }
                 Some((delivery, encoded.size()))
             }
             Preparation::Dropped => None,
@@ -355,8 +379,16 @@ impl Sender {
         context.metrics.committed(written.is_ok(), started.elapsed());
         written?;
         let size = std::mem::take(&mut self.size);
+        let sent = self.sent.as_mut().map(std::mem::take).unwrap_or_default();
         if end == TransactionEnd::Commit {
             self.context.metrics.transaction_committed(size);
+            for (partition, offset, delivery) in sent {
+                self.written.push(WrittenRecord::new(
+                    partition,
+                    offset,
+                    delivery.wait().await.map_err(failed)?,
+                ));
+            }
         }
         self.context.metrics.active.set(0);
         self.in_flight.clear();
@@ -365,8 +397,12 @@ impl Sender {
         Ok(())
     }
 
-    /// Tells the task which offsets were committed.
+    /// Tells the task where its records are, and which offsets were committed.
     async fn confirm(&mut self, task: &mut dyn SourceTask) -> Result<()> {
+        if !self.written.is_empty() {
+            let written = std::mem::take(&mut self.written);
+            Context::within(self.context.stall, "`written`", task.written(&written)).await?;
+        }
         if self.committed.is_empty() {
             return Ok(());
         }

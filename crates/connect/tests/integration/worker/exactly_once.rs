@@ -183,7 +183,7 @@ fn both(count: u64) -> impl Iterator<Item = u64> {
 }
 
 /// Sends a request until it succeeds. It can meet a rebalance, or a leader that was fenced.
-async fn must(worker: &Worker, method: &str, path: &str, body: Value) -> Value {
+pub(super) async fn must(worker: &Worker, method: &str, path: &str, body: Value) -> Value {
     eventually(&format!("success of {method} {path}"), || async {
         let (status, answer) = worker.ask(method, path, &body).await;
         assert!(status < 300 || status == 404 || status == 500, "{status} {answer}");
