@@ -15,6 +15,10 @@ use crate::{
 pub use connect_api::plugin::{ConnectorPlugin, Kind, Plugin, TaskPlugin};
 use serde::Serialize;
 
+/// What people can do about a class that the worker does not have.
+const NO_JAVA: &str = " This worker loads no Java classes. To use one, run Apache Kafka's worker (its `bin/connect-distributed.sh`) beside this one: \
+    with the same `bootstrap.servers`, and with a `group.id`, three storage topics and a port of its own.";
+
 /// All plug-ins of a worker.
 #[derive(Clone, Debug, Default)]
 pub struct Catalogue {
@@ -137,11 +141,11 @@ fn find<'a, P>(plugins: &'a [P], name: &str, kind: Kind, class: fn(&P) -> &Strin
             Some(meant) => format!("did you mean {meant}?"),
             None => {
                 let known: Vec<_> = known().map(|[class, ..]| class).collect();
-                format!("available are: {}", known.join(", "))
+                format!("available are: {}.", known.join(", "))
             }
         };
         let message = format!(
-            "Failed to find any class that implements {word} and which name matches {name}, {advice}"
+            "Failed to find any class that implements {word} and which name matches {name}, {advice}{NO_JAVA}"
         );
         Error::new(message)
     })
