@@ -49,7 +49,8 @@ pub use handle::Handle;
 pub use health::{ApplicationFailure, Health, Status};
 pub use listeners::RestoreEvent;
 pub use queries::{
-    KeyLocation, LocalStore, PageFuture, PageTransport, Queries, QueryError, QueryServer, QueryStore, Scan, StoreEntry, StoreType,
+    KeyLocation, LocalStore, PageFuture, PageTransport, Queries, QueryError, QueryServer, QueryStore, Scan,
+    StoreEntry, StoreType,
 };
 pub use settings::Settings;
 pub use signal::shutdown_signal;

@@ -25,7 +25,10 @@ impl Prefix {
         [&self.0[..], key].concat().into()
     }
 
-    fn strip<'a>(self, entries: Box<dyn Iterator<Item = Entry> + 'a>) -> Box<dyn Iterator<Item = Entry> + 'a> {
+    fn strip<'a>(
+        self,
+        entries: Box<dyn Iterator<Item = Entry> + 'a>,
+    ) -> Box<dyn Iterator<Item = Entry> + 'a> {
         Box::new(entries.map(move |entry| entry.map(|(key, value)| (key.slice(self.0.len()..), value))))
     }
 

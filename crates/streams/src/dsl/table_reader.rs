@@ -1,11 +1,6 @@
 //! Reads the rows of a table from the entries of a store.
 
-use crate::{
-    error::BoxError,
-    record::Datum,
-    serde::DynSerde,
-    store::Format,
-};
+use crate::{error::BoxError, record::Datum, serde::DynSerde, store::Format};
 use bytes::Bytes;
 use std::{fmt, sync::Arc};
 
@@ -32,7 +27,8 @@ impl<K: Datum, V: Datum> TableReader<K, V> {
         derive: impl Fn(&K, &V) -> Option<V2> + Send + Sync + 'static,
     ) -> TableReader<K, V2> {
         let Self { store, keys, values } = self;
-        let derived = move |key: &K, bytes: &Bytes| Ok(values(key, bytes)?.and_then(|value| derive(key, &value)));
+        let derived =
+            move |key: &K, bytes: &Bytes| Ok(values(key, bytes)?.and_then(|value| derive(key, &value)));
         TableReader { store, keys, values: Arc::new(derived) }
     }
 

@@ -69,7 +69,12 @@ pub struct Queries {
 impl Handle {
     /// Returns the interactive queries of the application.
     pub fn queries(&self) -> Queries {
-        Queries { shared: Arc::downgrade(&self.shared), timeout: Duration::from_secs(10), secret: None, transport: None }
+        Queries {
+            shared: Arc::downgrade(&self.shared),
+            timeout: Duration::from_secs(10),
+            secret: None,
+            transport: None,
+        }
     }
 }
 

@@ -155,7 +155,8 @@ mod tests {
     #[test]
     fn namespaces_share_the_memory_for_changes() {
         let state = State::default();
-        let [first, second, small] = ["a", "b", "c"].map(|name| state.namespace(name).unwrap().change_budget());
+        let [first, second, small] =
+            ["a", "b", "c"].map(|name| state.namespace(name).unwrap().change_budget());
         let most = state.uncommitted_budget() / 4 * 3;
         assert_eq!([first.set(most), second.set(most), small.set(1)], [false, true, false]);
         drop(first);

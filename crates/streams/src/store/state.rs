@@ -11,7 +11,10 @@ use crate::{
     error::Error,
 };
 use bytes::Bytes;
-use std::sync::{Arc, Mutex, PoisonError, atomic::{AtomicU64, AtomicUsize}};
+use std::sync::{
+    Arc, Mutex, PoisonError,
+    atomic::{AtomicU64, AtomicUsize},
+};
 use uuid::Uuid;
 
 /// The state that an application keeps on this machine. Clones share it.

@@ -46,7 +46,13 @@ pub type PageFuture<'a> = Pin<Box<dyn Future<Output = Result<(u16, Bytes), Strin
 /// its own authentication. See [`Queries::with_transport`].
 pub trait PageTransport: Send + Sync {
     /// Sends a request, which is JSON, to the instance of an application at `host`.
-    fn send<'a>(&'a self, host: &'a Host, application: &'a str, body: Vec<u8>, timeout: Duration) -> PageFuture<'a>;
+    fn send<'a>(
+        &'a self,
+        host: &'a Host,
+        application: &'a str,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> PageFuture<'a>;
 }
 
 /// Serves the queries of other instances until it is stopped or dropped. Made by [`Queries::serve`].
@@ -219,7 +225,8 @@ pub(super) async fn request(
     let sent = match &queries.transport {
         Some(transport) => transport.send(host, application, body, timeout).await,
         None => {
-            let url = url_of(host).map_err(|error| failed(format!("its address is not valid: {}", error.reason())))?;
+            let url = url_of(host)
+                .map_err(|error| failed(format!("its address is not valid: {}", error.reason())))?;
             send(queries, &url, body, timeout).await
         }
     };
@@ -250,7 +257,12 @@ fn url_of(host: &Host) -> Result<web::Url, web::UrlError> {
     web::Url::parse(&url)
 }
 
-async fn send(queries: &Queries, url: &web::Url, body: Vec<u8>, timeout: Duration) -> Result<(u16, Bytes), String> {
+async fn send(
+    queries: &Queries,
+    url: &web::Url,
+    body: Vec<u8>,
+    timeout: Duration,
+) -> Result<(u16, Bytes), String> {
     let mut client = web::Client::new();
     (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
     client.max_response_bytes = MAX_RESPONSE_BYTES;
