@@ -118,6 +118,13 @@ pub trait Registry: fmt::Debug + Send + Sync {
 
     /// Returns the id of a schema that the subject already has.
     fn lookup(&self, subject: &str, definition: &Definition) -> Result<i32, Error>;
+
+    /// Deletes all versions of a subject. Their ids stay readable.
+    ///
+    /// The default is for registries that cannot delete, and fails.
+    fn delete_subject(&self, subject: &str) -> Result<(), Error> {
+        Err(Error::Setting(format!("this registry cannot delete the subject `{subject}`")))
+    }
 }
 
 /// Maximum number of schemas that one schema may use, directly or through others.

@@ -214,6 +214,11 @@ impl Engine {
         Write { id: CommandId::new("terminate", "CLUSTER", "execute"), command, creates: None, deletes: None }
     }
 
+    /// Chooses the number in the id of the next query.
+    pub(crate) fn number_next_query(&mut self, number: u64) {
+        self.next_number = number;
+    }
+
     pub(crate) fn is_terminated(&self) -> bool {
         self.is_terminated
     }

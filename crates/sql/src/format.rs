@@ -5,6 +5,7 @@ mod delimited;
 mod examples;
 mod registered;
 
+pub(crate) use examples::parse_exactly;
 pub use registered::Topic;
 pub(crate) use registered::{format_of, options};
 pub use sql_plan::json;

@@ -205,3 +205,18 @@ pub(crate) fn unregistered(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<
     }
     Ok(found)
 }
+
+/// Deletes the subjects of a topic that is deleted, so that a new topic of this name can have other schemas.
+pub(crate) fn delete_subjects(topic: &str, registry: &dyn Registry) -> Result<()> {
+    for part in ["key", "value"] {
+        match registry.delete_subject(&format!("{topic}-{part}")) {
+            Ok(()) | Err(schema::Error::NotFound(_)) => {}
+            Err(error) => {
+                return Err(Error::new(format!(
+                    "Could not clean up the schema registry for topic: {topic}: {error}"
+                )));
+            }
+        }
+    }
+    Ok(())
+}

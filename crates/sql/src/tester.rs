@@ -1,55 +1,60 @@
 //! Runs statements and records without a cluster, and compares what comes out.
 //!
-//! [`Bench`] has topics in memory and a test driver of Streams for each query. A [`Case`] compares records as ksqlDB's test
-//! runner does, and a [`ScriptTest`] has statements with ASSERT between them.
+//! [`Bench`] has the engine of a server, topics in memory and a test driver of Streams for each query. A [`Case`] compares
+//! records as ksqlDB's test runner does, and a [`ScriptTest`] has statements with ASSERT between them.
+mod assertions;
+mod compare;
 mod json;
+mod post;
+mod queries;
+mod records;
 mod script;
 
-pub use json::{Case, cases, definition, equal, record, register_schemas};
+pub use compare::equal;
+pub use json::{Case, cases, definition, register_schemas};
+pub use records::record;
 pub use script::{ScriptTest, script_tests};
 
 use crate::{
-    catalogue::{Catalogue, QueryUsage, Source},
-    engine::{check_setting, insertions},
-    functions::Functions,
-    plan::{Plan, Planner, Settings},
-    registry::{register, with_columns},
-    text::{Error, ParsedStatement, Statement},
-    topology::{Host, topology},
+    catalogue::{Catalogue, Source, SourceProperties},
+    engine::{Engine, ExternalRequest, Insertion, Outcome, Progress, Session, TopicInfo, Topics, Write},
+    registry::register,
+    text::{self, Error, ParsedStatement, Statement},
 };
+use queries::Query;
 use schema::registry::{Memory, Registry};
 use std::{
     collections::BTreeMap,
     fmt,
     sync::{Arc, Mutex, PoisonError},
 };
-use streams::{Decision, ErrorPolicy, InputRecord, OutputRecord, TestDriver};
+use streams::InputRecord;
 
 type Result<T> = std::result::Result<T, Error>;
 
 /// The time of rows that are inserted without one.
 const NOW: i64 = 1_700_000_000_000;
 
+/// A topic that a test names without saying more, as in ksqlDB's test runner.
+const DEFAULT_TOPIC: TopicInfo = TopicInfo { partitions: 4, replicas: 1 };
+
 /// What could not be done with rows, for the message of a test that fails.
 type Log = Arc<Mutex<Vec<String>>>;
 
-struct Query {
-    /// The topic that it writes.
-    sink: String,
-    driver: TestDriver,
-}
-
 /// A cluster and a server in one, for a test.
+///
+/// Queries are numbered from 0, as in ksqlDB's test runner: the first is `CSAS_NAME_0`.
 pub struct Bench {
-    catalogue: Catalogue,
-    settings: Settings,
+    engine: Engine,
+    session: Session,
+    topics: Topics,
     queries: Vec<Query>,
     /// The records of all topics, in the order in which they came.
     records: Vec<(String, InputRecord)>,
     log: Log,
     /// Has the schemas of topics.
     registry: Arc<Memory>,
-    /// Makes the ids of queries unique.
+    /// The number in the id of the next query.
     number: u64,
 }
 
@@ -62,13 +67,15 @@ impl fmt::Debug for Bench {
 impl Bench {
     /// Returns a bench without streams and tables. The settings have ksqlDB's names.
     pub fn new(settings: BTreeMap<String, String>) -> Self {
+        let registry = Arc::new(Memory::default());
         Self {
-            catalogue: Catalogue::default(),
-            settings: Settings(settings),
+            engine: Engine::new(settings).with_registry(Some(registry.clone())),
+            session: Session::default(),
+            topics: Topics::new(),
             queries: Vec::new(),
             records: Vec::new(),
             log: Log::default(),
-            registry: Arc::default(),
+            registry,
             number: 0,
         }
     }
@@ -80,12 +87,12 @@ impl Bench {
 
     /// Returns the streams, tables and types.
     pub fn catalogue(&self) -> &Catalogue {
-        &self.catalogue
+        self.engine.catalogue()
     }
 
     /// The stream or table that a topic belongs to.
     pub fn source_of(&self, topic: &str) -> Option<&Source> {
-        self.catalogue.sources().find(|source| source.topic == topic).map(|source| &**source)
+        self.catalogue().sources().find(|source| source.topic == topic).map(|source| &**source)
     }
 
     /// The records of a topic.
@@ -98,104 +105,101 @@ impl Bench {
         self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Runs a statement.
+    /// Runs a statement. A SELECT is checked, and its rows are not computed.
     pub fn run(&mut self, parsed: &ParsedStatement) -> Result<()> {
-        let functions = Functions::built_in();
-        let registry = self.registry();
-        let parsed = &with_columns(parsed, &self.settings, &registry)?;
-        let planner = Planner { catalogue: &self.catalogue, functions, settings: &self.settings };
-        let plan = planner.plan(parsed, self.number)?;
-        self.number += 1;
-        match (&parsed.statement, plan) {
-            (Statement::InsertValues(insert), _) => {
-                let source = self.catalogue.source(&insert.target);
-                let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
-                for inserted in insertions(source, insert, functions, NOW, Some(&registry))? {
-                    let (key, value) = (inserted.key.map(Into::into), inserted.value.map(Into::into));
-                    let record =
-                        InputRecord { timestamp: inserted.timestamp, key, value, ..InputRecord::default() };
-                    self.send(&inserted.topic, &record)?;
+        match &parsed.statement {
+            Statement::Query(query) => {
+                return self.engine.select(query, &self.session).map(drop).map_err(|refusal| refusal.error);
+            }
+            Statement::Print(_) => return Ok(()),
+            Statement::CreateSource(create) => {
+                let properties = SourceProperties::read(&create.properties, false)?;
+                let partitions = properties.partitions.unwrap_or(DEFAULT_TOPIC.partitions);
+                let replicas = properties.replicas.unwrap_or(DEFAULT_TOPIC.replicas);
+                if let Some(topic) = properties.topic.filter(|_| partitions > 0) {
+                    self.topics.entry(topic).or_insert(TopicInfo { partitions, replicas });
                 }
-                Ok(())
             }
-            (Statement::SetProperty { name, value }, _) => {
-                check_setting(name, value)?;
-                self.settings.0.insert(name.clone(), value.clone());
-                Ok(())
-            }
-            (Statement::UnsetProperty(name), _) => {
-                self.settings.0.remove(name);
-                Ok(())
-            }
-            (_, Some(plan)) => self.apply_plan(&plan),
-            (_, None) => Ok(()),
+            _ => {}
+        }
+        self.engine.number_next_query(self.number);
+        let outcome = self.engine.prepare(parsed, &mut self.session, &self.topics, NOW);
+        match outcome.map_err(|error| Error::new(error.to_string()))? {
+            Outcome::Write(write) => self.execute(*write),
+            Outcome::Insert(record) => self.insert(record),
+            Outcome::InsertAll(records) => records.into_iter().try_for_each(|record| self.insert(record)),
+            Outcome::External(ExternalRequest::Connect(_)) => Ok(()),
+            Outcome::External(request) => self.assert_resource(&request),
+            Outcome::Response(_) | Outcome::SessionChanged => Ok(()),
         }
     }
 
-    fn apply_plan(&mut self, plan: &Plan) -> Result<()> {
-        register(plan, &self.registry())?;
-        if let Some(command) = &plan.ddl_command {
-            self.catalogue.apply(command)?;
-        }
-        let Some(query) = &plan.query_plan else { return Ok(()) };
-        let log = Arc::clone(&self.log);
-        let host = Arc::new(Host {
-            now: Box::new(|| NOW),
-            log: Box::new(move |entry| {
-                log.lock().unwrap_or_else(PoisonError::into_inner).push(entry.message);
-            }),
-            registry: Some(self.registry()),
-        });
-        let topology = topology(&query.physical_plan, Functions::built_in(), host)?;
-        let log = Arc::clone(&self.log);
-        let errors = ErrorPolicy::new(move |failed| {
-            log.lock().unwrap_or_else(PoisonError::into_inner).push(failed.error.to_string());
-            Decision::Skip
-        });
-        let driver = TestDriver::with_errors(&topology, errors).map_err(|error| failed(&error))?;
-        let sink = self.catalogue.source(&query.sink);
-        let sink = sink.ok_or_else(|| Error::new("the query has no sink"))?.topic.clone();
-        self.catalogue
-            .start_query(&query.query_id, QueryUsage { reads: query.sources.clone(), writes: None });
-        self.queries.push(Query { sink, driver });
-        // It reads its topics from their beginning.
-        let index = self.queries.len() - 1;
-        for (topic, record) in self.records.clone() {
-            self.offer(index, &topic, &record)?;
-        }
-        Ok(())
+    /// Parses one statement of a text, with the variables that are defined by now. Positions count from the text's start.
+    fn parse(&self, statement: &str, text: &str) -> Result<Vec<ParsedStatement>> {
+        let before = &text[..statement.as_ptr().addr() - text.as_ptr().addr()];
+        let column = before.chars().rev().take_while(|character| *character != '\n').count();
+        let margin = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
+        text::parse_script(&self.engine.substitute(&(margin + statement), &self.session)?)
     }
 
-    /// Appends a record to a topic, and what queries make of it to theirs.
-    pub fn send(&mut self, topic: &str, record: &InputRecord) -> Result<()> {
-        self.records.push((topic.to_owned(), record.clone()));
-        (0..self.queries.len()).try_for_each(|index| self.offer(index, topic, record))
+    fn insert(&mut self, Insertion { topic, timestamp, key, value }: Insertion) -> Result<()> {
+        let (key, value) = (key.map(Into::into), value.map(Into::into));
+        self.send(&topic, &InputRecord { timestamp, key, value, ..InputRecord::default() })
     }
 
-    fn offer(&mut self, index: usize, topic: &str, record: &InputRecord) -> Result<()> {
-        let Query { sink, driver } = &mut self.queries[index];
-        match driver.send(topic, record) {
-            Ok(()) => {}
-            Err(streams::Error::UnknownTopic(_)) => return Ok(()),
-            Err(error) => return Err(failed(&error)),
+    /// Does what a server does with a command, and what all servers do when they read it.
+    fn execute(&mut self, write: Write) -> Result<()> {
+        if let Some(plan) = &write.command.plan {
+            register(plan, &self.registry())?;
+            self.number += u64::from(plan.query_plan.is_some());
         }
-        let (sink, results) = (sink.clone(), driver.take(sink));
-        for OutputRecord { timestamp, key, value, headers, .. } in results {
-            self.send(&sink, &InputRecord { offset: 0, timestamp, key, value, headers })?;
+        if let Some(topic) = write.creates {
+            let replicas = topic.replicas.map_or(DEFAULT_TOPIC.replicas, i32::from);
+            self.topics.insert(topic.name, TopicInfo { partitions: topic.partitions, replicas });
         }
-        Ok(())
+        let command = serde_json::to_vec(&write.command).map_err(|error| Error::new(error.to_string()))?;
+        let actions = self.engine.apply(self.engine.next_offset(), Some(&write.id.as_key()), Some(&command));
+        if let Some(status) = self.engine.status(&write.id).filter(|it| it.status == Progress::Error) {
+            return Err(Error::new(status.message.clone()));
+        }
+        if let Some(topic) = write.deletes {
+            self.topics.remove(&topic);
+            self.records.retain(|(name, _)| *name != topic);
+            crate::registry::delete_subjects(&topic, &*self.registry)?;
+        }
+        actions.into_iter().try_for_each(|action| self.act(action))
     }
 }
 
-/// An error of the query with its causes.
-fn failed(error: &streams::Error) -> Error {
-    let mut text = error.to_string();
-    let mut cause = std::error::Error::source(error);
-    while let Some(error) = cause {
-        text = format!("{text}: {error}");
-        cause = error.source();
+/// Returns the statements of a text, of which the last may be unfinished.
+fn statements(text: &str) -> Vec<&str> {
+    let script = text::split(text);
+    script.statements.into_iter().chain(script.unfinished).collect()
+}
+
+/// Why a test has stopped.
+enum Failure {
+    /// The last statement has failed, or a query behind it. A test can expect that.
+    Last(String),
+    Earlier(String),
+}
+
+impl Failure {
+    fn new(message: String, is_last: bool) -> Self {
+        if is_last { Self::Last(message) } else { Self::Earlier(message) }
     }
-    Error::new(text)
+}
+
+/// Compares how a test has ended with the text that its error must have.
+fn judge_error(result: std::result::Result<(), Failure>, expected: &str) -> std::result::Result<(), String> {
+    match result {
+        Ok(()) => Err(format!("there was no error, and not `{expected}`")),
+        Err(Failure::Last(error)) if error.contains(expected) => Ok(()),
+        Err(Failure::Last(error)) => Err(format!("the error was `{error}`, and not `{expected}`")),
+        Err(Failure::Earlier(error)) => {
+            Err(format!("only the last statement may fail, but an earlier one did: {error}"))
+        }
+    }
 }
 
 #[cfg(test)]

@@ -120,10 +120,14 @@ impl Client {
 
     /// Sends a GET, or a POST if there is a body, with failover and retries. `what` names what a 404 means is missing.
     fn request(&self, path: &str, body: Option<&Json>, what: &dyn Fn() -> String) -> Result<Json, Error> {
+        self.request_with(&if body.is_some() { Method::POST } else { Method::GET }, path, body, what)
+    }
+
+    fn request_with(&self, method: &Method, path: &str, body: Option<&Json>, what: &dyn Fn() -> String) -> Result<Json, Error> {
         blocking(|| {
             let (mut retries, mut backoff) = (0, self.config.retry_backoff);
             loop {
-                let mut results = self.config.urls.iter().map(|url| self.send(url, path, body, what));
+                let mut results = self.config.urls.iter().map(|url| self.send(method.clone(), url, path, body, what));
                 let mut result = results.next().expect("a configuration has at least one URL");
                 while result.as_ref().is_err_and(Error::is_retriable)
                     && let Some(next) = results.next()
@@ -141,12 +145,12 @@ impl Client {
 
     fn send(
         &self,
+        method: Method,
         url: &Url,
         path: &str,
         body: Option<&Json>,
         what: &dyn Fn() -> String,
     ) -> Result<Json, Error> {
-        let method = if body.is_some() { Method::POST } else { Method::GET };
         let mut request = self.config.http.request(method, url, path).header("Accept", ACCEPT);
         if let Some(body) = body {
             request = request.header("Content-Type", CONTENT_TYPE).body(body.to_string());
@@ -197,6 +201,14 @@ impl Registry for Client {
 
     fn lookup(&self, subject: &str, definition: &Definition) -> Result<i32, Error> {
         self.id(subject, definition, &format!("/subjects/{}", percent_encode(subject)))
+    }
+
+    fn delete_subject(&self, subject: &str) -> Result<(), Error> {
+        let path = format!("/subjects/{}", percent_encode(subject));
+        let result = self.request_with(&Method::DELETE, &path, None, &|| format!("subject `{subject}`"));
+        self.ids.retain(|(known, _)| known != subject);
+        self.versions.retain(|(known, _)| known != subject);
+        result.map(drop)
     }
 }
 
@@ -290,6 +302,10 @@ impl<K, V> Default for Cache<K, V> {
 impl<K: Eq + Hash, V: Clone> Cache<K, V> {
     fn get(&self, key: &K) -> Option<V> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+    }
+
+    fn retain(&self, keeps: impl Fn(&K) -> bool) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|key, _| keeps(key));
     }
 
     fn put(&self, key: K, value: V) {

@@ -80,4 +80,9 @@ impl Registry for Memory {
         let found = self.content().find(subject, definition);
         found.ok_or_else(|| Error::NotFound(format!("such schema in the subject `{subject}`")))
     }
+
+    fn delete_subject(&self, subject: &str) -> Result<(), Error> {
+        let deleted = self.content().subjects.remove(subject);
+        deleted.map(drop).ok_or_else(|| Error::NotFound(format!("subject `{subject}`")))
+    }
 }

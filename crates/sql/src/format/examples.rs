@@ -23,7 +23,8 @@ impl Codec {
     pub fn decode_example(&self, bytes: &[u8]) -> Option<Result<Json>> {
         let registered = self.registered.as_ref()?;
         Some(if self.format == Format::JsonSr {
-            serde_json::from_slice(bytes.get(5..).unwrap_or_default()).map_err(|error| error.to_string())
+            let text = String::from_utf8_lossy(bytes.get(5..).unwrap_or_default());
+            parse_exactly(&text).map_err(|error| error.to_string())
         } else {
             let data = registered.decode(bytes).map_err(|error| error.to_string());
             data.map(|data| data.schema.map_or(Json::Null, |schema| shown(&schema, &data.value)))
@@ -112,7 +113,7 @@ fn shown(schema: &Schema, value: &Value) -> Json {
         (_, Value::Bytes(bytes)) => STANDARD.encode(bytes).into(),
         (_, Value::Decimal(decimal)) => {
             let digits = decimal.to_plain_string();
-            serde_json::from_str(&digits).unwrap_or(Json::String(digits))
+            parse_exactly(&digits).unwrap_or(Json::String(digits))
         }
         (_, Value::Date(number) | Value::Time(number)) => (*number).into(),
         (_, Value::Timestamp(number)) => (*number).into(),
@@ -137,4 +138,52 @@ fn shown(schema: &Schema, value: &Value) -> Json {
         }
         (_, number) => number.as_i64().into(),
     }
+}
+
+/// Parses JSON that may have comments. A number that would lose digits becomes a string.
+pub(crate) fn parse_exactly(text: &str) -> serde_json::Result<Json> {
+    let is_digit = |character: char| character.is_ascii_digit() || character == '-';
+    let mut clean = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(next) = rest.find(|character| matches!(character, '"' | '/') || is_digit(character)) {
+        clean.push_str(&rest[..next]);
+        rest = &rest[next..];
+        let length = if rest.starts_with("//") {
+            rest.find('\n').unwrap_or(rest.len())
+        } else if rest.starts_with("/*") {
+            rest.find("*/").map_or(rest.len(), |end| end + 2)
+        } else if rest.starts_with(is_digit) {
+            let end = rest.find(|character| !is_digit(character) && !".eE+".contains(character));
+            let number = &rest[..end.unwrap_or(rest.len())];
+            let quote = if loses_digits(number) { "\"" } else { "" };
+            clean.extend([quote, number, quote]);
+            number.len()
+        } else {
+            let length = if rest.starts_with('"') { string_length(rest) } else { 1 };
+            clean.push_str(&rest[..length]);
+            length
+        };
+        rest = &rest[length..];
+    }
+    serde_json::from_str(&(clean + rest))
+}
+
+fn loses_digits(number: &str) -> bool {
+    let kept = || serde_json::from_str::<Json>(number).ok()?.to_string().parse::<Decimal>().ok();
+    let is_changed = |given: Decimal| kept().is_some_and(|kept| kept.compare(&given).is_ne());
+    number.len() > 15 && !number.contains(['e', 'E']) && number.parse().is_ok_and(is_changed)
+}
+
+/// Length of the JSON string that begins here.
+fn string_length(text: &str) -> usize {
+    let mut escaped = false;
+    for (place, byte) in text.bytes().enumerate().skip(1) {
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => return place + 1,
+            _ => {}
+        }
+    }
+    text.len()
 }

@@ -4,17 +4,9 @@
 //! fail. A file without them is one test.
 //!
 //! The columns `WINDOWSTART` and `WINDOWEND` of an assertion say which window a row is in.
-use super::{Bench, json};
-use crate::{
-    catalogue::{WindowInfo, WindowKind},
-    engine::insertion,
-    eval::{Scope, Scratch, compile, parse_timestamp},
-    functions::Functions,
-    text::{self, Expression, InsertValues, ParsedStatement, SourceKind, Statement, quoted},
-};
-use schema::data::Value;
+use super::{Bench, Failure, judge_error, statements};
+use crate::text::{self, Error, InsertValues, ParsedStatement, Statement};
 use std::collections::BTreeMap;
-use streams::InputRecord;
 
 /// One test of a script.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,20 +45,23 @@ pub fn script_tests(script: &str) -> Vec<ScriptTest> {
 impl ScriptTest {
     /// Runs the test. The error says what is not as expected.
     pub fn run(&self) -> Result<(), String> {
-        match (self.play(), &self.error) {
-            (result, None) => result,
-            (Ok(()), Some(expected)) => Err(format!("there was no error, and not `{expected}`")),
-            (Err(error), Some(expected)) if error.contains(expected.as_str()) => Ok(()),
-            (Err(error), Some(expected)) => Err(format!("the error was `{error}`, and not `{expected}`")),
+        let mut runner = ScriptRunner { bench: Bench::new(BTreeMap::new()), seen: BTreeMap::new() };
+        let statements = statements(&self.statements);
+        let mut result = Ok(());
+        for (index, statement) in statements.iter().enumerate() {
+            let parsed = runner.bench.parse(statement, &self.statements);
+            let Err(error) = parsed.and_then(|parsed| parsed.iter().try_for_each(|it| runner.run(it))) else {
+                continue;
+            };
+            let with_statement = format!("{error}\nin {statement}");
+            result = Err(match &self.error {
+                None => return Err(with_statement),
+                Some(_) if index + 1 == statements.len() => Failure::Last(error.to_string()),
+                Some(_) => Failure::Earlier(with_statement),
+            });
+            break;
         }
-    }
-
-    fn play(&self) -> Result<(), String> {
-        let mut player = ScriptRunner { bench: Bench::new(BTreeMap::new()), seen: BTreeMap::new() };
-        for parsed in text::parse_script(&self.statements).map_err(|error| error.to_string())? {
-            player.run(&parsed).map_err(|error| format!("{}\nin {}", error, parsed.text))?;
-        }
-        Ok(())
+        self.error.as_ref().map_or(Ok(()), |expected| judge_error(result, expected))
     }
 }
 
@@ -77,129 +72,27 @@ struct ScriptRunner {
 }
 
 impl ScriptRunner {
-    fn run(&mut self, parsed: &ParsedStatement) -> Result<(), String> {
+    fn run(&mut self, parsed: &ParsedStatement) -> Result<(), Error> {
         match &parsed.statement {
             Statement::AssertValues(values) => self.next_record(values, false),
             Statement::AssertTombstone(values) => self.next_record(values, true),
-            Statement::AssertSource(expected) => {
-                let found = self.bench.catalogue().source(&expected.name);
-                let found = found.ok_or_else(|| format!("{} does not exist", quoted(&expected.name)))?;
-                // The statement would make an equal source, if it were not an assertion.
-                let mut wanted = Bench::new(BTreeMap::new());
-                let create = ParsedStatement {
-                    statement: Statement::CreateSource(expected.clone()),
-                    ..parsed.clone()
-                };
-                wanted.run(&create).map_err(|error| error.to_string())?;
-                let wanted =
-                    wanted.catalogue().source(&expected.name).ok_or("the assertion names no source")?;
-                if found.kind != wanted.kind || found.schema != wanted.schema {
-                    let kind = |kind: SourceKind| kind.to_string().to_lowercase();
-                    return Err(format!(
-                        "{} is a {} with {}, and not a {} with {}",
-                        quoted(&found.name),
-                        kind(found.kind),
-                        found.schema,
-                        kind(wanted.kind),
-                        wanted.schema
-                    ));
-                }
+            Statement::AssertSource(expected) => self.bench.assert_source(parsed, expected),
+            Statement::RunScript(path) => {
+                Err(Error::new(format!("RUN SCRIPT '{path}' is not supported in tests")))
+            }
+            _ => {
+                self.bench.run(parsed)?;
+                self.seen.retain(|topic, _| self.bench.topics.contains_key(topic));
                 Ok(())
             }
-            Statement::RunScript(path) => Err(format!("RUN SCRIPT '{path}' is not supported in tests")),
-            _ => self.bench.run(parsed).map_err(|error| error.to_string()),
         }
     }
 
-    /// Compares the next record of a source with the one that the same values would insert.
-    fn next_record(&mut self, values: &InsertValues, is_tombstone: bool) -> Result<(), String> {
-        let source = self.bench.catalogue().source(&values.target);
-        let source = source.ok_or_else(|| format!("{} does not exist", quoted(&values.target)))?;
-        let topic = source.topic.clone();
-        let has_time = values.columns.iter().any(|column| column == "ROWTIME");
-        let registry = self.bench.registry();
-        let bounds = Bounds::read(values)?;
-        let mut row = values.clone();
-        if source.window.is_some() {
-            let is_bound: Vec<bool> = row.columns.iter().map(|name| Bounds::has(name)).collect();
-            let mut bounds = is_bound.iter();
-            row.columns.retain(|_| !bounds.next().unwrap_or(&false));
-            let mut bounds = is_bound.iter();
-            row.values.retain(|_| !bounds.next().unwrap_or(&false));
-        }
-        let mut wanted = insertion(source, &row, Functions::built_in(), 0, Some(&registry))
-            .map_err(|error| error.to_string())?;
-        if is_tombstone {
-            wanted.value = None;
-        }
-        let seen = self.seen.entry(topic.clone()).or_default();
-        let Some(found) = self.bench.records(&topic).nth(*seen) else {
-            return Err(format!("{} has only {seen} records", quoted(&values.target)));
-        };
+    fn next_record(&mut self, values: &InsertValues, is_tombstone: bool) -> Result<(), Error> {
+        let topic = self.bench.catalogue().source(&values.target).map(|source| source.topic.clone());
+        let seen = self.seen.entry(topic.unwrap_or_default()).or_default();
         *seen += 1;
-        if let (Some(window), Some(key)) = (source.window, &mut wanted.key) {
-            key.extend(bounds.suffix(window, found.key.as_deref().unwrap_or_default()));
-        }
-        let wanted = InputRecord {
-            timestamp: if has_time { wanted.timestamp } else { found.timestamp },
-            key: wanted.key.map(Into::into),
-            value: wanted.value.map(Into::into),
-            ..found.clone()
-        };
-        if wanted == *found {
-            return Ok(());
-        }
-        let shown = |record: &InputRecord| json::shown(record, Some(source), &registry);
-        Err(format!("found  {}\nwanted {}", shown(found), shown(&wanted)))
-    }
-}
-
-/// The window that an assertion names. What it leaves out can be anything.
-struct Bounds {
-    start: Option<i64>,
-    end: Option<i64>,
-}
-
-impl Bounds {
-    fn has(name: &str) -> bool {
-        matches!(name, "WINDOWSTART" | "WINDOWEND")
-    }
-
-    fn read(values: &InsertValues) -> Result<Self, String> {
-        let find = |wanted: &str| {
-            let index = values.columns.iter().position(|name| name == wanted);
-            index.and_then(|index| values.values.get(index)).map(time).transpose()
-        };
-        Ok(Self { start: find("WINDOWSTART")?, end: find("WINDOWEND")? })
-    }
-
-    /// The end of the key of a record in this window. `found` is the key that it is compared with.
-    fn suffix(&self, window: WindowInfo, found: &[u8]) -> Vec<u8> {
-        let number = |from_end: usize| {
-            let bytes = found.len().checked_sub(from_end).and_then(|at| found.get(at..at + 8));
-            bytes.and_then(|bytes| bytes.try_into().ok()).map_or(0, i64::from_be_bytes)
-        };
-        if window.kind == WindowKind::Session {
-            let (start, end) = (self.start.unwrap_or(number(8)), self.end.unwrap_or(number(16)));
-            return [end.to_be_bytes(), start.to_be_bytes()].concat();
-        }
-        // The key has only the start. If the assertion names both bounds, the wrong one shows.
-        let (found, size) = (number(8), (window.size.unwrap_or_default() * 1000.0).round() as i64);
-        let by_start = self.start.unwrap_or(found);
-        let by_end = self.end.map_or(found, |end| end - size);
-        let start = if by_start == found { by_end } else { by_start };
-        start.to_be_bytes().to_vec()
-    }
-}
-
-/// A bound of a window: milliseconds since 1970, or text such as `2026-01-31T10:00`.
-fn time(bound: &Expression) -> Result<i64, String> {
-    let program =
-        compile(bound, &Scope::new(&[], Functions::built_in())).map_err(|error| error.to_string())?;
-    let value = program.run(&[], &mut Scratch::new(0, 0)).map_err(|error| error.to_string())?;
-    match &value {
-        Value::String(text) => parse_timestamp(text).map_err(|error| error.to_string()),
-        value => value.as_i64().ok_or_else(|| format!("{bound} is not a time of a window")),
+        self.bench.assert_record(values, is_tombstone, *seen - 1)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Runs the cases for servers over HTTP, against a server with its cluster in memory.
 use super::cases::{Case, Outcome, cases, judge};
 use mainstem_sql::{
-    catalogue::Format,
     rest,
     server::{MemoryCluster, Parts, Server},
     tester::{Bench, equal, record},
@@ -59,7 +58,10 @@ async fn play(case: &Case) -> Result<(), Problem> {
     let setting = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let properties: BTreeMap<String, String> =
         properties.map(|(name, value)| (name.clone(), setting(value))).collect();
-    let host = Arc::new(Host { now: Box::new(|| 1_700_000_000_000), log: Box::new(|_| {}), registry: None });
+    let mut bench = Bench::new(properties.clone());
+    bench.register_schemas(&case.json)?;
+    let (now, log) = (Box::new(|| 1_700_000_000_000), Box::new(|_| {}));
+    let host = Arc::new(Host { now, log, registry: Some(bench.registry()) });
     let cluster = MemoryCluster::new(Arc::clone(&host));
     let is_rows = |text: &&String| {
         let text = text.trim_start().to_uppercase();
@@ -67,20 +69,13 @@ async fn play(case: &Case) -> Result<(), Problem> {
     };
     let (rows, admin): (Vec<&String>, Vec<&String>) = case.statements.iter().partition(is_rows);
     let admin = admin.into_iter().map(String::as_str).collect::<Vec<_>>().join("\n");
-    let mut bench = Bench::new(properties.clone());
+    for topic in case.json["topics"].as_array().into_iter().flatten() {
+        cluster.add_topic(topic["name"].as_str().unwrap_or_default(), 1);
+    }
     for parsed in text::parse(&admin).unwrap_or_default() {
         add_topic(&parsed, &cluster);
         // What the server refuses is judged there.
         let _ = bench.run(&parsed);
-    }
-    let needs_registry = |format: Format| format.infers_schema() || format == Format::ProtobufNosr;
-    let needs_registry = bench.catalogue().sources().any(|source| {
-        needs_registry(source.formats.key_format.format) || needs_registry(source.formats.value_format.format)
-    });
-    let mut topics = case.json["topics"].as_array().into_iter().flatten();
-    let has_schema = topics.any(|topic| topic.get("valueSchema").is_some());
-    if needs_registry || has_schema {
-        return Err(Problem::OutOfReach("formats of the registry"));
     }
 
     let shared = Arc::new(cluster.clone());
