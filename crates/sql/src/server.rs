@@ -20,6 +20,7 @@ mod retention;
 mod runner;
 mod select;
 mod shared_readers;
+mod takeover;
 mod termination;
 mod transactions;
 mod views;

@@ -5,9 +5,19 @@
 //! the step's context in the plan.
 mod aggregate;
 mod edges;
+mod internal;
 mod join;
+mod layout;
+mod placement;
 mod rows;
+mod states;
+mod survey;
+mod tables;
 mod union;
+
+pub(crate) use internal::{ForeignState, SchemaId};
+pub(crate) use layout::{Inventory, Layout, Naming, StateTopic};
+pub(crate) use placement::{MisplacedKey, PartitionCheck};
 
 // Earlier names.
 pub use self::ResultRow as HandedRow;
@@ -20,14 +30,12 @@ use crate::{
     plan::{KeyPart, SinkStep, SourceStep, Step, TransientPlan},
     text::{Error, Expression, Field},
 };
-use edges::{Key, KeySerde, Read, Reader, RowSerde, RowSink, Write, Writer};
-use rows::{Explode, Filter, NewKey, Row, Select};
+use edges::{Key, KeySerde, Read, Reader, RowSink, Write, Writer};
+use layout::StatePlan;
+use rows::{Explode, Filter, Row, Select};
 use schema::{data::Value, registry::Registry};
 use std::{cell::RefCell, collections::BTreeMap, fmt, sync::Arc};
-use streams::{
-    Consumed, KStream, KTable, Materialized, Produced, StreamRecord, StreamsBuilder, Topology, Windowed,
-    serde::Raw,
-};
+use streams::{Consumed, KStream, KTable, Produced, StreamsBuilder, Topology, Windowed, serde::Raw};
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -73,6 +81,18 @@ impl Host {
 /// Records that cannot be read or written fail, and the application's
 /// [`ErrorPolicy`](streams::ErrorPolicy) decides about them. ksqlDB skips them.
 pub fn topology(plan: &Step, functions: &Functions, host: Arc<Host>) -> Result<Topology> {
+    // Queries that share a registry need subjects of their own for their internal topics.
+    let application_id = plan.properties().query_context.clone();
+    Ok(laid_out(plan, functions, host, Layout { application_id, ..Layout::default() })?.0)
+}
+
+/// Makes the topology of a query's plan, so that it fits the topics and the state in a cluster.
+pub(crate) fn laid_out(
+    plan: &Step,
+    functions: &Functions,
+    host: Arc<Host>,
+    layout: Layout,
+) -> Result<(Topology, Inventory)> {
     let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
         return Err(Error::new("a plan must end with a sink"));
     };
@@ -83,9 +103,11 @@ pub fn topology(plan: &Step, functions: &Functions, host: Arc<Host>) -> Result<T
         names: BTreeMap::new(),
         topics: BTreeMap::new(),
         only_final: false,
+        state: StatePlan::new(plan, layout),
     };
     topology_builder.sink(sink)?;
-    topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))
+    let topology = topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))?;
+    Ok((topology, topology_builder.state.inventory))
 }
 
 /// A row of a query that no topic gets.
@@ -111,6 +133,7 @@ pub fn transient(
         names: BTreeMap::new(),
         topics: BTreeMap::new(),
         only_final: false,
+        state: StatePlan::new(&plan.physical_plan, Layout::transient()),
     };
     let relation = topology_builder.build(&plan.physical_plan)?;
     let key_parts: Arc<[Option<KeyPart>]> = plan.key_parts.as_slice().into();
@@ -138,16 +161,6 @@ struct Relation {
     window: Option<WindowInfo>,
 }
 
-impl Relation {
-    fn key_serde(&self) -> KeySerde {
-        KeySerde::internal(&self.key, self.window)
-    }
-
-    fn row_serde(&self) -> RowSerde {
-        RowSerde::new(&self.columns)
-    }
-}
-
 struct TopologyBuilder<'a> {
     builder: StreamsBuilder,
     functions: &'a Functions,
@@ -158,12 +171,18 @@ struct TopologyBuilder<'a> {
     topics: BTreeMap<String, KStream<Key, Row>>,
     /// Whether windows send one result, when they close.
     only_final: bool,
+    state: StatePlan,
 }
 
 impl TopologyBuilder<'_> {
     /// A name for a store, an internal topic or an operator of a step.
     fn name(&mut self, step: &Step, part: &str) -> String {
-        let name = format!("{}-{part}", step.properties().query_context.replace('/', "-"));
+        self.unique(&format!("{}-{part}", step.properties().query_context))
+    }
+
+    /// Returns a name that no other part of the topology has.
+    fn unique(&mut self, name: &str) -> String {
+        let name = name.replace('/', "-");
         let used = self.names.entry(name.clone()).or_default();
         *used += 1;
         if *used == 1 { name } else { format!("{name}-{used}") }
@@ -172,20 +191,10 @@ impl TopologyBuilder<'_> {
     fn build(&mut self, step: &Step) -> Result<Relation> {
         match step {
             _ if step.union_inputs().is_some() => self.union(step),
-            // A union of one table gives it the new key, and stores it.
-            Step::TableSelectKey(_) => self.union(step),
-            Step::StreamSource(source) | Step::WindowedStreamSource(source) => self.source(source),
-            Step::TableSource(source) | Step::TableSourceV1(source) => {
-                let relation = self.source(source)?;
-                let store = Materialized::named(self.name(step, "Reduce"));
-                let store = store.keys(relation.key_serde()).values(relation.row_serde());
-                match relation.flow {
-                    Flow::Stream(stream) => {
-                        Ok(Relation { flow: Flow::Table(stream.to_table(store)), ..relation })
-                    }
-                    _ => Ok(relation),
-                }
+            Step::StreamSource(source) | Step::WindowedStreamSource(source) => {
+                self.stream_source(step, source)
             }
+            Step::TableSource(source) | Step::TableSourceV1(source) => self.table_source(step, source),
             Step::StreamFilter(it) | Step::TableFilter(it) => self.filter(&it.source, &it.filter_expression),
             Step::StreamSelect(it) | Step::TableSelect(it) => {
                 let mut relation = self.build(&it.source)?;
@@ -217,26 +226,8 @@ impl TopologyBuilder<'_> {
                     ..relation
                 })
             }
-            Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => {
-                let relation = self.build(&it.source)?;
-                let scope = Scope::new(&relation.columns, self.functions);
-                let new = NewKey::new(&it.key_expressions, &relation.key, &scope)?;
-                let (key, columns) = (new.key.clone(), new.columns.clone());
-                let host = Arc::clone(&self.host);
-                let run = move |record: StreamRecord<Key, Row>| match &record.value {
-                    Some(row) => {
-                        let (key, row) = host.run(|scratch| new.run(row, scratch));
-                        vec![record.with_key(Key::of(key, None)).with_value(Some(row))]
-                    }
-                    None => {
-                        let old = record.key.as_ref().map_or(&[][..], |key| &key.columns[..]);
-                        let key = host.run(|scratch| new.without_row(old, scratch));
-                        vec![record.with_key(Key::of(key, None))]
-                    }
-                };
-                let flow = Flow::Stream(stream(relation.flow)?.flat_map_records(run));
-                Ok(Relation { flow, key, columns, ..relation })
-            }
+            Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => self.select_key(step, it),
+            Step::TableSelectKey(it) => self.select_table_key(step, it),
             Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => {
                 self.aggregate(step, it)
             }

@@ -1,4 +1,6 @@
 //! What stands in the command topic.
+mod stored_plan;
+
 use crate::plan::Plan;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -17,11 +19,21 @@ pub struct Command {
     #[serde(default)]
     pub original_properties: Map<String, Value>,
     /// Statements such as TERMINATE have none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "stored_plan::deserialize")]
     pub plan: Option<Plan>,
     /// The version of the command's format; see [`VERSION`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i32>,
+}
+
+impl Command {
+    /// Whether ksqlDB wrote the command. It stores all its settings, also those that nobody has set.
+    pub(super) fn is_from_ksqldb(&self) -> bool {
+        let has = |name: &str| self.original_properties.contains_key(name);
+        has("ksql.persistent.prefix")
+            && has("ksql.transient.prefix")
+            && !has(super::stored_settings::REVIEWED)
+    }
 }
 
 /// The version that ksqlDB has written since 0.12.

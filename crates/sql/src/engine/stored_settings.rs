@@ -33,6 +33,18 @@ pub(super) fn query_overrides(id: &str, command: &Command) -> BTreeMap<String, S
     if command.original_properties.contains_key(REVIEWED) {
         let of_server = || super::starts_at_latest(&to_text(&command.original_properties));
         is_latest = super::starts_at_latest(&overrides).or_else(of_server);
+    } else if command.is_from_ksqldb() {
+        let of_server = || super::starts_at_latest(&to_text(&command.original_properties));
+        // That is ksqlDB's default for streams. It counts for partitions in which the query has not read anything yet.
+        is_latest = super::starts_at_latest(&overrides).or_else(of_server).or(Some(true));
+        overrides.retain(|key, value| {
+            let reviewed = review_overrides(Origin::Session, &[(key.clone(), value.clone())].into(), "");
+            let notices = reviewed
+                .as_ref()
+                .map_or_else(|error| vec![Notice::new(key, error.to_string())], Clone::clone);
+            notices.iter().for_each(|notice| tracing::warn!("query {id}: {notice}"));
+            reviewed.is_ok()
+        });
     } else {
         let ignored = overrides.extract_if(.., |key, _| !ALWAYS_OBEYED.contains(&canonical(key)));
         // SQL's own settings have had their effect on the plan.
@@ -53,7 +65,9 @@ pub(super) fn alters_system(command: &Command, setting: &BTreeMap<String, String
             || ALWAYS_OBEYED.contains(&canonical(key))
             || canonical(key) == "auto.offset.reset"
     };
-    (command.original_properties.contains_key(REVIEWED) || setting.keys().all(was_obeyed))
+    (command.original_properties.contains_key(REVIEWED)
+        || command.is_from_ksqldb()
+        || setting.keys().all(was_obeyed))
         && review_overrides(Origin::AlterSystem, setting, "").is_ok()
 }
 

@@ -8,12 +8,12 @@ use super::{
     cluster::{BoxFuture, Queries, QueryChange},
     retention,
     runner::skip_and_log,
+    takeover::{Prepared, Takeover},
 };
 use crate::{
     engine::{is_exactly_once, streams_settings},
-    functions::Functions,
     plan::QueryPlan,
-    topology::{Host, topology},
+    topology::Host,
 };
 use client::Admin;
 use std::{
@@ -138,6 +138,7 @@ async fn keep_running(
 ) {
     let id = &query.query_id;
     let mut backoff = INITIAL_BACKOFF;
+    let mut takeover = Takeover::default();
     loop {
         let target = *targets.borrow_and_update();
         match target {
@@ -151,7 +152,7 @@ async fn keep_running(
             TargetState::Run => {}
         }
         let started = Instant::now();
-        let error = match shared.start(&query, &settings).await {
+        let error = match shared.start(&query, &settings, &mut takeover).await {
             Ok(application) => {
                 let _ = shared.changed.send(QueryChange { id: id.clone(), error: None });
                 let ended = application.run_until(targets.changed()).await;
@@ -161,7 +162,12 @@ async fn keep_running(
                         return;
                     }
                     Ok(()) => continue,
-                    Err(error) => error.to_string(),
+                    Err(_) if takeover.wants_restart() => continue,
+                    Err(error) => {
+                        let causes =
+                            std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
+                        causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+                    }
                 }
             }
             Err(error) => error,
@@ -183,10 +189,18 @@ impl Shared {
         self.windows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn start(&self, query: &QueryPlan, settings: &Settings) -> Result<Application, String> {
-        let topology = topology(&query.physical_plan, Functions::built_in(), Arc::clone(&self.host))
-            .map_err(|error| error.to_string())?;
-        let id = format!("{}{}", self.prefix, query.query_id);
+    async fn start(
+        &self,
+        query: &QueryPlan,
+        settings: &Settings,
+        takeover: &mut Takeover,
+    ) -> Result<Application, String> {
+        let (admin, id) = (Admin::new(&self.cluster), format!("{}{}", self.prefix, query.query_id));
+        let Prepared { topology, application_id: id, is_rebuilt, notices } =
+            takeover.prepare(&admin, query, &id, &self.host).await.map_err(|error| error.0)?;
+        for notice in &notices {
+            tracing::warn!("query {}: {notice}", query.query_id);
+        }
         let config =
             streams::Config::new(id, self.cluster.config().clone()).map_err(|error| error.to_string())?;
         let windows = retention::windows_of(&query.physical_plan, &topology, &config.application_id);
@@ -194,8 +208,9 @@ impl Shared {
         self.windows().insert(query.query_id.clone(), windows);
         let config = streams::Config { errors: skip_and_log(Arc::clone(&self.host)), ..config };
         let mut settings = configured(config, settings)?;
-        for table in query.physical_plan.table_topics() {
-            settings.read_from_start(table);
+        let plan = &query.physical_plan;
+        for topic in if is_rebuilt { plan.topics() } else { plan.table_topics() } {
+            settings.read_from_start(topic);
         }
         Application::start_with(&topology, settings).await.map_err(|error| error.to_string())
     }

@@ -2,7 +2,10 @@
 //!
 //! Push queries run so, and pull queries for as long as they read. They need no topics of their own and no group, and
 //! nothing is left of them.
-use crate::{eval::LogEntry, topology::Host};
+use crate::{
+    eval::LogEntry,
+    topology::{Host, MisplacedKey},
+};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{
     Decision, Error, ErrorPolicy, InputRecord, OutputRecord, Part, Step, Task, TaskOptions, TopicPartition,
@@ -92,6 +95,9 @@ impl Runner {
 /// Records that cannot be read or written are skipped, as by ksqlDB, and told in the processing log.
 pub(crate) fn skip_and_log(host: Arc<Host>) -> ErrorPolicy {
     ErrorPolicy::new(move |failed| {
+        if failed.error.is::<MisplacedKey>() {
+            return Decision::Fail;
+        }
         let cause = failed.error.to_string();
         let message = format!("{} failed to {} a record: {cause}", failed.node, failed.kind);
         (host.log)(LogEntry { message, cause });

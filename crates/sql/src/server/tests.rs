@@ -1,5 +1,7 @@
 mod broker;
 mod exactly_once;
+mod partitioning;
+mod takeover;
 
 use super::*;
 use crate::{eval::LogEntry, topology::ResultRow};

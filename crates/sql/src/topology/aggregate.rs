@@ -1,12 +1,14 @@
 //! Groups rows and makes one of each group.
 use super::{
     Flow, Host, Relation, Result, TopologyBuilder,
-    edges::{Key, KeySerde, RowSerde},
+    edges::Key,
+    layout::{SESSION_SUFFIX, WINDOW_SUFFIX},
     rows::Row,
+    states::StoredColumn,
 };
 use crate::{
     catalogue::WINDOW_BOUNDS,
-    eval::{LogEntry, Program, RowError, Scope, Scratch, compile},
+    eval::{LogEntry, Program, RowError, Scope, Scratch, compile, printed},
     functions::Aggregation,
     plan::{AggregateStep, Step, key_name, window_info},
     text::{Error, Expression, Field, Span, SqlType, TimeUnit, WindowShape, parse_window},
@@ -29,8 +31,12 @@ pub(super) fn duration(span: Span) -> Duration {
     Duration::from_millis(span.milliseconds().unsigned_abs())
 }
 
-/// The aggregate functions of a step. Their states make one row.
+/// The aggregate functions of a step. Their states make one row, behind some columns of the group's last row.
 struct Aggregators {
+    /// Where those columns are in the input. ksqlDB's plans compute their results from them.
+    carried: Vec<usize>,
+    /// Those of them that are in the result, by their place in the state.
+    shown: Vec<usize>,
     aggregators: Vec<(Aggregation, Vec<Program>)>,
     /// Grows with each row, also from one run of the query to the next.
     sequence: AtomicI64,
@@ -39,7 +45,12 @@ struct Aggregators {
 
 impl Aggregators {
     fn start(&self) -> Row {
-        self.aggregators.iter().map(|(aggregation, _)| aggregation.start()).collect()
+        let states = self.aggregators.iter().map(|(aggregation, _)| aggregation.start());
+        self.carried.iter().map(|_| Value::Null).chain(states).collect()
+    }
+
+    fn states<'a>(&self, state: &'a Row) -> impl Iterator<Item = &'a Value> {
+        state.iter().skip(self.carried.len())
     }
 
     /// Changes each state. What fails leaves its state as it is.
@@ -51,14 +62,14 @@ impl Aggregators {
     ) -> Row {
         self.host.run(|scratch| {
             let changed =
-                self.aggregators.iter().zip(state.iter()).map(|((aggregation, programs), state)| {
+                self.aggregators.iter().zip(self.states(state)).map(|((aggregation, programs), state)| {
                     let what = "Error computing the argument of an aggregate function";
                     let arguments: Vec<Value> =
                         programs.iter().map(|program| program.evaluate(row, scratch, &what)).collect();
                     let changed = change(aggregation, state.clone(), &arguments);
                     logged(changed, scratch).unwrap_or_else(|| state.clone())
                 });
-            changed.collect()
+            self.carried.iter().map(|index| row[*index].clone()).chain(changed).collect()
         })
     }
 
@@ -73,20 +84,25 @@ impl Aggregators {
 
     fn merge(&self, left: &Row, right: &Row) -> Row {
         self.host.run(|scratch| {
-            let pairs = self.aggregators.iter().zip(left.iter().zip(right.iter()));
+            let pairs = self.aggregators.iter().zip(self.states(left).zip(self.states(right)));
             let merged = pairs.map(|((aggregation, _), (left, right))| {
                 let merged = aggregation.merge(left.clone(), right.clone());
                 logged(merged, scratch).unwrap_or_else(|| left.clone())
             });
-            merged.collect()
+            let carried = left.iter().zip(right.iter()).take(self.carried.len());
+            carried
+                .map(|(left, right)| if left.is_null() { right } else { left }.clone())
+                .chain(merged)
+                .collect()
         })
     }
 
-    /// The columns of the result: the key, what the functions give, and the bounds of the window.
+    /// The columns of the result: the key, other columns of the group, what the functions give, and the bounds of the window.
     fn finish(&self, key: &Key, state: &Row, window: Option<Window>) -> Row {
         self.host.run(|scratch| {
             let mut columns = key.columns.to_vec();
-            for ((aggregation, _), state) in self.aggregators.iter().zip(state.iter()) {
+            columns.extend(self.shown.iter().map(|index| state[*index].clone()));
+            for ((aggregation, _), state) in self.aggregators.iter().zip(self.states(state)) {
                 columns.push(logged(aggregation.finish(state), scratch).unwrap_or_default());
             }
             columns.extend(window.iter().flat_map(|it| [Value::Int64(it.start), Value::Int64(it.end)]));
@@ -103,60 +119,137 @@ fn logged(result: std::result::Result<Value, RowError>, scratch: &mut Scratch) -
     result.map_err(log).ok()
 }
 
-/// Finds the group of a row. `None` if a part of it is NULL: such rows belong to no group.
+/// Finds the group of a row.
 struct GroupBy {
     programs: Vec<Program>,
+    /// Whether the parts are joined into one string, as ksqlDB did before 6.2.
+    is_concatenated: bool,
     host: Arc<Host>,
 }
 
 impl GroupBy {
+    /// Also returns the key columns.
+    fn new(
+        step: &Step,
+        expressions: &[Expression],
+        scope: &Scope<'_>,
+        host: &Arc<Host>,
+    ) -> Result<(Self, Vec<Field>)> {
+        let programs: Vec<Program> =
+            expressions.iter().map(|it| compile(it, scope)).collect::<Result<_>>()?;
+        let is_concatenated =
+            matches!(step, Step::StreamGroupByV1(_) | Step::TableGroupByV1(_)) && programs.len() > 1;
+        let field = |(index, (expression, program)): (usize, (&Expression, &Program))| Field {
+            name: key_name(expression, index),
+            kind: program.kind.clone().unwrap_or(SqlType::String),
+        };
+        let key = if is_concatenated {
+            vec![Field { name: "ROWKEY".to_owned(), kind: SqlType::String }]
+        } else {
+            expressions.iter().zip(&programs).enumerate().map(field).collect()
+        };
+        Ok((Self { programs, is_concatenated, host: Arc::clone(host) }, key))
+    }
+
+    /// Returns `None` if a part of the key is NULL: such rows belong to no group.
     fn key(&self, row: &Row) -> Option<Key> {
         let what = "Error computing the group of a row";
-        let columns: Row = self.host.run(|scratch| {
+        let mut columns: Row = self.host.run(|scratch| {
             self.programs.iter().map(|program| program.evaluate(row, scratch, &what)).collect()
         });
-        (!columns.iter().any(Value::is_null)).then_some(Key { columns, window: None })
+        if columns.iter().any(Value::is_null) {
+            return None;
+        }
+        if self.is_concatenated {
+            let mut text = String::new();
+            for (part, program) in columns.iter().zip(&self.programs) {
+                text += if text.is_empty() { "" } else { "|+|" };
+                text += &printed(part, program.kind.as_ref()?).ok()?;
+            }
+            columns = [text.into()].into();
+        }
+        Some(Key { columns, window: None })
     }
+
+    /// As [`key`](Self::key), and tells the processing log of a row that is left out.
+    fn logged_key(&self, row: &Row) -> Option<Key> {
+        self.key(row).or_else(|| {
+            let message =
+                "A GROUP BY expression is NULL. The source row is excluded from the table.".to_owned();
+            (self.host.log)(LogEntry { message, cause: "a key cannot be NULL".to_owned() });
+            None
+        })
+    }
+}
+
+/// Returns the key columns with the names that ksqlDB gives them in internal topics.
+fn stored_key(key: &[Field], expressions: &[Expression], input: &[Field]) -> Vec<Field> {
+    let mut stored = key.to_vec();
+    let mut taken: Vec<String> = input.iter().map(|column| column.name.clone()).collect();
+    for (field, expression) in stored.iter_mut().zip(expressions) {
+        let name = |number: usize| match expression {
+            Expression::Field { name, .. } if number == 0 => name.clone(),
+            Expression::Field { name, .. } => format!("{name}_{number}"),
+            _ => format!("KSQL_COL_{number}"),
+        };
+        if !matches!(expression, Expression::Column { .. }) {
+            field.name = (0..=taken.len()).map(name).find(|name| !taken.contains(name)).unwrap_or_default();
+            taken.push(field.name.clone());
+        }
+    }
+    stored
+}
+
+/// The columns of an aggregation's store and of its result.
+struct AggregateColumns {
+    states: Vec<Field>,
+    stored: Vec<StoredColumn>,
+    results: Vec<Field>,
 }
 
 impl TopologyBuilder<'_> {
     pub(super) fn aggregate(&mut self, step: &Step, it: &AggregateStep) -> Result<Relation> {
-        let (source, group_by) = match &*it.source {
+        let (source, formats, expressions) = match &*it.source {
             Step::StreamGroupBy(it)
             | Step::StreamGroupByV1(it)
             | Step::TableGroupBy(it)
-            | Step::TableGroupByV1(it) => (&it.source, Some(&it.group_by_expressions)),
-            Step::StreamGroupByKey(it) => (&it.source, None),
+            | Step::TableGroupByV1(it) => (&it.source, &it.internal_formats, Some(&it.group_by_expressions)),
+            Step::StreamGroupByKey(it) => (&it.source, &it.internal_formats, None),
             other => return Err(Error::new(format!("{} cannot be aggregated", other.kind()))),
         };
-        let topic = self.name(&it.source, "GroupBy");
+        let name = self.operator_name(&it.source, "GroupBy");
         let relation = self.build(source)?;
         let scope = Scope::new(&relation.columns, self.functions);
-        let mut key = relation.key.clone();
-        let group_by = match group_by {
+        let (group_by, key) = match expressions {
             Some(expressions) => {
-                key.clear();
-                let mut programs = Vec::new();
-                for expression in expressions {
-                    let program = compile(expression, &scope)?;
-                    let kind = program.kind.clone().unwrap_or(SqlType::String);
-                    key.push(Field { name: key_name(expression, key.len()), kind });
-                    programs.push(program);
-                }
-                Some(GroupBy { programs, host: Arc::clone(&self.host) })
+                let (group_by, key) = GroupBy::new(&it.source, expressions, &scope, &self.host)?;
+                (Some(group_by), key)
             }
-            None => None,
+            None => (None, relation.key.clone()),
         };
-        let (aggregators, states, results) = self.aggregators(&it.aggregation_functions, &scope)?;
+        let (aggregators, AggregateColumns { states, stored, results }) =
+            self.aggregators(it, &key, &scope)?;
         let mut columns = key.clone();
         columns.extend(results);
-
-        let key_serde = || KeySerde::internal(&key, None);
-        let grouped = Grouped::with(key_serde(), relation.row_serde()).name(topic);
-        let store = Materialized::named(self.name(step, "Materialize"))
-            .keys(key_serde())
-            .values(RowSerde::new(&states));
         let window = it.window_expression.as_deref().map(parse_window).transpose()?;
+
+        let store = self.name(step, "Materialize");
+        let changelog = self.state.layout.topic(&store, "changelog");
+        let stored_key = match expressions {
+            Some(expressions) if !self.is_released() => stored_key(&key, expressions, &relation.columns),
+            _ => key.clone(),
+        };
+        let keys = self.keys(&it.source, (&stored_key, None), &changelog);
+        let states = self.converted_rows(&it.internal_formats, (&states, stored), &changelog);
+        let suffix = match window.as_ref().map(|window| &window.shape) {
+            None => 0,
+            Some(WindowShape::Session { .. }) => SESSION_SUFFIX,
+            Some(_) => WINDOW_SUFFIX,
+        };
+        self.note_store(changelog, &keys, &states, suffix);
+        let rows = self.rows(formats, &relation.columns, &self.state.layout.topic(&name, "repartition"));
+        let grouped = Grouped::with(Arc::clone(&keys), rows).name(name);
+        let store = Materialized::named(store).keys(keys).values(states);
         let (start, add, undo, merge) = (
             Arc::clone(&aggregators),
             Arc::clone(&aggregators),
@@ -175,7 +268,8 @@ impl TopologyBuilder<'_> {
                 let group = move |key: &Key, row: &Row| {
                     (group_by.key(row).unwrap_or_else(|| key.clone()), row.clone())
                 };
-                let groups = table.filter(move |_, row| known.key(row).is_some()).group_by(group, grouped);
+                let groups =
+                    table.filter(move |_, row| known.logged_key(row).is_some()).group_by(group, grouped);
                 let undo = move |_: &Key, row: &Row, state: Row| undo.undo(row, &state);
                 let table = groups.aggregate(start, add, undo, store);
                 let flow = Flow::Table(table.map_values(move |key, state| finish(key, state, None)));
@@ -185,7 +279,7 @@ impl TopologyBuilder<'_> {
         };
         let stream: KStream<Key, Row> = match group_by {
             Some(group_by) => stream.flat_map_records(move |record: StreamRecord<Key, Row>| {
-                let key = record.value.as_ref().and_then(|row| group_by.key(row));
+                let key = record.value.as_ref().and_then(|row| group_by.logged_key(row));
                 key.map(|key| record.with_key(Some(key))).into_iter().collect()
             }),
             None => stream,
@@ -227,25 +321,42 @@ impl TopologyBuilder<'_> {
         Ok(Relation { flow, key, columns, window: Some(window_info(&window)) })
     }
 
-    /// The functions, the columns of their states, and those of their results.
     fn aggregators(
         &self,
-        functions: &[Expression],
+        step: &AggregateStep,
+        key: &[Field],
         scope: &Scope<'_>,
-    ) -> Result<(Arc<Aggregators>, Vec<Field>, Vec<Field>)> {
-        let (mut aggregators, mut states, mut results) = (Vec::new(), Vec::new(), Vec::new());
-        for (index, function) in functions.iter().enumerate() {
+    ) -> Result<(Arc<Aggregators>, AggregateColumns)> {
+        let mut columns = AggregateColumns { states: Vec::new(), stored: Vec::new(), results: Vec::new() };
+        let (mut aggregators, mut carried, mut shown) = (Vec::new(), Vec::new(), Vec::new());
+        for name in step.non_aggregate_columns.iter().filter(|_| !self.is_released()) {
+            let index = scope.columns.iter().position(|column| column.name == *name);
+            let index = index.ok_or_else(|| Error::new(format!("the column {name} does not exist")))?;
+            let field = &scope.columns[index];
+            if key.iter().all(|part| part.name != *name) {
+                shown.push(carried.len());
+                columns.results.push(field.clone());
+            }
+            carried.push(index);
+            columns.states.push(field.clone());
+            columns.stored.push(StoredColumn::same(field.clone()));
+        }
+        for (index, function) in step.aggregation_functions.iter().enumerate() {
             let Expression::Call(call) = function else {
                 return Err(Error::new(format!("{function} is not a function")));
             };
             let (aggregation, varying) = aggregation(call, scope.columns, self.functions)?;
             let programs = call.arguments[..varying].iter().map(|argument| compile(argument, scope));
-            states.push(Field { name: format!("STATE_{index}"), kind: aggregation.state.clone() });
+            let programs: Vec<Program> = programs.collect::<Result<_>>()?;
+            let argument = programs.first().and_then(|first| first.kind.clone()).unwrap_or(SqlType::String);
             let name = format!("KSQL_AGG_VARIABLE_{index}");
-            results.push(Field { name, kind: aggregation.result.clone() });
-            aggregators.push((aggregation, programs.collect::<Result<_>>()?));
+            columns.states.push(Field { name: format!("STATE_{index}"), kind: aggregation.state.clone() });
+            columns.stored.push(StoredColumn::state(name.clone(), call, &argument, &aggregation));
+            columns.results.push(Field { name, kind: aggregation.result.clone() });
+            aggregators.push((aggregation, programs));
         }
         let sequence = AtomicI64::new((self.host.now)().saturating_mul(1000));
-        Ok((Arc::new(Aggregators { aggregators, sequence, host: Arc::clone(&self.host) }), states, results))
+        let host = Arc::clone(&self.host);
+        Ok((Arc::new(Aggregators { carried, shown, aggregators, sequence, host }), columns))
     }
 }

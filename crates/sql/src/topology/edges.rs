@@ -36,19 +36,35 @@ fn has_key(columns: &[Value]) -> bool {
     columns.len() > 1 || columns.first().is_some_and(|part| !part.is_null())
 }
 
+/// Turns the columns of a key into bytes and back.
+pub(super) trait KeyCodec: Send + Sync + 'static {
+    fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError>;
+    fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError>;
+}
+
+impl KeyCodec for Codec {
+    fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError> {
+        Ok(self.write(Some(columns))?.unwrap_or_default())
+    }
+
+    fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError> {
+        Ok(self.read(Some(bytes))?)
+    }
+}
+
 /// Keys as bytes: the columns, and behind them the window as Kafka Streams writes it.
 pub(super) struct KeySerde {
-    codec: Codec,
+    codec: Box<dyn KeyCodec>,
     window: Option<WindowInfo>,
     width: usize,
 }
 
 impl KeySerde {
-    pub(super) fn new(codec: Codec, columns: &[Field], window: Option<WindowInfo>) -> Self {
-        Self { codec, window, width: columns.len() }
+    pub(super) fn new(codec: impl KeyCodec, columns: &[Field], window: Option<WindowInfo>) -> Self {
+        Self { codec: Box::new(codec), window, width: columns.len() }
     }
 
-    /// For stores and internal topics.
+    /// For the stores and internal topics of earlier releases and of transient queries.
     pub(super) fn internal(columns: &[Field], window: Option<WindowInfo>) -> Self {
         Self::new(Codec::internal_key(columns.to_vec()), columns, window)
     }
@@ -64,7 +80,7 @@ impl KeySerde {
 
 impl Serde<Key> for KeySerde {
     fn serialize(&self, _: &str, key: &Key) -> Result<Bytes, SerdeError> {
-        let mut bytes = self.codec.write(Some(&key.columns))?.unwrap_or_default();
+        let mut bytes = self.codec.write_key(&key.columns)?;
         if let Some(window) = &key.window {
             if self.suffix() == 16 {
                 bytes.extend(window.end.to_be_bytes());
@@ -85,7 +101,7 @@ impl Serde<Key> for KeySerde {
             let size = (info.size.unwrap_or_default() * 1000.0) as i64;
             Window { start, end: times.next().unwrap_or_else(|| start.saturating_add(size)) }
         });
-        let columns = self.codec.read(Some(key))?.unwrap_or_else(|| vec![Value::Null; self.width]);
+        let columns = self.codec.read_key(key)?.unwrap_or_else(|| vec![Value::Null; self.width]);
         Ok(Key { columns: columns.into(), window })
     }
 

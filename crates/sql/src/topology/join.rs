@@ -2,6 +2,7 @@
 use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::{Key, RowSerde},
+    layout::WINDOW_SUFFIX,
     rows::Row,
 };
 use crate::{
@@ -88,10 +89,23 @@ impl TopologyBuilder<'_> {
         let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
         let key = key_field(&left, &it.key_col_name)?;
         let (joiner, columns) = Joiner::new(&left, &right, &key);
-        let (keys, rows, others) = (left.key_serde(), left.row_serde(), right.row_serde());
+        let name = self.operator_name(step, "join");
+        let number = self.state.survey.join_numbers.remove(0);
+        let (this, other) = self.join_stores(it.join_type, &name, number);
+        // A right join is a left join from the other side.
+        let (left_store, right_store) =
+            if it.join_type == JoinType::Right { (other, this) } else { (this, other) };
+        let keys = self.keys(step, (&left.key, left.window), &left_store);
+        let rows = self.rows(&it.left_internal_formats, &left.columns, &left_store);
+        let others = self.rows(&it.right_internal_formats, &right.columns, &right_store);
+        self.note_store(left_store, &keys, &rows, WINDOW_SUFFIX);
+        self.note_store(right_store, &keys, &others, WINDOW_SUFFIX);
+        let is_released = self.is_released();
+        let named = |joined: StreamJoined<Key, Row, Row>| {
+            if is_released { joined.name(name) } else { joined.name(name).numbered_stores(number) }
+        };
         let (before, after) = (duration(it.before_millis), duration(it.after_millis));
         let grace = duration(it.grace_millis.unwrap_or(DEFAULT_GRACE));
-        let name = self.name(step, "join");
         let window = left.window;
         let (left, right) = (super::stream(left.flow)?, super::stream(right.flow)?);
         let join = Arc::clone(&joiner);
@@ -101,12 +115,11 @@ impl TopologyBuilder<'_> {
         };
         let windows = span(before, after);
         let stream = if it.join_type == JoinType::Right {
-            // The same join from the other side.
             let windows = span(after, before);
-            let joined = StreamJoined::with(keys, others, rows).name(name);
+            let joined = named(StreamJoined::with(keys, others, rows));
             right.left_join_stream(&left, windows, joined, move |_, right, left| join.join(left, Some(right)))
         } else {
-            let joined = StreamJoined::with(keys, rows, others).name(name);
+            let joined = named(StreamJoined::with(keys, rows, others));
             match it.join_type {
                 JoinType::Inner => left.join_stream(&right, windows, joined, move |_, left, right| {
                     join.join(Some(left), Some(right))
@@ -122,12 +135,34 @@ impl TopologyBuilder<'_> {
         Ok(Relation { flow: Flow::Stream(stream), key: vec![key], columns, window })
     }
 
+    /// Returns the changelogs of a join's own stream and of the other one, as Kafka Streams names them.
+    fn join_stores(&self, kind: JoinType, name: &str, number: u32) -> (String, String) {
+        let (this_is_outer, other_is_outer) = (kind == JoinType::Outer, kind != JoinType::Inner);
+        let topic = |side: &str, is_outer: bool, number: u32| {
+            let store = match (self.is_released(), is_outer) {
+                (true, true) => format!("{name}-outer-{}-join", side.to_lowercase()),
+                (true, false) => format!("{name}-{}-join", side.to_lowercase()),
+                (false, true) => format!("KSTREAM-OUTER{side}-{number:010}"),
+                (false, false) => format!("KSTREAM-JOIN{side}-{number:010}"),
+            };
+            self.state.layout.topic(&store, "store-changelog")
+        };
+        (topic("THIS", this_is_outer, number), topic("OTHER", other_is_outer, number.saturating_add(1)))
+    }
+
     /// Joins a stream or a table with a table.
     pub(super) fn join_table(&mut self, step: &Step, it: &TableJoinStep) -> Result<Relation> {
         let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
         let key = key_field(&left, &it.key_col_name)?;
         let (joiner, columns) = Joiner::new(&left, &right, &key);
-        let joined = Joined::with(left.key_serde(), left.row_serde()).name(self.name(step, "Left"));
+        let name = self.operator_name(step, "Left");
+        let topic = self.state.layout.topic(&name, "repartition");
+        let keys = self.keys(step, (&left.key, left.window), &topic);
+        let joined = match &it.internal_formats {
+            Some(formats) => Joined::with(keys, self.rows(formats, &left.columns, &topic)),
+            None => Joined::with(keys, RowSerde::new(&left.columns)),
+        };
+        let joined = joined.name(name);
         let window = left.window;
         let right = table(right.flow)?;
         let join = Arc::clone(&joiner);
@@ -168,9 +203,9 @@ impl TopologyBuilder<'_> {
         };
         let program = compile(&expression, &Scope::new(&left.columns, self.functions))?;
         let (joiner, columns) = Joiner::new(&left, &right, &key_field(&left, "")?);
-        let store = Materialized::named(self.name(step, "ForeignJoin"))
-            .keys(left.key_serde())
-            .values(RowSerde::new(&columns));
+        let name = self.name(step, "ForeignJoin");
+        let keys = self.keys(step, (&left.key, left.window), &self.state.layout.topic(&name, "changelog"));
+        let store = Materialized::named(name).keys(keys).values(RowSerde::new(&columns));
         let host = Arc::clone(&self.host);
         let foreign = move |_: &Key, row: &Row| {
             let what = "Error computing a foreign key";
@@ -178,8 +213,8 @@ impl TopologyBuilder<'_> {
             Key::of(vec![part], None)
         };
         let key = left.key.clone();
-        let left = self.stored(left, step, "LeftRows")?.named(self.name(step, "FK"));
-        let right = self.stored(right, step, "RightRows")?;
+        let left = self.stored(left, (step, step), "LeftRows")?.named(self.name(step, "FK"));
+        let right = self.stored(right, (step, &it.right_source), "RightRows")?;
         let table = match it.join_type {
             JoinType::Inner => left.join_foreign(&right, foreign, store, move |left, right| {
                 joiner.join(Some(left), Some(right))
@@ -190,10 +225,17 @@ impl TopologyBuilder<'_> {
         Ok(Relation { flow: Flow::Table(table), key, columns, window: None })
     }
 
-    /// A table with a store, so that its rows can be written.
-    fn stored(&mut self, relation: Relation, step: &Step, part: &str) -> Result<KTable<Key, Row>> {
-        let store = Materialized::named(self.name(step, part));
-        let store = store.keys(relation.key_serde()).values(relation.row_serde());
+    /// Gives a side of a join a store, so that its rows can be written. Its keys are those of the key group of `member`.
+    fn stored(
+        &mut self,
+        relation: Relation,
+        (join, member): (&Step, &Step),
+        part: &str,
+    ) -> Result<KTable<Key, Row>> {
+        let name = self.name(join, part);
+        let keys =
+            self.keys(member, (&relation.key, relation.window), &self.state.layout.topic(&name, "changelog"));
+        let store = Materialized::named(name).keys(keys).values(RowSerde::new(&relation.columns));
         Ok(table(relation.flow)?.map_values_into(store, |_, row| Arc::clone(row)))
     }
 }

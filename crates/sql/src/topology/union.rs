@@ -1,5 +1,10 @@
 //! UNION ALL.
-use super::{Flow, Relation, Result, TopologyBuilder, edges::Key, records, rows::Row};
+use super::{
+    Flow, Relation, Result, TopologyBuilder,
+    edges::{Key, RowSerde},
+    records,
+    rows::Row,
+};
 use crate::{
     eval::{Program, Scope, compile},
     plan::{SelectKeyStep, Step, key_name},
@@ -16,7 +21,8 @@ impl TopologyBuilder<'_> {
             return Ok(relation);
         }
         let name = self.name(step, "Rows");
-        let store = Materialized::named(&name).keys(relation.key_serde()).values(relation.row_serde());
+        let keys = self.keys(step, (&relation.key, None), &self.state.layout.topic(&name, "changelog"));
+        let store = Materialized::named(&name).keys(keys).values(RowSerde::new(&relation.columns));
         let table = records(relation.flow).named(format!("{name}-ToTable")).to_table(store);
         Ok(Relation { flow: Flow::Table(table), ..relation })
     }

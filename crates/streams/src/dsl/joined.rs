@@ -16,6 +16,7 @@ use std::{fmt, sync::Arc};
 /// How the records of two joined streams are kept.
 pub struct StreamJoined<K, A, B> {
     name: Option<String>,
+    store_number: Option<u32>,
     keys: DynSerde<K>,
     values: DynSerde<A>,
     others: DynSerde<B>,
@@ -24,13 +25,26 @@ pub struct StreamJoined<K, A, B> {
 impl<K: Datum, A: Datum, B: Datum> StreamJoined<K, A, B> {
     /// Serdes for the keys, the values of this stream and those of the other one.
     pub fn with(keys: impl Serde<K>, values: impl Serde<A>, others: impl Serde<B>) -> Self {
-        Self { name: None, keys: Arc::new(keys), values: Arc::new(values), others: Arc::new(others) }
+        Self {
+            name: None,
+            store_number: None,
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+            others: Arc::new(others),
+        }
     }
 
     /// Names the join, its stores and its repartition topics.
     #[must_use]
     pub fn name(self, name: impl Into<String>) -> Self {
         Self { name: Some(name.into()), ..self }
+    }
+
+    /// Gives the stores the names that Java generates for a join without a store name, such as
+    /// `KSTREAM-JOINTHIS-0000000008-store` for 8. The join then continues from the changelogs of that application.
+    #[must_use]
+    pub fn numbered_stores(self, number: u32) -> Self {
+        Self { store_number: Some(number), ..self }
     }
 }
 
@@ -121,7 +135,7 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         outer: Outer,
     ) -> KStream<K, R> {
         let graph = self.graph.clone();
-        let StreamJoined { name: given, keys, values, others } = joined;
+        let StreamJoined { name: given, store_number, keys, values, others } = joined;
         let given = given.as_deref();
         let prefix = |suffix: &str, name: &str| {
             given.map_or_else(|| name.to_owned(), |given| format!("{given}{suffix}"))
@@ -142,22 +156,26 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         let other_suffix = if outer.left { "-outer-other-join" } else { "-other-join" };
         let this_kept = graph.suffixed(given, "-this-windowed", "KSTREAM-WINDOWED-");
         let other_kept = graph.suffixed(given, "-other-windowed", "KSTREAM-WINDOWED-");
-        let this_generated =
-            graph.generate(if outer.right { "KSTREAM-OUTERTHIS-" } else { "KSTREAM-JOINTHIS-" });
-        let other_generated =
-            graph.generate(if outer.left { "KSTREAM-OUTEROTHER-" } else { "KSTREAM-JOINOTHER-" });
+        let this_prefix = if outer.right { "KSTREAM-OUTERTHIS-" } else { "KSTREAM-JOINTHIS-" };
+        let other_prefix = if outer.left { "KSTREAM-OUTEROTHER-" } else { "KSTREAM-JOINOTHER-" };
+        let (this_generated, other_generated) = (graph.generate(this_prefix), graph.generate(other_prefix));
         let this_name = prefix(this_suffix, &this_generated);
         let other_name = prefix(other_suffix, &other_generated);
         let name = graph.suffixed(given, "-merge", "KSTREAM-MERGE-");
         let store = |name: String, kind: StoreKind| {
-            if given.is_none() {
+            if given.is_none() && store_number.is_none() {
                 graph.unnamed(&format!("the store {name}"), "StreamJoined::name");
             }
             StoreSpec { name: name.into(), kind, logged: true, cached: false }
         };
         let kind = StoreKind::Window { retention: windows.size() + windows.grace };
-        let this_store = store(format!("{this_name}-store"), kind);
-        let other_store = store(format!("{other_name}-store"), kind);
+        let numbered = |prefix: &str, offset: u64| {
+            store_number.map(|number| format!("{prefix}{:010}", u64::from(number) + offset))
+        };
+        let this_store =
+            store(numbered(this_prefix, 0).unwrap_or_else(|| this_name.clone()) + "-store", kind);
+        let other_store =
+            store(numbered(other_prefix, 1).unwrap_or_else(|| other_name.clone()) + "-store", kind);
         let waiting_store = (outer.left && !windows.is_eager).then(|| {
             let name = match given {
                 Some(given) if outer.right => format!("{given}-outer-shared-join"),
@@ -167,7 +185,7 @@ impl<K: Datum, A: Datum> KStream<K, A> {
                     format!("KSTREAM-OUTERSHARED-{number}")
                 }
             };
-            store(format!("{name}-store"), StoreKind::Plain)
+            store(numbered("KSTREAM-OUTERSHARED-", 0).unwrap_or(name) + "-store", StoreKind::Plain)
         });
         let this_format = Format {
             name: Arc::clone(&this_store.name),

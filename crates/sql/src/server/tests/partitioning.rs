@@ -1,0 +1,124 @@
+//! Joins and groups over topics whose producers partition keys in different ways.
+use super::{broker::Node, *};
+use client::{Admin, Partitioner, Producer, producer};
+use testkit::TestBroker;
+
+/// librdkafka's default, and so kcat's.
+pub(super) const KCAT: Partitioner = Partitioner::ConsistentRandom;
+pub(super) const JAVA: Partitioner = Partitioner::Murmur2;
+const KEYS: i64 = 12;
+
+pub(super) fn broker() -> TestBroker {
+    TestBroker::with(&[
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("group.min.session.timeout.ms", "100"),
+        ("offsets.topic.num.partitions", "1"),
+        ("transaction.state.log.num.partitions", "1"),
+    ])
+}
+
+impl Node {
+    pub(super) fn produce(
+        &self,
+        topic: &str,
+        partitioner: Partitioner,
+        records: &[(impl AsRef<[u8]>, impl AsRef<[u8]>)],
+    ) {
+        self.block_on(async {
+            let producer =
+                Producer::new(&self.cluster, producer::Config { partitioner, ..producer::Config::default() });
+            for (key, value) in records {
+                let (key, value) = (Some(key.as_ref()), Some(value.as_ref()));
+                let record =
+                    producer::Record { topic, partition: None, timestamp: None, key, value, headers: &[] };
+                producer.send(record).await.unwrap();
+            }
+            producer.flush().await.unwrap();
+        });
+    }
+
+    /// Returns the names of a query's internal topics, without its application id.
+    pub(super) fn internal_topics(&self, query: &str) -> Vec<String> {
+        let topics = self.block_on(async { Admin::new(&self.cluster).list_topics().await.unwrap() });
+        let prefix = format!("_confluent-ksql-default_query_{query}-");
+        let mut names: Vec<String> =
+            topics.iter().filter_map(|it| Some(it.name.strip_prefix(&prefix)?.to_owned())).collect();
+        names.sort();
+        names
+    }
+
+    pub(super) fn await_count(&self, query: &str, count: i64) {
+        testkit::eventually(query, || (self.rows(query).len() as i64 == count).then_some(()));
+    }
+
+    /// Writes a row for each key.
+    pub(super) fn fill(&self, topic: &str, partitioner: Partitioner) {
+        let records: Vec<_> =
+            (0..KEYS).map(|key| (format!("key-{key}"), format!("{{\"n\":{key}}}"))).collect();
+        self.produce(topic, partitioner, &records);
+    }
+}
+
+fn create(node: &Node, stream_partitions: i32, table_partitions: i32) {
+    node.must(&format!(
+        "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions={stream_partitions}, value_format='JSON');
+        CREATE TABLE t (k STRING PRIMARY KEY, n INT) WITH (kafka_topic='t', partitions={table_partitions}, value_format='JSON');"
+    ));
+}
+
+const JOIN: &str = "CREATE STREAM j AS SELECT s.k, s.n AS a, t.n AS b FROM s LEFT JOIN t ON s.k = t.k;";
+const MATCHES: &str = "SELECT * FROM j WHERE a = b;";
+
+#[test]
+fn a_join_finds_all_rows_whoever_has_written_them() {
+    let table = "KafkaTopic_Right-Source-ByKey-repartition";
+    let stream = "KafkaTopic_Left-Source-ByKey-repartition";
+    for (partitions, (left, right), repartitions) in [
+        (3, (JAVA, JAVA), &[][..]),
+        (3, (JAVA, KCAT), &[table]),
+        (3, (KCAT, KCAT), &[stream, table]),
+        (2, (JAVA, JAVA), &[table]),
+    ] {
+        let broker = broker();
+        let node = Node::start(&broker);
+        create(&node, 3, partitions);
+        node.fill("t", right);
+        node.fill("s", left);
+        node.must(JOIN);
+        node.await_count(MATCHES, KEYS);
+        let mut topics = node.internal_topics("CSAS_J_2");
+        topics.retain(|topic| topic != "KafkaTopic_Right-Reduce-changelog");
+        assert_eq!(topics, repartitions);
+    }
+}
+
+#[test]
+fn a_running_count_keeps_its_state_when_another_partitioner_appears() {
+    let broker = broker();
+    let node = Node::start(&broker);
+    create(&node, 3, 3);
+    node.must("CREATE TABLE c AS SELECT k, COUNT(*) AS n FROM s GROUP BY k;");
+    node.fill("s", JAVA);
+    node.await_count("SELECT * FROM c WHERE n = 1;", KEYS);
+    node.fill("s", KCAT);
+    node.await_count("SELECT * FROM c WHERE n = 2;", KEYS);
+    node.await_rows("SELECT n FROM c WHERE k = 'key-5';", &[row([2_i64.into()])]);
+}
+
+#[test]
+fn keys_of_different_formats_are_joined() {
+    let broker = broker();
+    let node = Node::start(&broker);
+    create(&node, 3, 3);
+    node.must(
+        "CREATE TABLE u (k STRING PRIMARY KEY, n INT) WITH (kafka_topic='u', partitions=3, format='JSON');",
+    );
+    let records: Vec<_> =
+        (0..KEYS).map(|key| (format!("\"key-{key}\""), format!("{{\"n\":{key}}}"))).collect();
+    node.produce("u", JAVA, &records);
+    node.fill("s", JAVA);
+    node.must(&JOIN.replace("JOIN t", "JOIN u t"));
+    node.await_count(MATCHES, KEYS);
+    let topics = ["RightSourceKeyed-Materialize-changelog", "RightSourceKeyed-SelectKey-repartition"];
+    assert_eq!(node.internal_topics("CSAS_J_3"), topics);
+}

@@ -1,0 +1,219 @@
+//! Pure: keys and rows in stores and repartition topics, in ksqlDB's formats.
+//!
+//! ksqlDB writes them in the formats of the query's source. These lose values: Protobuf has no NULL, DELIMITED has no empty
+//! string, and a sum outgrows its INTEGER. Such a row is written as JSON below the field `MAINSTEM` instead, and the
+//! reader tells the two apart by their first bytes.
+use super::{
+    edges::KeyCodec,
+    rows::Row,
+    states::{Conversion, StoredColumn},
+};
+use crate::{
+    catalogue::{Feature, Format, FormatInfo, Schema},
+    format::{Codec, Topic},
+    text::{ColumnRole, Field, SqlType},
+};
+use bytes::Bytes;
+use schema::data::Value;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
+use streams::serde::{Serde, SerdeError};
+
+const EXACT_FIELD: &str = "MAINSTEM";
+const EXACT_PREFIX: &[u8] = b"{\"MAINSTEM\"";
+/// How the state of an aggregation begins in [`Naming::Released`](super::Naming::Released).
+const RELEASED_PREFIX: &[u8] = b"{\"STATE_0\"";
+
+/// The bytes of a schema's id in Confluent's wire format.
+pub(crate) type SchemaId = [u8; 4];
+
+/// A record that the query cannot continue from, however often it tries.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ForeignState {
+    #[error("it was written by an earlier version of this server")]
+    Released,
+    #[error("{0}")]
+    Unreadable(String),
+}
+
+/// Writes columns as ksqlDB does if that keeps their values, and else as JSON.
+pub(super) struct InternalCodec {
+    /// `None` if the format cannot hold the columns.
+    ksqldb: Option<Codec>,
+    format: Format,
+    exact: Codec,
+    columns: Vec<StoredColumn>,
+    converts: bool,
+    /// Set when the registry has refused the schema of the rows.
+    is_refused: AtomicBool,
+}
+
+impl InternalCodec {
+    /// Returns a codec for the rows of a topic. `fields` has the types that the query uses for the columns.
+    pub(super) fn new(
+        (info, features): (&FormatInfo, &[Feature]),
+        fields: &[Field],
+        columns: Vec<StoredColumn>,
+        topic: Topic<'_>,
+    ) -> Self {
+        let mut info = info.clone();
+        // That schema is the source's, which has other columns.
+        info.properties.remove("schemaId");
+        let stored = columns.iter().filter(|column| column.is_stored()).map(|column| column.field.clone());
+        let stored: Vec<Field> = stored.collect();
+        let ksqldb =
+            holds(info.format, &stored).then(|| Codec::for_topic(&info, features, stored, topic).ok());
+        let numbered =
+            |(index, field): (usize, &Field)| Field { name: index.to_string(), kind: field.kind.clone() };
+        let kind = SqlType::Struct(fields.iter().enumerate().map(numbered).collect());
+        Self {
+            ksqldb: ksqldb.flatten(),
+            format: info.format,
+            exact: Codec::internal(vec![Field { name: EXACT_FIELD.to_owned(), kind }]),
+            converts: columns.iter().any(|column| column.conversion != Conversion::Same),
+            columns,
+            is_refused: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns ksqlDB's bytes, or `None` if they would lose something.
+    fn write_as_ksqldb(&self, row: &[Value]) -> Result<Option<Vec<u8>>, SerdeError> {
+        let Some(codec) = &self.ksqldb else { return Ok(None) };
+        let converted: Option<Vec<Value>>;
+        let row = if self.converts {
+            let stored = self.columns.iter().zip(row).filter(|(column, _)| column.is_stored());
+            converted = stored.map(|(column, value)| column.to_ksqldb(value)).collect();
+            let Some(converted) = &converted else { return Ok(None) };
+            converted
+        } else {
+            row
+        };
+        let bytes = match codec.write(Some(row)) {
+            Ok(Some(bytes)) if !bytes.starts_with(EXACT_PREFIX) && !bytes.starts_with(RELEASED_PREFIX) => {
+                bytes
+            }
+            Err(error) if self.format.infers_schema() => return Err(error.into()),
+            _ => return Ok(None),
+        };
+        let is_exact = match self.format {
+            Format::Json | Format::JsonSr | Format::Avro | Format::Kafka => true,
+            Format::Protobuf => codec.read(Some(&bytes))?.as_deref() == Some(row),
+            _ => codec.read(Some(&bytes)).is_ok_and(|read| read.as_deref() == Some(row)),
+        };
+        Ok(is_exact.then_some(bytes))
+    }
+
+    fn write_exactly(&self, row: &[Value]) -> Result<Vec<u8>, SerdeError> {
+        Ok(self.exact.write(Some(&[Value::Struct(row.into())]))?.unwrap_or_default())
+    }
+
+    fn read(&self, bytes: &[u8]) -> Result<Vec<Value>, SerdeError> {
+        if bytes.starts_with(EXACT_PREFIX) {
+            return match self.exact.read(Some(bytes))?.and_then(|mut row| row.pop()) {
+                Some(Value::Struct(row)) => Ok(row.into_vec()),
+                _ => Err(ForeignState::Unreadable(format!("{EXACT_FIELD} is not an object")).into()),
+            };
+        }
+        if bytes.starts_with(RELEASED_PREFIX) {
+            return Err(ForeignState::Released.into());
+        }
+        let unreadable = |reason: String| SerdeError::from(ForeignState::Unreadable(reason));
+        let codec = self.ksqldb.as_ref();
+        let codec = codec.ok_or_else(|| unreadable(format!("{} cannot hold its columns", self.format)))?;
+        let row = match codec.read(Some(bytes)) {
+            Ok(row) => row.ok_or_else(|| unreadable("a row is null".to_owned()))?,
+            // The registry may be at fault.
+            Err(error) if self.format.infers_schema() => return Err(error.into()),
+            Err(error) => return Err(unreadable(error.to_string())),
+        };
+        if !self.converts {
+            return Ok(row);
+        }
+        let mut stored = row.into_iter();
+        let convert = |column: &StoredColumn| {
+            let value = if column.is_stored() { stored.next() } else { None };
+            column.read(value.unwrap_or_default()).map_err(|reason| unreadable(reason.to_owned()))
+        };
+        self.columns.iter().map(convert).collect()
+    }
+}
+
+impl Serde<Row> for InternalCodec {
+    fn serialize(&self, topic: &str, row: &Row) -> Result<Bytes, SerdeError> {
+        if !self.is_refused.load(Relaxed) {
+            match self.write_as_ksqldb(row) {
+                Ok(Some(bytes)) => return Ok(bytes.into()),
+                Ok(None) => {}
+                Err(error) => {
+                    tracing::info!(
+                        "rows of {topic} are written as JSON, and not as {}: {error}",
+                        self.format
+                    );
+                    self.is_refused.store(true, Relaxed);
+                }
+            }
+        }
+        Ok(self.write_exactly(row)?.into())
+    }
+
+    fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Row, SerdeError> {
+        Ok(self.read(bytes)?.into())
+    }
+}
+
+/// Keys of stores and repartition topics. Equal keys always get equal bytes.
+pub(super) struct InternalKeys {
+    codec: InternalCodec,
+    /// The ids under which ksqlDB has registered the same keys, by our ids.
+    schema_ids: BTreeMap<SchemaId, SchemaId>,
+}
+
+impl InternalKeys {
+    /// Uses JSON if the format cannot hold the columns, as ksqlDB does.
+    pub(super) fn new(
+        info: &FormatInfo,
+        fields: &[Field],
+        topic: Topic<'_>,
+        schema_ids: BTreeMap<SchemaId, SchemaId>,
+    ) -> Self {
+        let json = FormatInfo::plain(Format::Json);
+        let info = if holds(info.format, fields) { info } else { &json };
+        let features: &[Feature] =
+            if info.format.wraps_and_unwraps() { &[Feature::UnwrapSingles] } else { &[] };
+        let columns = fields.iter().cloned().map(StoredColumn::same).collect();
+        Self { codec: InternalCodec::new((info, features), fields, columns, topic), schema_ids }
+    }
+}
+
+impl KeyCodec for InternalKeys {
+    fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError> {
+        let Some(mut bytes) = self.codec.write_as_ksqldb(columns)? else {
+            return self.codec.write_exactly(columns);
+        };
+        if self.codec.format.infers_schema()
+            && let Some(id) = bytes.get_mut(1..5)
+            && let Some(theirs) = self.schema_ids.get(&*id)
+        {
+            id.copy_from_slice(theirs);
+        }
+        Ok(bytes)
+    }
+
+    fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError> {
+        self.codec.read(bytes).map(Some)
+    }
+}
+
+/// Whether a format can hold these columns.
+fn holds(format: Format, fields: &[Field]) -> bool {
+    let mut schema = Schema::default();
+    for field in fields {
+        if schema.column(&field.name).is_some() {
+            return false;
+        }
+        schema.push(&field.name, field.kind.clone(), ColumnRole::Value);
+    }
+    !fields.is_empty() && format.check(&schema.0.iter().collect::<Vec<_>>()).is_ok()
+}

@@ -1,0 +1,212 @@
+//! Pure: the names and formats of a query's stores and repartition topics.
+//!
+//! They are ksqlDB's, so that a query continues from what ksqlDB has left. A query of an earlier release keeps its own.
+use super::{
+    TopologyBuilder,
+    edges::{Key, KeySerde, RowSerde},
+    internal::{InternalCodec, InternalKeys, SchemaId},
+    placement::PartitionCheck,
+    rows::Row,
+    states::StoredColumn,
+    survey::Survey,
+};
+use crate::{
+    catalogue::{Formats, WindowInfo},
+    plan::Step,
+    text::Field,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use streams::serde::DynSerde;
+
+/// Whose names and formats the internal topics of a query have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Naming {
+    #[default]
+    Ksqldb,
+    /// Those of this server's first releases: rows are JSON, and names have one more part.
+    Released,
+}
+
+/// What the cluster says about how a plan must be built.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Layout {
+    /// Begins the names of internal topics, and their subjects in the registry.
+    pub application_id: String,
+    pub naming: Naming,
+    /// The partition counts of the cluster's topics. Without them, no partitioning is checked.
+    pub partitions: BTreeMap<String, i32>,
+    /// The sources that need a repartition topic, by [`PartitionCheck::name`].
+    pub misplaced: BTreeSet<String>,
+    /// Whether the state lies where another partitioner than Java's has put its keys. Then the sources must stay as they are.
+    pub has_foreign_partitioning: bool,
+    /// The ids that the keys in the state have for their schemas, by the ids that we would write.
+    pub key_schema_ids: BTreeMap<SchemaId, SchemaId>,
+}
+
+impl Layout {
+    /// Returns the layout for a query whose state lives only in memory.
+    pub(crate) fn transient() -> Self {
+        Self { naming: Naming::Released, ..Self::default() }
+    }
+
+    pub(crate) fn topic(&self, name: &str, kind: &str) -> String {
+        format!("{}-{name}-{kind}", self.application_id)
+    }
+
+    /// Returns the numbers in the names of the existing stores for joins of streams. They differ between ksqlDB's versions.
+    fn join_numbers(&self) -> Vec<u32> {
+        let number = |topic: &String| {
+            let name = topic.strip_prefix(&self.application_id)?.strip_prefix("-KSTREAM-")?;
+            name.split_once("THIS-")?.1.strip_suffix("-store-changelog")?.parse().ok()
+        };
+        let numbers: BTreeSet<u32> = self.partitions.keys().filter_map(number).collect();
+        numbers.into_iter().collect()
+    }
+}
+
+/// A changelog whose records can be checked before the query starts.
+pub(crate) struct StateTopic {
+    pub topic: String,
+    pub(super) keys: DynSerde<Key>,
+    pub(super) values: DynSerde<Row>,
+    /// The bytes that a store with windows appends to each key.
+    pub(super) key_suffix: usize,
+    /// The source that can fill the store again without any effect on results.
+    pub refilled_from: Option<String>,
+}
+
+/// The state and the checks of a topology.
+#[derive(Default)]
+pub(crate) struct Inventory {
+    pub changelogs: Vec<StateTopic>,
+    pub checks: Vec<Arc<PartitionCheck>>,
+    /// The sources that have failed their check, or have another partition count than their join.
+    pub repartitioned: Vec<String>,
+}
+
+/// What a builder knows about the state of its plan.
+pub(super) struct StatePlan {
+    pub layout: Layout,
+    pub survey: Survey,
+    pub inventory: Inventory,
+    /// The key serde of each key group, made by the first member that asks.
+    keys: BTreeMap<usize, DynSerde<Key>>,
+}
+
+impl StatePlan {
+    pub(super) fn new(plan: &Step, layout: Layout) -> Self {
+        let mut survey = Survey::of(plan);
+        let existing = layout.join_numbers();
+        if existing.len() == survey.join_numbers.len() {
+            survey.join_numbers = existing;
+        }
+        Self { layout, survey, inventory: Inventory::default(), keys: BTreeMap::new() }
+    }
+}
+
+impl TopologyBuilder<'_> {
+    pub(super) fn is_released(&self) -> bool {
+        self.state.layout.naming == Naming::Released
+    }
+
+    /// Returns the name of a step's operator. Earlier releases appended `part` to it.
+    pub(super) fn operator_name(&mut self, step: &Step, part: &str) -> String {
+        if self.is_released() { self.name(step, part) } else { self.unique(&step.properties().query_context) }
+    }
+
+    /// Returns the serde for the keys of a step's key group. `topic` gives the subject for their schema.
+    pub(super) fn keys(
+        &mut self,
+        step: &Step,
+        (fields, window): (&[Field], Option<WindowInfo>),
+        topic: &str,
+    ) -> DynSerde<Key> {
+        let StatePlan { layout, survey, keys, .. } = &mut self.state;
+        let group = survey.group_of(step).filter(|_| layout.naming == Naming::Ksqldb);
+        let Some((index, group)) = group.map(|index| (index, &survey.groups[index])) else {
+            return Arc::new(KeySerde::internal(fields, window));
+        };
+        let Some(format) = &group.format else { return Arc::new(KeySerde::internal(fields, window)) };
+        let make = || -> DynSerde<Key> {
+            let codec = InternalKeys::new(
+                format,
+                fields,
+                self.host.topic(topic, true),
+                layout.key_schema_ids.clone(),
+            );
+            Arc::new(KeySerde::new(codec, fields, window))
+        };
+        Arc::clone(keys.entry(index).or_insert_with(make))
+    }
+
+    /// Returns the serde for rows that ksqlDB stores as they are.
+    pub(super) fn rows(&self, formats: &Formats, fields: &[Field], topic: &str) -> DynSerde<Row> {
+        self.converted_rows(
+            formats,
+            (fields, fields.iter().cloned().map(StoredColumn::same).collect()),
+            topic,
+        )
+    }
+
+    /// Returns the serde for rows that ksqlDB stores with other columns.
+    pub(super) fn converted_rows(
+        &self,
+        formats: &Formats,
+        (fields, columns): (&[Field], Vec<StoredColumn>),
+        topic: &str,
+    ) -> DynSerde<Row> {
+        if self.is_released() {
+            return Arc::new(RowSerde::new(fields));
+        }
+        let format = (&formats.value_format, formats.value_features.as_slice());
+        Arc::new(InternalCodec::new(format, fields, columns, self.host.topic(topic, false)))
+    }
+
+    /// Notes a store for the checks before the start.
+    pub(super) fn note_store(
+        &mut self,
+        topic: String,
+        keys: &DynSerde<Key>,
+        values: &DynSerde<Row>,
+        key_suffix: usize,
+    ) {
+        let (keys, values) = (Arc::clone(keys), Arc::clone(values));
+        self.state.inventory.changelogs.push(StateTopic {
+            topic,
+            keys,
+            values,
+            key_suffix,
+            refilled_from: None,
+        });
+    }
+}
+
+/// A changelog key of a window store ends with the window's start and a sequence number.
+pub(super) const WINDOW_SUFFIX: usize = 12;
+/// That of a session store ends with the session's end and start.
+pub(super) const SESSION_SUFFIX: usize = 16;
+
+impl StateTopic {
+    /// Returns the key of a changelog record without its window.
+    pub(crate) fn key_of(&self, key: &bytes::Bytes) -> bytes::Bytes {
+        key.slice(..key.len().saturating_sub(self.key_suffix))
+    }
+
+    /// Returns the bytes that the query writes for a key that it has read.
+    pub(crate) fn rewritten(&self, key: &bytes::Bytes) -> Result<bytes::Bytes, streams::serde::SerdeError> {
+        self.keys.serialize(&self.topic, &self.keys.deserialize(&self.topic, key)?)
+    }
+
+    /// Checks that the query can read a value.
+    pub(crate) fn check_value(&self, value: &bytes::Bytes) -> Result<(), streams::serde::SerdeError> {
+        self.values.deserialize(&self.topic, value).map(drop)
+    }
+
+    /// Whether Java's partitioner puts a key into this partition.
+    pub(crate) fn is_placed(&self, key: &bytes::Bytes, partition: i32, partitions: i32) -> bool {
+        super::placement::partition_of(&self.keys.partition_bytes(key), partitions) == partition
+    }
+}
