@@ -81,6 +81,9 @@ impl Engine {
 
     fn apply_command(&mut self, command: &Command) -> Result<CommandResult> {
         match &command.plan {
+            Some(_) if command.changes_nothing(&self.catalogue) => {
+                Ok(CommandResult::new("The statement changes nothing."))
+            }
             Some(plan) => self.apply_plan(command, plan),
             None => self.apply_statement(command),
         }

@@ -1,7 +1,10 @@
 //! What stands in the command topic.
 mod stored_plan;
 
-use crate::plan::Plan;
+use crate::{
+    catalogue::Catalogue,
+    plan::{DdlCommand, Plan},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::{collections::BTreeMap, fmt};
@@ -27,6 +30,25 @@ pub struct Command {
 }
 
 impl Command {
+    /// Whether IF EXISTS or IF NOT EXISTS makes the command do nothing. ksqlDB stores such commands, too.
+    pub(super) fn changes_nothing(&self, catalogue: &Catalogue) -> bool {
+        let has_type = |name: &str| catalogue.types().any(|(known, _)| known == name);
+        let says = |words: &str| {
+            self.statement.to_uppercase().split_whitespace().collect::<Vec<_>>().join(" ").contains(words)
+        };
+        match self.plan.as_ref().and_then(|plan| plan.ddl_command.as_ref()) {
+            Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) => {
+                !create.or_replace && catalogue.source(&create.source_name).is_some() && says("IF NOT EXISTS")
+            }
+            Some(DdlCommand::DropSource { source_name }) => {
+                catalogue.source(source_name).is_none() && says("IF EXISTS")
+            }
+            Some(DdlCommand::RegisterType { type_name, .. }) => has_type(type_name) && says("IF NOT EXISTS"),
+            Some(DdlCommand::DropType { type_name }) => !has_type(type_name) && says("IF EXISTS"),
+            _ => false,
+        }
+    }
+
     /// Whether ksqlDB wrote the command. It stores all its settings, also those that nobody has set.
     pub(super) fn is_from_ksqldb(&self) -> bool {
         let has = |name: &str| self.original_properties.contains_key(name);

@@ -5,16 +5,13 @@ use crate::{
     functions::Functions,
     plan::QueryPlan,
     text::Error,
-    topology::{Host, topology},
+    topology::{Host, Layout, laid_out},
 };
 use std::{
     sync::{Arc, PoisonError},
     time::Duration,
 };
-use streams::{
-    Decision, ErrorPolicy, InputRecord, OutputRecord, TestDriver,
-    State, TaskOptions,
-};
+use streams::{Decision, ErrorPolicy, InputRecord, OutputRecord, State, TaskOptions, TestDriver};
 
 /// Begins the ids of applications in ksqlDB's test runner. Tests name internal topics with it.
 const APPLICATION_PREFIX: &str = "_confluent-ksql-some.ksql.service.idquery_";
@@ -75,7 +72,8 @@ impl Bench {
             registry: Some(self.registry()),
         });
         let application_id = format!("{APPLICATION_PREFIX}{}", plan.query_id);
-        let topology = topology(&plan.physical_plan, Functions::built_in(), host)?;
+        let layout = Layout { application_id: application_id.clone(), ..Layout::default() };
+        let (topology, _) = laid_out(&plan.physical_plan, Functions::built_in(), host, layout)?;
         let mut internal_topics = Vec::new();
         for part in topology.subtopologies(&application_id) {
             internal_topics.extend(part.repartition_sinks);

@@ -16,10 +16,13 @@ use crate::{
 use bytes::Bytes;
 use schema::data::Value;
 use std::{
-    collections::BTreeMap,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
-use streams::serde::{Serde, SerdeError};
+use streams::serde::{DynSerde, Serde, SerdeError};
 
 const EXACT_FIELD: &str = "MAINSTEM";
 const EXACT_PREFIX: &[u8] = b"{\"MAINSTEM\"";
@@ -206,6 +209,58 @@ impl KeyCodec for InternalKeys {
     }
 }
 
+type MakeSerde<T> = Box<dyn Fn(&str) -> DynSerde<T> + Send + Sync>;
+
+/// Registers a schema under each internal topic that gets its records, as ksqlDB does. The bytes always have the id from
+/// the first subject, so that a key has the same partition in all topics.
+pub(super) struct InEachSubject<T> {
+    application_id: String,
+    first: DynSerde<T>,
+    for_topic: MakeSerde<T>,
+    topics: RwLock<BTreeSet<String>>,
+}
+
+impl<T: 'static> InEachSubject<T> {
+    /// Returns a serde for this topic, and for others that share it.
+    pub(super) fn serde(
+        format: Format,
+        (application_id, topic): (&str, &str),
+        for_topic: impl Fn(&str) -> DynSerde<T> + Send + Sync + 'static,
+    ) -> DynSerde<T> {
+        let first = for_topic(topic);
+        if !format.infers_schema() {
+            return first;
+        }
+        let application_id = application_id.to_owned();
+        Arc::new(Self { application_id, first, for_topic: Box::new(for_topic), topics: RwLock::default() })
+    }
+}
+
+impl<T: 'static> Serde<T> for InEachSubject<T> {
+    fn serialize(&self, topic: &str, value: &T) -> Result<Bytes, SerdeError> {
+        // Streams gives a serde the name of a store, and not that of its changelog.
+        let is_store = ["-store", "-Materialize", "-Reduce"].iter().any(|end| topic.ends_with(end));
+        if (is_store || topic.ends_with("-repartition"))
+            && !self.topics.read().unwrap_or_else(PoisonError::into_inner).contains(topic)
+        {
+            self.topics.write().unwrap_or_else(PoisonError::into_inner).insert(topic.to_owned());
+            let topic = if is_store { &format!("{}-{topic}-changelog", self.application_id) } else { topic };
+            if let Err(error) = (self.for_topic)(topic).serialize(topic, value) {
+                tracing::info!("no schema is registered for {topic}: {error}");
+            }
+        }
+        self.first.serialize(topic, value)
+    }
+
+    fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<T, SerdeError> {
+        self.first.deserialize(topic, bytes)
+    }
+
+    fn partition_bytes(&self, key: &Bytes) -> Bytes {
+        self.first.partition_bytes(key)
+    }
+}
+
 /// Whether a format can hold these columns.
 fn holds(format: Format, fields: &[Field]) -> bool {
     let mut schema = Schema::default();
@@ -216,4 +271,40 @@ fn holds(format: Format, fields: &[Field]) -> bool {
         schema.push(&field.name, field.kind.clone(), ColumnRole::Value);
     }
     !fields.is_empty() && format.check(&schema.0.iter().collect::<Vec<_>>()).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Writes a row of a string and a sum of INTEGER, expects how its bytes begin, and reads it back.
+    #[track_caller]
+    fn check(format: Format, row: [Value; 2], start: &[u8]) {
+        let field = |name: &str, kind| Field { name: name.to_owned(), kind };
+        let fields = [field("A", SqlType::String), field("B", SqlType::Bigint)];
+        let sum = StoredColumn {
+            field: field("B", SqlType::Integer),
+            conversion: Conversion::Numbers(SqlType::Bigint),
+        };
+        let columns = vec![StoredColumn::same(fields[0].clone()), sum];
+        let topic = Topic { registry: None, name: "", is_key: false };
+        let codec = InternalCodec::new((&FormatInfo::plain(format), &[]), &fields, columns, topic);
+        let bytes = codec.serialize("", &row.clone().into()).unwrap();
+        assert!(bytes.starts_with(start), "{bytes:?}");
+        assert_eq!(*codec.deserialize("", &bytes).unwrap(), row);
+    }
+
+    #[test]
+    fn rows_have_ksqldbs_format_unless_it_loses_a_value() {
+        let (small, large) = (Value::Int64(7), Value::Int64(1 << 40));
+        check(Format::Json, ["a".into(), small.clone()], br#"{"A":"a","B":7}"#);
+        check(Format::Delimited, ["a".into(), small.clone()], b"a,7");
+        check(Format::ProtobufNosr, ["a".into(), small.clone()], b"\x0a\x01a\x10\x07");
+        check(Format::Json, ["a".into(), large], EXACT_PREFIX);
+        check(Format::ProtobufNosr, [Value::Null, small.clone()], EXACT_PREFIX);
+        check(Format::Kafka, ["a".into(), small.clone()], EXACT_PREFIX);
+        for text in ["", "{\"MAINSTEM\""] {
+            check(Format::Delimited, [text.into(), small.clone()], b"");
+        }
+    }
 }

@@ -4,7 +4,7 @@
 use super::{
     TopologyBuilder,
     edges::{Key, KeySerde, RowSerde},
-    internal::{InternalCodec, InternalKeys, SchemaId},
+    internal::{InEachSubject, InternalCodec, InternalKeys, SchemaId},
     placement::PartitionCheck,
     rows::Row,
     states::StoredColumn,
@@ -130,15 +130,13 @@ impl TopologyBuilder<'_> {
             return Arc::new(KeySerde::internal(fields, window));
         };
         let Some(format) = &group.format else { return Arc::new(KeySerde::internal(fields, window)) };
-        let make = || -> DynSerde<Key> {
-            let codec = InternalKeys::new(
-                format,
-                fields,
-                self.host.topic(topic, true),
-                layout.key_schema_ids.clone(),
-            );
-            Arc::new(KeySerde::new(codec, fields, window))
+        let (host, info, fields) = (Arc::clone(&self.host), format.clone(), fields.to_vec());
+        let schema_ids = layout.key_schema_ids.clone();
+        let for_topic = move |topic: &str| -> DynSerde<Key> {
+            let codec = InternalKeys::new(&info, &fields, host.topic(topic, true), schema_ids.clone());
+            Arc::new(KeySerde::new(codec, &fields, window))
         };
+        let make = || InEachSubject::serde(format.format, (&layout.application_id, topic), for_topic);
         Arc::clone(keys.entry(index).or_insert_with(make))
     }
 
@@ -161,8 +159,15 @@ impl TopologyBuilder<'_> {
         if self.is_released() {
             return Arc::new(RowSerde::new(fields));
         }
-        let format = (&formats.value_format, formats.value_features.as_slice());
-        Arc::new(InternalCodec::new(format, fields, columns, self.host.topic(topic, false)))
+        let (host, formats, fields) = (Arc::clone(&self.host), formats.clone(), fields.to_vec());
+        InEachSubject::serde(
+            formats.value_format.format,
+            (&self.state.layout.application_id, topic),
+            move |topic| -> DynSerde<Row> {
+                let format = (&formats.value_format, formats.value_features.as_slice());
+                Arc::new(InternalCodec::new(format, &fields, columns.clone(), host.topic(topic, false)))
+            },
+        )
     }
 
     /// Notes a store for the checks before the start.

@@ -46,6 +46,7 @@ impl Survey {
         let mut survey = Self::default();
         survey.visit(plan, plan, None, "");
         survey.number(plan, &mut 0);
+        survey.join_numbers.sort_unstable();
         survey
     }
 
@@ -156,7 +157,12 @@ impl Survey {
     /// Counts the names that ksqlDB's operators take from Kafka Streams. Returns whether the step's records have new keys.
     fn number(&mut self, step: &Step, next: &mut u32) -> bool {
         const REPARTITION: u32 = 3;
-        let moved: Vec<bool> = step.inputs().into_iter().map(|input| self.number(input, next)).collect();
+        const TABLE_KEY: u32 = 6;
+        let mut inputs = step.inputs();
+        if matches!(step, Step::StreamTableJoin(_)) {
+            inputs.reverse();
+        }
+        let moved: Vec<bool> = inputs.into_iter().map(|input| self.number(input, next)).collect();
         let repartitions = moved.iter().map(|moved| u32::from(*moved) * REPARTITION).sum::<u32>();
         let (names, is_moved) = match step {
             Step::StreamSource(it) | Step::WindowedStreamSource(it) => {
@@ -164,7 +170,10 @@ impl Survey {
                 (2 + u32::from(is_moved), is_moved)
             }
             Step::TableSourceV1(it) if it.force_changelog != Some(true) => (3, false),
-            Step::TableSourceV1(_) | Step::TableSource(_) => (5, false),
+            Step::TableSourceV1(it) | Step::TableSource(it) => {
+                (5 + u32::from(self.has_other_key_format(step, it)) * TABLE_KEY, false)
+            }
+            Step::TableSelectKey(_) => (TABLE_KEY, false),
             Step::StreamSelectKeyV1(_) => (2, true),
             Step::StreamSelectKey(_) => (1, true),
             Step::StreamStreamJoin(_) => {
