@@ -15,6 +15,7 @@ mod coordinators;
 mod failover;
 mod moves;
 mod probe;
+mod sql;
 mod streams;
 
 use crate::{
@@ -221,6 +222,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("coordinators", rest)) => coordinators::run(&Options::parse(rest)?),
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),
+        Some(("sql", rest)) => sql::run(&sql::Options::parse(rest)?),
         Some(("streams", rest)) => streams::run(&streams::Options::parse(rest)?),
         _ => one_node(&Options::parse(arguments)?),
     }

@@ -47,6 +47,8 @@ cargo xtask COMMAND
           --runs N  --durability os|flush  --broker mainstem|kafka|both  --only transactions|rebalance|idle
   bench moves            the latency of producers while replicas move under a throttle
           --broker mainstem|kafka
+  bench sql              a large table: its memory, a restart, and pull queries by key
+          --keys N  --budget-mib N  --clients N  --seconds N
   bench streams          our stream processing beside Kafka Streams
           --runs N  --events N  --broker mainstem|kafka  --only TEXT
   chaos [ROW...|all]     nodes that really fail while clients write; without a row, the list of rows
