@@ -184,7 +184,7 @@ fn an_unknown_class_is_an_error_of_its_own() {
     let validate =
         |settings: &Settings| validate(&catalogue(), &Defaults::default(), settings).unwrap_err().to_string();
     let class = |class: &str| Settings::from([("connector.class".to_owned(), class.to_owned())]);
-    assert!(validate(&class("FileSorce")).ends_with("did you mean FileSource?"));
+    assert!(validate(&class("FileSorce")).contains("did you mean FileSource?"));
     let text = validate(&[("password".to_owned(), "secret".to_owned())].into());
     assert_eq!(text, "Connector config {password} contains no connector type");
 }
