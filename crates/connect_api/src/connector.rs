@@ -175,6 +175,11 @@ pub trait SinkTask: Send {
         Parts::ALL
     }
 
+    /// Returns whether numbers without a schema must keep all their digits; see [`Converter::decode_exactly`].
+    fn wants_exact_numbers(&self) -> bool {
+        false
+    }
+
     /// Is called once, before all other methods.
     fn start(&mut self) -> Step<'_, Result<()>> {
         Box::pin(async { Ok(()) })
@@ -243,6 +248,11 @@ pub trait Converter: Send + Sync {
 
     /// Decodes a value. `None` is a record without one.
     fn decode(&self, topic: &str, bytes: Option<&Bytes>) -> Result<Data>;
+
+    /// Decodes a value, with a decimal in place of each number without a schema that would lose digits as a double.
+    fn decode_exactly(&self, topic: &str, bytes: Option<&Bytes>) -> Result<Data> {
+        self.decode(topic, bytes)
+    }
 }
 
 /// Translates the values of headers.

@@ -21,6 +21,8 @@ pub(crate) struct Chain {
     steps: Vec<Step>,
     /// What the steps look at.
     looks_at: Parts,
+    /// Whether the sink wants all digits of numbers without a schema.
+    pub(crate) has_exact_numbers: bool,
     key: PluginInstance<dyn Converter>,
     value: PluginInstance<dyn Converter>,
     header: PluginInstance<dyn HeaderConverter>,
@@ -73,8 +75,12 @@ impl PluginInstance<dyn Converter> {
         payload::raw_bytes(data).map_or_else(|| self.plugin.encode(topic, data), Ok)
     }
 
-    fn decode(&self, topic: &str, bytes: Option<&Bytes>, is_wanted: bool) -> Result<Data> {
-        if is_wanted { self.plugin.decode(topic, bytes) } else { Ok(payload::raw(bytes.cloned())) }
+    fn decode(&self, topic: &str, bytes: Option<&Bytes>, is_wanted: bool, is_exact: bool) -> Result<Data> {
+        match (is_wanted, is_exact) {
+            (false, _) => Ok(payload::raw(bytes.cloned())),
+            (true, false) => self.plugin.decode(topic, bytes),
+            (true, true) => self.plugin.decode_exactly(topic, bytes),
+        }
     }
 }
 
@@ -153,7 +159,16 @@ impl Chain {
         let header = catalogue.header_converter(&class)?;
         let header = PluginInstance { class: header.class.clone(), plugin: header.create(&own)? };
         let (key, value) = (converter("key")?, converter("value")?);
-        Ok(Self { steps, looks_at, key, value, header, warnings: Vec::new(), lost: Vec::new() })
+        Ok(Self {
+            steps,
+            looks_at,
+            key,
+            value,
+            header,
+            has_exact_numbers: false,
+            warnings: Vec::new(),
+            lost: Vec::new(),
+        })
     }
 
     /// Returns fields that transformations name and that the first records do not have, each once.
@@ -251,11 +266,11 @@ impl Chain {
         let Parts { key, value, headers } = self.looks_at;
         let topic = record.topic.clone();
         if let Some(bytes) = payload::raw_bytes(&record.key).filter(|_| key) {
-            let key = self.key.decode(&topic, bytes.as_ref(), true);
+            let key = self.key.decode(&topic, bytes.as_ref(), true, false);
             record.key = key.map_err(self.key.failed(Stage::KeyConverter))?;
         }
         if let Some(bytes) = payload::raw_bytes(&record.value).filter(|_| value) {
-            let value = self.value.decode(&topic, bytes.as_ref(), true);
+            let value = self.value.decode(&topic, bytes.as_ref(), true, false);
             record.value = value.map_err(self.value.failed(Stage::ValueConverter))?;
         }
         for header in record.headers.iter_mut().filter(|_| headers) {
@@ -271,8 +286,8 @@ impl Chain {
     pub(crate) fn decode(&self, raw: &ConsumedRecord, reader: Parts) -> Result<Record, Failure> {
         let topic = &raw.at.topic;
         let wanted = self.looks_at | reader;
-        let key = self.key.decode(topic, raw.key.as_ref(), wanted.key);
-        let value = self.value.decode(topic, raw.value.as_ref(), wanted.value);
+        let key = self.key.decode(topic, raw.key.as_ref(), wanted.key, self.has_exact_numbers);
+        let value = self.value.decode(topic, raw.value.as_ref(), wanted.value, self.has_exact_numbers);
         let headers = raw.headers.iter().map(|header| {
             let key = Text::from(String::from_utf8_lossy(&header.key));
             if !wanted.headers {

@@ -214,6 +214,7 @@ async fn read(
         }
         Task::Sink(task) => {
             let looks_at = task.looks_at();
+            chain.has_exact_numbers = task.wants_exact_numbers();
             let opened = timeout_at(deadline, open(shared, settings)).await;
             let mut consumer = opened.map_err(|_| Error::new("the Kafka cluster does not respond"))??;
             while Instant::now() < deadline

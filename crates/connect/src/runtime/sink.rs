@@ -79,8 +79,13 @@ pub(crate) struct Sink {
 }
 
 impl Sink {
-    pub(crate) fn new(context: Context, task: Box<dyn SinkTask>, dead_letters: Option<DeadLetters>) -> Self {
+    pub(crate) fn new(
+        mut context: Context,
+        task: Box<dyn SinkTask>,
+        dead_letters: Option<DeadLetters>,
+    ) -> Self {
         let looks_at = task.looks_at();
+        context.chain.has_exact_numbers = task.wants_exact_numbers();
         let (taken, committed) = (Offsets::new(), Offsets::new());
         let (read, batch, raw, refused) = (VecDeque::new(), Vec::new(), Vec::new(), Vec::new());
         Self {

@@ -95,6 +95,25 @@ impl Json {
         Ok(Self { has_schemas: config.boolean("schemas.enable"), fixed, schemas, encoder })
     }
 
+    fn read(&self, bytes: Option<&Bytes>, is_exact: bool) -> Result<Data> {
+        let Some(bytes) = bytes else { return Ok(Data::null()) };
+        let buffer = Arc::new(bytes.clone());
+        let mut reader = Reader::new(&buffer);
+        reader.is_exact = is_exact;
+        let decoded = match (self.has_schemas, &self.fixed) {
+            _ if reader.is_at_end() => {
+                return if self.has_schemas { Err(no_envelope()) } else { Ok(Data::null()) };
+            }
+            (true, Some(schema)) => {
+                let value = decode(&mut reader, Some(schema), self.encoder.defaults)?;
+                Data { schema: Some(Arc::clone(schema)), value }
+            }
+            (true, None) => self.decode_envelope(&mut reader)?,
+            (false, _) => Data::schemaless(decode(&mut reader, None, self.encoder.defaults)?),
+        };
+        Ok(decoded)
+    }
+
     /// Reads `{"schema": ..., "payload": ...}`. The payload is read at once if its schema came first.
     fn decode_envelope(&self, reader: &mut Reader<'_>) -> Result<Data> {
         let Token::Object = reader.token()? else { return Err(no_envelope()) };
@@ -158,21 +177,11 @@ impl Converter for Json {
     }
 
     fn decode(&self, _: &str, bytes: Option<&Bytes>) -> Result<Data> {
-        let Some(bytes) = bytes else { return Ok(Data::null()) };
-        let buffer = Arc::new(bytes.clone());
-        let mut reader = Reader::new(&buffer);
-        let decoded = match (self.has_schemas, &self.fixed) {
-            _ if reader.is_at_end() => {
-                return if self.has_schemas { Err(no_envelope()) } else { Ok(Data::null()) };
-            }
-            (true, Some(schema)) => {
-                let value = decode(&mut reader, Some(schema), self.encoder.defaults)?;
-                Data { schema: Some(Arc::clone(schema)), value }
-            }
-            (true, None) => self.decode_envelope(&mut reader)?,
-            (false, _) => Data::schemaless(decode(&mut reader, None, self.encoder.defaults)?),
-        };
-        Ok(decoded)
+        self.read(bytes, false)
+    }
+
+    fn decode_exactly(&self, _: &str, bytes: Option<&Bytes>) -> Result<Data> {
+        self.read(bytes, true)
     }
 }
 
@@ -197,6 +206,15 @@ fn absent(schema: &Schema, defaults: bool) -> Result<Value> {
     }
 }
 
+/// Whether a number has other digits than the shortest text of the nearest double. That keeps any 15.
+fn loses_digits(text: &str, nearest: f64) -> bool {
+    let digits = |text: &str| {
+        let all = text.split(['e', 'E']).next().unwrap_or(text).replace(['-', '.'], "");
+        all.trim_matches('0').to_owned()
+    };
+    text.len() > 15 && nearest != 0.0 && digits(text) != digits(&format!("{nearest:e}"))
+}
+
 fn decode_plain(reader: &mut Reader<'_>, token: Token<'_>) -> Result<Value> {
     Ok(match token {
         Token::Null => Value::Null,
@@ -205,7 +223,8 @@ fn decode_plain(reader: &mut Reader<'_>, token: Token<'_>) -> Result<Value> {
         Token::Number(text) => {
             // What neither type can hold keeps its digits.
             let whole = text.parse::<i64>().ok().map(Value::from);
-            let float = || text.parse::<f64>().ok().filter(|value| value.is_finite()).map(Value::from);
+            let is_kept = |value: &f64| value.is_finite() && !(reader.is_exact && loses_digits(text, *value));
+            let float = || text.parse::<f64>().ok().filter(is_kept).map(Value::from);
             let has_fraction = text.contains(['.', 'e', 'E']);
             match whole.or_else(|| if has_fraction { float() } else { None }) {
                 Some(value) => value,

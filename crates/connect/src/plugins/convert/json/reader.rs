@@ -12,15 +12,17 @@ use std::{borrow::Cow, ops::Range, sync::Arc};
 pub(super) struct Reader<'a> {
     json: json::Reader<'a>,
     buffer: &'a Arc<Bytes>,
+    /// Whether numbers without a schema keep digits that a double lacks.
+    pub(super) is_exact: bool,
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(buffer: &'a Arc<Bytes>) -> Self {
-        Self { json: json::Reader::new(buffer, &Dialect::CONNECT), buffer }
+        Self { json: json::Reader::new(buffer, &Dialect::CONNECT), buffer, is_exact: false }
     }
 
     pub(super) fn at(&self, position: usize) -> Self {
-        Self { json: self.json.at(position), buffer: self.buffer }
+        Self { json: self.json.at(position), ..*self }
     }
 
     pub(super) fn position(&self) -> usize {
