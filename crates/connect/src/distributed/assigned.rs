@@ -281,7 +281,7 @@ impl LocalWork {
     pub(crate) fn failed(&mut self, now: Instant, id: &TaskId, run: u64, trace: String) {
         if let Some(task) = self.tasks.get_mut(id).filter(|task| task.run == run) {
             task.state = State::Failed;
-            let pause = task.restarts.failed_after(now.saturating_duration_since(task.started));
+            let pause = task.restarts.task_failed(now.saturating_duration_since(task.started), &trace);
             task.restart_at = pause.and_then(|pause| now.checked_add(pause));
             self.tell(Part::Task(id.clone()), Status::failed(with_next_start(trace, pause)));
         }

@@ -112,6 +112,10 @@ fn doubled(first: Duration, attempts: u32, longest: Duration) -> Duration {
     first.saturating_mul(2_u32.saturating_pow(attempts.saturating_sub(1))).min(longest)
 }
 
+/// Ends the reason of a failure that each restart would meet again, after sending the same records.
+pub(crate) const NO_RESTART: &str = "The task does not start again by itself, because its records have no offsets, so that those before this one \
+    would be repeated. Correct the record or set `errors.tolerance=all`, and restart the task";
+
 /// When a failed task is started again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Restarts {
@@ -134,6 +138,11 @@ impl Restarts {
         let first = self.first_delay?;
         self.failures = if ran > self.max_delay { 1 } else { self.failures.saturating_add(1) };
         Some(doubled(first, self.failures, self.max_delay))
+    }
+
+    /// Does the same for a task, unless the reason of its failure rules a restart out.
+    pub(crate) fn task_failed(&mut self, ran: Duration, trace: &str) -> Option<Duration> {
+        self.failed_after(ran).filter(|_| !trace.ends_with(NO_RESTART))
     }
 }
 

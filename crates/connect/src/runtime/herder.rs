@@ -506,7 +506,8 @@ impl Herder {
             }
             Report::Failed { id, run, trace } => {
                 if let Some(task) = self.task(&id, run) {
-                    let pause = task.restarts.failed_after(now.saturating_duration_since(task.started));
+                    let pause =
+                        task.restarts.task_failed(now.saturating_duration_since(task.started), &trace);
                     task.status = Status::failed(with_next_start(trace, pause));
                     task.restart_at = pause.and_then(|pause| now.checked_add(pause));
                 }

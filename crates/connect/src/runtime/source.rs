@@ -287,7 +287,7 @@ impl Sender {
         let unsent = has_letters.then(|| unsent(&record, encoded, partition, offset));
         match sent {
             Ok(delivery) => {
-                self.context.metrics.written.increment();
+                self.context.sent(offset.is_some());
                 Ok(Some(InFlightRecord { delivery, record: unsent.map(Box::new), _memory: memory.clone() }))
             }
             Err(error) => {

@@ -7,7 +7,7 @@ use crate::{
     runtime::{
         budget::Budget,
         chain::Chain,
-        failures::{Failure, Policy},
+        failures::{Failure, NO_RESTART, Policy},
         herder::{Report, TaskId},
         metrics::{Startup, TaskMetrics},
         secrets::Secrets,
@@ -48,6 +48,8 @@ pub(crate) struct Context {
     pub(crate) reported: Option<Command>,
     pub(crate) reports: Reports,
     pub(crate) secrets: Secrets,
+    /// Whether any record that a source has sent had an offset. `None` before the first.
+    pub(crate) has_offsets: Option<bool>,
 }
 
 impl Drop for Context {
@@ -119,6 +121,12 @@ impl Context {
         self.metrics.waits(Some(format!("another attempt: {}", shown.replace("\nCaused by", ""))));
     }
 
+    /// Counts a record that a source has handed to its producer.
+    pub(crate) fn sent(&mut self, has_offset: bool) {
+        self.metrics.written.increment();
+        *self.has_offsets.get_or_insert_default() |= has_offset;
+    }
+
     pub(crate) fn report_topic(&self, topic: &str) {
         let (connector, topic) = (self.id.connector.clone(), topic.to_owned());
         let _ = self.reports.send(Report::Topic { connector, topic });
@@ -150,7 +158,13 @@ impl Context {
             tracing::warn!(task = %self.id, stage = failure.stage.name(), class = failure.class, place, error, "cannot process a record");
         }
         if !self.policy.skips {
-            return Err(failure.into_error(place));
+            let would_repeat = self.has_offsets == Some(false) && !failure.error.is_retriable();
+            let error = failure.into_error(place);
+            return Err(if would_repeat {
+                Error::new(format!("{}\n{NO_RESTART}", error.trace()))
+            } else {
+                error
+            });
         }
         self.metrics.errors.skipped.increment();
         Ok(())

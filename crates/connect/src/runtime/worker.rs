@@ -432,6 +432,7 @@ async fn run_task(
         startup,
         commands: command,
         reported: None,
+        has_offsets: None,
         reports,
         secrets,
         id,

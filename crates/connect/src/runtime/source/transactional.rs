@@ -316,7 +316,7 @@ impl Sender {
                         .because(failed(error))
                 };
                 let delivery = sent.await.map_err(refused)?;
-                self.context.metrics.written.increment();
+                self.context.sent(offset.is_some());
                 self.size += 1;
                 if let Some(sent) = &mut self.sent {
                     sent.push((partition.clone(), offset.clone(), delivery.clone()));
