@@ -442,6 +442,9 @@ impl Connect {
 
     /// Returns settings as they can be shown.
     pub fn shown(&self, settings: &Settings) -> Settings {
+        if !self.shared.config.boolean("rest.hide.passwords") {
+            return settings.clone();
+        }
         secrets::hide(self.shared.definition(settings).ok().as_ref(), settings)
     }
 

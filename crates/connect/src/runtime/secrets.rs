@@ -160,7 +160,7 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let is_address = !value.trim().contains(char::is_whitespace);
     let rest = &value[start..];
     let mut hidden = Vec::new();
-    let authority = rest.split(['/', '?']).next().unwrap_or(rest);
+    let authority = authority(rest, is_address && value.starts_with("jdbc:"));
     if let Some((login, _)) = authority.rsplit_once('@')
         && let Some((user, _)) = login.split_once(':')
     {
@@ -170,8 +170,10 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
             is_secret: true,
         });
     }
-    let Some(question) = rest.find(['?', ';']) else { return hidden };
-    let separator = if rest[question..].starts_with('?') { '&' } else { ';' };
+    let host = authority.rfind('@').unwrap_or(0);
+    // Some forget the `?` before the parameters.
+    let Some(question) = rest[host..].find(['?', ';', '&']).map(|found| host + found) else { return hidden };
+    let separator = if rest[question..].starts_with(';') { ';' } else { '&' };
     let mut place = start + question + 1;
     for pair in value[place..].split(separator) {
         if let Some((name, text)) = pair.split_once('=') {
@@ -186,11 +188,31 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
                     is_secret,
                 });
             }
+        } else if let Some(last) =
+            hidden.last_mut().filter(|last| last.is_secret && last.place.end + 1 == place)
+        {
+            // The rest of a password that has the separator.
+            last.place.end = place + pair.len();
         }
         place += pair.len() + 1;
     }
     hidden.retain(|hidden| !hidden.place.is_empty());
     hidden
+}
+
+/// Returns the login and the host at the beginning of a text. In JDBC URLs, people write passwords with `/` or `?` as they are.
+fn authority(text: &str, is_jdbc: bool) -> &str {
+    let regular = text.split(['/', '?']).next().unwrap_or(text);
+    if !is_jdbc || regular.contains('@') || !regular.contains(':') {
+        return regular;
+    }
+    let has_port = regular
+        .rsplit(':')
+        .next()
+        .is_some_and(|port| port.split([';', '&']).next().is_some_and(|port| port.parse::<u16>().is_ok()));
+    // Behind a port, an `@` can belong to a parameter.
+    let searched = if has_port { text.split(['?', ';', '&']).next().unwrap_or(text) } else { text };
+    searched.rfind('@').map_or(regular, |at| &text[..=at])
 }
 
 /// Replaces what must be hidden of a URL. `None` leaves a text as it is.
@@ -294,6 +316,24 @@ mod tests {
         assert_eq!(shown, known);
         let masked = settings(&[("transforms.mask.replacement", "[hidden]")]);
         assert_eq!(unknown(Some(&definition), &masked).count(), 0, "it is no password");
+    }
+
+    #[test]
+    fn urls_with_mistakes_show_no_password() {
+        for (url, expected) in [
+            ("//shop:Hunter22/x9@host:1/db", "//shop:[hidden]@host:1/db"),
+            ("//shop:22/Hunter@host/db?ssl=true", "//shop:[hidden]@host/db?ssl=true"),
+            ("//shop:Hun?ter&2;2@host/db?pin=1", "//shop:[hidden]@host/db?pin=[hidden]"),
+            ("//host/db&user=shop&password=Hunter22", "//host/db&user=shop&password=[hidden]"),
+            ("//host/db?password=a&Hunter&22&ssl=true", "//host/db?password=[hidden]&ssl=true"),
+            ("//host:1/db?user=me@example", "//host:1/db?user=me@example"),
+        ] {
+            let known = settings(&[("url", &format!("jdbc:mysql:{url}"))]);
+            let mut shown = hide(None, &known);
+            assert_eq!(shown["url"], format!("jdbc:mysql:{expected}"));
+            restore(&mut shown, &known);
+            assert_eq!(shown, known);
+        }
     }
 
     #[test]

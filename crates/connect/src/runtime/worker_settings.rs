@@ -76,6 +76,12 @@ fn standalone() -> ConfigDef {
             "true",
             "Whether a request may reset the tracked topics.",
         ))
+        .define(key(
+            "rest.hide.passwords",
+            Type::Boolean,
+            "true",
+            "Whether configurations in responses have `[hidden]` for passwords. With `false` they are as written, as in Kafka Connect.",
+        ))
         .define(key("topic.creation.enable", Type::Boolean, "true", "Whether sources can create topics."))
         .define(key("config.providers", Type::List, "", "Names of configuration providers."))
         .define(key(
