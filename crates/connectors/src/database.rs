@@ -9,3 +9,4 @@ pub(crate) mod driver;
 pub(crate) mod names;
 pub(crate) mod parameters;
 pub(crate) mod table;
+pub(crate) mod zone;

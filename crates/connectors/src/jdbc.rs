@@ -18,6 +18,7 @@ mod select;
 mod settings;
 mod sink;
 mod source;
+mod transactions;
 mod write;
 
 use connect_api::plugin::ConnectorPlugin;

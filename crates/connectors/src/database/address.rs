@@ -37,8 +37,15 @@ pub(crate) enum Error {
         "databases of `jdbc:{0}:` are not supported; use jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite:"
     )]
     Unsupported(String),
-    #[error("`{0}` is not a port")]
-    Port(String),
+    // What stands in the place of the port can be the beginning of a password.
+    #[error(
+        "has a port that is not a number; if a password stands before the host, put it into connection.password"
+    )]
+    Port,
+    #[error(
+        "has parameters without `?` before them, as in jdbc:mysql://localhost/shop?user=me&sslMode=REQUIRED"
+    )]
+    Parameters,
     #[error("names no file, as in jdbc:sqlite:/var/lib/shop.db")]
     NoFile,
     #[error(
@@ -78,6 +85,9 @@ impl Address {
                 user: None,
                 password: None,
             });
+        }
+        if place.rsplit('@').next().is_some_and(|rest| rest.contains('=')) || place.contains("password=") {
+            return Err(Error::Parameters);
         }
         let mut user = parameters.remove("user");
         let mut password = parameters.remove("password");
@@ -138,7 +148,7 @@ fn parse_host(text: &str, default_port: u16) -> Result<(String, u16), Error> {
         None => text.split_once(':').map_or((text, None), |(host, port)| (host, Some(port))),
     };
     let port = match port.filter(|port| !port.is_empty()) {
-        Some(port) => port.parse().map_err(|_| Error::Port(port.to_owned()))?,
+        Some(port) => port.parse().map_err(|_| Error::Port)?,
         None => default_port,
     };
     Ok((if host.is_empty() { "localhost".to_owned() } else { decode(host) }, port))
@@ -156,6 +166,10 @@ impl fmt::Display for Address {
             Dialect::Mysql => "mysql://",
             Dialect::Sqlite => return write!(f, "jdbc:sqlite:{}", self.database),
         };
+        // A password with `/` makes its user look like a host, and its rest like a database.
+        if let Some((_, rest)) = self.database.rsplit_once('@') {
+            return write!(f, "jdbc:{kind}...@{rest}");
+        }
         let hosts: Vec<String> = self.hosts.iter().map(|(host, port)| format!("{host}:{port}")).collect();
         write!(f, "jdbc:{kind}{}/{}", hosts.join(","), self.database)
     }
@@ -220,9 +234,15 @@ mod tests {
 
     #[test]
     fn errors_do_not_show_the_password() {
-        for text in
-            ["postgresql://u:secret@h/x", "jdbc:oracle:thin:secret", "jdbc:postgresql://u:secret@h:port/x"]
-        {
+        for text in [
+            "postgresql://u:secret@h/x",
+            "jdbc:oracle:thin:secret",
+            "jdbc:postgresql://u:secret@h:port/x",
+            "jdbc:mysql://u:secret/9@h/x",
+            "jdbc:mysql://u:secret?9@h/x",
+            "jdbc:mysql://h/x&user=u&password=secret",
+            "jdbc:mysql://h:1;pwd=secret",
+        ] {
             let error = Address::parse(text).expect_err("it is no address of ours").to_string();
             assert!(!error.contains("secret"), "{error}");
         }

@@ -23,6 +23,8 @@ pub(crate) enum Kind {
     Int16,
     Int32,
     Int64,
+    /// Records have it as INT64.
+    UnsignedInt64,
     Float32,
     Float64,
     /// A precision of 0 means that the column declares none.
@@ -34,11 +36,17 @@ pub(crate) enum Kind {
     Json,
     Bytes,
     Date,
+    /// MySQL's `YEAR`. Records have its first day.
+    Year,
     Time,
+    /// PostgreSQL's `timetz`. Its cells are in UTC.
+    ZonedTime,
     /// `zoned`: it is an instant, and not the time that a clock shows.
     Timestamp {
         zoned: bool,
     },
+    /// An array of PostgreSQL. A sink can write it, and a source leaves it out.
+    Array(Box<Kind>),
     /// A type that has no place in a record. The database's name for it.
     Other(String),
 }
@@ -59,7 +67,10 @@ impl fmt::Display for Kind {
             Self::Json => "json",
             Self::Bytes => "bytes",
             Self::Date => "date",
-            Self::Time => "time",
+            Self::Year => "year",
+            Self::UnsignedInt64 => "bigint unsigned",
+            Self::Array(element) => return write!(f, "{element}[]"),
+            Self::Time | Self::ZonedTime => "time",
             Self::Timestamp { .. } => "timestamp",
             Self::Other(name) => name,
         })
@@ -123,20 +134,20 @@ impl Column {
             Kind::Int8 => Schema::int8(),
             Kind::Int16 => Schema::int16(),
             Kind::Int32 => Schema::int32(),
-            Kind::Int64 => Schema::int64(),
+            Kind::Int64 | Kind::UnsignedInt64 => Schema::int64(),
             Kind::Float32 => Schema::float32(),
             Kind::Float64 => Schema::float64(),
             Kind::Numeric { precision, scale } => mapping.numeric.schema(*precision, *scale),
             Kind::String | Kind::Json => Schema::string(),
             Kind::Bytes => Schema::bytes(),
-            Kind::Date => Schema::date(),
-            Kind::Time => Schema::time(),
+            Kind::Date | Kind::Year => Schema::date(),
+            Kind::Time | Kind::ZonedTime => Schema::time(),
             Kind::Timestamp { .. } => match mapping.granularity {
                 Granularity::Logical => Schema::timestamp(),
                 Granularity::Long { .. } => Schema::int64(),
                 Granularity::String { .. } | Granularity::Iso { .. } => Schema::string(),
             },
-            Kind::Other(_) => return None,
+            Kind::Array(_) | Kind::Other(_) => return None,
         };
         Some(schema.with_optional(self.optional))
     }
@@ -177,6 +188,10 @@ impl RowSchema {
         let fields = self.schema.fields().map_or(&[][..], |fields| fields);
         let values = fields.iter().zip(&self.columns).map(|(field, &(position, timestamp))| {
             let cell = row.get(position).cloned().unwrap_or(Cell::Null);
+            if row.get(position) == Some(&Cell::Null) && !field.schema.is_optional() {
+                let mismatch = TypeMismatch::new(&cell, "that it declares, which is NOT NULL");
+                return Err(FieldMismatch { column: field.name.to_string(), mismatch });
+            }
             let instant = if timestamp { cell.instant(&mapping.zone) } else { None };
             let cell = instant.map_or(cell, Cell::Instant);
             cell::to_value(cell, &field.schema, mapping.granularity, &mapping.zone)

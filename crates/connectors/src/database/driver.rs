@@ -9,7 +9,7 @@ mod mysql;
 mod postgres;
 #[cfg(feature = "sqlite")]
 mod sqlite;
-#[cfg(feature = "postgres")]
+#[cfg(any(feature = "mariadb", feature = "postgres"))]
 mod tls;
 
 use super::{
@@ -19,8 +19,15 @@ use super::{
     names::TableName,
     table::Table,
 };
-use std::{collections::VecDeque, pin::Pin};
+use std::{collections::VecDeque, fmt::Display, pin::Pin};
 use tokio::sync::mpsc;
+
+/// Both keys of the advisory lock that marks the transactions in which connectors read from PostgreSQL. It is "Main" in ASCII.
+pub(crate) const READER_LOCK: i32 = 0x4d61_696e;
+
+/// After this time without traffic, the system probes a connection. So firewalls keep it, and a lost server is noticed.
+#[cfg(any(feature = "mariadb", feature = "postgres"))]
+const KEEPALIVE: std::time::Duration = std::time::Duration::from_secs(60);
 
 pub(crate) type Row = Vec<Cell>;
 
@@ -37,14 +44,19 @@ pub(crate) trait Database: Send + Sync {
     /// Runs a query with a short result, and returns all of its rows.
     fn query<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, Vec<Row>>;
 
-    /// Begins to read rows. They come while they are asked for, so that a long result takes little memory.
+    /// Begins to read rows. They come while they are asked for, so that a long result takes little memory. Who drops them before their
+    /// end must drop the connection, too.
     fn read<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, RowStream>;
 
     /// Changes a table.
     fn define<'a>(&'a mut self, sql: &'a str) -> Step<'a, ()>;
 
-    /// Writes all rows in one transaction, or none.
-    fn write<'a>(&'a mut self, writes: &'a [Write]) -> Step<'a, ()>;
+    /// Writes all rows in one transaction, or none. Fails with [`ErrorClass::Changed`] if a table is no longer as it was `planned_for`.
+    fn write<'a>(
+        &'a mut self,
+        planned_for: &'a [(&'a TableName, &'a Table)],
+        writes: &'a [Write],
+    ) -> Step<'a, ()>;
 }
 
 /// A statement with the values of its parameters.
@@ -79,6 +91,27 @@ pub(crate) async fn connect(address: &Address, create: bool) -> Result<Box<dyn D
     }
 }
 
+#[cfg(any(feature = "mariadb", feature = "postgres"))]
+async fn dial((host, port): &(String, u16)) -> std::io::Result<tokio::net::TcpStream> {
+    let socket = tokio::net::TcpStream::connect((host.as_str(), *port)).await?;
+    socket.set_nodelay(true)?;
+    socket2::SockRef::from(&socket).set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(KEEPALIVE))?;
+    Ok(socket)
+}
+
+/// Returns the columns of each index. The rows have an index and a column, and are ordered by the index.
+fn unique_keys(rows: &[Row]) -> Vec<Vec<String>> {
+    let indexes = rows.chunk_by(|a, b| a.first() == b.first());
+    indexes.map(|index| index.iter().filter_map(|row| Some(row.get(1)?.to_string())).collect()).collect()
+}
+
+fn unless_missing(described: Result<Table, Error>) -> Result<Option<Table>, Error> {
+    match described {
+        Err(error) if error.class == ErrorClass::NoTable => Ok(None),
+        described => described.map(Some),
+    }
+}
+
 /// What to do about an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ErrorClass {
@@ -92,7 +125,11 @@ pub(crate) enum ErrorClass {
     Duplicate,
     /// The database does not let this user in.
     Authentication,
-    /// The statement cannot run: a table is missing, or a right.
+    /// A table or its schema does not exist.
+    NoTable,
+    /// A table has other columns or keys than it had. Describe it again.
+    Changed,
+    /// The statement cannot run: a column is missing, or a right.
     Statement,
 }
 
@@ -110,24 +147,45 @@ impl Error {
         Self { class: ErrorClass::Statement, message }
     }
 
+    fn unreachable(place: impl Display, reason: impl Display) -> Self {
+        Self { class: ErrorClass::Unavailable, message: format!("{place} cannot be reached: {reason}") }
+    }
+
+    /// Returns an error of the settings for TLS or authentication.
+    fn refused(message: String) -> Self {
+        Self { class: ErrorClass::Authentication, message }
+    }
+
+    fn changed(table: &TableName) -> Self {
+        Self {
+            class: ErrorClass::Changed,
+            message: format!("the table `{table}` was changed during the write"),
+        }
+    }
+
+    fn abandoned() -> Self {
+        Self {
+            class: ErrorClass::Unavailable,
+            message: "the connection ended in the middle of a result".to_owned(),
+        }
+    }
+
     pub(crate) fn is_retriable(&self) -> bool {
-        matches!(self.class, ErrorClass::Unavailable | ErrorClass::Busy)
+        matches!(self.class, ErrorClass::Unavailable | ErrorClass::Busy | ErrorClass::Changed)
     }
 
     /// By the first characters of SQL's standard codes.
     #[cfg(any(feature = "mariadb", feature = "postgres"))]
-    fn class_of_state(state: &str) -> ErrorClass {
-        match state.get(..2) {
-            Some("08" | "53" | "57" | "58") => ErrorClass::Unavailable,
-            Some("40" | "55") => ErrorClass::Busy,
+    fn class_of_state(state: &str) -> Option<ErrorClass> {
+        Some(match state.get(..2)? {
+            // The states of transactions say that the server has become a standby, or has ended an idle one.
+            "08" | "25" | "53" | "57" | "58" => ErrorClass::Unavailable,
+            "40" | "55" => ErrorClass::Busy,
             _ if state == "23505" => ErrorClass::Duplicate,
-            // A generated column has no value of its own.
-            _ if state == "428C9" => ErrorClass::Data,
-            // The last two are what triggers raise.
-            Some("21" | "22" | "23" | "44" | "45" | "P0") => ErrorClass::Data,
-            Some("28") => ErrorClass::Authentication,
-            _ => ErrorClass::Statement,
-        }
+            "21" | "22" | "23" | "44" | "45" => ErrorClass::Data,
+            "28" => ErrorClass::Authentication,
+            _ => return None,
+        })
     }
 }
 
@@ -155,10 +213,7 @@ impl RowStream {
                     self.ended = rows.is_empty();
                     self.ready.extend(rows);
                 }
-                None => {
-                    let message = "the connection ended in the middle of a result".to_owned();
-                    return Err(Error { class: ErrorClass::Unavailable, message });
-                }
+                None => return Err(Error::abandoned()),
             }
         }
         Ok(self.ready.pop_front())
@@ -184,6 +239,22 @@ impl Part {
         self.rows.push(row);
         let full = self.rows.len() >= Self::ROWS || self.bytes >= Self::BYTES;
         full.then(|| std::mem::take(self).rows)
+    }
+
+    /// Hands over the last part that `read` returns and then the end, or its error. It gives up when nobody reads any more.
+    async fn finish(
+        read: impl Future<Output = Result<Self, Error>>,
+        parts: &mpsc::Sender<Result<Vec<Row>, Error>>,
+    ) {
+        let last = tokio::select! {
+            last = read => last,
+            () = parts.closed() => return,
+        };
+        let has_rows = last.as_ref().is_ok_and(|last| !last.rows.is_empty());
+        let _ = parts.send(last.map(|last| last.rows)).await;
+        if has_rows {
+            let _ = parts.send(Ok(Vec::new())).await;
+        }
     }
 }
 

@@ -106,11 +106,7 @@ pub(crate) struct Quoting {
 
 impl Quoting {
     pub(crate) fn identifier(self, name: &str) -> String {
-        let simple = |name: &str| {
-            name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-        };
-        if !self.always && simple(name) {
+        if !self.always && is_simple(name) {
             return name.to_owned();
         }
         let quote = if self.dialect == Dialect::Mysql { '`' } else { '"' };
@@ -128,6 +124,12 @@ impl Quoting {
     pub(crate) fn list<'a>(self, names: impl IntoIterator<Item = &'a str>) -> String {
         names.into_iter().map(|name| self.identifier(name)).collect::<Vec<_>>().join(",")
     }
+}
+
+/// Whether a name needs no quotes, unless it is a keyword.
+pub(crate) fn is_simple(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Which tables a source copies.

@@ -52,7 +52,7 @@ const POSTGRES: Parameters = Parameters {
             &["org.postgresql.ssl.LibPQFactory"],
             "the connector cannot load Java classes; use `sslmode` in its place",
         ),
-        ("sslpassword", &[], "`sslkey` must be a PEM file without encryption; remove it"),
+        ("sslpassword", &[], "`sslkey` must be a file without encryption; remove it"),
         (
             "ssl*",
             &[],
@@ -76,7 +76,7 @@ const POSTGRES: Parameters = Parameters {
 };
 
 const MYSQL: Parameters = Parameters {
-    obeyed: "connectTimeout initSql requireSSL serverSslCert sessionVariables sslCa sslMode trustServerCertificate useSSL \
+    obeyed: "connectTimeout disableSslHostnameVerification initSql requireSSL serverSslCert sessionVariables sslCa sslMode trustServerCertificate useSSL \
              verifyServerCertificate zeroDateTimeBehavior",
     without_effect: &[
         (
@@ -89,11 +89,10 @@ const MYSQL: Parameters = Parameters {
         ("characterEncoding characterSetResults useUnicode", "the connector always asks for UTF-8"),
         (
             "connectionTimeZone preserveInstants serverTimezone useJDBCCompliantTimezoneShift useLegacyDatetimeCode useTimezone",
-            "the setting `db.timezone` is the time zone of columns that have none",
+            "the setting `db.timezone` is the time zone in which times are read and written",
         ),
         ("tinyInt1isBit", "`TINYINT(1)` is always INT8"),
         ("createDatabaseIfNotExist", "the database must exist"),
-        ("disableSslHostnameVerification", "the host name is verified whenever the certificate is"),
     ],
     refused: &[
         (
@@ -132,11 +131,7 @@ const MYSQL: Parameters = Parameters {
             &[],
             "the connector does not set it; use `sessionVariables` in its place",
         ),
-        (
-            "timezone",
-            &["disable", "UTC"],
-            "the session is always in UTC; use the setting `db.timezone` in its place",
-        ),
+        ("timezone", &["disable", "UTC"], "set `time_zone` in `sessionVariables` in its place"),
         (
             "blobsAreStrings dnsSrv forceConnectionTimeZoneToSession functionsNeverReturnBlobs noDatetimeStringSync padCharsWithSpace \
              paranoid transformedBitIsBoolean useOldAliasMetadataBehavior",
@@ -210,12 +205,6 @@ pub(crate) fn spelling(dialect: Dialect, name: &str) -> Option<&'static str> {
 /// Judges one parameter.
 pub(crate) fn judge(dialect: Dialect, name: &str, value: &str) -> Verdict {
     let (policy, name) = (Parameters::of(dialect).policy(), spelling(dialect, name).unwrap_or(name));
-    let is_session = dialect == Dialect::Mysql && ["initSql", "sessionVariables"].contains(&name);
-    if is_session && value.to_ascii_lowercase().contains("time_zone") {
-        return policy
-            .refuse([name.to_owned()], "the session must stay in UTC; use the setting `db.timezone`")
-            .judge(name, value);
-    }
     policy.judge(name, value)
 }
 
@@ -238,12 +227,12 @@ mod tests {
 
     #[test]
     fn every_obeyed_parameter_is_read_by_its_driver() {
-        let postgres = [include_str!("driver/postgres.rs"), include_str!("driver/tls.rs")].concat();
-        for (parameters, code) in [
-            (POSTGRES, &*postgres),
-            (MYSQL, include_str!("driver/mysql.rs")),
-            (SQLITE, include_str!("driver/sqlite.rs")),
-        ] {
+        let postgres =
+            [include_str!("driver/postgres.rs"), include_str!("driver/postgres/login.rs")].concat();
+        let mysql = [include_str!("driver/mysql/login.rs"), include_str!("driver/mysql/types.rs")].concat();
+        for (parameters, code) in
+            [(POSTGRES, &*postgres), (MYSQL, &*mysql), (SQLITE, include_str!("driver/sqlite.rs"))]
+        {
             for name in parameters.obeyed.split_whitespace() {
                 assert!(code.contains(&format!("\"{name}\"")), "{name}");
             }

@@ -10,11 +10,16 @@ pub(crate) struct Table {
     pub(crate) unique: Vec<Vec<String>>,
     /// The column that numbers new rows.
     pub(crate) generated: Option<String>,
+    /// Whether the rows that a failed transaction wrote stay, as with MySQL's MyISAM.
+    pub(crate) cannot_roll_back: bool,
+    /// The length at which the database cuts names off.
+    pub(crate) max_name_bytes: Option<usize>,
 }
 
 impl Table {
     /// Finds a column by its name, or by one that differs only in case.
     pub(crate) fn column(&self, name: &str) -> Option<&Column> {
+        let name = &name[..name.floor_char_boundary(self.max_name_bytes.unwrap_or(usize::MAX))];
         let exact = self.columns.iter().find(|column| column.name == name);
         exact.or_else(|| {
             let mut alike = self.columns.iter().filter(|column| column.name.eq_ignore_ascii_case(name));

@@ -7,6 +7,9 @@
 //! So a connector that ran in Java goes on here, and the reverse. Java's driver for PostgreSQL names the table
 //! without its database until version 42.7.4 and with it since then, and very old connectors stored the table's name
 //! alone. All of these are found.
+//!
+//! MySQL's `TIMESTAMP` is stored as the session's clock shows it, read in `db.timezone`. Earlier releases stored the true instant, in the same
+//! form. So of the two readings the earlier one counts, unless the offset has `"session_time":1`. Java ignores that key.
 
 use crate::database::names::TableName;
 use connect_api::record::{Document, SourceOffset, SourceOffsets, SourcePartition};
@@ -20,6 +23,8 @@ pub(crate) struct Position {
     pub(crate) incrementing: Option<i64>,
     /// The value of the timestamp column in microseconds since 1970.
     pub(crate) timestamp: Option<i64>,
+    /// Whether that is known to be what the session's clock showed.
+    pub(crate) is_session_time: bool,
 }
 
 impl Position {
@@ -32,16 +37,23 @@ impl Position {
             offset.insert("timestamp".to_owned(), micros.div_euclid(1000).into());
             offset.insert("timestamp_nanos".to_owned(), (micros.rem_euclid(1_000_000) * 1000).into());
         }
+        if self.is_session_time {
+            offset.insert("session_time".to_owned(), 1.into());
+        }
         offset
     }
 
     pub(crate) fn from_offset(offset: &SourceOffset) -> Self {
         let number = |key: &str| offset.get(key).and_then(Value::as_i64);
         let timestamp = number("timestamp").map(|millis| match number("timestamp_nanos") {
-            Some(nanos) => millis.div_euclid(1000) * 1_000_000 + nanos / 1000,
-            None => millis * 1000,
+            Some(nanos) => millis.div_euclid(1000).saturating_mul(1_000_000).saturating_add(nanos / 1000),
+            None => millis.saturating_mul(1000),
         });
-        Self { incrementing: number("incrementing"), timestamp }
+        Self {
+            incrementing: number("incrementing"),
+            timestamp,
+            is_session_time: number("session_time") == Some(1),
+        }
     }
 }
 
@@ -82,7 +94,7 @@ pub(crate) fn check(partition: &Document, offset: Option<&Document>) -> Result<(
     if !["table", "query"].iter().any(|key| partition.get(*key).is_some_and(Value::is_string)) {
         return Err(r#"a partition of this connector is {"protocol":"1","table":"SCHEMA.TABLE"} or {"query":"query"}"#.to_owned());
     }
-    let known = ["incrementing", "timestamp", "timestamp_nanos"];
+    let known = ["incrementing", "timestamp", "timestamp_nanos", "session_time"];
     let wrong =
         offset.into_iter().flatten().find(|(key, value)| !known.contains(&key.as_str()) || !value.is_i64());
     match wrong {
@@ -108,14 +120,21 @@ mod tests {
             assert_eq!(json(&position.to_offset()), expected);
             assert_eq!(Position::from_offset(&position.to_offset()), position);
         };
-        check(Position { incrementing: Some(3), timestamp: None }, r#"{"incrementing":3}"#);
         check(
-            Position { incrementing: Some(3), timestamp: Some(1_790_818_723_729_123) },
+            Position { incrementing: Some(3), timestamp: None, is_session_time: false },
+            r#"{"incrementing":3}"#,
+        );
+        check(
+            Position {
+                incrementing: Some(3),
+                timestamp: Some(1_790_818_723_729_123),
+                is_session_time: false,
+            },
             r#"{"incrementing":3,"timestamp":1790818723729,"timestamp_nanos":729123000}"#,
         );
         check(
-            Position { incrementing: None, timestamp: Some(-1) },
-            r#"{"timestamp":-1,"timestamp_nanos":999999000}"#,
+            Position { incrementing: None, timestamp: Some(-1), is_session_time: true },
+            r#"{"session_time":1,"timestamp":-1,"timestamp_nanos":999999000}"#,
         );
     }
 
@@ -134,7 +153,7 @@ mod tests {
     #[test]
     fn positions_of_other_versions_are_found() {
         let table = TableName::parse(Dialect::Postgres, "shop.public.users");
-        let position = Position { incrementing: Some(7), timestamp: None };
+        let position = Position { incrementing: Some(7), timestamp: None, is_session_time: false };
         for name in [
             r#"{"protocol":"1","table":"public.users"}"#,
             r#"{"protocol":"1","table":"shop.public.users"}"#,

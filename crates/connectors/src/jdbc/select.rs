@@ -2,7 +2,6 @@
 //!
 //! A custom query is put into brackets, so it can have conditions of its own. Values are parameters, never text.
 
-use super::gate::Transactions;
 use crate::database::{
     address::Dialect,
     cell::Cell,
@@ -11,7 +10,6 @@ use crate::database::{
     names::{Quoting, TableName},
     table::Table,
 };
-use std::collections::BTreeSet;
 
 /// Where rows come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +25,12 @@ impl Rows {
             Self::Table(table) => Some(&table.name),
             Self::Query(_) => None,
         }
+    }
+
+    /// Whether a column can be null although its table says NOT NULL. The words of outer joins and of subtotals tell.
+    pub(crate) fn may_add_nulls(&self) -> bool {
+        let words = ["left", "right", "full", "rollup", "cube", "grouping"];
+        matches!(self, Self::Query(query) if has_word(query, &words))
     }
 }
 
@@ -89,8 +93,9 @@ impl Order {
             mismatch("timestamp.column.name", name, "times", fits)
         });
         let number = self.incrementing.iter().filter_map(|name| {
-            use Kind::{Int8, Int16, Int32, Int64, Numeric};
-            let fits = |kind: &Kind| matches!(kind, Int8 | Int16 | Int32 | Int64 | Numeric { .. });
+            use Kind::{Int8, Int16, Int32, Int64, Numeric, UnsignedInt64};
+            let fits =
+                |kind: &Kind| matches!(kind, Int8 | Int16 | Int32 | Int64 | UnsignedInt64 | Numeric { .. });
             mismatch("incrementing.column.name", name, "whole numbers", fits)
         });
         times.chain(number).collect()
@@ -149,6 +154,10 @@ impl Select {
         let column = self.leading_column();
         self.after(&mut builder, last);
         builder.add(|place| format!("{column} <= {place}"), newest);
+        if self.may_cut_a_time() {
+            let sql = format!("SELECT * FROM {}{} ORDER BY {column}", self.from(), builder.conditions());
+            return Statement { sql, parameters: builder.parameters };
+        }
         let mut order = column;
         if !self.order.timestamps.is_empty()
             && let Some(id) = &self.order.incrementing
@@ -157,6 +166,27 @@ impl Select {
         }
         let sql = format!("SELECT * FROM {}{} ORDER BY {order}", self.from(), builder.conditions());
         self.finish(sql, builder.parameters)
+    }
+
+    /// Asks for the time of the last row within the limit of the suffix. [`Select::next`] then reads up to it without the limit, because
+    /// the position cannot lie between rows with the same time. `None` if there is no need.
+    pub(crate) fn last_within_limit(&self, last: &Last, newest: Cell) -> Option<Statement> {
+        if !self.may_cut_a_time() {
+            return None;
+        }
+        let mut builder = Builder::new(self.quoting.dialect);
+        let column = self.leading_column();
+        self.after(&mut builder, last);
+        builder.add(|place| format!("{column} <= {place}"), newest);
+        let (from, conditions, suffix) = (self.from(), builder.conditions(), without_end(&self.suffix));
+        let sql = format!(
+            "SELECT MAX(time_) FROM (SELECT {column} AS time_ FROM {from}{conditions} ORDER BY {column} {suffix}) AS times_"
+        );
+        Some(Statement { sql, parameters: builder.parameters })
+    }
+
+    fn may_cut_a_time(&self) -> bool {
+        self.order.incrementing.is_none() && has_word(&self.suffix, &["limit", "fetch"])
     }
 
     fn after(&self, builder: &mut Builder, last: &Last) {
@@ -200,6 +230,11 @@ impl Select {
         }
         Statement { sql, parameters }
     }
+}
+
+fn has_word(sql: &str, words: &[&str]) -> bool {
+    let mut all = sql.split(|character: char| !character.is_alphanumeric() && character != '_');
+    all.any(|found| words.iter().any(|word| word.eq_ignore_ascii_case(found)))
 }
 
 /// The query without `;`, so that something can follow. What follows a comment begins a line.
@@ -246,49 +281,6 @@ pub(crate) fn placeholder(dialect: Dialect, number: usize) -> String {
         Dialect::Mysql | Dialect::Sqlite => "?".to_owned(),
     }
 }
-
-/// Asks PostgreSQL for the transactions that may still commit rows below the newest one.
-///
-/// For ids these are the ones that wrote something or drew a number from a sequence, so that a long report or backup
-/// holds nothing back. A time can be that of the transaction's beginning, so there every transaction counts.
-///
-/// Each row has a name. A standby adds one with two numbers: that of the oldest transaction on its primary, and that of the next one.
-pub(crate) fn open_transactions(order: &Order) -> String {
-    let named = if order.timestamps.is_empty() { WRITING_TRANSACTIONS } else { ANY };
-    format!("{named} UNION ALL {STANDBY}")
-}
-
-/// Reads the response to [`open_transactions`].
-pub(crate) fn transactions(rows: Vec<Vec<Cell>>) -> Transactions {
-    let mut names = BTreeSet::new();
-    for row in rows {
-        match row.as_slice() {
-            [_, Cell::Integer(oldest), Cell::Integer(next)] => return Transactions::Numbered(*oldest..*next),
-            [name, ..] => drop(names.insert(name.to_string())),
-            [] => {}
-        }
-    }
-    Transactions::Named(names)
-}
-
-const WRITING_TRANSACTIONS: &str = "\
-SELECT DISTINCT concat('process ', l.pid, ', transaction ', l.virtualtransaction), NULL::bigint, NULL::bigint FROM pg_catalog.pg_locks l LEFT JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid \
-WHERE l.locktype = 'relation' AND l.pid IS DISTINCT FROM pg_catalog.pg_backend_pid() \
-AND l.mode IN ('RowExclusiveLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') \
-AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()) \
-AND (l.pid IS NULL OR a.usesysid IS NOT NULL)";
-
-const ANY: &str = "\
-SELECT DISTINCT concat('process ', l.pid, ', transaction ', l.virtualtransaction), NULL::bigint, NULL::bigint FROM pg_catalog.pg_locks l LEFT JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid \
-WHERE l.locktype IN ('virtualxid', 'transactionid') AND l.mode = 'ExclusiveLock' \
-AND l.pid IS DISTINCT FROM pg_catalog.pg_backend_pid() \
-AND (l.pid IS NULL OR (a.usesysid IS NOT NULL AND a.datname = pg_catalog.current_database()))";
-
-/// `txid_snapshot_xmax` is the number after the last transaction that has ended. `age` counts from there to the next number that was not seen yet.
-const STANDBY: &str = "\
-SELECT NULL, pg_catalog.txid_snapshot_xmin(s), pg_catalog.txid_snapshot_xmax(s) \
-+ pg_catalog.age((pg_catalog.txid_snapshot_xmax(s) % 4294967296)::text::xid) \
-FROM pg_catalog.txid_current_snapshot() s WHERE pg_catalog.pg_is_in_recovery()";
 
 #[cfg(test)]
 mod tests {

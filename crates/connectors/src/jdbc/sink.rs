@@ -24,10 +24,19 @@ use connect_api::{
     payload::Parts,
     record::SinkRecord,
 };
-use std::{collections::HashMap, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Instant,
+};
 use tokio::time::sleep;
 
 type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// How often a batch is planned again at once because a table was changed.
+const MAX_TABLE_CHANGES: u32 = 3;
+/// A statement with several rows has at most so many bytes of values. MySQL's `max_allowed_packet` can be as low as 1 MiB.
+const MAX_STATEMENT_BYTES: usize = 512 << 10;
 
 /// All tasks of a sink are equal: they share the partitions of the topics.
 pub(crate) struct SinkConnector {
@@ -97,6 +106,8 @@ pub(crate) struct Task {
     database: Option<Box<dyn Database>>,
     /// The tables that were written to.
     tables: Tables,
+    /// Whether somebody else has changed a table while the last plan was made. Its first rows then rest on the old description.
+    has_changed: bool,
     /// Calls that failed in a row because the database was unavailable or busy.
     failures: u32,
     /// When the next attempt may begin.
@@ -105,6 +116,14 @@ pub(crate) struct Task {
     written: HashMap<TopicPartition, i64>,
     /// Records that can never be written, by partition and offset, until the worker hears of them.
     refused: HashMap<(TopicPartition, i64), Error>,
+}
+
+/// What some records do.
+struct Plan<'a> {
+    groups: Vec<Group>,
+    tables: BTreeSet<TableName>,
+    /// The records that do not fit, each with the reason.
+    refused: Vec<(&'a SinkRecord, String)>,
 }
 
 /// Why records were not written.
@@ -126,6 +145,7 @@ impl Task {
             is_tolerant: config.settings().get("errors.tolerance").is_some_and(|value| value == "all"),
             database: None,
             tables: Tables::new(),
+            has_changed: false,
             failures: 0,
             pause: None,
             written: HashMap::new(),
@@ -160,52 +180,63 @@ impl Task {
     }
 
     /// Writes records in one transaction. If some cannot be written, it finds them by halves.
+    ///
+    /// Neither a value nor a refusal may rest on an old description of a table. So the first transaction on each table compares it, and
+    /// refusals count only after that.
     async fn write_batch(
         &mut self,
         database: &mut dyn Database,
         batch: &[&SinkRecord],
     ) -> Result<(), Failure> {
-        let mut parts = vec![batch];
-        let mut looked_again = false;
+        let (mut parts, mut compared, mut changes) = (vec![batch], BTreeSet::new(), 0);
         while let Some(part) = parts.pop() {
-            let groups = self.plan(database, part).await?;
-            let Err(error) = database.write(&self.statements(groups)).await else {
-                if self.ends_here() {
-                    return Ok(());
-                }
-                self.written.extend(part.iter().map(|record| (record.at.clone(), record.offset + 1)));
+            let Plan { groups, tables, refused } = self.plan(database, part).await?;
+            if std::mem::take(&mut self.has_changed) {
+                parts.push(part);
                 continue;
-            };
-            match (error.class, part) {
-                (ErrorClass::Unavailable | ErrorClass::Busy | ErrorClass::Authentication, _) => {
-                    return Err(error.into());
-                }
-                // Somebody may have changed the table since it was looked at.
-                (ErrorClass::Statement, _) if !looked_again => {
-                    looked_again = true;
+            }
+            let mut tables: Vec<_> =
+                tables.iter().filter_map(|name| self.tables.get_key_value(name)).collect();
+            // What a failed attempt has written would stay, and be written again.
+            if part.len() > 1 && tables.iter().any(|(_, table)| table.cannot_roll_back) {
+                parts.extend(part.chunks(1).rev());
+                continue;
+            }
+            tables.retain(|(name, _)| compared.insert((*name).clone()));
+            let written = database.write(&tables, &self.statements(groups)).await;
+            let refused = match (written, part) {
+                (Ok(()), _) => refused,
+                (Err(error), _)
+                    if matches!(error.class, ErrorClass::Changed | ErrorClass::NoTable)
+                        && changes < MAX_TABLE_CHANGES =>
+                {
+                    changes += 1;
+                    compared.clear();
                     self.tables.clear();
                     parts.push(part);
+                    continue;
                 }
-                (ErrorClass::Statement, _) => return Err(error.into()),
-                (ErrorClass::Data | ErrorClass::Duplicate, [record]) => {
-                    let insert = self.settings.rules.insert_mode == InsertMode::Insert;
-                    let advice = match error.class {
-                        ErrorClass::Duplicate if insert => {
-                            "; insert.mode=upsert replaces rows that are there"
-                        }
-                        _ => "",
-                    };
-                    self.refuse(record, &format!("{error}{advice}"));
-                    if self.ends_here() {
-                        return Ok(());
-                    }
-                    self.written.insert(record.at.clone(), record.offset + 1);
+                (Err(error), _) if !matches!(error.class, ErrorClass::Data | ErrorClass::Duplicate) => {
+                    return Err(error.into());
                 }
-                (ErrorClass::Data | ErrorClass::Duplicate, _) => {
+                (Err(error), [record]) => {
+                    let is_repeated = error.class == ErrorClass::Duplicate
+                        && self.settings.rules.insert_mode == InsertMode::Insert;
+                    let advice =
+                        if is_repeated { "; insert.mode=upsert replaces rows that are there" } else { "" };
+                    vec![(*record, format!("{error}{advice}"))]
+                }
+                (Err(_), _) => {
                     let (first, second) = part.split_at(part.len() / 2);
                     parts.extend([second, first]);
+                    continue;
                 }
+            };
+            refused.iter().for_each(|(record, reason)| self.refuse(record, reason));
+            if self.ends_here() {
+                break;
             }
+            self.written.extend(part.iter().map(|record| (record.at.clone(), record.offset + 1)));
         }
         Ok(())
     }
@@ -222,11 +253,12 @@ impl Task {
     }
 
     /// Decides what the records do, and makes tables and columns that they need.
-    async fn plan(
+    async fn plan<'a>(
         &mut self,
         database: &mut dyn Database,
-        batch: &[&SinkRecord],
-    ) -> Result<Vec<Group>, Failure> {
+        batch: &[&'a SinkRecord],
+    ) -> Result<Plan<'a>, Failure> {
+        let mut refused = Vec::new();
         let (mut groups, rules) = (Vec::<Group>::new(), Arc::clone(&self.settings.rules));
         let mut names: HashMap<&str, TableName> = HashMap::new();
         for record in batch {
@@ -244,13 +276,13 @@ impl Task {
             };
             match fitted {
                 Ok((shape, parameters)) => append(&mut groups, shape, parameters),
-                Err(reason) => self.refuse(record, &reason.to_string()),
+                Err(reason) => refused.push((*record, reason.to_string())),
             }
-            if self.ends_here() {
+            if !self.is_tolerant && !refused.is_empty() {
                 break;
             }
         }
-        Ok(groups)
+        Ok(Plan { groups, tables: names.into_values().collect(), refused })
     }
 
     /// Fits a row to its table. The inner error is about this record alone.
@@ -267,10 +299,12 @@ impl Task {
         }
         // What is known of the table may be old.
         let mut table = database.describe(row.table).await?;
+        self.has_changed |= self.tables.get(row.table).is_some_and(|known| Some(known) != table.as_ref());
         let fitted = row.fit(table.as_ref(), zone, last);
         if matches!(fitted, Err(Reason::NoTable(_) | Reason::NoColumns { .. })) {
             table = self.define(database, row, table).await?;
         }
+        self.tables.remove(row.table);
         self.tables.extend(table.map(|table| (row.table.clone(), table)));
         match row.fit(self.tables.get(row.table), zone, last) {
             Err(Reason::NoTable(table)) => Err(Failure::Settings(no_table(&table))),
@@ -348,7 +382,13 @@ impl Task {
             let columns = shape.keys.len() + shape.others.len();
             let mut rows = group.rows.into_iter();
             while rows.len() > 0 {
-                let count = if shape.takes_several() { rows_at_once(rows.len(), columns) } else { 1 };
+                let mut count = if shape.takes_several() { rows_at_once(rows.len(), columns) } else { 1 };
+                while count > 1
+                    && rows.as_slice()[..count].iter().map(|row| driver::size(row)).sum::<usize>()
+                        > MAX_STATEMENT_BYTES
+                {
+                    count /= 2;
+                }
                 let parameters = rows.by_ref().take(count).flatten().collect();
                 let sql = shape.statement(quoting, count);
                 match writes.last_mut() {
@@ -367,12 +407,24 @@ impl SinkTask for Task {
         Parts { key: has_key, value: true, headers: false }
     }
 
+    fn wants_exact_numbers(&self) -> bool {
+        true
+    }
+
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         Box::pin(async move {
             if let Some(until) = self.pause.take() {
                 sleep(until.saturating_duration_since(Instant::now())).await;
             }
-            let error = match self.write(records).await {
+            let was_idle = self.database.is_some();
+            let mut written = self.write(records).await;
+            // Servers and firewalls close idle connections. That costs no attempt.
+            if was_idle
+                && matches!(&written, Err(Failure::Database(error)) if error.class == ErrorClass::Unavailable)
+            {
+                written = self.write(records).await;
+            }
+            let error = match written {
                 Ok(reply) => {
                     self.failures = 0;
                     return Ok(reply);

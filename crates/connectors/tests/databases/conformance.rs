@@ -5,7 +5,7 @@ use super::{
     runner::{settings, sink_plugin, source_plugin},
 };
 use connect::{
-    conformance::{check_sink, check_source},
+    conformance::{check_sink, check_sink_exactly_once, check_source},
     record::{Record, SinkRecord},
 };
 use schema::data::{Data, Schema, Value};
@@ -42,6 +42,23 @@ async fn conformance(which: Which) {
             .all(|record| rows.contains(&record.record.value.get("number").unwrap().value.to_string()))
     };
     check_sink(&sink_plugin(), &settings(&database, &more), records, holds, testkit::seed()).await;
+
+    // Rows that are named after their records take a zombie's repeats without effect.
+    let columns =
+        "__connect_topic varchar(20), __connect_partition int, __connect_offset bigint, number bigint";
+    database.run(&format!("CREATE TABLE once ({columns}, PRIMARY KEY (__connect_topic, __connect_partition, __connect_offset))")).await;
+    let settings = settings(&database, &[("pk.mode", "kafka"), ("table.name.format", "once")]);
+    let stored = async || {
+        database.rows("SELECT number FROM once").await.iter().map(|number| number.parse().unwrap()).collect()
+    };
+    check_sink_exactly_once(
+        &sink_plugin(),
+        &settings,
+        (0..300).map(record).collect(),
+        stored,
+        testkit::seed(),
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -168,6 +168,7 @@ async fn try_postgres(
 ) -> Result<tokio_postgres::Client, tokio_postgres::Error> {
     let mut config = tokio_postgres::Config::new();
     config.host("127.0.0.1").port(server.port).user(USER).password(PASSWORD).dbname(database);
+    config.options("-c timezone=UTC -c datestyle=ISO -c idle_session_timeout=0 -c default_transaction_isolation=read\\ committed");
     let (client, connection) = config.connect(tokio_postgres::NoTls).await?;
     tokio::spawn(connection);
     Ok(client)
@@ -184,6 +185,7 @@ async fn try_mariadb(server: &Server, database: &str) -> Result<mysql_async::Con
         .user(Some(USER))
         .pass(Some(PASSWORD))
         .prefer_socket(false)
+        .setup(vec!["SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', wait_timeout = 600"])
         .db_name(Some(database));
     mysql_async::Conn::new(options).await
 }

@@ -1,7 +1,10 @@
 //! The example of `docs/connect/databases.md`, with a worker and a broker: rows of PostgreSQL go into a topic, with
 //! one field masked and one added, and from there into another database.
 
-use super::database::{Database, Which};
+use super::{
+    database::{Database, Which},
+    runner::until,
+};
 use connect::{Connect, catalogue::Catalogue, config_def::Settings, herder::Target};
 use std::time::{Duration, Instant};
 use testkit::TestBroker;
@@ -103,4 +106,91 @@ async fn the_manuals_example_copies_rows() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     connect.stop().await;
+}
+
+fn worker(broker: &TestBroker, more: &[(&str, &str)]) -> Connect {
+    let address = broker.address().to_string();
+    let pairs = [&[("bootstrap.servers", address.as_str())], more].concat();
+    let settings = pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    Connect::start(Catalogue::new(mainstem_connectors::all()), &settings).unwrap()
+}
+
+fn config(database: &Database, pairs: &[(&str, &str)]) -> Settings {
+    let pairs = pairs.iter().map(|(key, value)| (*key, (*value).to_owned()));
+    database.settings().into_iter().chain(pairs).map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn numbers_of_plain_json_keep_their_digits() {
+    let database = Database::new(Which::Sqlite).await;
+    database
+        .run("CREATE TABLE prices (n text, x real); CREATE TABLE lines (id integer primary key, line text)")
+        .await;
+    database
+        .run(r#"INSERT INTO lines (line) VALUES ('{"n": 1.123456789012345678, "x": 0.10000000000000001}')"#)
+        .await;
+    let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
+    let worker = worker(&broker, &[("value.converter.schemas.enable", "false")]);
+    let source = [
+        ("connector.class", "JdbcSource"),
+        ("mode", "incrementing"),
+        ("table.whitelist", "lines"),
+        ("topic.prefix", ""),
+        ("value.converter", "StringConverter"),
+        ("transforms", "line"),
+        ("transforms.line.type", "ExtractField$Value"),
+        ("transforms.line.field", "line"),
+    ];
+    worker.put("in", config(&database, &source)).await.unwrap();
+    let sink = [("connector.class", "JdbcSink"), ("topics", "lines"), ("table.name.format", "prices")];
+    worker.put("out", config(&database, &sink)).await.unwrap();
+    until(async || !database.rows("SELECT n FROM prices").await.is_empty()).await;
+    assert_eq!(database.rows("SELECT n, x FROM prices").await, ["1.123456789012345678|0.1"]);
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bad_row_does_not_make_a_bulk_source_repeat_the_rows_before_it() {
+    let database = Database::new(Which::Sqlite).await;
+    database.run("CREATE TABLE prices (id integer primary key, price real); INSERT INTO prices VALUES (1, 1.5), (2, 'cheap')").await;
+    let broker = TestBroker::start();
+    let worker = worker(&broker, &[]);
+    for (mode, restarts) in [("bulk", false), ("incrementing", true)] {
+        let source = [("connector.class", "JdbcSource"), ("mode", mode), ("topic.prefix", mode)];
+        worker.put(mode, config(&database, &source)).await.unwrap();
+        let mut trace = None;
+        until(async || {
+            trace = worker
+                .connector(mode)
+                .await
+                .unwrap()
+                .tasks
+                .first()
+                .and_then(|task| task.status.trace.clone());
+            trace.is_some()
+        })
+        .await;
+        let trace = trace.unwrap();
+        assert!(trace.contains("`cheap`"), "{trace}");
+        assert_eq!(
+            (trace.contains("Starts again after"), trace.contains("does not start again")),
+            (restarts, !restarts),
+            "{trace}"
+        );
+    }
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_can_show_passwords_for_a_backup() {
+    let broker = TestBroker::start();
+    let written = config(
+        &Database::new(Which::Sqlite).await,
+        &[("connector.class", "JdbcSink"), ("connection.password", "secret")],
+    );
+    for (more, expected) in [(&[][..], "[hidden]"), (&[("rest.hide.passwords", "false")], "secret")] {
+        let worker = worker(&broker, more);
+        assert_eq!(worker.shown(&written)["connection.password"], expected);
+        worker.stop().await;
+    }
 }

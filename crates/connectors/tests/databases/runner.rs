@@ -9,7 +9,7 @@ use connect::{
     connector::{Finding, SinkReply, SinkTask, SourceTask},
     record::{Record, SinkRecord, SourceOffsets, SourceRecord},
 };
-use schema::data::Data;
+use schema::data::{Data, Value};
 use std::time::{Duration, Instant};
 
 pub(crate) fn settings(database: &Database, more: &[(&str, &str)]) -> Settings {
@@ -108,6 +108,46 @@ pub(crate) fn record(topic: &str, offset: i64, key: Data, value: Data) -> SinkRe
     let record = Record { key, ..Record::new(topic, value) };
     SinkRecord { record, at: TopicPartition { topic: topic.into(), partition: 0 }, offset }
 }
+
+/// Returns a record of plain JSON.
+pub(crate) fn json<const N: usize>(topic: &str, offset: i64, fields: [(&str, Value); N]) -> SinkRecord {
+    record(topic, offset, Data::null(), Data::schemaless(Value::map(fields)))
+}
+
+pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "it never happened");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Makes a test for each database of a function that takes `Which`.
+macro_rules! on_each {
+    ($test:ident) => {
+        mod $test {
+            use super::Which;
+
+            #[tokio::test]
+            #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+            async fn on_postgres() {
+                super::$test(Which::Postgres).await;
+            }
+
+            #[tokio::test]
+            #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+            async fn on_mariadb() {
+                super::$test(Which::Mariadb).await;
+            }
+
+            #[tokio::test]
+            async fn on_sqlite() {
+                super::$test(Which::Sqlite).await;
+            }
+        }
+    };
+}
+pub(crate) use on_each;
 
 /// Writes records, again if they failed for a reason that may pass.
 pub(crate) async fn put(task: &mut dyn SinkTask, records: &[SinkRecord]) -> Result<SinkReply, Error> {

@@ -2,6 +2,7 @@
 //!
 //! They end with the test program, however that ends.
 
+use super::setup;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::{
     fs,
@@ -29,6 +30,9 @@ pub(crate) struct Server {
     pub(crate) port: u16,
     folder: tempfile::TempDir,
     process: Mutex<Option<Child>>,
+    options: Vec<&'static str>,
+    /// The port of the PgBouncer through which connectors reach it.
+    pooler: Option<u16>,
 }
 
 /// Servers that several tests share. Each test has a database of its own on them.
@@ -59,17 +63,49 @@ fn postgres_program(name: &str) -> PathBuf {
 
 impl Server {
     pub(crate) fn start(kind: Kind) -> Self {
-        Self::start_as(kind, None)
+        Self::start_with(kind, setup::options(kind), setup::pool_mode())
+    }
+
+    pub(crate) fn start_with(kind: Kind, options: Vec<&'static str>, pool_mode: Option<String>) -> Self {
+        let server = Self::start_as(kind, options, None);
+        let pooler = pool_mode.filter(|_| kind == Kind::Postgres).map(|mode| server.start_pooler(&mode));
+        Self { pooler, ..server }
+    }
+
+    /// In transaction mode, the reset does at once what a busy pool does sooner or later.
+    fn start_pooler(&self, mode: &str) -> u16 {
+        let (port, folder) = (testkit::free_port(), self.file("pooler"));
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("users"), format!("\"{USER}\" \"{}\"\n", PASSWORD.replace('"', "\"\"")))
+            .unwrap();
+        let settings = format!(
+            "[databases]\n* = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
+             auth_type = scram-sha-256\nauth_file = users\nauth_user = {USER}\npool_mode = {mode}\nserver_round_robin = 1\n\
+             server_reset_query_always = 1\nserver_login_retry = 0.2\nserver_idle_timeout = 1\n",
+            self.port
+        );
+        fs::write(folder.join("settings"), settings).unwrap();
+        #[expect(clippy::zombie_processes, reason = "it ends with the test program")]
+        let _ = start(self.command(Path::new("/usr/sbin/pgbouncer")).arg("settings").current_dir(&folder));
+        testkit::eventually("PgBouncer listens", || TcpStream::connect(("127.0.0.1", port)).ok());
+        port
     }
 
     /// Starts a server of PostgreSQL that follows another one.
     fn start_standby(primary: &Self) -> Self {
-        Self::start_as(Kind::Postgres, Some(primary))
+        Self::start_as(Kind::Postgres, primary.options.clone(), Some(primary))
     }
 
-    fn start_as(kind: Kind, primary: Option<&Self>) -> Self {
+    fn start_as(kind: Kind, options: Vec<&'static str>, primary: Option<&Self>) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let server = Self { kind, port: testkit::free_port(), folder, process: Mutex::new(None) };
+        let server = Self {
+            kind,
+            port: testkit::free_port(),
+            folder,
+            process: Mutex::new(None),
+            options,
+            pooler: None,
+        };
         server.write_certificates();
         if is_root() {
             let owner = number_of(server.user());
@@ -176,11 +212,14 @@ impl Server {
             Kind::Mariadb => {
                 let quoted = PASSWORD.replace('\'', "''");
                 let user = format!(
-                    "CREATE USER IF NOT EXISTS {USER}@'%' IDENTIFIED BY '{quoted}';\nGRANT ALL ON *.* TO {USER}@'%';\n"
+                    "CREATE USER IF NOT EXISTS {USER}@'%' IDENTIFIED BY '{quoted}';\nGRANT ALL ON *.* TO {USER}@'%' WITH GRANT OPTION;\n"
                 );
                 fs::write(&secret, user).unwrap();
-                let mut command = self.command(Path::new("mariadb-install-db"));
-                command.args(["--no-defaults", "--skip-test-db", "--auth-root-authentication-method=normal"]);
+                let mut command = self.command(&setup::mysqld().unwrap_or("mariadb-install-db".into()));
+                command.arg("--no-defaults").args(match setup::mysqld() {
+                    Some(_) => ["--initialize-insecure", "--innodb-flush-method=nosync"],
+                    None => ["--skip-test-db", "--auth-root-authentication-method=normal"],
+                });
                 command.arg(NO_NATIVE_AIO);
                 command.arg(format!("--datadir={}", self.data().display()));
                 command
@@ -206,10 +245,11 @@ impl Server {
                 command
             }
             Kind::Mariadb => {
-                let mut command = self.command(Path::new("/usr/sbin/mariadbd"));
+                let mut command = self.command(&setup::mysqld().unwrap_or("/usr/sbin/mariadbd".into()));
                 command.args([
                     "--no-defaults",
                     "--bind-address=127.0.0.1",
+                    "--loose-mysqlx=OFF",
                     "--innodb-flush-log-at-trx-commit=2",
                     NO_NATIVE_AIO,
                 ]);
@@ -225,6 +265,7 @@ impl Server {
                 command
             }
         };
+        command.args(&self.options);
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut child = None;
         while !self.answers() {
@@ -263,6 +304,13 @@ impl Server {
 
     /// The address of a database, in the form of JDBC.
     pub(crate) fn address(&self, database: &str) -> String {
+        match self.pooler {
+            Some(port) => format!("jdbc:postgresql://127.0.0.1:{port}/{database}"),
+            None => self.direct_address(database),
+        }
+    }
+
+    pub(crate) fn direct_address(&self, database: &str) -> String {
         match self.kind {
             Kind::Postgres => format!("jdbc:postgresql://127.0.0.1:{}/{database}", self.port),
             Kind::Mariadb => format!("jdbc:mariadb://127.0.0.1:{}/{database}", self.port),

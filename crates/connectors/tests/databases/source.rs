@@ -510,7 +510,7 @@ async fn tls(which: Which, cases: &[(&str, &str, bool)]) {
         let options = options
             .replace("ISSUER", issuer.to_str().unwrap())
             .replace("STRANGER", stranger.to_str().unwrap());
-        let url = format!("{}?{options}", server.address(name).replace("127.0.0.1", host));
+        let url = format!("{}?{options}", server.direct_address(name).replace("127.0.0.1", host));
         let found =
             check(&source_plugin(), &settings(&database, &[("mode", "bulk"), ("connection.url", &url)]))
                 .await;

@@ -101,36 +101,8 @@ impl Database for Connection {
     }
 
     fn describe<'a>(&'a mut self, table: &'a TableName) -> Step<'a, Option<Table>> {
-        let (name, quoted) =
-            (table.name.clone(), Quoting { dialect: Dialect::Sqlite, always: true }.table(table));
-        Box::pin(self.run(move |connection| {
-            let texts = |sql: &str, name: &str| {
-                let mut statement = connection.prepare(sql)?;
-                statement
-                    .query_map([name], |row| row.get::<_, String>(0))?
-                    .collect::<rusqlite::Result<Vec<_>>>()
-            };
-            if texts("SELECT name FROM pragma_table_info(?)", &name)?.is_empty() {
-                return Ok(None);
-            }
-            let columns = columns(&connection.prepare(&format!("SELECT * FROM {quoted}"))?, None);
-            let primary = texts("SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk", &name)?;
-            let mut unique = Vec::new();
-            let whole = "SELECT name FROM pragma_index_list(?) WHERE \"unique\" = 1 AND partial = 0";
-            for index in texts(whole, &name)? {
-                unique.push(texts("SELECT coalesce(name, '') FROM pragma_index_info(?)", &index)?);
-            }
-            // A single INTEGER PRIMARY KEY is the number that SQLite gives to each row.
-            let generated = match primary.as_slice() {
-                [only] => columns.iter().find(|column| column.name == *only && column.kind == Kind::Int64),
-                _ => None,
-            };
-            let generated = generated.map(|column| column.name.clone());
-            if !primary.is_empty() {
-                unique.push(primary);
-            }
-            Ok(Some(Table { columns, unique, generated }))
-        }))
+        let table = table.clone();
+        Box::pin(self.run(move |connection| describe(connection, &table)))
     }
 
     fn query<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, Vec<Row>> {
@@ -199,21 +171,61 @@ impl Database for Connection {
         Box::pin(self.run(move |connection| connection.execute_batch(&sql)))
     }
 
-    fn write<'a>(&'a mut self, writes: &'a [Write]) -> Step<'a, ()> {
+    fn write<'a>(
+        &'a mut self,
+        planned_for: &'a [(&'a TableName, &'a Table)],
+        writes: &'a [Write],
+    ) -> Step<'a, ()> {
         let writes = writes.to_vec();
-        Box::pin(self.run(move |connection| {
+        let planned_for: Vec<_> =
+            planned_for.iter().map(|(name, table)| ((*name).clone(), (*table).clone())).collect();
+        let written = self.run(move |connection| {
             // It takes the lock at once, so that it cannot fail half way because another one writes.
             let transaction =
                 connection.transaction_with_behavior(rusqlite::TransactionBehavior::Immediate)?;
+            for (name, table) in planned_for {
+                if describe(&transaction, &name)? != Some(table) {
+                    return Ok(Err(Error::changed(&name)));
+                }
+            }
             for write in &writes {
                 let mut statement = transaction.prepare_cached(&write.sql)?;
                 for row in &write.parameters {
                     statement.execute(params_from_iter(row.iter().map(Parameter)))?;
                 }
             }
-            transaction.commit()
-        }))
+            transaction.commit().map(Ok)
+        });
+        Box::pin(async { written.await? })
     }
+}
+
+fn describe(connection: &rusqlite::Connection, table: &TableName) -> rusqlite::Result<Option<Table>> {
+    let quoted = Quoting { dialect: Dialect::Sqlite, always: true }.table(table);
+    let texts = |sql: &str, name: &str| {
+        let mut statement = connection.prepare(sql)?;
+        statement.query_map([name], |row| row.get::<_, String>(0))?.collect::<rusqlite::Result<Vec<_>>>()
+    };
+    if texts("SELECT name FROM pragma_table_info(?)", &table.name)?.is_empty() {
+        return Ok(None);
+    }
+    let columns = columns(&connection.prepare(&format!("SELECT * FROM {quoted}"))?, None);
+    let primary = texts("SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk", &table.name)?;
+    let mut unique = Vec::new();
+    let whole = "SELECT name FROM pragma_index_list(?) WHERE \"unique\" = 1 AND partial = 0";
+    for index in texts(whole, &table.name)? {
+        unique.push(texts("SELECT coalesce(name, '') FROM pragma_index_info(?)", &index)?);
+    }
+    // A single INTEGER PRIMARY KEY is the number that SQLite gives to each row.
+    let generated = match primary.as_slice() {
+        [only] => columns.iter().find(|column| column.name == *only && column.kind == Kind::Int64),
+        _ => None,
+    };
+    let generated = generated.map(|column| column.name.clone());
+    if !primary.is_empty() {
+        unique.push(primary);
+    }
+    Ok(Some(Table { columns, unique, generated, ..Table::default() }))
 }
 
 fn explain(error: &rusqlite::Error, place: &str) -> Error {

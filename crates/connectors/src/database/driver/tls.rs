@@ -1,205 +1,205 @@
-//! TLS for PostgreSQL, as `sslmode` and its companions ask for it.
+//! TLS for databases, which trusts the certificates that their JDBC drivers trust.
+mod certificate;
 
-use super::{super::address::Address, Error, ErrorClass};
+use super::Error;
+use certificate::Certificate;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
-        WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_cert_signed_by_trust_anchor, verify_server_name,
     },
-    crypto::{CryptoProvider, ring},
+    crypto::{WebPkiSupportedAlgorithms, ring},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
+    sign::{CertifiedKey, SingleCertAndKey},
 };
-use std::{
-    io,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
+use std::{io, sync::Arc};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
 };
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio_postgres::{
-    config::SslMode,
-    tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream},
-};
-use tokio_rustls::{TlsConnector, client};
+use tokio_rustls::TlsConnector;
 
-/// How sure the connector must be of the server.
+/// A connection with or without TLS.
+pub(super) type Stream = Box<dyn Transport>;
+
+pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Transport for T {}
+
+/// What is checked of a server's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Check {
-    Nothing,
-    /// Its certificate comes from a trusted issuer.
+pub(super) enum Verification {
+    None,
+    /// It comes from a trusted issuer.
     Issuer,
-    /// And is for this host.
+    /// And it is for this host.
     Host,
 }
 
-/// Reads `sslmode`, `ssl`, `sslrootcert`, `sslcert` and `sslkey`.
-pub(super) fn settings(address: &Address) -> Result<(SslMode, Tls), Error> {
-    let refuse = |message: String| Error { class: ErrorClass::Authentication, message };
-    let ssl = address.flag("ssl").unwrap_or(false);
-    let roots = address.parameter("sslrootcert");
-    let (mode, check) = match address.parameter("sslmode") {
-        None if ssl => (SslMode::Require, Check::Host),
-        None | Some("prefer" | "allow") => (SslMode::Prefer, Check::Nothing),
-        Some("disable") => (SslMode::Disable, Check::Nothing),
-        Some("require") => (SslMode::Require, Check::Nothing),
-        Some("verify-ca") => (SslMode::Require, Check::Issuer),
-        Some("verify-full") => (SslMode::Require, Check::Host),
-        Some(other) => {
-            let known = "disable, allow, prefer, require, verify-ca or verify-full";
-            return Err(refuse(format!("sslmode=`{other}` is not one of {known}")));
+pub(super) struct Tls(TlsConnector);
+
+impl Tls {
+    /// `roots` is the file of trusted certificates; without it, those of the system count. `identity` has the files of the client's
+    /// certificate and key.
+    pub(super) fn new(
+        verification: Verification,
+        roots: Option<&str>,
+        identity: Option<(&str, &str)>,
+    ) -> Result<Self, Error> {
+        let provider = Arc::new(ring::default_provider());
+        let (mut store, mut named) = (RootCertStore::empty(), Vec::new());
+        if verification != Verification::None {
+            named = roots.map(certificates).transpose()?.unwrap_or_default();
+            let all =
+                if roots.is_some() { named.clone() } else { rustls_native_certs::load_native_certs().certs };
+            store.add_parsable_certificates(all);
         }
+        let verifier =
+            Verifier { verification, store, named, algorithms: provider.signature_verification_algorithms };
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("ring has the ciphers of TLS 1.2 and 1.3")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let config = match identity {
+            Some((certificate, key)) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(
+                client_identity(certificate, key)?,
+            ))),
+            None => builder.with_no_client_auth(),
+        };
+        Ok(Self(Arc::new(config).into()))
+    }
+
+    pub(super) async fn connect(&self, host: &str, socket: TcpStream) -> io::Result<Stream> {
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        Ok(Box::new(self.0.connect(name, socket).await?))
+    }
+}
+
+/// Reads a file in PEM or DER.
+fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let failed = |reason: &dyn std::fmt::Display| {
+        Error::refused(format!("certificates in `{path}` cannot be read: {reason}"))
     };
-    let provider = Arc::new(ring::default_provider());
-    let certificates = |path: &str| {
-        let found = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        found.map_err(|error| refuse(format!("certificates in `{path}` cannot be read: {error}")))
+    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
+    if Certificate::parse(&bytes).is_some() {
+        return Ok(vec![bytes.into()]);
+    }
+    let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let found: Vec<_> =
+        CertificateDer::pem_slice_iter(text).collect::<Result<_, _>>().map_err(|error| failed(&error))?;
+    if found.is_empty() { Err(failed(&"the file has none in PEM or DER")) } else { Ok(found) }
+}
+
+/// pgjdbc wants the key in DER, and libpq in PEM. Whether it belongs to the certificate is for the server to say.
+fn client_identity(certificate: &str, path: &str) -> Result<CertifiedKey, Error> {
+    let failed = |reason: &dyn std::fmt::Display| {
+        Error::refused(format!("the key in `{path}` cannot be read: {reason}"))
     };
-    let inner = match check {
-        Check::Nothing => None,
-        Check::Issuer | Check::Host => {
-            let mut trusted = RootCertStore::empty();
-            let found = match roots {
-                Some(path) => certificates(path)?,
-                None => rustls_native_certs::load_native_certs().certs,
-            };
-            trusted.add_parsable_certificates(found);
-            let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(trusted), provider.clone());
-            Some(
-                builder
-                    .build()
-                    .map_err(|error| refuse(format!("no issuer of certificates is trusted: {error}")))?,
-            )
-        }
-    };
-    let verifier = Verifier { inner, check, provider: provider.clone() };
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("ring has the ciphers of TLS 1.2 and 1.3")
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
-    let config = match (address.parameter("sslcert"), address.parameter("sslkey")) {
-        (Some(certificate), Some(path)) => {
-            let key = PrivateKeyDer::from_pem_file(path);
-            let key = key.map_err(|error| refuse(format!("the key in `{path}` cannot be read: {error}")))?;
-            let config = builder.with_client_auth_cert(certificates(certificate)?, key);
-            config.map_err(|error| refuse(format!("sslcert and sslkey do not belong together: {error}")))?
-        }
-        _ => builder.with_no_client_auth(),
-    };
-    Ok((mode, Tls(Arc::new(config))))
+    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
+    let key = PrivateKeyDer::from_pem_slice(&bytes).or_else(|_| PrivateKeyDer::try_from(bytes));
+    let key = key.map_err(|_| failed(&"it must be in PEM or DER, without encryption"))?;
+    let key = ring::sign::any_supported_type(&key).map_err(|error| failed(&error))?;
+    Ok(CertifiedKey::new(certificates(certificate)?, key))
 }
 
 #[derive(Debug)]
 struct Verifier {
-    inner: Option<Arc<WebPkiServerVerifier>>,
-    check: Check,
-    provider: Arc<CryptoProvider>,
+    verification: Verification,
+    store: RootCertStore,
+    /// The certificates that the URL names as trusted.
+    named: Vec<CertificateDer<'static>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Verifier {
+    /// Whether the certificate is one of the named ones, or is of version 1 and signed by one.
+    fn is_named(&self, der: &CertificateDer<'_>, certificate: &Certificate<'_>) -> bool {
+        let mut issuers = self.named.iter().filter_map(|named| Certificate::parse(named));
+        self.named.iter().any(|named| named == der)
+            || certificate.is_version_1
+                && issuers.any(|issuer| certificate.is_issued_by(&issuer, self.algorithms.all))
+    }
+
+    fn verify_signature(
+        &self,
+        message: &[u8],
+        der: &[u8],
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
+        let mut algorithms = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        if algorithms.any(|(_, algorithms)| certificate.has_signed(message, signed.signature(), algorithms)) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
+        }
+    }
 }
 
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        certificate: &CertificateDer<'_>,
+        der: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let Some(inner) = &self.inner else { return Ok(ServerCertVerified::assertion()) };
-        match inner.verify_server_cert(certificate, intermediates, name, ocsp, now) {
-            Err(rustls::Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if self.check == Check::Issuer => Ok(ServerCertVerified::assertion()),
-            result => result,
+        if self.verification == Verification::None {
+            return Ok(ServerCertVerified::assertion());
         }
+        let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
+        let parsed = ParsedCertificate::try_from(der);
+        if self.is_named(der, &certificate) {
+            let now = now.as_secs().cast_signed();
+            if !certificate.validity.contains(&now) {
+                let is_early = now < *certificate.validity.start();
+                return Err(
+                    if is_early { CertificateError::NotValidYet } else { CertificateError::Expired }.into()
+                );
+            }
+        } else {
+            let parsed = parsed.as_ref().map_err(|_| CertificateError::UnknownIssuer)?;
+            verify_server_cert_signed_by_trust_anchor(
+                parsed,
+                &self.store,
+                intermediates,
+                now,
+                self.algorithms.all,
+            )?;
+        }
+        if self.verification == Verification::Host && !certificate.has_common_name(&name.to_str()) {
+            verify_server_name(&parsed.map_err(|_| CertificateError::NotValidForName)?, name)?;
+        }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
         message: &[u8],
-        certificate: &CertificateDer<'_>,
+        der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        rustls::crypto::verify_tls12_signature(message, certificate, signed, algorithms)
+        self.verify_signature(message, der, signed)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        certificate: &CertificateDer<'_>,
+        der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        rustls::crypto::verify_tls13_signature(message, certificate, signed, algorithms)
+        use SignatureScheme::{RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512};
+        if matches!(signed.scheme, RSA_PKCS1_SHA256 | RSA_PKCS1_SHA384 | RSA_PKCS1_SHA512) {
+            return Err(rustls::PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
+        }
+        self.verify_signature(message, der, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
-    }
-}
-
-#[derive(Clone)]
-pub(super) struct Tls(Arc<ClientConfig>);
-
-pub(super) struct Handshake {
-    config: Arc<ClientConfig>,
-    name: ServerName<'static>,
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for Tls {
-    type Stream = Stream<S>;
-    type TlsConnect = Handshake;
-    type Error = rustls::pki_types::InvalidDnsNameError;
-
-    fn make_tls_connect(&mut self, domain: &str) -> Result<Handshake, Self::Error> {
-        Ok(Handshake { config: self.0.clone(), name: ServerName::try_from(domain.to_owned())? })
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Handshake {
-    type Stream = Stream<S>;
-    type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Stream<S>>> + Send>>;
-
-    fn connect(self, stream: S) -> Self::Future {
-        Box::pin(async move { Ok(Stream(TlsConnector::from(self.config).connect(self.name, stream).await?)) })
-    }
-}
-
-pub(super) struct Stream<S>(client::TlsStream<S>);
-
-impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Stream<S> {
-    fn channel_binding(&self) -> ChannelBinding {
-        ChannelBinding::none()
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Stream<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
-    }
-}
-
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        self.algorithms.supported_schemes()
     }
 }
