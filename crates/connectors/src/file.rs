@@ -1,6 +1,7 @@
 //! Lines of a file to a topic, and records of a topic to a file.
 //!
 //! Names, settings and positions are those of Kafka's `FileStreamSource` and `FileStreamSink`.
+mod cursor;
 mod lines;
 mod sink;
 mod source;
@@ -31,8 +32,8 @@ pub fn source() -> ConnectorPlugin {
                 .importance(Low)
                 .doc("Maximum number of lines in one batch."),
         )
-        .define(Key::new("last.line.delay.ms", Type::Long).default("5000").importance(Low).doc(
-            "Editors often leave the last line without an end. It is sent when the file has not changed for this time. -1 waits for its end, as Kafka does.",
+        .define(Key::new("last.line.delay.ms", Type::Long).default("-1").importance(Low).doc(
+            "Editors often leave the last line without an end. It is sent when the file has not changed for this time. -1 waits for its end, as Kafka does, because the writer of a log can pause within a line.",
         )).with_policy(Policy::new());
     ConnectorPlugin::source("org.apache.kafka.connect.file.FileStreamSourceConnector", definition, |config| {
         Ok(source::Task::new(config))

@@ -92,7 +92,7 @@ fn windows_1252(byte: u8) -> char {
 }
 
 /// Lines, and how many bytes they had with their ends.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct Lines {
     pub(super) texts: Vec<Text>,
     pub(super) length: usize,

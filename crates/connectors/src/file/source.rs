@@ -1,6 +1,9 @@
 //! Reads a file line by line, and goes on when it grows.
 
-use super::lines::{Encoding, Lines, cut};
+use super::{
+    cursor::{Cursor, Limits, State, is_folder},
+    lines::{Encoding, Lines, cut},
+};
 use bytes::Bytes;
 use client::ByteCount;
 use connect_api::{
@@ -11,13 +14,7 @@ use connect_api::{
     transactions::ExactlyOnceSupport,
 };
 use schema::data::{Data, Schema, Value};
-use std::{
-    fs::File,
-    io::{BufRead, ErrorKind},
-    os::unix::fs::{FileExt, MetadataExt},
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::{io::BufRead, sync::Arc, time::Duration};
 use tokio::{task::spawn_blocking, time::sleep};
 
 /// How often a file is looked at that has nothing new.
@@ -26,8 +23,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_EMPTY_READS: u32 = 5;
 /// How much is read at once. A longer line doubles it.
 const CHUNK: usize = 256 << 10;
-/// The maximum length of a line. No broker takes a larger record.
-const MAX_LINE_BYTES: usize = 128 << 20;
 
 /// Has one task, and checks positions that somebody sets by hand.
 pub(super) struct Connector(pub(super) Settings);
@@ -71,10 +66,6 @@ impl connector::Connector for Connector {
     }
 }
 
-fn is_folder(name: &str) -> String {
-    format!("{name} is a folder; name one of its files")
-}
-
 /// Where the lines come from.
 #[derive(Clone)]
 enum Input {
@@ -92,17 +83,6 @@ pub(super) struct Task {
     place: Cursor,
     /// Whether the lines are only shown.
     is_shown: bool,
-}
-
-/// A place in a file that may be open.
-#[derive(Clone, Default)]
-struct Cursor {
-    open: Option<(Arc<File>, Encoding)>,
-    position: u64,
-    /// Whether the log says that there is no such file.
-    is_missed: bool,
-    /// Whether the last look found nothing behind these lines.
-    is_at_end: bool,
 }
 
 impl Task {
@@ -128,10 +108,14 @@ impl Task {
         }
         let room = usize::try_from(room.0).unwrap_or(usize::MAX);
         for _ in 0..MAX_EMPTY_READS {
-            let (input, place, max_lines, delay) =
-                (self.input.clone(), self.place.clone(), self.max_lines, self.last_line_delay);
+            let (input, place) = (self.input.clone(), self.place.clone());
+            let limits = Limits {
+                bytes: room.clamp(4 << 10, CHUNK),
+                lines: self.max_lines,
+                last_line_delay: self.last_line_delay,
+            };
             let read = spawn_blocking(move || match input {
-                Input::File(name) => place.read(&name, room.clamp(4 << 10, CHUNK), max_lines, delay),
+                Input::File(name) => place.read(&name, limits),
                 Input::Standard => read_standard_input(),
             });
             let (place, lines) = read.await.map_err(|error| Error::new("cannot read").because(error))??;
@@ -150,8 +134,7 @@ impl Task {
         let record = |(place, text)| SourceRecord {
             record: Record::new(self.topic.clone(), Data::new(self.schema.clone(), Value::String(text))),
             partition: self.partition.clone(),
-            offset: (place == last && matches!(self.input, Input::File(_)))
-                .then(|| [("position".to_owned(), self.place.position.into())].into()),
+            offset: (place == last && matches!(self.input, Input::File(_))).then(|| self.place.to_offset()),
         };
         lines.texts.into_iter().enumerate().map(record).collect()
     }
@@ -159,8 +142,7 @@ impl Task {
 
 impl connector::SourceTask for Task {
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
-        let position = from.get(&self.partition).and_then(|offset| offset.get("position"));
-        self.place.position = position.and_then(|position| position.as_u64()).unwrap_or(0);
+        self.place = from.get(&self.partition).map(Cursor::from_offset).unwrap_or_default();
         Box::pin(async { Ok(()) })
     }
 
@@ -174,110 +156,19 @@ impl connector::SourceTask for Task {
     }
 
     fn is_at_end(&self) -> bool {
-        self.place.is_at_end || self.place.is_missed || matches!(self.input, Input::Standard)
+        matches!(self.place.state, State::End | State::NoFile) || matches!(self.input, Input::Standard)
     }
 
     fn waits_for(&self) -> Option<String> {
-        match &self.input {
-            Input::File(name) if self.place.is_missed => {
-                Some(format!("the file {name}, which does not exist"))
-            }
+        let Input::File(name) = &self.input else { return None };
+        match self.place.state {
+            State::NoFile => Some(format!("the file {name}, which does not exist")),
+            State::OpenLine if self.last_line_delay.is_none() => Some(format!(
+                "the end of the last line of {name}; `last.line.delay.ms` sends a line without one"
+            )),
             _ => None,
         }
     }
-}
-
-impl Cursor {
-    /// Reads the next lines. A file that does not exist yet has none.
-    fn read(
-        mut self,
-        name: &str,
-        chunk: usize,
-        max_lines: usize,
-        delay: Option<Duration>,
-    ) -> Result<(Self, Lines)> {
-        let failed = |error: std::io::Error| Error::retriable(format!("cannot read {name}")).because(error);
-        let nothing = || Lines { texts: Vec::new(), length: 0 };
-        let (file, encoding) = match self.open.take() {
-            Some(open) => open,
-            None => match File::open(name) {
-                Err(error) if error.kind() == ErrorKind::NotFound => {
-                    if !std::mem::replace(&mut self.is_missed, true) {
-                        tracing::warn!(
-                            file = name,
-                            "there is no such file; its lines are sent when it is there"
-                        );
-                    }
-                    return Ok((self, nothing()));
-                }
-                Err(error) => return Err(failed(error)),
-                Ok(file) if file.metadata().is_ok_and(|found| found.is_dir()) => {
-                    return Err(Error::new(is_folder(name)));
-                }
-                Ok(file) => {
-                    let (encoding, mark) = Encoding::detect(&read_at(&file, 0, 3).map_err(failed)?);
-                    self.position = self.position.max(mark as u64);
-                    self.is_missed = false;
-                    (Arc::new(file), encoding)
-                }
-            },
-        };
-        let found = file.metadata().map_err(failed)?;
-        if found.len() < self.position {
-            tracing::warn!(
-                file = name,
-                position = self.position,
-                "the file became shorter, so it is read from its beginning"
-            );
-            return Ok((Self::default(), nothing()));
-        }
-        let mut chunk = chunk;
-        loop {
-            let bytes = read_at(&file, self.position, chunk).map_err(failed)?;
-            let (length, is_all, is_empty) = (bytes.len(), bytes.len() < chunk, bytes.is_empty());
-            let is_quiet = || {
-                let changed = found.modified().ok().and_then(|at| SystemTime::now().duration_since(at).ok());
-                delay.is_some_and(|delay| changed.is_some_and(|quiet| quiet >= delay))
-            };
-            let lines = cut(bytes.into(), encoding, max_lines, is_all && !is_empty && is_quiet());
-            if lines.texts.is_empty() && !is_all {
-                chunk *= 2;
-                if chunk > MAX_LINE_BYTES {
-                    return Err(Error::new(format!(
-                        "{name} has a line of more than {MAX_LINE_BYTES} bytes at {}",
-                        self.position
-                    )));
-                }
-                continue;
-            }
-            self.position += lines.length as u64;
-            self.is_at_end = is_all && lines.length == length;
-            // A log that was rotated has another file under its name.
-            let is_current = !is_empty || std::fs::metadata(name).is_ok_and(|now| now.ino() == found.ino());
-            if is_current {
-                self.open = Some((file, encoding));
-            } else {
-                self.position = 0;
-            }
-            return Ok((self, lines));
-        }
-    }
-}
-
-/// Reads up to `length` bytes, fewer only at the end of the file.
-fn read_at(file: &File, position: u64, length: usize) -> std::io::Result<Vec<u8>> {
-    let mut bytes = vec![0; length];
-    let mut filled = 0;
-    while filled < length {
-        match file.read_at(&mut bytes[filled..], position + filled as u64) {
-            Ok(0) => break,
-            Ok(count) => filled += count,
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    bytes.truncate(filled);
-    Ok(bytes)
 }
 
 /// Reads a line of the standard input. It has no positions, so a new task begins with what comes next.
@@ -316,12 +207,14 @@ mod tests {
     async fn a_file_is_followed_and_continued() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("log");
-        let mut first = task(&path, &[("last.line.delay.ms", "-1")]);
+        let mut first = task(&path, &[]);
         assert!(first.poll(ByteCount(1000)).await.unwrap().is_empty(), "the file does not exist yet");
         assert!(first.waits_for().unwrap().ends_with("log, which does not exist"));
         fs::write(&path, "\u{feff}one\ntwo\nthr").unwrap();
         assert_eq!(lines(&mut first).await, (vec!["one".to_owned(), "two".to_owned()], 11));
         assert_eq!(first.waits_for(), None);
+        assert!(first.poll(ByteCount(1000)).await.unwrap().is_empty(), "a writer can pause within a line");
+        assert!(first.waits_for().unwrap().starts_with("the end of the last line"));
         fs::write(&path, "\u{feff}one\ntwo\nthree\n").unwrap();
         assert_eq!(lines(&mut first).await, (vec!["three".to_owned()], 17));
         let mut next = task(&path, &[]);

@@ -1,0 +1,321 @@
+//! A position in a file that is followed through its rotations.
+//!
+//! A position counts only in the file that it was taken in. So it has a fingerprint of bytes before it, which unlike the inode survives a copy
+//! or a new container. If the file under the name has another fingerprint, the old one is looked for beside it, and read to its end first.
+
+use super::lines::{Encoding, Lines, cut};
+use connect_api::{Error, Result, record::SourceOffset};
+use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind},
+    os::unix::fs::{FileExt, MetadataExt},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+/// The maximum length of a line. No broker takes a larger record.
+const MAX_LINE_BYTES: usize = 128 << 20;
+/// The fingerprint covers so many bytes at the beginning of the file, and as many before the position.
+const FINGERPRINT_BYTES: u64 = 1024;
+
+#[derive(Clone, Default)]
+pub(super) struct Cursor {
+    open: Option<Arc<File>>,
+    position: u64,
+    /// `None` at the beginning, and for positions of Kafka's connector or of earlier releases.
+    fingerprint: Option<u64>,
+    pub(super) state: State,
+}
+
+/// What the last read found behind its lines.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum State {
+    #[default]
+    More,
+    End,
+    /// A line without an end.
+    OpenLine,
+    NoFile,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    /// How much is read at once. A longer line doubles it.
+    pub(super) bytes: usize,
+    pub(super) lines: usize,
+    /// `last.line.delay.ms`
+    pub(super) last_line_delay: Option<Duration>,
+}
+
+pub(super) fn is_folder(name: &str) -> String {
+    format!("{name} is a folder; name one of its files")
+}
+
+impl Cursor {
+    pub(super) fn from_offset(offset: &SourceOffset) -> Self {
+        let number = |key| offset.get(key)?.as_u64();
+        Self {
+            position: number("position").unwrap_or(0),
+            fingerprint: number("fingerprint"),
+            ..Self::default()
+        }
+    }
+
+    /// Kafka's connector reads `position`, and ignores the rest.
+    pub(super) fn to_offset(&self) -> SourceOffset {
+        let fingerprint = self.fingerprint.map(|fingerprint| ("fingerprint".to_owned(), fingerprint.into()));
+        [("position".to_owned(), self.position.into())].into_iter().chain(fingerprint).collect()
+    }
+
+    /// Reads the next lines. A file that does not exist yet has none.
+    pub(super) fn read(mut self, name: &str, limits: Limits) -> Result<(Self, Lines)> {
+        match self.next_lines(name, limits) {
+            Ok(lines) => Ok((self, lines)),
+            Err(error) if error.kind() == ErrorKind::IsADirectory => Err(Error::new(is_folder(name))),
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(Error::new(format!(
+                "{name} has a line of more than {MAX_LINE_BYTES} bytes at {}",
+                self.position
+            ))),
+            Err(error) => Err(Error::retriable(format!("cannot read {name}")).because(error)),
+        }
+    }
+
+    fn next_lines(&mut self, name: &str, limits: Limits) -> io::Result<Lines> {
+        let Some(file) = self.file(name)? else {
+            if std::mem::replace(&mut self.state, State::NoFile) != State::NoFile {
+                tracing::warn!(file = name, "there is no such file; its lines are sent when it is there");
+            }
+            return Ok(Lines::default());
+        };
+        let found = file.metadata()?;
+        // A writer goes on with a renamed file until it opens the new one. So this is asked before the old one is read.
+        let is_superseded =
+            fs::metadata(name).is_ok_and(|named| named.ino() != found.ino() && named.len() > 0);
+        let quiet = found.modified().ok().and_then(|at| at.elapsed().ok()).unwrap_or_default();
+        let is_finished = is_superseded || limits.last_line_delay.is_some_and(|delay| quiet >= delay);
+        let (encoding, mark) = Encoding::detect(&read_at(&file, 0, 3)?);
+        let (position, mut chunk) = (self.position.max(mark as u64), limits.bytes);
+        let (lines, is_all, length) = loop {
+            let bytes = read_at(&file, position, chunk)?;
+            let (is_all, length) = (bytes.len() < chunk, bytes.len());
+            let lines = cut(bytes.into(), encoding, limits.lines, is_all && is_finished);
+            if is_all || !lines.texts.is_empty() {
+                break (lines, is_all, length);
+            }
+            chunk *= 2;
+            if chunk > MAX_LINE_BYTES {
+                return Err(ErrorKind::FileTooLarge.into());
+            }
+        };
+        self.state = match (is_all && lines.length == length, lines.texts.is_empty()) {
+            (true, _) => State::End,
+            (false, true) => State::OpenLine,
+            (false, false) => State::More,
+        };
+        if !lines.texts.is_empty() {
+            self.position = position + lines.length as u64;
+            self.fingerprint = Some(fingerprint(&file, self.position)?);
+        } else if is_superseded {
+            // An editor saves a new file that begins as the old one did.
+            let is_continued = self.fingerprint.is_some() && self.fits(&File::open(name)?)?;
+            *self =
+                if is_continued { Self { open: None, state: State::More, ..*self } } else { Self::default() };
+        }
+        Ok(lines)
+    }
+
+    /// Returns the file that the position belongs to. If that is gone, reading begins anew with the one that has the name.
+    fn file(&mut self, name: &str) -> io::Result<Option<Arc<File>>> {
+        if let Some(file) = &self.open
+            && self.fits(file)?
+        {
+            return Ok(self.open.clone());
+        }
+        let named = match File::open(name) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            opened => Some(opened?),
+        };
+        let file = match named {
+            Some(file) if self.fits(&file)? => Some(file),
+            named => self.rotated(Path::new(name)).or_else(|| {
+                let file = named?;
+                let position = std::mem::take(self).position;
+                tracing::warn!(
+                    file = name,
+                    position,
+                    "the file was replaced or cut, so it is read from its beginning"
+                );
+                Some(file)
+            }),
+        };
+        self.open = file.map(Arc::new);
+        Ok(self.open.clone())
+    }
+
+    fn fits(&self, file: &File) -> io::Result<bool> {
+        Ok(match self.fingerprint {
+            _ if file.metadata()?.len() < self.position => false,
+            Some(known) => fingerprint(file, self.position)? == known,
+            None => true,
+        })
+    }
+
+    /// Looks for the file under a name such as `app.log.1` or `app-2026-12-23.log`.
+    fn rotated(&self, path: &Path) -> Option<File> {
+        self.fingerprint?;
+        let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+        let stem = path.file_stem()?.as_encoded_bytes();
+        let mut similar = fs::read_dir(folder).ok()?.flatten().filter(|entry| {
+            entry.file_name().as_encoded_bytes().starts_with(stem)
+                && entry.file_type().is_ok_and(|kind| kind.is_file())
+        });
+        similar.find_map(|entry| {
+            let file = File::open(entry.path()).ok().filter(|file| self.fits(file).unwrap_or(false))?;
+            tracing::warn!(file = %entry.path().display(), "the file was rotated; the rest of this one comes first, and then the one that has the name");
+            Some(file)
+        })
+    }
+}
+
+fn fingerprint(file: &File, position: u64) -> io::Result<u64> {
+    let length = position.min(FINGERPRINT_BYTES);
+    let part = |from| read_at(file, from, usize::try_from(length).unwrap_or(0));
+    Ok(checksum(Crc32IsoHdlc, &[part(0)?, part(position - length)?].concat()))
+}
+
+/// Reads up to `length` bytes, fewer only at the end of the file.
+fn read_at(file: &File, position: u64, length: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; length];
+    let mut filled = 0;
+    while filled < length {
+        match file.read_at(&mut bytes[filled..], position + filled as u64) {
+            Ok(0) => break,
+            Ok(count) => filled += count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    bytes.truncate(filled);
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+
+    struct Log {
+        folder: tempfile::TempDir,
+        cursor: Cursor,
+    }
+
+    impl Log {
+        /// Returns a log whose first lines were read.
+        fn new(text: &str) -> Self {
+            let mut log = Self { folder: tempfile::tempdir().unwrap(), cursor: Cursor::default() };
+            log.append("app.log", text);
+            assert_eq!(log.lines(), text.lines().collect::<Vec<_>>());
+            log
+        }
+
+        fn path(&self, name: &str) -> String {
+            self.folder.path().join(name).display().to_string()
+        }
+
+        fn append(&self, name: &str, bytes: impl AsRef<[u8]>) {
+            File::options()
+                .create(true)
+                .append(true)
+                .open(self.path(name))
+                .unwrap()
+                .write_all(bytes.as_ref())
+                .unwrap();
+        }
+
+        fn rotate(&self, name: &str) {
+            fs::rename(self.path("app.log"), self.path(name)).unwrap();
+        }
+
+        fn restart(&mut self) {
+            self.cursor = Cursor::from_offset(&self.cursor.to_offset());
+        }
+
+        fn lines(&mut self) -> Vec<String> {
+            let mut all = Vec::new();
+            for _ in 0..4 {
+                let limits = Limits { bytes: 100, lines: 100, last_line_delay: None };
+                let (cursor, lines) = self.cursor.clone().read(&self.path("app.log"), limits).unwrap();
+                self.cursor = cursor;
+                all.extend(lines.texts.iter().map(ToString::to_string));
+            }
+            all
+        }
+    }
+
+    #[test]
+    fn a_log_is_rotated_while_nobody_reads() {
+        for (name, expected) in [
+            ("app.log.1", &["late", "a new line"][..]),
+            ("app-2026.log", &["late", "a new line"]),
+            ("gone", &["a new line"]),
+        ] {
+            let mut log = Log::new("old\n");
+            log.restart();
+            log.append("app.log", "late");
+            log.rotate(name);
+            log.append("app.log", "a new line\n");
+            assert_eq!(log.lines(), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_writer_opens_the_new_file_late() {
+        let mut log = Log::new("a\n");
+        log.rotate("app.log.1");
+        log.append("app.log", "");
+        assert_eq!(log.lines(), [""; 0]);
+        log.append("app.log.1", "b\n");
+        assert_eq!(log.lines(), ["b"]);
+        log.restart();
+        log.append("app.log.1", "c\n");
+        log.append("app.log", "d\n");
+        assert_eq!(log.lines(), ["c", "d"]);
+    }
+
+    #[test]
+    fn a_log_is_copied_and_cut_and_grows_beyond_the_position() {
+        let mut log = Log::new("a\n");
+        log.append("app.log", "b\n");
+        fs::copy(log.path("app.log"), log.path("app.log.1")).unwrap();
+        fs::write(log.path("app.log"), "longer\n").unwrap();
+        assert_eq!(log.lines(), ["b", "longer"]);
+    }
+
+    #[test]
+    fn an_editor_saves_a_longer_file_under_the_name() {
+        let mut log = Log::new("a\n");
+        log.append("saved", "a\nb\n");
+        fs::rename(log.path("saved"), log.path("app.log")).unwrap();
+        assert_eq!(log.lines(), ["b"]);
+    }
+
+    #[test]
+    fn the_encoding_is_that_of_the_first_bytes_whenever_they_come() {
+        let mut log = Log::new("");
+        let mut all = Vec::new();
+        for byte in "\u{feff}één\r\ntwo\r\n".encode_utf16().flat_map(u16::to_le_bytes) {
+            log.append("app.log", [byte]);
+            all.extend(log.lines());
+        }
+        assert_eq!(all, ["één", "two"]);
+    }
+
+    #[test]
+    fn a_position_without_a_fingerprint_counts() {
+        let mut log = Log::new("a\nb\n");
+        log.cursor = Cursor::from_offset(&[("position".to_owned(), 2.into())].into());
+        assert_eq!(log.lines(), ["b"]);
+    }
+}
