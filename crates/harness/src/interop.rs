@@ -101,6 +101,15 @@ const SUITES: &[Suite] = &[
         run: databases::run,
     },
     Suite {
+        name: "database-setups",
+        about: "the same through PgBouncer, on servers with unusual settings, and on MySQL",
+        always: false,
+        needs: &[Need::Databases, Need::Mysql, Need::Openssl],
+        minutes: 12,
+        waits: true,
+        run: databases::run_setups,
+    },
+    Suite {
         name: "sql",
         about: "SQL as people type it, killed servers, and ksqlDB's clients",
         always: true,

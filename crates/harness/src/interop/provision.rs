@@ -27,6 +27,7 @@ const FLINK_CONNECTOR: &str = "4.0.1-2.0";
 const FRANZ_GO: &str = "v1.22.4";
 /// For machines without Go. Debian's is too old for [`FRANZ_GO`].
 const GO: &str = "go-nocgo=1.26";
+const MYSQL: &str = "mysql-server=9";
 const POWERSHELL: &str = "powershell=7";
 /// What drives a browser, and what checks a page's accessibility.
 const BROWSER_TOOLS: [&str; 2] = ["playwright-core@1.66.1", "axe-core@4.14.1"];
@@ -62,6 +63,8 @@ pub(crate) enum Need {
     SqlClients,
     Openssl,
     Databases,
+    /// MySQL itself, which Debian does not have.
+    Mysql,
     Browser,
     Shells,
     /// nginx and wrk, which make an access log.
@@ -95,11 +98,12 @@ impl Need {
                 ("/usr/include/rapidjson/rapidjson.h", "rapidjson-dev"),
             ],
             Self::PythonClient => &[("/usr/bin/pip3", "python3-pip")],
-            Self::SqlClients | Self::FranzGo => &[],
+            Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Databases => &[
                 ("/usr/lib/postgresql/15/bin/postgres", "postgresql-15"),
                 ("/usr/sbin/mariadbd", "mariadb-server"),
+                ("/usr/sbin/pgbouncer", "pgbouncer"),
             ],
             Self::Browser => &[("/usr/bin/chromium", "chromium"), ("/usr/bin/npm", "npm")],
             Self::Shells => &[("/usr/bin/zsh", "zsh"), ("/usr/bin/fish", "fish")],
@@ -138,6 +142,7 @@ impl Need {
             Self::PythonClient => python_client(tools),
             Self::SqlClients => sql_clients(tools),
             Self::Browser => browser_tools(tools),
+            Self::Mysql => conda(tools, "mysql", &[MYSQL]),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
             Self::Deployment => conda(tools, "deployment", DEPLOYMENT_TOOLS),
             Self::Kcat
@@ -192,6 +197,12 @@ impl Tools {
 
     pub(crate) fn librdkafka(&self) -> PathBuf {
         self.root.join("librdkafka")
+    }
+
+    /// The server of MySQL, or `None` where nothing could install it.
+    pub(crate) fn mysqld(&self) -> Option<PathBuf> {
+        let program = self.root.join("mysql/bin/mysqld");
+        program.exists().then_some(program)
     }
 
     /// PowerShell, or `None` where nothing could install it.
