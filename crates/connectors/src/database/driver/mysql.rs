@@ -15,7 +15,7 @@ use crate::database::{
     table::Table,
 };
 use mysql_async::{Conn, consts::ColumnFlags, prelude::Queryable};
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use types::{ZeroDay, cells, kinds, values, written_column};
 
@@ -30,6 +30,11 @@ struct Server {
     zero: ZeroDay,
     /// `max_allowed_packet`. The server ends a connection that sends more.
     max_packet_bytes: usize,
+    /// The columns that each table had when it was described last.
+    columns: HashMap<TableName, Vec<Column>>,
+    /// How often they have changed. MySQL keeps the types of a prepared statement's parameters through `ALTER TABLE`, and would still make
+    /// 7 of `007`. So this number is in a comment of each write, which is then prepared anew.
+    changes: u64,
 }
 
 impl Connection {
@@ -40,7 +45,14 @@ impl Connection {
             .query_first("SELECT @@max_allowed_packet")
             .await
             .map_err(|error| explain(&error, &place))?;
-        let server = Server { client, place, zero, max_packet_bytes: limit.unwrap_or(usize::MAX) };
+        let server = Server {
+            client,
+            place,
+            zero,
+            max_packet_bytes: limit.unwrap_or(usize::MAX),
+            columns: HashMap::new(),
+            changes: 0,
+        };
         Ok(Self { server: Arc::new(Mutex::new(server)) })
     }
 }
@@ -74,8 +86,11 @@ impl Server {
         let numbered = all.iter().find(|column| column.flags().contains(ColumnFlags::AUTO_INCREMENT_FLAG));
         let catalog = table.catalog.as_ref().map_or(Cell::Null, |name| Cell::Text(name.into()));
         let names = [catalog, Cell::Text(table.name.as_str().into())];
+        let columns: Vec<Column> = all.iter().map(written_column).collect();
+        let before = self.columns.insert(table.clone(), columns.clone());
+        self.changes += u64::from(before.is_some_and(|before| before != columns));
         Ok(Table {
-            columns: all.iter().map(written_column).collect(),
+            columns,
             unique: super::unique_keys(&self.rows(KEYS, &names).await?),
             generated: numbered.map(|column| column.name_str().into_owned()),
             cannot_roll_back: !self.rows(WITHOUT_TRANSACTIONS, &names).await?.is_empty(),
@@ -114,6 +129,7 @@ impl Server {
             }
         }
         for write in writes {
+            let sql = format!("{} /* {} */", write.sql, self.changes);
             for row in &write.parameters {
                 let (bytes, limit) = (size(row) + OVERHEAD * row.len(), self.max_packet_bytes);
                 if bytes > limit {
@@ -123,7 +139,7 @@ impl Server {
                     return Err(Error { class: ErrorClass::Data, message });
                 }
                 self.client
-                    .exec_drop(write.sql.as_str(), values(row))
+                    .exec_drop(sql.as_str(), values(row))
                     .await
                     .map_err(|error| explain(&error, &self.place))?;
             }
