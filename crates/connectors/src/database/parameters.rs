@@ -229,7 +229,7 @@ mod tests {
     fn every_obeyed_parameter_is_read_by_its_driver() {
         let postgres =
             [include_str!("driver/postgres.rs"), include_str!("driver/postgres/login.rs")].concat();
-        let mysql = [include_str!("driver/mysql/login.rs"), include_str!("driver/mysql/types.rs")].concat();
+        let mysql = [include_str!("driver/mysql/login.rs"), include_str!("driver/mysql/columns.rs")].concat();
         for (parameters, code) in
             [(POSTGRES, &*postgres), (MYSQL, &*mysql), (SQLITE, include_str!("driver/sqlite.rs"))]
         {

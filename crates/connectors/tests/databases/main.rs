@@ -5,6 +5,7 @@
 #![cfg(feature = "databases")]
 #![allow(clippy::unwrap_used, reason = "a panic says where a test failed")]
 
+mod columns;
 mod conformance;
 mod database;
 mod flow;
@@ -19,4 +20,3 @@ mod sessions;
 mod setup;
 mod sink;
 mod source;
-mod types;

@@ -2,9 +2,9 @@
 //!
 //! The session stays in the server's time zone, as with the JDBC drivers, so that defaults and triggers compute the same times as for
 //! other clients. `TIMESTAMP` and `DATETIME` columns both show what a clock shows.
+mod columns;
 mod login;
 mod tunnel;
-mod types;
 
 use super::{Database, Error, ErrorClass, Part, Row, RowStream, Statement, Step, Write, size};
 use crate::database::{
@@ -14,10 +14,10 @@ use crate::database::{
     names::{Quoting, TableName},
     table::Table,
 };
+use columns::{ZeroDay, cells, kinds, values, written_column};
 use mysql_async::{Conn, consts::ColumnFlags, prelude::Queryable};
 use std::{collections::HashMap, sync::Arc};
 use tokio::sync::{Mutex, mpsc, oneshot};
-use types::{ZeroDay, cells, kinds, values, written_column};
 
 pub(super) struct Connection {
     /// A task that reads rows holds it until it has them all.

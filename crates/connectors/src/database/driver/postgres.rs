@@ -1,9 +1,9 @@
 //! PostgreSQL. Values come in the binary form of their types, and go as text, which the server reads as each column needs it.
 //!
 //! The session keeps the server's settings, and nothing outlasts a transaction. So it works through a pooler in transaction mode.
+mod columns;
 mod login;
 mod session;
-mod types;
 
 use super::{Database, Error, ErrorClass, Part, Row, RowStream, Statement, Step, Write};
 use crate::database::{
@@ -13,6 +13,7 @@ use crate::database::{
     names::{Quoting, TableName},
     table::Table,
 };
+use columns::Types;
 use session::{Event, Field, RawRow, Session};
 use std::{
     collections::HashSet,
@@ -20,7 +21,6 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::{Mutex, mpsc};
-use types::Types;
 
 /// Longer names are cut off.
 const MAX_NAME_BYTES: usize = 63;
@@ -268,7 +268,7 @@ impl Database for Connection {
 fn cells(fields: &[Field], row: &RawRow) -> Result<Row, Error> {
     let cell = |(field, raw): (&Field, &Option<bytes::Bytes>)| {
         let Some(raw) = raw else { return Ok(Cell::Null) };
-        types::decode(field.type_id, raw).ok_or_else(|| Error {
+        columns::decode(field.type_id, raw).ok_or_else(|| Error {
             // The rest of the response is unread, so the connection cannot be used again.
             class: ErrorClass::Unavailable,
             message: format!("a value of the column `{}` does not have the form of its type", field.name),

@@ -100,8 +100,9 @@ impl<'a> Certificate<'a> {
             str::from_utf8(attribute.next()?.1).ok()
         });
         names.last().is_some_and(|name| match (name.strip_prefix("*."), host.split_once('.')) {
+            // No wildcard stands for a part of an IP address.
             (Some(domain), Some((_, own))) => {
-                host.parse::<std::net::IpAddr>().is_err() && domain.eq_ignore_ascii_case(own)
+                !host.ends_with(|last: char| last.is_ascii_digit()) && domain.eq_ignore_ascii_case(own)
             }
             _ => name.eq_ignore_ascii_case(host),
         })

@@ -79,7 +79,7 @@ async fn a_table_changes_while_the_sink_runs(which: Which) {
         Which::Postgres => database.run(&format!("ALTER TABLE things ALTER n TYPE {columns}")).await,
         Which::Mariadb => database.run(&format!("ALTER TABLE things MODIFY n {columns}")).await,
         Which::Sqlite => {
-            database.run(&format!("DROP TABLE things; CREATE TABLE things (id int, n {columns})")).await
+            database.run(&format!("DROP TABLE things; CREATE TABLE things (id int, n {columns})")).await;
         }
     };
     database.run("CREATE TABLE things (id int, n smallint)").await;
