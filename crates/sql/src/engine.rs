@@ -26,9 +26,10 @@ pub use command::{Command, CommandId, NewTopic, Progress, Status, TopicInfo, Top
 pub use error::StatementError;
 pub use insert::{Insertion, insertion, insertions, row_from_json};
 pub use pull::LookupKey;
+pub(crate) use pull::{KeyFilter, KeySpan, row_of_no_input};
 pub use response::{
-    ConnectorPlugin, ConnectorSummary, Outcome, PropertyValue, QueryDescription, QuerySummary, Response,
-    SourceDescription,
+    ConnectorPlugin, ConnectorSummary, Outcome, PartitionOffsets, PropertyValue, QueryDescription,
+    QueryOffsets, QuerySummary, Response, SourceDescription, Statistic,
 };
 pub use select::{Refusal, Scope, Selection};
 pub(crate) use settings::{
@@ -37,6 +38,7 @@ pub(crate) use settings::{
 };
 pub use settings::{SETTINGS, Setting, check_setting};
 pub use settings::{client_config, review_settings};
+pub(crate) use stored_settings::START_OFFSETS;
 pub(crate) use topics::with_clause_notices;
 
 // Earlier names.

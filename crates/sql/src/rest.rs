@@ -14,7 +14,7 @@ pub(crate) use entities::render;
 use crate::{
     engine::{Session, check_name},
     page,
-    server::{Failure, FailureKind, Server},
+    server::{Caller, Failure, FailureKind, PAGES_PATH, STATUS_PATH, Server},
 };
 use axum::{
     Json, Router,
@@ -56,7 +56,7 @@ impl IntoResponse for Failure {
 
 pub(crate) type RestResult<T> = Result<T, Failure>;
 
-/// Serves the interface until `stop` is ready.
+/// Serves the interface until `stop` is ready. Then the persistent queries commit, and leave their work to other servers.
 pub async fn serve(
     server: Server,
     listener: TcpListener,
@@ -69,7 +69,9 @@ pub async fn serve(
         // Push queries never end by themselves, so the connections would stay open.
         queries.close_all();
     };
-    web::serve(listener, options, router(server), refusal, stop).await
+    let served = web::serve(listener, options, router(server.clone()), refusal, stop).await;
+    server.stop_queries().await;
+    served
 }
 
 fn options(server: &Server) -> web::ServerOptions {
@@ -78,9 +80,12 @@ fn options(server: &Server) -> web::ServerOptions {
     options.max_body_bytes = MAX_BODY_BYTES;
     options.streaming_paths = vec!["/inserts-stream"];
     // Whoever has bound the listener reports an invalid address.
-    options
-        .allowed_hosts
-        .extend(web::Listener::parse(&setting("listeners")).ok().map(|(first, _)| first.host));
+    for name in ["listeners", "ksql.advertised.listener"] {
+        let listener = web::Listener::parse(&setting(name)).ok();
+        options
+            .allowed_hosts
+            .extend(listener.into_iter().flat_map(|(first, _)| [first.advertised_host(), first.host]));
+    }
     let origins = setting("access.control.allow.origin");
     options.allowed_origins =
         origins.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect();
@@ -100,6 +105,8 @@ fn router(server: Server) -> Router {
         .route("/", get(page::home))
         .route("/info", get(info))
         .route("/healthcheck", get(health))
+        .route("/clusterStatus", get(cluster_status))
+        .route("/metrics", get(metrics))
         .route("/ksql", post(ksql))
         .route("/ksql/terminate", post(terminate))
         .route("/query", post(query))
@@ -114,6 +121,8 @@ fn router(server: Server) -> Router {
         .route("/v1/metadata/id", get(metadata_id))
         .route("/chc/live", get(|| async { StatusCode::OK }))
         .route("/chc/ready", get(ready))
+        .route(STATUS_PATH, get(own_status))
+        .route(&format!("{PAGES_PATH}/{{application}}"), post(store_page))
         .merge(page::routes())
         .fallback(|| async { Failure::new(FailureKind::NotFound, "HTTP 404 Not Found") })
         .with_state(server)
@@ -125,6 +134,11 @@ pub(crate) fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &Bytes) -> R
     serde_json::from_slice(bytes).map_err(|error| {
         Failure::new(FailureKind::BadRequest, format!("Invalid JSON in the request: {error}"))
     })
+}
+
+fn caller(headers: &HeaderMap) -> Caller {
+    let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    Caller { authorization: authorization.map(str::to_owned) }
 }
 
 fn check_type(headers: &HeaderMap) -> RestResult<()> {
@@ -191,7 +205,7 @@ async fn terminate(
 
 async fn query(State(server): State<Server>, headers: HeaderMap, bytes: Bytes) -> RestResult<Response> {
     let request: Statements = body(&headers, &bytes)?;
-    let rows = server.select(&request.ksql, &request.session()).await?;
+    let rows = server.select_as(&request.ksql, &request.session(), &caller(&headers)).await?;
     let (form, kind) = if rows.schema.is_some() {
         (Form::Objects, KSQL_JSON)
     } else {
@@ -207,7 +221,7 @@ async fn query_stream(
     bytes: Bytes,
 ) -> RestResult<Response> {
     let request: Statements = body(&headers, &bytes)?;
-    let rows = server.select(&request.ksql, &request.session()).await?;
+    let rows = server.select_as(&request.ksql, &request.session(), &caller(&headers)).await?;
     let (form, kind) = match &rows.schema {
         None => (Form::Text, "text/plain; charset=utf-8"),
         Some(_) if accepts_json(&headers) => (Form::Array, JSON),
@@ -337,6 +351,22 @@ async fn health(State(server): State<Server>) -> Response {
     let (is_healthy, response) = server.health().await;
     let status = if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, Json(response)).into_response()
+}
+
+async fn cluster_status(State(server): State<Server>, headers: HeaderMap) -> Json<Value> {
+    Json(server.cluster_status(&caller(&headers)).await)
+}
+
+async fn own_status(State(server): State<Server>) -> Json<Value> {
+    Json(server.own_status())
+}
+
+async fn store_page(State(server): State<Server>, Path(application): Path<String>, bytes: Bytes) -> Response {
+    server.serve_page(&application, &bytes).await
+}
+
+async fn metrics(State(server): State<Server>) -> Response {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], server.metrics()).into_response()
 }
 
 async fn ready(State(server): State<Server>) -> StatusCode {

@@ -5,19 +5,24 @@
 //! the step's context in the plan.
 mod aggregate;
 mod edges;
+mod failures;
 mod internal;
 mod join;
 mod layout;
 mod placement;
 mod rows;
 mod states;
+mod stored;
 mod survey;
 mod tables;
 mod union;
 
+pub(crate) use edges::RowCallback;
+pub(crate) use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
 pub(crate) use internal::{ForeignState, SchemaId};
 pub(crate) use layout::{Inventory, Layout, Naming, StateTopic};
 pub(crate) use placement::{MisplacedKey, PartitionCheck};
+pub(crate) use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};
 
 // Earlier names.
 pub use self::ResultRow as HandedRow;
@@ -30,7 +35,7 @@ use crate::{
     plan::{KeyPart, SinkStep, SourceStep, Step, TransientPlan},
     text::{Error, Expression, Field},
 };
-use edges::{Key, KeySerde, Read, Reader, RowSink, Write, Writer};
+use edges::{EdgeKeys, Key, KeySerde, Read, Reader, RowSink, Write, Writer};
 use layout::StatePlan;
 use rows::{Explode, Filter, Row, Select};
 use schema::{data::Value, registry::Registry};
@@ -70,7 +75,7 @@ impl Host {
             let scratch = scratch.get_or_insert_with(|| Scratch::new(now, now.unsigned_abs()));
             scratch.now_ms = now;
             let result = run(scratch);
-            scratch.log.drain(..).for_each(&self.log);
+            scratch.log.drain(..).filter(|_| !is_reading_state()).for_each(&self.log);
             result
         })
     }
@@ -96,16 +101,8 @@ pub(crate) fn laid_out(
     let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
         return Err(Error::new("a plan must end with a sink"));
     };
-    let mut topology_builder = TopologyBuilder {
-        builder: StreamsBuilder::new(),
-        functions,
-        host,
-        names: BTreeMap::new(),
-        topics: BTreeMap::new(),
-        only_final: false,
-        state: StatePlan::new(plan, layout),
-    };
-    topology_builder.sink(sink)?;
+    let mut topology_builder = TopologyBuilder::new(functions, host, StatePlan::new(plan, layout));
+    topology_builder.state.inventory.table = topology_builder.sink(sink)?;
     let topology = topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))?;
     Ok((topology, topology_builder.state.inventory))
 }
@@ -126,18 +123,20 @@ pub fn transient(
     host: Arc<Host>,
     take: impl Fn(ResultRow) + Send + Sync + 'static,
 ) -> Result<Topology> {
-    let mut topology_builder = TopologyBuilder {
-        builder: StreamsBuilder::new(),
-        functions,
-        host,
-        names: BTreeMap::new(),
-        topics: BTreeMap::new(),
-        only_final: false,
-        state: StatePlan::new(&plan.physical_plan, Layout::transient()),
-    };
+    keyed_transient(plan, functions, host, Arc::new(move |_, row| take(row)))
+}
+
+/// The same for a function that also gets the keys of the rows.
+pub(crate) fn keyed_transient(
+    plan: &TransientPlan,
+    functions: &Functions,
+    host: Arc<Host>,
+    take: RowCallback,
+) -> Result<Topology> {
+    let mut topology_builder =
+        TopologyBuilder::new(functions, host, StatePlan::new(&plan.physical_plan, Layout::transient()));
     let relation = topology_builder.build(&plan.physical_plan)?;
     let key_parts: Arc<[Option<KeyPart>]> = plan.key_parts.as_slice().into();
-    let take: edges::RowCallback = Arc::new(take);
     let is_table = plan.is_table;
     records(relation.flow).process(&[], move || RowSink {
         key_parts: Arc::clone(&key_parts),
@@ -174,7 +173,12 @@ struct TopologyBuilder<'a> {
     state: StatePlan,
 }
 
-impl TopologyBuilder<'_> {
+impl<'a> TopologyBuilder<'a> {
+    fn new(functions: &'a Functions, host: Arc<Host>, state: StatePlan) -> Self {
+        let (builder, names, topics) = (StreamsBuilder::new(), BTreeMap::new(), BTreeMap::new());
+        Self { builder, functions, host, names, topics, only_final: false, state }
+    }
+
     /// A name for a store, an internal topic or an operator of a step.
     fn name(&mut self, step: &Step, part: &str) -> String {
         self.unique(&format!("{}-{part}", step.properties().query_context))
@@ -257,11 +261,13 @@ impl TopologyBuilder<'_> {
         let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(&step.topic_name, false))?);
         let timestamps = Arc::clone(&reader);
-        let consumed = Consumed::with(KeySerde::new(codec, &key, step.window_info), Raw)
-            .timestamps(move |record, _| timestamps.time(record));
+        // A record without a time fails in the next step, which says why. It must not move the stream time.
+        let consumed = Consumed::with(EdgeKeys(KeySerde::new(codec, &key, step.window_info)), Raw)
+            .timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
+        let count = self.state.layout.counts.read.of(&step.topic_name);
         let stream = self.topics.entry(step.topic_name.clone()).or_insert_with(|| {
             let stream = self.builder.stream(&step.topic_name, consumed);
-            stream.process_values(&[], move || Read(Arc::clone(&reader)))
+            stream.process_values(&[], move || Read(Arc::clone(&reader), Arc::clone(&count)))
         });
         Ok(Relation {
             flow: Flow::Stream(stream.clone()),
@@ -284,18 +290,23 @@ impl TopologyBuilder<'_> {
         Ok(Relation { flow, ..relation })
     }
 
-    fn sink(&mut self, sink: &SinkStep) -> Result<()> {
+    fn sink(&mut self, sink: &SinkStep) -> Result<Option<StoredTable>> {
         let relation = self.build(&sink.source)?;
         let topic = self.host.topic(&sink.topic_name, true);
         let formats = &sink.formats;
         let codec =
             Codec::for_topic(&formats.key_format, &formats.key_features, relation.key.clone(), topic)?;
-        let keys = KeySerde::new(codec, &relation.key, relation.window);
+        let keys = || KeySerde::new(codec.clone(), &relation.key, relation.window);
         let topic = self.host.topic(&sink.topic_name, false);
         let writer = Arc::new(Writer::new(sink, &relation.key, &relation.columns, topic)?);
-        let written = records(relation.flow).process(&[], move || Write(Arc::clone(&writer)));
+        let reader = if let Flow::Table(table) = &relation.flow { table.reader() } else { None };
+        let table =
+            reader.and_then(|reader| StoredTable::new(&sink.source, reader, keys(), Arc::clone(&writer)));
+        let (keys, counts) = (EdgeKeys(keys()), Arc::clone(&self.state.layout.counts.written));
+        let written =
+            records(relation.flow).process(&[], move || Write(Arc::clone(&writer), Arc::clone(&counts)));
         written.to(&sink.topic_name, Produced::with(keys, Raw));
-        Ok(())
+        Ok(table)
     }
 }
 

@@ -121,6 +121,7 @@ impl Engine {
             execution_plan: execution_plan(&step),
             properties: to_json_map(&session.properties),
             state: None,
+            notices: Vec::new(),
             error: None,
         })))
     }
@@ -167,6 +168,7 @@ impl Engine {
             execution_plan: execution_plan(&query.plan.physical_plan),
             properties: query.properties.clone(),
             state: Some(query.state),
+            notices: Vec::new(),
             error: query.error.clone(),
         }
     }
@@ -188,6 +190,9 @@ impl Engine {
             writers: writers.map(|query| self.summarize(query)).collect(),
             extended,
             topic: topics.get(&source.topic).copied().filter(|_| extended),
+            statistics: Vec::new(),
+            errors: Vec::new(),
+            offsets: Vec::new(),
         }
     }
 

@@ -1,12 +1,18 @@
 //! The rules for pull queries.
+mod keys;
+
+pub(crate) use keys::{KeyFilter, KeySpan};
+
 use super::{Engine, Result, Session, insert::fitted};
 use crate::{
-    catalogue::{Format, Source, WindowKind},
+    catalogue::{Format, Schema, Source, WindowKind},
     eval::{Scope, Scratch, compile},
     format::Codec,
     functions::Functions,
     text::{Comparison, Error, Expression, Field, Query, SelectItem, SourceKind, SqlType, quoted},
+    topology::ResultRow,
 };
+use schema::data::Value;
 
 const PULL_QUERY_HINT: &str =
     "See https://cnfl.io/queries for more info.\nAdd EMIT CHANGES if you intended to issue a push query.";
@@ -36,19 +42,11 @@ pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result
     }
     // The planner tells that a source is unknown.
     let Some(source) = engine.catalogue().source(&query.from.name) else { return Ok(()) };
-    let name = &source.name;
     if source.kind == SourceKind::Stream && !is_enabled("ksql.query.pull.stream.enabled") {
         return Err(Error::new(
             "Pull queries on streams are disabled. To create a push query on the stream, add EMIT CHANGES to the end. To \
              enable pull queries on streams, set the ksql.query.pull.stream.enabled config to 'true'.",
         ));
-    }
-    if source.kind == SourceKind::Table && !source.derived && !source.read_only {
-        return Err(Error::new(format!(
-            "The {} table isn't queryable. To derive a queryable table, you can do 'CREATE TABLE QUERYABLE_{name} AS SELECT * \
-             FROM {name}'. {PULL_QUERY_HINT}",
-            quoted(name)
-        )));
     }
     let selected = query.select.iter().filter_map(|item| match item {
         SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. } => Some(value),
@@ -66,6 +64,45 @@ pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result
         return Ok(());
     }
     check_keys(query.filter.as_ref(), source, is_enabled("ksql.query.pull.range.scan.enabled"))
+}
+
+impl Engine {
+    /// Returns how many records a standby may lack to respond while the active task is away.
+    pub(crate) fn max_standby_lag(&self, session: &Session) -> u64 {
+        if !self.is_enabled(session, "ksql.query.pull.enable.standby.reads") {
+            return 0;
+        }
+        self.number(session, "ksql.query.pull.max.allowed.offset.lag").unwrap_or(u64::MAX)
+    }
+}
+
+/// Returns the row of a query with aggregates and without GROUP BY if it finds no rows: counts are 0, and other aggregates NULL.
+pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Option<ResultRow> {
+    let functions = Functions::built_in();
+    let aggregate = |part: &Expression| match part {
+        Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()) => {
+            let is_count = call.name.to_ascii_uppercase().starts_with("COUNT");
+            Some(if is_count { Expression::Bigint(0) } else { Expression::Null })
+        }
+        _ => None,
+    };
+    let selected = query.select.iter().filter_map(|item| match item {
+        SelectItem::Expression { value, .. } => Some(value),
+        _ => None,
+    });
+    if query.group_by.is_some() || !selected.clone().any(|value| value.any(&|part| aggregate(part).is_some()))
+    {
+        return None;
+    }
+    let compute = |value: &Expression, kind: &SqlType| {
+        let program =
+            compile(&value.rewrite(&mut |part| aggregate(part)), &Scope::new(&[], functions)).ok()?;
+        let value = program.run(&[], &mut Scratch::new(now_ms, now_ms.unsigned_abs())).ok()?;
+        fitted(value, program.kind.as_ref()?, kind).ok()?
+    };
+    let columns =
+        selected.zip(&schema.0).map(|(value, column)| compute(value, &column.kind).unwrap_or(Value::Null));
+    Some(ResultRow { columns: columns.collect(), is_tombstone: false })
 }
 
 /// A row of a table stands for many records, so it has no partition and offset.

@@ -121,6 +121,52 @@ pub struct SourceDescription {
     pub extended: bool,
     /// Its topic, if the description is extended and the topic exists.
     pub topic: Option<TopicInfo>,
+    /// How many of its rows the queries on this server have read and written. Only an extended description has them.
+    pub statistics: Vec<Statistic>,
+    /// How many have failed.
+    pub errors: Vec<Statistic>,
+    /// How far each query is that writes it.
+    pub offsets: Vec<QueryOffsets>,
+}
+
+/// A count since the start of a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Statistic {
+    /// What is counted, by ksqlDB's name where it has one.
+    pub name: &'static str,
+    /// The count.
+    pub value: u64,
+    /// When it last grew, in milliseconds since 1970; 0 if it never did.
+    pub last_ms: i64,
+    /// The server that has counted.
+    pub host: String,
+}
+
+/// How far a persistent query has read its inputs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueryOffsets {
+    /// The id of its group.
+    pub group: String,
+    /// Ordered by topic and partition.
+    pub partitions: Vec<PartitionOffsets>,
+}
+
+/// How far a persistent query has read one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionOffsets {
+    /// The name of the topic.
+    pub topic: String,
+    /// The number of the partition.
+    pub partition: i32,
+    /// The log start offset.
+    pub start: i64,
+    /// The last stable offset.
+    pub end: i64,
+    /// The committed offset, if there is one.
+    pub committed: Option<i64>,
 }
 
 /// A persistent query, or a command that has failed.
@@ -165,6 +211,8 @@ pub struct QueryDescription {
     pub properties: Map<String, Value>,
     /// Whether it runs on this server; `None` for a statement that is only explained.
     pub state: Option<QueryState>,
+    /// What the operator should know about its state, such as that it was rebuilt.
+    pub notices: Vec<String>,
     /// Why it has failed.
     pub error: Option<String>,
 }

@@ -1,7 +1,7 @@
 //! Plans push queries and pull queries.
 use super::{Engine, LookupKey, Session, pull, starts_at_latest};
 use crate::{
-    catalogue::Schema,
+    catalogue::{Schema, Source},
     plan::{Reads, TransientPlan},
     text::{ColumnRole, Emit, Error, Query, SourceKind},
 };
@@ -60,7 +60,12 @@ impl Engine {
                 && query.group_by.is_none()
                 && query.partition_by.is_none()
                 && query.emit == Some(Emit::Changes);
-            let is_derived = self.catalogue.source(&query.from.name).is_some_and(|source| source.derived);
+            // A table is read from its beginning, unless a setting asks for its changes only.
+            let starts_now = |source: &Source| {
+                source.kind == SourceKind::Stream || starts_at_latest(&settings.0).is_some()
+            };
+            let is_derived =
+                self.catalogue.source(&query.from.name).is_some_and(|it| it.derived && starts_now(it));
             return Ok(Selection {
                 schema: plan.schema.clone(),
                 plan,

@@ -50,6 +50,7 @@ enum Type {
     Format,
     OffsetReset,
     Url,
+    Listener,
 }
 
 const COUNT: Type = Type::Integer(0, i64::MAX as u64);
@@ -74,18 +75,33 @@ settings! {
     File "access.control.allow.origin": Type::Text, "",
         "Comma-separated origins whose pages may send requests; `*` allows every site.";
     Session "auto.offset.reset": Type::OffsetReset, "latest",
-        "Where a new query starts: `earliest` or `latest`. If it is not set, persistent queries start at `earliest`.";
+        "Where a new query starts: `earliest` or `latest`. If it is not set, persistent queries and tables start at `earliest`.";
     File "bootstrap.servers": Type::Text, "localhost:9092", "Comma-separated addresses of Kafka brokers.";
+    File "ksql.advertised.listener": Type::Listener, "",
+        "URL at which the other servers reach this one; `listeners` if empty.";
     Session "ksql.assert.schema.default.timeout.ms": COUNT, "1000", "Timeout of an ASSERT SCHEMA that names none.";
     Session "ksql.assert.topic.default.timeout.ms": COUNT, "1000", "Timeout of an ASSERT TOPIC that names none.";
     AlterSystem "ksql.connect.url": Type::Url, "http://localhost:8083",
         "URL of the Connect worker that runs the connectors of statements.";
+    Session "ksql.fail.on.production.error": Type::Boolean, "true",
+        "Whether a query stops when it cannot write a result. With `false`, it logs the result and goes on.";
     File "ksql.insert.into.values.enabled": Type::Boolean, "true",
         "Whether INSERT INTO ... VALUES and `/inserts-stream` are allowed.";
     Session "ksql.internal.topic.min.insync.replicas": REPLICAS, "",
         "`min.insync.replicas` of a new command topic, and of new changelog and repartition topics.";
     Session "ksql.internal.topic.replicas": REPLICAS, "",
         "Replication factor of a new command topic, and of new changelog and repartition topics.";
+    File "ksql.logging.processing.rows.include": Type::Boolean, "false",
+        "Whether the processing log has the bytes of the records that have failed.";
+    File "ksql.logging.processing.stream.auto.create": Type::Boolean, "",
+        "Whether a new service creates the stream of the processing log. If it is not set, the first statement that reads the stream does.";
+    File "ksql.logging.processing.stream.name": Type::Text, "KSQL_PROCESSING_LOG", "Name of that stream.";
+    File "ksql.logging.processing.topic.auto.create": Type::Boolean, "",
+        "Whether the topic of the processing log is created at the start. If it is not set, the first entry creates it.";
+    File "ksql.logging.processing.topic.name": Type::Text, "",
+        "Name of that topic; `ksql.service.id` and `ksql_processing_log` if empty.";
+    File "ksql.logging.processing.topic.partitions": Type::Integer(1, i32::MAX as u64), "1", "Partitions of that topic.";
+    File "ksql.logging.processing.topic.replication.factor": REPLICAS, "", "Replication factor of that topic.";
     File "ksql.max.push.queries": COUNT, "100", "Maximum number of concurrent push queries.";
     Session "ksql.output.topic.name.prefix": Type::Text, "", "Prefix of the topics that CREATE ... AS SELECT names itself.";
     Session "ksql.persistence.default.format.key": Type::Format, "KAFKA", "Key format of a statement that names none.";
@@ -97,8 +113,13 @@ settings! {
     File "ksql.pull.queries.enable": Type::Boolean, "true", "Whether pull queries are allowed.";
     File "ksql.queries.file": Type::Text, "", "File of statements that the server runs in headless mode.";
     File "ksql.query.persistent.active.limit": COUNT, "", "Maximum number of persistent queries.";
+    Session "ksql.query.pull.enable.standby.reads": Type::Boolean, "false",
+        "Whether a standby that is behind may answer a pull query while the active task is away.";
+    Session "ksql.query.pull.forwarding.timeout.ms": COUNT, "20000",
+        "How long a pull query waits for state that no server can read.";
     Session "ksql.query.pull.limit.clause.enabled": Type::Boolean, "true", "Whether pull queries may have LIMIT.";
-    File "ksql.query.pull.max.concurrent.requests": COUNT, "100", "Maximum number of concurrent pull queries.";
+    Session "ksql.query.pull.max.allowed.offset.lag": COUNT, "", "Maximum number of records that such a standby lacks.";
+    File "ksql.query.pull.max.concurrent.requests": COUNT, "", "Maximum number of concurrent pull queries.";
     Session "ksql.query.pull.range.scan.enabled": Type::Boolean, "true",
         "Whether pull queries may select a range of keys when table scans are off.";
     Session "ksql.query.pull.stream.enabled": Type::Boolean, "true", "Whether pull queries may read streams.";
@@ -107,6 +128,10 @@ settings! {
     Session "ksql.variable.substitution.enable": Type::Boolean, "true", "Whether `${name}` is replaced by a variable.";
     File "listeners": Type::Text, "http://localhost:8088",
         "Address of the REST API; `http://:8088` listens on every interface.";
+    File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
+        "Memory budget of the state of all queries together.";
+    File "state.dir": Type::Text, "",
+        "Directory of the state, also as `ksql.streams.state.dir`. If empty, `$STATE_DIRECTORY` or a temporary directory.";
 }
 
 /// Maximum number of settings of a session. Each request has them all reviewed.
@@ -325,6 +350,9 @@ impl Type {
             }
             Self::Format => (Format::named(value).is_ok(), "a format such as JSON or AVRO".to_owned()),
             Self::OffsetReset => (is_one_of(["earliest", "latest"]), "earliest or latest".to_owned()),
+            Self::Listener => {
+                (web::Listener::parse(value).is_ok(), "a URL such as `http://sql-1:8088`".to_owned())
+            }
             // SHOW PROPERTIES and the command topic would show a password.
             Self::Url => (
                 web::Url::parse_with_default_port(value, 8083).is_ok_and(|url| url.credentials().is_none()),

@@ -14,6 +14,9 @@ use std::collections::BTreeMap;
 /// An entry among the server's settings in a command whose settings were reviewed.
 pub(super) const REVIEWED: &str = "mainstem.settings.reviewed";
 
+/// An entry among them with the offsets at which the query starts.
+pub(crate) const START_OFFSETS: &str = "mainstem.start.offsets";
+
 /// The settings that persistent queries obeyed before settings were reviewed.
 const ALWAYS_OBEYED: [&str; 6] = [
     "commit.interval.ms",
@@ -52,6 +55,9 @@ pub(super) fn query_overrides(id: &str, command: &Command) -> BTreeMap<String, S
             let reason = "the query was created by a version that ignored it; create the query again";
             tracing::warn!("query {id}: {}", Notice::new(&key, reason));
         }
+    }
+    if let Some(Value::String(offsets)) = command.original_properties.get(START_OFFSETS) {
+        overrides.insert(START_OFFSETS.to_owned(), offsets.clone());
     }
     let reset = if is_latest == Some(true) { "latest" } else { "earliest" };
     overrides.insert("auto.offset.reset".to_owned(), reset.to_owned());

@@ -295,7 +295,6 @@ fn pull_queries_ask_for_what_is_there() {
 #[test]
 fn pull_queries_that_cannot_be_answered_are_refused() {
     let refused = |query: &str, reason| selects(query, false, Err(reason));
-    refused("SELECT * FROM users;", "The `USERS` table isn't queryable.");
     refused("SELECT * FROM n JOIN w ON n.city = w.city;", "Pull queries don't support JOIN clauses.");
     refused("SELECT ROWOFFSET FROM orders;", "in SELECT clauses: `ROWOFFSET`");
     refused("SELECT * FROM n;", "Missing WHERE clause.");

@@ -2,8 +2,9 @@
 use crate::{
     catalogue::{Schema, Source, WindowInfo},
     engine::{
-        CommandId, ConnectorPlugin, ConnectorSummary, Engine, Outcome, PropertyValue, QueryDescription,
-        QueryState, QuerySummary, Reply, Response, Session, SourceDescription, Status, TopicInfo, Topics,
+        CommandId, ConnectorPlugin, ConnectorSummary, Engine, Outcome, PartitionOffsets, PropertyValue,
+        QueryDescription, QueryOffsets, QueryState, QuerySummary, Reply, Response, Session,
+        SourceDescription, Statistic, Status, TopicInfo, Topics,
     },
     functions::{Form, Function, Parameter},
     server::{Failure, Server, StatementResponse},
@@ -159,7 +160,17 @@ fn source(source: &Source) -> Value {
 }
 
 fn source_description(description: &SourceDescription) -> Value {
-    let SourceDescription { source, statement, readers, writers, extended, topic } = description;
+    let SourceDescription {
+        source,
+        statement,
+        readers,
+        writers,
+        extended,
+        topic,
+        statistics,
+        errors,
+        offsets,
+    } = description;
     json!({
         "name": source.name,
         "windowType": window_type(source.window),
@@ -168,8 +179,8 @@ fn source_description(description: &SourceDescription) -> Value {
         "fields": fields(&source.schema),
         "type": source.kind.to_string(),
         "timestamp": source.timestamp.as_ref().map_or("", |timestamp| timestamp.column.as_str()),
-        "statistics": "",
-        "errorStats": "",
+        "statistics": statistics_text(statistics, "last-message"),
+        "errorStats": statistics_text(errors, "last-failed"),
         "extended": extended,
         "keyFormat": source.formats.key_format.format.to_string(),
         "valueFormat": source.formats.value_format.format.to_string(),
@@ -177,11 +188,34 @@ fn source_description(description: &SourceDescription) -> Value {
         "partitions": topic.map_or(0, |topic| topic.partitions),
         "replication": topic.map_or(0, |topic| topic.replicas),
         "statement": statement,
-        "queryOffsetSummaries": [],
+        "queryOffsetSummaries": array(offsets, query_offsets),
         "sourceConstraints": [],
-        "clusterStatistics": [],
-        "clusterErrorStats": [],
+        "clusterStatistics": array(statistics, statistic),
+        "clusterErrorStats": array(errors, statistic),
     })
+}
+
+fn statistics_text(statistics: &[Statistic], last: &str) -> String {
+    let counts = statistics.iter().map(|it| format!("{}: {}", it.name, it.value));
+    let time = statistics.iter().map(|it| it.last_ms).max().filter(|time| *time > 0);
+    let time = time.and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
+    counts.chain(time.map(|time| format!("{last}: {time}"))).collect::<Vec<_>>().join("  ")
+}
+
+fn statistic(it: &Statistic) -> Value {
+    json!({ "name": it.name, "value": it.value, "timestamp": it.last_ms, "host": it.host })
+}
+
+fn query_offsets(query: &QueryOffsets) -> Value {
+    let partition = |it: &PartitionOffsets| {
+        json!({
+            "partition": it.partition, "logStartOffset": it.start, "logEndOffset": it.end,
+            "consumerOffset": it.committed.unwrap_or(0),
+        })
+    };
+    let topics = query.partitions.chunk_by(|one, next| one.topic == next.topic);
+    let topics = array(topics, |all| json!({ "kafkaTopic": all[0].topic, "offsets": array(all, partition) }));
+    json!({ "groupId": query.group, "topicSummaries": topics })
 }
 
 fn query(query: &QuerySummary) -> Value {
@@ -218,6 +252,7 @@ fn query_description(query: &QueryDescription) -> Value {
         "queryType": if query.sink.is_some() { "PERSISTENT" } else { "PUSH" },
         "queryErrors": errors,
         "tasksMetadata": [],
+        "notices": query.notices,
         "state": query.state.map(QueryState::name),
     })
 }

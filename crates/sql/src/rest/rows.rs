@@ -7,6 +7,7 @@ use crate::{
 };
 use axum::body::{Body, Bytes};
 use std::convert::Infallible;
+use tokio::sync::mpsc::error::TryRecvError;
 
 /// How an endpoint writes rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,42 +27,70 @@ pub(super) enum Form {
 /// Rows that are put into one piece if they are there already.
 const MAX_CHUNK_BYTES: usize = 64 << 10;
 
-enum Stage {
-    Begin,
-    Rows,
-    End,
+/// What stands between two elements of `/query`.
+const SEPARATOR: &str = ",\n";
+
+struct Writer {
+    rows: Rows,
+    form: Form,
+    has_begun: bool,
+    /// Whether the text so far ends with a separator.
+    is_separated: bool,
+    /// Whether the query has said why it ends.
+    has_last_word: bool,
 }
 
 /// The body ends with the query, and the query with the body.
 pub(super) fn body(rows: Rows, form: Form) -> Body {
-    let pieces = futures_util::stream::unfold((rows, Stage::Begin), move |(mut rows, stage)| async move {
+    let writer = Writer { rows, form, has_begun: false, is_separated: false, has_last_word: false };
+    Body::from_stream(futures_util::stream::unfold(Some(writer), async |writer| {
+        let mut writer = writer?;
+        let (text, has_ended) = writer.piece().await;
+        Some((Ok::<_, Infallible>(Bytes::from(text)), (!has_ended).then_some(writer)))
+    }))
+}
+
+impl Writer {
+    /// Returns all that is there, or waits for the next item. Also returns whether that is the end.
+    async fn piece(&mut self) -> (String, bool) {
         let mut text = String::new();
-        let stage = match stage {
-            Stage::Begin => {
-                begin(&mut text, &rows, form);
-                Stage::Rows
+        if !std::mem::replace(&mut self.has_begun, true) {
+            begin(&mut text, &self.rows, self.form);
+        } else if let Some(item) = self.rows.items.recv().await {
+            self.add(&mut text, &item);
+        } else {
+            return (self.end(text), true);
+        }
+        while self.form != Form::Frames && text.len() < MAX_CHUNK_BYTES {
+            match self.rows.items.try_recv() {
+                Ok(item) => self.add(&mut text, &item),
+                Err(TryRecvError::Disconnected) => return (self.end(text), true),
+                Err(TryRecvError::Empty) => break,
             }
-            Stage::Rows => match rows.items.recv().await {
-                Some(item) => {
-                    add(&mut text, &item, rows.schema.as_ref(), form);
-                    while form != Form::Frames
-                        && text.len() < MAX_CHUNK_BYTES
-                        && let Ok(item) = rows.items.try_recv()
-                    {
-                        add(&mut text, &item, rows.schema.as_ref(), form);
-                    }
-                    Stage::Rows
-                }
-                None => {
-                    text.push_str(if matches!(form, Form::Objects | Form::Array) { "]\n" } else { "" });
-                    Stage::End
-                }
-            },
-            Stage::End => return None,
-        };
-        Some((Ok::<_, Infallible>(Bytes::from(text)), (rows, stage)))
-    });
-    Body::from_stream(pieces)
+        }
+        // The next row of a push query may be long in coming, and clients read lines.
+        if self.form == Form::Objects && !self.rows.are_pulled() && !self.has_last_word {
+            text.push_str(SEPARATOR);
+            self.is_separated = true;
+        }
+        (text, false)
+    }
+
+    fn add(&mut self, text: &mut String, item: &Item) {
+        self.has_last_word = matches!(item, Item::Final(_) | Item::Failed(_));
+        if self.form == Form::Objects && !std::mem::take(&mut self.is_separated) {
+            text.push_str(SEPARATOR);
+        }
+        add(text, item, self.rows.schema.as_ref(), self.form);
+    }
+
+    fn end(&mut self, mut text: String) -> String {
+        if self.is_separated {
+            // The query was closed. JSON needs something behind the comma.
+            self.add(&mut text, &Item::Final("Query Completed"));
+        }
+        text + if matches!(self.form, Form::Objects | Form::Array) { "]\n" } else { "" }
+    }
 }
 
 fn begin(text: &mut String, rows: &Rows, form: Form) {
@@ -102,17 +131,17 @@ fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form) {
             text.push('\n');
         }
         (Item::Row(row), Form::Objects) => {
-            text.push_str(",\n{\"row\":{\"columns\":");
+            text.push_str("{\"row\":{\"columns\":");
             columns(text, row, schema);
             text.push_str(if row.is_tombstone { ",\"tombstone\":true}}" } else { "}}" });
         }
         (Item::Final(message), Form::Objects) => {
-            text.push_str(",\n{\"finalMessage\":");
+            text.push_str("{\"finalMessage\":");
             write_text(text, message);
             text.push('}');
         }
         (Item::Failed(reason), Form::Objects) => {
-            text.push_str(",\n{\"errorMessage\":");
+            text.push_str("{\"errorMessage\":");
             error(text, reason);
             text.push('}');
         }
@@ -135,7 +164,7 @@ fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form) {
 pub(super) fn object(item: &Item, schema: Option<&Schema>) -> String {
     let mut text = String::new();
     add(&mut text, item, schema, Form::Objects);
-    text.split_off(text.find('{').unwrap_or_default())
+    text
 }
 
 fn error(text: &mut String, reason: &str) {

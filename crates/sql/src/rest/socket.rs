@@ -1,14 +1,15 @@
 //! `/ws/query`: rows over a web socket, each in a message of its own. Before them comes a message with the columns.
-use super::{RestResult, Statements, entities::fields, rows};
+use super::{RestResult, Statements, caller, entities::fields, rows};
 use crate::{
     engine::Session,
-    server::{Failure, FailureKind, Item, Server},
+    server::{Caller, Failure, FailureKind, Item, Server},
 };
 use axum::{
     extract::{
         Query, State,
         ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code},
     },
+    http::HeaderMap,
     response::Response,
 };
 use serde::Deserialize;
@@ -27,6 +28,7 @@ pub(super) struct Parameters {
 pub(super) async fn query(
     State(server): State<Server>,
     Query(parameters): Query<Parameters>,
+    headers: HeaderMap,
     upgrade: WebSocketUpgrade,
 ) -> RestResult<Response> {
     let request: Statements = serde_json::from_str(&parameters.request).map_err(|error| {
@@ -36,10 +38,11 @@ pub(super) async fn query(
     server.review_session(&session)?;
     let upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);
     Ok(upgrade.on_upgrade(move |mut socket| async move {
-        let (code, reason) = match send(&server, &request.ksql, &session, &mut socket).await {
-            Ok(()) => (close_code::NORMAL, "done".to_owned()),
-            Err(failure) => (close_code::UNSUPPORTED, failure.message),
-        };
+        let (code, reason) =
+            match send(&server, &request.ksql, (&session, &caller(&headers)), &mut socket).await {
+                Ok(()) => (close_code::NORMAL, "done".to_owned()),
+                Err(failure) => (close_code::UNSUPPORTED, failure.message),
+            };
         let end = reason.floor_char_boundary(MAX_REASON_BYTES);
         // The client may have gone.
         let _ = socket.send(Message::Close(Some(CloseFrame { code, reason: reason[..end].into() }))).await;
@@ -50,10 +53,10 @@ pub(super) async fn query(
 async fn send(
     server: &Server,
     statement: &str,
-    session: &Session,
+    (session, caller): (&Session, &Caller),
     socket: &mut WebSocket,
 ) -> Result<(), Failure> {
-    let mut rows = server.select(statement, session).await?;
+    let mut rows = server.select_as(statement, session, caller).await?;
     let schema = rows.schema.take();
     let columns = schema.as_ref().map(|schema| Message::text(fields(schema).to_string()));
     if let Some(columns) = columns

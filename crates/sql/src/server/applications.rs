@@ -3,30 +3,40 @@
 //! All servers of a service start the same queries under the same names, so they divide the partitions of each among them.
 //! When one dies, the others take over. What a query has read and counted is in the cluster, and outlives every server.
 //!
-//! A query that fails starts again after a backoff, which doubles up to five minutes.
+//! Each has a namespace in the server's state, from which it goes on after a restart.
+mod running;
+
+pub(super) use running::{Instance, Phase};
+
 use super::{
+    blocking,
     cluster::{BoxFuture, Queries, QueryChange},
+    observer::Observer,
     retention,
-    runner::skip_and_log,
-    takeover::{Prepared, Takeover},
+    services::Services,
 };
 use crate::{
     engine::{is_exactly_once, streams_settings},
     plan::QueryPlan,
+    registry::delete_subjects,
     topology::Host,
 };
 use client::Admin;
+use running::{RunningQuery, TargetState};
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
-    time::{Duration, Instant},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
+    time::Duration,
 };
-use streams::Application;
-use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};
+use tokio::{
+    sync::{Mutex as AsyncMutex, mpsc, watch},
+    task::JoinHandle,
+    time::timeout,
+};
 
-const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
-const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// How long a server that stops waits for its queries. Their commits have a shorter limit of their own.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often results are committed, unless a setting says otherwise. People wait for them at a prompt.
 const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a server may be silent until the others take over, unless a setting says otherwise. After `kill -9`, a server that
@@ -38,8 +48,15 @@ type Settings = BTreeMap<String, String>;
 /// Runs each persistent query as a Streams application.
 pub struct Applications {
     shared: Arc<Shared>,
-    running: Mutex<BTreeMap<String, watch::Sender<TargetState>>>,
+    running: Mutex<BTreeMap<String, Entry>>,
     changes: AsyncMutex<mpsc::UnboundedReceiver<QueryChange>>,
+}
+
+struct Entry {
+    query: Arc<RunningQuery>,
+    /// `None` once the query is stopped. It ends when this is dropped.
+    target: Option<watch::Sender<TargetState>>,
+    task: JoinHandle<()>,
 }
 
 struct Shared {
@@ -47,18 +64,11 @@ struct Shared {
     /// Begins the names of all applications.
     prefix: String,
     host: Arc<Host>,
+    /// Without a server, state is in memory, and there is no processing log.
+    services: OnceLock<Arc<Services>>,
     changed: mpsc::UnboundedSender<QueryChange>,
     /// The topics with windows of each query, and for how long they keep them.
     windows: Mutex<BTreeMap<String, BTreeMap<String, Duration>>>,
-}
-
-/// The state that a query should reach.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum TargetState {
-    Run,
-    Pause,
-    /// End, and leave nothing behind.
-    Forget,
 }
 
 impl fmt::Debug for Applications {
@@ -72,30 +82,80 @@ impl Applications {
     pub fn new(cluster: client::Cluster, service: &str, host: Arc<Host>) -> Self {
         let (changed, changes) = mpsc::unbounded_channel();
         let prefix = prefix(service);
-        let shared = Arc::new(Shared { cluster, prefix, host, changed, windows: Mutex::default() });
+        let shared = Arc::new(Shared {
+            cluster,
+            prefix,
+            host,
+            services: OnceLock::new(),
+            changed,
+            windows: Mutex::default(),
+        });
         tokio::spawn(remove_old_windows(Arc::downgrade(&shared)));
         Self { shared, running: Mutex::default(), changes: AsyncMutex::new(changes) }
     }
 
-    fn set_target(&self, id: &str, target: TargetState) {
-        if let Some(query) = self.running.lock().unwrap_or_else(PoisonError::into_inner).get(id) {
-            query.send_replace(target);
+    /// Gives the queries what they share with the rest of their server.
+    pub(super) fn attach(&self, services: &Arc<Services>) {
+        self.shared.services.get_or_init(|| Arc::clone(services));
+    }
+
+    /// What a query does at present, if it has been started.
+    pub(super) fn phase(&self, id: &str) -> Option<Phase> {
+        self.running().get(id).map(|entry| entry.query.phase())
+    }
+
+    pub(super) fn observer(&self, id: &str) -> Option<Arc<Observer>> {
+        self.running().get(id).map(|entry| Arc::clone(&entry.query.observer))
+    }
+
+    /// The applications that run.
+    pub(super) fn instances(&self) -> Vec<Arc<Instance>> {
+        let instance =
+            |entry: &Entry| if let Phase::Started(it) = entry.query.phase() { Some(it) } else { None };
+        self.running().values().filter_map(instance).collect()
+    }
+
+    /// Lets all queries commit and leave their groups, so that other servers take over at once. Their state stays.
+    pub(super) async fn close(&self) {
+        let tasks: Vec<_> =
+            std::mem::take(&mut *self.running()).into_values().map(|entry| entry.task).collect();
+        let _ = timeout(STOP_TIMEOUT, futures_util::future::join_all(tasks)).await;
+    }
+
+    fn running(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_target(&self, id: &str, state: TargetState) {
+        if let Some(target) = self.running().get(id).and_then(|entry| entry.target.as_ref()) {
+            target.send_replace(state);
         }
     }
 }
 
 impl Queries for Applications {
-    fn start(&self, query: &Arc<QueryPlan>, settings: Settings) {
-        let (sender, targets) = watch::channel(TargetState::Run);
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        // The sender of an earlier query with this id goes, which ends it. Its state stays for this one.
-        running.insert(query.query_id.clone(), sender);
-        tokio::spawn(keep_running(Arc::clone(&self.shared), Arc::clone(query), settings, targets));
+    fn applications(&self) -> Option<&Applications> {
+        Some(self)
+    }
+
+    fn start(&self, plan: &Arc<QueryPlan>, settings: Settings) {
+        let (target, targets) = watch::channel(TargetState::Run);
+        let (shared, mut running) = (Arc::clone(&self.shared), self.running());
+        running.retain(|_, entry| entry.target.is_some() || !entry.task.is_finished());
+        // An earlier query with this id ends first. Its state stays for this one, unless it was stopped.
+        let earlier = running.remove(&plan.query_id).map(|entry| entry.task);
+        let log = shared.services.get().and_then(|services| services.log_for(plan.physical_plan.topics()));
+        let observer = Observer::new(&plan.query_id, &shared.host, log);
+        let query = Arc::new(RunningQuery::new(shared, Arc::clone(plan), settings, observer));
+        let task = tokio::spawn(Arc::clone(&query).keep_running(earlier, targets));
+        running.insert(plan.query_id.clone(), Entry { query, target: Some(target), task });
     }
 
     fn stop(&self, id: &str) {
         self.set_target(id, TargetState::Forget);
-        self.running.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+        if let Some(entry) = self.running().get_mut(id) {
+            entry.target = None;
+        }
     }
 
     fn pause(&self, id: &str) {
@@ -129,95 +189,17 @@ async fn remove_old_windows(shared: Weak<Shared>) {
     }
 }
 
-/// Runs a query for as long as somebody wants it.
-async fn keep_running(
-    shared: Arc<Shared>,
-    query: Arc<QueryPlan>,
-    settings: Settings,
-    mut targets: watch::Receiver<TargetState>,
-) {
-    let id = &query.query_id;
-    let mut backoff = INITIAL_BACKOFF;
-    let mut takeover = Takeover::default();
-    loop {
-        let target = *targets.borrow_and_update();
-        match target {
-            TargetState::Forget => return shared.forget(id).await,
-            TargetState::Pause => {
-                if targets.changed().await.is_err() {
-                    return;
-                }
-                continue;
-            }
-            TargetState::Run => {}
-        }
-        let started = Instant::now();
-        let error = match shared.start(&query, &settings, &mut takeover).await {
-            Ok(application) => {
-                let _ = shared.changed.send(QueryChange { id: id.clone(), error: None });
-                let ended = application.run_until(targets.changed()).await;
-                match ended {
-                    // Whether the sender is gone or has a new target state shows in the next iteration.
-                    Ok(()) if targets.has_changed().is_err() && *targets.borrow() != TargetState::Forget => {
-                        return;
-                    }
-                    Ok(()) => continue,
-                    Err(_) if takeover.wants_restart() => continue,
-                    Err(error) => {
-                        let causes =
-                            std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
-                        causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
-                    }
-                }
-            }
-            Err(error) => error,
-        };
-        let _ = shared.changed.send(QueryChange { id: id.clone(), error: Some(error) });
-        if started.elapsed() > MAX_BACKOFF {
-            // It ran well for a while, so this is another failure than the last one.
-            backoff = INITIAL_BACKOFF;
-        }
-        tokio::select! {
-            () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(MAX_BACKOFF),
-            changed = targets.changed() => if changed.is_err() { return },
-        }
-    }
-}
-
 impl Shared {
     fn windows(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<String, Duration>>> {
         self.windows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn start(
-        &self,
-        query: &QueryPlan,
-        settings: &Settings,
-        takeover: &mut Takeover,
-    ) -> Result<Application, String> {
-        let (admin, id) = (Admin::new(&self.cluster), format!("{}{}", self.prefix, query.query_id));
-        let Prepared { topology, application_id: id, is_rebuilt, notices } =
-            takeover.prepare(&admin, query, &id, &self.host).await.map_err(|error| error.0)?;
-        for notice in &notices {
-            tracing::warn!("query {}: {notice}", query.query_id);
-        }
-        let config =
-            streams::Config::new(id, self.cluster.config().clone()).map_err(|error| error.to_string())?;
-        let windows = retention::windows_of(&query.physical_plan, &topology, &config.application_id);
-        retention::lift_limits(&Admin::new(&self.cluster), &windows, &config.application_id).await;
-        self.windows().insert(query.query_id.clone(), windows);
-        let config = streams::Config { errors: skip_and_log(Arc::clone(&self.host)), ..config };
-        let mut settings = configured(config, settings)?;
-        let plan = &query.physical_plan;
-        for topic in if is_rebuilt { plan.topics() } else { plan.table_topics() } {
-            settings.read_from_start(topic);
-        }
-        Application::start_with(&topology, settings).await.map_err(|error| error.to_string())
-    }
-
-    /// Deletes the topics of a query that nobody wants any more.
+    /// Deletes the topics and the state of a query that nobody wants any more.
     async fn forget(&self, id: &str) {
         self.windows().remove(id);
+        if let Some(services) = self.services.get() {
+            services.storage.remove(&namespace(id));
+        }
         let admin = Admin::new(&self.cluster);
         let prefix = format!("{}{id}-", self.prefix);
         let topics = match admin.list_topics().await {
@@ -229,6 +211,11 @@ impl Shared {
             if let Err(error) = admin.delete_topic(&topic.name).await {
                 tracing::info!("topic {} was not deleted: {error}", topic.name);
             }
+            if let Some(registry) = &self.host.registry
+                && let Err(error) = blocking(|| delete_subjects(&topic.name, &**registry))
+            {
+                tracing::info!("{error}");
+            }
         }
     }
 }
@@ -236,6 +223,11 @@ impl Shared {
 /// Returns what the names of a service's applications begin with.
 pub(super) fn prefix(service: &str) -> String {
     format!("_confluent-ksql-{service}query_")
+}
+
+/// Returns where a query has its state in the server's.
+pub(super) fn namespace(id: &str) -> String {
+    format!("query/{id}")
 }
 
 /// Returns why no query can run with these settings.

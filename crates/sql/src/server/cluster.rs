@@ -85,6 +85,11 @@ pub enum CommandWrite {
 
 /// The operations of a Kafka cluster that the server needs.
 pub trait Cluster: fmt::Debug + Send + Sync + 'static {
+    /// Returns the client of a real cluster. With it, queries read partitions in the order of time, and continue from offsets.
+    fn client(&self) -> Option<&client::Cluster> {
+        None
+    }
+
     /// Returns the cluster id, if the brokers report one.
     fn id(&self) -> BoxFuture<'_, Option<String>>;
 
@@ -145,6 +150,11 @@ pub struct QueryChange {
 
 /// Runs persistent queries. No call waits for them.
 pub trait Queries: fmt::Debug + Send + Sync + 'static {
+    /// Returns the Streams applications, if the queries run as such. The server then reads their state and their metrics.
+    fn applications(&self) -> Option<&super::Applications> {
+        None
+    }
+
     /// Starts a query, or continues it where it was. One with the same id ends before.
     ///
     /// The settings have ksqlDB's names.

@@ -1,7 +1,8 @@
 //! Tries statements on a copy of the engine, so that a mistake is found before anything changes.
-use super::{Failure, Server};
+use super::{Failure, Server, read_only::check_writable};
 use crate::{
     engine::{Engine, Outcome, Session, StatementError, TopicInfo, Topics, is_exactly_once},
+    plan::Sorting,
     registry::unregistered,
     text::{ParsedStatement, Statement},
 };
@@ -35,6 +36,8 @@ impl DryRun {
     pub(crate) fn run(&mut self, parsed: &ParsedStatement) -> Result<bool, StatementError> {
         match &parsed.statement {
             Statement::Query(query) => {
+                let sorting = Sorting::of(query)?;
+                let query = sorting.as_ref().map_or(query, Sorting::query);
                 return self
                     .engine
                     .select(query, &self.session)
@@ -46,6 +49,7 @@ impl DryRun {
             _ => {}
         }
         let outcome = self.engine.prepare(parsed, &mut self.session, &self.topics, self.now)?;
+        check_writable(&outcome, &self.engine)?;
         let Outcome::Write(write) = outcome else { return Ok(false) };
         if let (Some(registry), Some(plan)) = (self.engine.registry(), &write.command.plan) {
             // While the statement is written, others wait. So a registry that is away must show before.

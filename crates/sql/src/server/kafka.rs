@@ -8,12 +8,12 @@ use super::{
 };
 use crate::engine::{Insertion, NewTopic, TopicInfo, Topics};
 use client::{
-    Admin, Consumer, ErrorCode, Producer,
-    admin::{CreateOptions, IsolationLevel},
+    Admin, Consumer, ErrorCode, OnUnknownTopic, Producer, TopicPartition,
+    admin::{CreateOptions, IsolationLevel, OffsetSpec},
     consumer::{Config as ConsumerConfig, ConsumedRecord, End, Start},
     producer::{Config as ProducerConfig, Record},
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use streams::{Headers, InputRecord};
 use tokio::sync::mpsc;
 
@@ -51,6 +51,10 @@ async fn warn_about_missing_replicas(admin: &Admin, topic: &NewTopic) {
 }
 
 impl Cluster for KafkaCluster {
+    fn client(&self) -> Option<&client::Cluster> {
+        Some(&self.cluster)
+    }
+
     fn id(&self) -> BoxFuture<'_, Option<String>> {
         Box::pin(async { self.cluster.metadata().cluster_id.clone() })
     }
@@ -208,7 +212,28 @@ impl KafkaCluster {
     }
 }
 
-fn received(record: ConsumedRecord) -> TopicRecord {
+/// Returns the id of a topic and its partitions.
+pub(super) async fn partitions_of(
+    cluster: &client::Cluster,
+    topic: &str,
+) -> Result<(String, Vec<TopicPartition>), client::Error> {
+    let topic = cluster.fresh_topic(topic, OnUnknownTopic::Fail).await?;
+    let partitions = topic.partitions.iter().map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index));
+    Ok((topic.id.to_string(), partitions.collect()))
+}
+
+/// Looks an offset of each partition up, as a reader of committed records sees it.
+pub(super) async fn offsets(
+    cluster: &client::Cluster,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> Result<BTreeMap<TopicPartition, i64>, client::Error> {
+    let requested = partitions.iter().map(|at| (at.clone(), spec)).collect();
+    let listed = Admin::new(cluster).list_offsets(&requested, IsolationLevel::ReadCommitted).await;
+    listed.into_iter().map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0)))).collect()
+}
+
+pub(super) fn received(record: ConsumedRecord) -> TopicRecord {
     let ConsumedRecord { at, offset, timestamp, key, value, headers, .. } = record;
     let header = |header: client::consumer::ConsumedHeader| {
         (String::from_utf8_lossy(&header.key).into_owned(), header.value)

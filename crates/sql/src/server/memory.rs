@@ -7,7 +7,9 @@ use super::{
         BoxFuture, Cluster, ClusterError, Queries, QueryChange, READ_AHEAD, Read, Reader, Replay, StartAt,
         TopicRecord,
     },
-    runner::{Runner, skip_and_log},
+    observer::{Observer, skips_unwritable},
+    outage::RegistryWait,
+    runner::Runner,
 };
 use crate::{
     engine::{Insertion, NewTopic, TopicInfo, Topics, starts_at_latest},
@@ -158,10 +160,13 @@ impl MemoryCluster {
 
 impl Queries for MemoryCluster {
     fn start(&self, query: &Arc<QueryPlan>, settings: BTreeMap<String, String>) {
-        let host = Arc::clone(&self.0.host);
-        let topology = topology(&query.physical_plan, Functions::built_in(), Arc::clone(&host));
+        // The caller of a write runs the queries, so they cannot wait.
+        let (observer, wait) =
+            (Observer::new(&query.query_id, &self.0.host, None), RegistryWait::new(|_| false, drop));
+        let topology = topology(&query.physical_plan, Functions::built_in(), observer.host(&wait));
+        let errors = observer.policy(&wait, skips_unwritable(&settings));
         let runner = topology.map_err(|error| error.to_string()).and_then(|topology| {
-            Runner::new(&topology, &query.query_id, skip_and_log(host)).map_err(|error| error.to_string())
+            Runner::new(&topology, &query.query_id, errors).map_err(|error| error.to_string())
         });
         match runner {
             Ok(runner) => self.change(|state| {

@@ -2,7 +2,10 @@
 //!
 //! The reader never waits for anybody. Each follower has a position in a ring of the latest records; who is overtaken by the
 //! reader learns how many records it has missed.
-use super::cluster::{Cluster, ClusterError, Read, StartAt, TopicRecord};
+use super::{
+    cluster::{Cluster, ClusterError, Read, StartAt, TopicRecord},
+    ordered::{self, Input},
+};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
@@ -19,23 +22,29 @@ pub(super) type SharedRecord = Result<TopicRecord, ClusterError>;
 pub(super) struct SharedReaders {
     cluster: Arc<dyn Cluster>,
     readers: Arc<Mutex<BTreeMap<String, broadcast::Sender<SharedRecord>>>>,
+    /// Held while a reader finds the ends of its topic.
+    opening: tokio::sync::Mutex<()>,
 }
 
 impl SharedReaders {
     pub(super) fn new(cluster: Arc<dyn Cluster>) -> Self {
-        Self { cluster, readers: Arc::default() }
+        Self { cluster, readers: Arc::default(), opening: tokio::sync::Mutex::default() }
     }
 
     /// Follows a topic from now on.
-    pub(super) fn follow(&self, topic: &str) -> broadcast::Receiver<SharedRecord> {
-        let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(shared) = readers.get(topic) {
-            return shared.subscribe();
+    pub(super) async fn follow(
+        &self,
+        topic: &str,
+    ) -> Result<broadcast::Receiver<SharedRecord>, ClusterError> {
+        let _opening = self.opening.lock().await;
+        let lock = || self.readers.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(shared) = lock().get(topic) {
+            return Ok(shared.subscribe());
         }
+        let mut reader =
+            ordered::read(&self.cluster, vec![Input::stream(topic, StartAt::End)], false).await?;
         let (sender, receiver) = broadcast::channel(MAX_LAG);
-        readers.insert(topic.to_owned(), sender.clone());
-        drop(readers);
-        let mut reader = self.cluster.read(vec![topic.to_owned()], StartAt::End);
+        lock().insert(topic.to_owned(), sender.clone());
         let (readers, topic) = (Arc::clone(&self.readers), topic.to_owned());
         tokio::spawn(async move {
             while let Some(read) = reader.recv().await {
@@ -56,6 +65,6 @@ impl SharedReaders {
             }
             readers.lock().unwrap_or_else(PoisonError::into_inner).remove(&topic);
         });
-        receiver
+        Ok(receiver)
     }
 }

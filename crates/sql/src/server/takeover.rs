@@ -11,7 +11,7 @@ use super::ClusterError;
 use crate::{
     functions::Functions,
     plan::{QueryPlan, Step},
-    topology::{Host, Inventory, Layout, Naming, PartitionCheck, laid_out},
+    topology::{Host, Inventory, Layout, Naming, PartitionCheck, RowCounts, StoredTable, laid_out},
 };
 use client::{
     Admin, TopicPartition,
@@ -33,6 +33,7 @@ type Result<T> = std::result::Result<T, ClusterError>;
 /// How a query must be started.
 pub(super) struct Prepared {
     pub topology: Topology,
+    pub table: Option<StoredTable>,
     pub application_id: String,
     /// Whether partitions without a committed offset are read from their beginning, whatever the settings say.
     pub is_rebuilt: bool,
@@ -62,7 +63,7 @@ impl Takeover {
         admin: &Admin,
         query: &QueryPlan,
         application_id: &str,
-        host: &Arc<Host>,
+        (host, counts): (&Arc<Host>, &Arc<RowCounts>),
     ) -> Result<Prepared> {
         let topics = admin.list_topics().await?;
         let count = |topic: &client::Topic| i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
@@ -72,15 +73,16 @@ impl Takeover {
         if query.physical_plan.has_state() {
             start.continue_or_rebuild().await?;
         }
-        let (topology, repartitioned) = loop {
+        start.layout.counts = Arc::clone(counts);
+        let (topology, table, repartitioned) = loop {
             if !start.layout.has_foreign_partitioning {
                 start.layout.misplaced.clone_from(&self.misplaced);
             }
-            let (topology, Inventory { checks, repartitioned, .. }) = start.build()?;
+            let (topology, Inventory { checks, repartitioned, table, .. }) = start.build()?;
             self.checks = checks;
             let refusal = samples::check_sources(admin, &start.layout, &self.checks).await?;
             match refusal {
-                None => break (topology, repartitioned),
+                None => break (topology, table, repartitioned),
                 Some(_) if self.wants_restart() => {}
                 Some(reason) => return Err(ClusterError(reason)),
             }
@@ -93,7 +95,7 @@ impl Takeover {
         };
         notices.extend(repartitioned.iter().map(notice));
         let is_rebuilt = layout.application_id != application_id;
-        Ok(Prepared { topology, application_id: layout.application_id, is_rebuilt, notices })
+        Ok(Prepared { topology, table, application_id: layout.application_id, is_rebuilt, notices })
     }
 }
 

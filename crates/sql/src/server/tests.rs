@@ -1,14 +1,22 @@
+mod agreement;
 mod broker;
 mod exactly_once;
+mod failures;
 mod partitioning;
+mod tables;
 mod takeover;
 
 use super::*;
-use crate::{eval::LogEntry, topology::ResultRow};
+use crate::{
+    engine::{Insertion, NewTopic, Response, StatementError, Topics, find_setting},
+    eval::LogEntry,
+    topology::ResultRow,
+};
 use schema::{
     data::Value as Data,
-    registry::{Memory, Registry},
+    registry::{self, Memory, Registry},
 };
+use serde_json::{Value, json};
 use std::sync::Barrier;
 use streams::InputRecord;
 
@@ -161,11 +169,9 @@ async fn a_closed_query_ends() {
     assert!(server.close(&rows.id));
     assert_eq!(rows.items.recv().await, None);
     let abandoned = server.ask("SELECT * FROM orders EMIT CHANGES;").await;
-    let id = abandoned.id.clone();
     drop(abandoned);
-    let selects = Arc::clone(&server.0.selects);
     eventually("the end of a query without a client", || async {
-        (!selects.lock().unwrap().contains_key(&id)).then_some(())
+        (server.0.selects.count() == 0).then_some(())
     })
     .await;
 }
@@ -487,13 +493,13 @@ async fn the_servers_limits_hold_for_every_kind_of_request() {
 async fn what_has_no_effect_is_named_in_the_response() {
     let (server, _) = server().await;
     server.must(ORDERS).await;
-    let statements = "SET 'num.standby.replicas'='1';
+    let statements = "SET 'state.cleanup.delay.ms'='1';
         CREATE STREAM copy WITH (value_delimiter=';') AS SELECT * FROM orders;";
     let responses = server.must(statements).await;
-    let standby = responses[0]["message"].as_str().unwrap();
-    assert!(standby.starts_with("`num.standby.replicas` has no effect"), "{standby}");
+    let notice = responses[0]["message"].as_str().unwrap();
+    assert!(notice.starts_with("`state.cleanup.delay.ms` has no effect"), "{notice}");
     let delimiter = "`VALUE_DELIMITER` has no effect: the format JSON does not use it";
-    assert_eq!(responses[1]["warnings"], json!([{ "message": delimiter }, { "message": standby }]));
+    assert_eq!(responses[1]["warnings"], json!([{ "message": delimiter }, { "message": notice }]));
 }
 
 #[tokio::test]

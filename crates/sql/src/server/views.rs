@@ -1,101 +1,238 @@
-//! Materialized views of tables, for pull queries.
+//! Materialized views of the tables that no query has in a state store, for pull queries.
 //!
-//! The first query for a table reads its topic from the beginning, and each later one only what has come since. So a query
-//! sees all that was written before it, on every server. A table that nobody has asked for in a while is forgotten.
-use super::cluster::{Cluster, ClusterError, Replay, TopicRecord};
-use crate::engine::LookupKey;
+//! These are plain tables, tables with windows, results of joins, and tables whose query has ended. The first pull query
+//! reads the table's topic into the server's state, and each later one only what has come since. So a query sees all that
+//! was written before it, on every server. Queries that wait at the same time share one look at the topic.
+//!
+//! A view can also stand in for a store that is out of reach. It then goes when nobody has needed it for a while.
+mod follower;
+mod layout;
+
+use super::{Cluster, observer::Observer, services::Services, storage::explain};
+use crate::{
+    catalogue::{Catalogue, Source},
+    engine::{KeyFilter, KeySpan},
+    topology::{Host, SourceReader},
+};
 use bytes::Bytes;
+use follower::{Follower, Snapshot};
+use serde_json::json;
 use std::{
-    collections::BTreeMap,
-    ops::Bound,
-    sync::{Arc, Mutex, PoisonError},
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
-use tokio::sync::Mutex as AsyncMutex;
+use streams::{InputRecord, backend::Order};
+use tokio::{
+    sync::{mpsc, oneshot},
+    task::AbortHandle,
+    time::timeout,
+};
 
-/// For so long a table stays in memory after a query.
+/// A view that nobody asks reads its topic so often, and so misses no deletion.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(60);
+/// For so long a view that stands in for a store stays after a query.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Why a table has a view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Purpose {
+    /// No store has its rows.
+    OnlyCopy,
+    StandIn,
+}
+
+type Request = oneshot::Sender<Result<Snapshot, String>>;
 
 #[derive(Debug)]
 pub(super) struct Views {
     cluster: Arc<dyn Cluster>,
-    /// By topic.
-    views: Mutex<BTreeMap<String, Arc<AsyncMutex<View>>>>,
+    host: Arc<Host>,
+    services: Arc<Services>,
+    /// By the name of the table.
+    views: Mutex<BTreeMap<(String, Purpose), Arc<View>>>,
 }
 
-#[derive(Debug, Default)]
 struct View {
-    /// `None` until the first query.
-    replay: Option<Box<dyn Replay>>,
-    /// The latest record of each key, ordered by key as in ksqlDB's stores.
-    latest: BTreeMap<Bytes, TopicRecord>,
-    last_used: Option<Instant>,
+    source: Arc<Source>,
+    namespace: String,
+    keys: SourceReader,
+    requests: mpsc::UnboundedSender<Request>,
+    task: AbortHandle,
+}
+
+impl fmt::Debug for View {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "View({})", self.source.name)
+    }
+}
+
+/// Returns the namespace of a table's view. It has all that decides which records are rows.
+pub(super) fn namespace(source: &Source) -> String {
+    let Source { name, topic, schema, formats, window, timestamp, .. } = source;
+    format!("table/{}", json!([name, topic, schema.to_string(), formats, window, timestamp]))
 }
 
 impl Views {
-    pub(super) fn new(cluster: Arc<dyn Cluster>) -> Self {
-        Self { cluster, views: Mutex::default() }
+    pub(super) fn new(cluster: Arc<dyn Cluster>, host: Arc<Host>, services: Arc<Services>) -> Self {
+        Self { cluster, host, services, views: Mutex::default() }
     }
 
-    /// Returns the latest record of each key, or only those of one key.
-    pub(super) async fn latest(
+    /// Brings a view up to date, and begins to read it. If this call is dropped, the view goes on catching up.
+    pub(super) async fn read(
         &self,
-        topic: &str,
-        wanted: Option<&LookupKey>,
-    ) -> Result<Vec<TopicRecord>, ClusterError> {
-        let view = {
-            let mut views = self.views.lock().unwrap_or_else(PoisonError::into_inner);
-            // One that is locked answers a query.
-            views.retain(|_, view| view.try_lock().map_or(true, |view| view.is_in_use()));
-            Arc::clone(views.entry(topic.to_owned()).or_default())
-        };
-        let mut view = view.lock().await;
-        view.last_used = Some(Instant::now());
-        if let Err(problem) = view.catch_up(&*self.cluster, topic).await {
-            *view = View::default();
-            return Err(problem);
+        source: &Arc<Source>,
+        purpose: Purpose,
+        keys: &KeyFilter,
+    ) -> Result<ViewRead, String> {
+        loop {
+            let view = self.view(source, purpose)?;
+            let (request, response) = oneshot::channel();
+            let _ = view.requests.send(request);
+            // Without a response, the view has ended meanwhile.
+            if let Ok(snapshot) = response.await {
+                return Ok(ViewRead::new(snapshot?, keys.spans(&|key| view.keys.key_bytes(key)), source));
+            }
+            if self.views().get(&(source.name.clone(), purpose)).is_none_or(|it| !Arc::ptr_eq(it, &view)) {
+                return Err(format!("The table {} was dropped or changed.", source.name));
+            }
+            if purpose == Purpose::OnlyCopy {
+                return Err(format!("The topic of the table {} is read no more.", source.name));
+            }
         }
-        Ok(view.find(wanted))
     }
 
-    /// Forgets all tables. A topic can be another one after a statement that drops or creates something.
-    pub(super) fn clear(&self) {
-        self.views.lock().unwrap_or_else(PoisonError::into_inner).clear();
-    }
-}
-
-impl View {
-    fn is_in_use(&self) -> bool {
-        self.last_used.is_none_or(|last_used| last_used.elapsed() < IDLE_TIMEOUT)
+    /// Whether a view stands in for the store of a table.
+    pub(super) fn has_stand_in(&self, source: &Source) -> bool {
+        self.views()
+            .get(&(source.name.clone(), Purpose::StandIn))
+            .is_some_and(|view| !view.requests.is_closed())
     }
 
-    async fn catch_up(&mut self, cluster: &dyn Cluster, topic: &str) -> Result<(), ClusterError> {
-        let replay = match &mut self.replay {
-            Some(replay) => replay,
-            None => self.replay.insert(cluster.replay(topic).await?),
+    pub(super) fn count(&self) -> usize {
+        self.views().values().filter(|view| !view.requests.is_closed()).count()
+    }
+
+    /// Deletes the views of tables that a command has dropped or changed.
+    pub(super) fn remove_outdated(&self, before: &Catalogue, catalogue: &Catalogue) {
+        let is_outdated = |source: &Arc<Source>| catalogue.source(&source.name) != Some(source);
+        for (_, view) in self.views().extract_if(.., |_, view| is_outdated(&view.source)) {
+            view.task.abort();
+            self.services.storage.remove(&view.namespace);
+        }
+        // An earlier run of the server may have left one.
+        for source in before.sources().filter(|source| is_outdated(source)) {
+            self.services.storage.remove(&namespace(source));
+        }
+    }
+
+    fn views(&self) -> MutexGuard<'_, BTreeMap<(String, Purpose), Arc<View>>> {
+        self.views.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn view(&self, source: &Arc<Source>, purpose: Purpose) -> Result<Arc<View>, String> {
+        let (key, mut views) = ((source.name.clone(), purpose), self.views());
+        match views.get(&key) {
+            Some(view) if view.source == *source && !view.requests.is_closed() => {
+                return Ok(Arc::clone(view));
+            }
+            Some(view) => view.task.abort(),
+            None => {}
+        }
+        let storage = &self.services.storage;
+        let namespace = if purpose == Purpose::OnlyCopy { namespace(source) } else { storage.unique_name() };
+        let observer = Observer::new(
+            &format!("table_{}", source.name),
+            &self.host,
+            self.services.log_for([&*source.topic]),
+        );
+        let table = follower::Table {
+            cluster: Arc::clone(&self.cluster),
+            storage: Arc::clone(storage),
+            source: Arc::clone(source),
+            namespace: namespace.clone(),
+            observer,
         };
-        let latest = &mut self.latest;
-        replay.catch_up(&mut |received| keep(latest, received)).await
-    }
-
-    fn find(&self, wanted: Option<&LookupKey>) -> Vec<TopicRecord> {
-        let Some(wanted) = wanted else { return self.latest.values().cloned().collect() };
-        // A window stands behind the key.
-        let from = (Bound::Included(wanted.key()), Bound::Unbounded);
-        let begun = self.latest.range::<[u8], _>(from).take_while(|(key, _)| key.starts_with(wanted.key()));
-        begun.filter(|(key, _)| wanted.fits(key)).map(|(_, received)| received.clone()).collect()
+        let keys = SourceReader::new(source, &self.host).map_err(|error| error.to_string())?;
+        let (requests, received) = mpsc::unbounded_channel();
+        let task = tokio::spawn(follow(table, purpose, received)).abort_handle();
+        let view = Arc::new(View { source: Arc::clone(source), namespace, keys, requests, task });
+        views.insert(key, Arc::clone(&view));
+        Ok(view)
     }
 }
 
-fn keep(latest: &mut BTreeMap<Bytes, TopicRecord>, mut received: TopicRecord) {
-    // The bytes of a record share the memory of its whole batch, which must not stay for one of them.
-    let own = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let Some(key) = own(&received.record.key) else { return };
-    let Some(value) = own(&received.record.value) else {
-        latest.remove(&key);
-        return;
-    };
-    received.record.key = Some(key.clone());
-    received.record.value = Some(value);
-    latest.insert(key, received);
+/// Catches up whenever queries wait, and now and then without them.
+async fn follow(table: follower::Table, purpose: Purpose, mut requests: mpsc::UnboundedReceiver<Request>) {
+    let (mut follower, mut last_used) = (None, Instant::now());
+    loop {
+        let mut waiting = Vec::new();
+        match timeout(FOLLOW_INTERVAL, requests.recv_many(&mut waiting, usize::MAX)).await {
+            Ok(0) => return,
+            Ok(_) => last_used = Instant::now(),
+            Err(_) if purpose == Purpose::StandIn && last_used.elapsed() >= IDLE_TIMEOUT => {
+                return table.storage.remove(&table.namespace);
+            }
+            Err(_) => {}
+        }
+        let snapshot = Box::pin(Follower::catch_up(&mut follower, &table)).await;
+        for request in waiting {
+            let _ = request.send(snapshot.clone());
+        }
+    }
+}
+
+/// The rows of a view that a query has yet to read.
+pub(super) struct ViewRead {
+    view: Snapshot,
+    /// For a scan, which may take long.
+    frozen: Option<Box<dyn streams::backend::Snapshot>>,
+    /// From where to where, in the keys of the state. Without an end, it is one key.
+    ranges: VecDeque<(Bytes, Option<Bytes>)>,
+}
+
+impl ViewRead {
+    fn new(view: Snapshot, spans: Vec<KeySpan>, source: &Source) -> Self {
+        let range = |span: &KeySpan| match span.only_key() {
+            Some(key) if source.window.is_none() => (layout::row_key(key, &[]), None),
+            _ => (layout::row_key(&span.from, &[]), Some(layout::after(span.to.as_deref()))),
+        };
+        let is_short = matches!(&spans[..], [span] if span.only_key().is_some() && source.window.is_none());
+        let frozen = (!is_short).then(|| view.state.backend().snapshot());
+        Self { view, frozen, ranges: spans.iter().map(range).collect() }
+    }
+
+    /// Looks at up to `limit` more rows. Returns `None` at the end.
+    pub(super) fn next(&mut self, limit: usize) -> Result<Option<Vec<InputRecord>>, String> {
+        let mut rows = Vec::new();
+        let (failed, had_more) = (|error: streams::BoxError| explain(&*error), !self.ranges.is_empty());
+        while rows.len() < limit
+            && let Some((from, to)) = self.ranges.pop_front()
+        {
+            let (Some(frozen), Some(to)) = (&self.frozen, to) else {
+                let found = self
+                    .frozen
+                    .as_ref()
+                    .map_or_else(|| self.view.state.backend().get(&from), |it| it.get(&from));
+                rows.extend(found.map_err(failed)?);
+                continue;
+            };
+            for entry in frozen.scan(from, to.clone(), Order::Ascending) {
+                let (key, row) = entry.map_err(failed)?;
+                if rows.len() == limit {
+                    self.ranges.push_front((key, Some(to)));
+                    break;
+                }
+                rows.push(row);
+            }
+        }
+        let mut records = Vec::with_capacity(rows.len());
+        for row in rows {
+            let (partition, record) =
+                layout::read_row(row).ok_or("a row in the state of the server is damaged")?;
+            records.extend(self.view.has(partition, record.offset).then_some(record));
+        }
+        Ok(had_more.then_some(records))
+    }
 }

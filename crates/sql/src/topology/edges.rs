@@ -1,11 +1,11 @@
 //! Reads records of topics into rows, and writes rows back.
 use super::{
     ResultRow,
+    failures::{RecordError, Tally, Target},
     rows::{Row, TimestampAt},
 };
 use crate::{
     catalogue::{WindowInfo, WindowKind},
-    eval::RowError,
     format::{Codec, Topic},
     plan::{KeyPart, SinkStep, SourceStep},
     text::{ColumnRole, Error, Field},
@@ -110,6 +110,25 @@ impl Serde<Key> for KeySerde {
     }
 }
 
+/// The keys of a source or a sink. Their errors say which of the two has failed.
+pub(super) struct EdgeKeys(pub KeySerde);
+
+impl Serde<Key> for EdgeKeys {
+    fn serialize(&self, topic: &str, key: &Key) -> Result<Bytes, SerdeError> {
+        let unwritable = |error: SerdeError| RecordError::Unwritable(Target::Key, error.to_string().into());
+        Ok(self.0.serialize(topic, key).map_err(unwritable)?)
+    }
+
+    fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Key, SerdeError> {
+        let unreadable = |error: SerdeError| RecordError::Unreadable(Target::Key, error.to_string().into());
+        Ok(self.0.deserialize(topic, bytes).map_err(unreadable)?)
+    }
+
+    fn partition_bytes(&self, key: &Bytes) -> Bytes {
+        self.0.partition_bytes(key)
+    }
+}
+
 /// Rows in stores and internal topics. JSON can hold every type.
 pub(super) struct RowSerde(Codec);
 
@@ -153,22 +172,29 @@ impl Reader {
         key.map_or_else(|| vec![Value::Null; self.key_width].into(), |key| Arc::clone(&key.columns))
     }
 
-    /// The time of a record. -1 for one that has none, which is then left out.
-    pub(super) fn time(&self, record: &StreamRecord<Key, Bytes>) -> i64 {
-        let Some(timestamp) = &self.timestamp else { return record.timestamp };
-        let read = || -> Result<i64, RowError> {
-            let row = self.codec.read(record.value.as_deref())?.unwrap_or_default();
-            timestamp.read(&self.key(record.key.as_ref()), &row)
-        };
-        read().unwrap_or(-1)
+    /// The time of a record. `None` if it has none, so that [`row`](Self::row) fails.
+    pub(super) fn time(&self, record: &StreamRecord<Key, Bytes>) -> Option<i64> {
+        let Some(timestamp) = &self.timestamp else { return Some(record.timestamp) };
+        let key = self.key(record.key.as_ref());
+        match self.codec.read(record.value.as_deref()).ok()? {
+            Some(row) => timestamp.read(&key, &row).ok(),
+            // A tombstone has no value to take a time from.
+            None => Some(timestamp.read(&key, &[]).unwrap_or(record.timestamp)),
+        }
     }
 
-    fn row(
+    pub(super) fn row(
         &self,
         record: &StreamRecord<Key, Bytes>,
         (partition, offset): (i32, i64),
-    ) -> Result<Option<Row>, RowError> {
-        let Some(mut row) = self.codec.read(record.value.as_deref())? else { return Ok(None) };
+    ) -> Result<Option<Row>, RecordError> {
+        let read = self.codec.read(record.value.as_deref());
+        let Some(mut row) = read.map_err(|error| RecordError::Unreadable(Target::Value, error))? else {
+            return Ok(None);
+        };
+        if let Some(timestamp) = &self.timestamp {
+            timestamp.read(&self.key(record.key.as_ref()), &row).map_err(RecordError::NoTimestamp)?;
+        }
         let bytes = |value: &Option<Bytes>| value.as_deref().map_or(Value::Null, Value::from);
         for column in self.step.source_schema.headers() {
             let headers = record.headers.iter();
@@ -193,7 +219,7 @@ impl Reader {
     }
 }
 
-pub(super) struct Read(pub Arc<Reader>);
+pub(super) struct Read(pub Arc<Reader>, pub Arc<Tally>);
 
 impl Processor<Key, Bytes> for Read {
     type Key = Key;
@@ -206,6 +232,7 @@ impl Processor<Key, Bytes> for Read {
     ) -> Result<(), BoxError> {
         let origin = context.origin().map_or((0, 0), |(at, offset)| (at.partition, offset));
         let row = self.0.row(&record, origin)?;
+        self.1.add(context.wall_time());
         context.forward(record.with_value(row))
     }
 }
@@ -228,9 +255,23 @@ impl Writer {
             timestamp: TimestampAt::new(step.timestamp_column.as_ref(), key, columns)?,
         })
     }
+
+    pub(super) fn encode(
+        &self,
+        mut record: StreamRecord<Key, Row>,
+    ) -> Result<StreamRecord<Key, Bytes>, RecordError> {
+        if let (Some(timestamp), Some(row)) = (&self.timestamp, &record.value) {
+            let key = record.key.as_ref().map_or(&[][..], |key| &key.columns[..]);
+            record.timestamp = timestamp.read(key, row).map_err(RecordError::NoTimestamp)?;
+        }
+        let value = self.codec.write(record.value.as_deref());
+        let value = value.map_err(|error| RecordError::Unwritable(Target::Value, error))?;
+        let key = record.key.take().filter(|key| has_key(&key.columns));
+        Ok(record.with_key(key).with_value(value.map(Bytes::from)))
+    }
 }
 
-pub(super) struct Write(pub Arc<Writer>);
+pub(super) struct Write(pub Arc<Writer>, pub Arc<Tally>);
 
 impl Processor<Key, Row> for Write {
     type Key = Key;
@@ -239,20 +280,16 @@ impl Processor<Key, Row> for Write {
     fn process(
         &mut self,
         context: &mut ProcessorContext<'_, '_, Key, Bytes>,
-        mut record: StreamRecord<Key, Row>,
+        record: StreamRecord<Key, Row>,
     ) -> Result<(), BoxError> {
-        if let (Some(timestamp), Some(row)) = (&self.0.timestamp, &record.value) {
-            let key = record.key.as_ref().map_or(&[][..], |key| &key.columns[..]);
-            record.timestamp = timestamp.read(key, row)?;
-        }
-        let value = self.0.codec.write(record.value.as_deref())?;
-        let key = record.key.take().filter(|key| has_key(&key.columns));
-        context.forward(record.with_key(key).with_value(value.map(Bytes::from)))
+        let record = self.0.encode(record)?;
+        self.1.add(context.wall_time());
+        context.forward(record)
     }
 }
 
-/// Takes the rows of a query that no topic gets.
-pub(super) type RowCallback = Arc<dyn Fn(ResultRow) + Send + Sync>;
+/// Takes the rows of a query that no topic gets. The text of their keys is the same for all rows of a key.
+pub(crate) type RowCallback = Arc<dyn Fn(&dyn std::fmt::Debug, ResultRow) + Send + Sync>;
 
 pub(super) struct RowSink {
     /// Which columns a deleted row still has.
@@ -286,9 +323,12 @@ impl Processor<Key, Row> for RowSink {
         record: StreamRecord<Key, Row>,
     ) -> Result<(), BoxError> {
         match &record.value {
-            Some(row) => (self.take)(ResultRow { columns: row.to_vec(), is_tombstone: false }),
+            Some(row) => (self.take)(&record.key, ResultRow { columns: row.to_vec(), is_tombstone: false }),
             None if self.is_table => {
-                (self.take)(ResultRow { columns: self.deleted(record.key.as_ref()), is_tombstone: true });
+                (self.take)(
+                    &record.key,
+                    ResultRow { columns: self.deleted(record.key.as_ref()), is_tombstone: true },
+                );
             }
             None => {}
         }

@@ -2,7 +2,7 @@
 //!
 //! They are ksqlDB's, so that a query continues from what ksqlDB has left. A query of an earlier release keeps its own.
 use super::{
-    TopologyBuilder,
+    RowCounts, StoredTable, TopologyBuilder,
     edges::{Key, KeySerde, RowSerde},
     internal::{InEachSubject, InternalCodec, InternalKeys, SchemaId},
     placement::PartitionCheck,
@@ -44,6 +44,8 @@ pub(crate) struct Layout {
     pub has_foreign_partitioning: bool,
     /// The ids that the keys in the state have for their schemas, by the ids that we would write.
     pub key_schema_ids: BTreeMap<SchemaId, SchemaId>,
+    /// Where the topology counts its rows.
+    pub counts: Arc<RowCounts>,
 }
 
 impl Layout {
@@ -85,6 +87,8 @@ pub(crate) struct Inventory {
     pub checks: Vec<Arc<PartitionCheck>>,
     /// The sources that have failed their check, or have another partition count than their join.
     pub repartitioned: Vec<String>,
+    /// Set if the table that the query writes follows from one of its stores.
+    pub table: Option<StoredTable>,
 }
 
 /// What a builder knows about the state of its plan.

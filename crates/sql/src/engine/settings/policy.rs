@@ -27,19 +27,12 @@ pub(super) static QUERY_EXCEPTIONS: LazyLock<Policy> = LazyLock::new(|| {
         &["io.confluent.ksql.errors.ProductionExceptionHandlerUtil$LogAndContinueProductionExceptionHandler"];
     Policy::new()
         .without_effect(["application.id"], "`ksql.service.id` and the id of each query name its application")
-        .without_effect(["application.server"], EVERY_SERVER)
+        .without_effect(["application.server"], ADVERTISED)
+        // The server opens it once for all queries.
+        .obey(["state.dir"])
         .without_effect(
-            ["state.dir", "state.cleanup.delay.ms", "rocksdb.config.setter", "default.dsl.store"],
-            "state stores are in memory, and are restored from their changelog topics",
-        )
-        .without_effect(
-            [
-                "acceptable.recovery.lag",
-                "max.warmup.replicas",
-                "num.standby.replicas",
-                "probing.rebalance.interval.ms",
-            ],
-            "queries have no standby replicas, and move between servers with the defaults of Kafka Streams",
+            ["state.cleanup.delay.ms", "rocksdb.config.setter", "default.dsl.store"],
+            "all queries share one kind of store, whose memory is `mainstem.sql.state.memory.bytes`",
         )
         .without_effect(
             ["topic.retention.ms"],
@@ -51,8 +44,8 @@ pub(super) static QUERY_EXCEPTIONS: LazyLock<Policy> = LazyLock::new(|| {
         )
         .refuse_unless("default.deserialization.exception.handler", SKIP_UNREADABLE, SKIPS_RECORDS)
         .refuse_unless("deserialization.exception.handler", SKIP_UNREADABLE, SKIPS_RECORDS)
-        .refuse_unless("default.production.exception.handler", SKIP_UNWRITABLE, SKIPS_RECORDS)
-        .refuse_unless("production.exception.handler", SKIP_UNWRITABLE, SKIPS_RECORDS)
+        .refuse_unless("default.production.exception.handler", SKIP_UNWRITABLE, FAILS_WRITES)
+        .refuse_unless("production.exception.handler", SKIP_UNWRITABLE, FAILS_WRITES)
         .refuse_unless(
             "processing.exception.handler",
             &["org.apache.kafka.streams.errors.LogAndContinueProcessingExceptionHandler"],
@@ -66,9 +59,10 @@ pub(super) static QUERY_EXCEPTIONS: LazyLock<Policy> = LazyLock::new(|| {
         )
 });
 
-const SKIPS_RECORDS: &str =
-    "queries log and skip a record that they cannot read, process or write; remove it";
-const EVERY_SERVER: &str = "every server runs pull queries by itself, on the latest rows";
+const SKIPS_RECORDS: &str = "queries log and skip a record that they cannot read or process; remove it";
+const FAILS_WRITES: &str = "Java classes cannot be loaded; use `ksql.fail.on.production.error` instead";
+const ADVERTISED: &str =
+    "the other servers reach this one at `ksql.advertised.listener`, or else at `listeners`";
 
 /// Settings that protect the server or its data.
 fn security() -> Policy {
@@ -146,7 +140,6 @@ fn semantics() -> Policy {
             policy.refuse_unless(key, &["true"], "it cannot be turned off; remove it")
         })
         .refuse_unless("ksql.fail.on.deserialization.error", &["false"], SKIPS_RECORDS)
-        .refuse_unless("ksql.fail.on.production.error", &["false"], SKIPS_RECORDS)
         .refuse_unless("ksql.timestamp.throw.on.invalid", &["false"], SKIPS_RECORDS)
         .without_effect(
             ["ksql.functions.*"],
@@ -184,7 +177,6 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         &["ksql.sink.partitions", "ksql.sink.replicas"],
         "ksqlDB has removed it; write PARTITIONS and REPLICAS in the WITH clause instead",
     ),
-    (&["ksql.logging.processing.*"], "the processing log is a part of the server's log, and has no topic"),
     (
         &[
             "ksql.endpoint.logging.*",
@@ -206,7 +198,7 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
             "ksql.query.pull.metrics.enabled",
             "ksql.query.status.running.threshold.seconds",
         ],
-        "the server reports no metrics",
+        "the server has its metrics at `/metrics`, and sends them nowhere",
     ),
     (
         &[
@@ -225,19 +217,15 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         &["ksql.connect.worker.config"],
         "the server starts no Connect worker; run one with `mainstem connect run`, and set `ksql.connect.url`",
     ),
+    (&["ksql.internal.listener"], ADVERTISED),
     (
         &[
-            "ksql.advertised.listener",
             "ksql.fetch.remote.hosts.max.timeout.seconds",
             "ksql.heartbeat.*",
             "ksql.internal.http2.max.pool.size",
-            "ksql.internal.listener",
             "ksql.lag.reporting.*",
-            "ksql.query.pull.enable.standby.reads",
-            "ksql.query.pull.forwarding.timeout.ms",
-            "ksql.query.pull.max.allowed.offset.lag",
         ],
-        EVERY_SERVER,
+        "servers ask each other for their state and their lag when they need it",
     ),
     (
         &[
@@ -264,7 +252,7 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
             "ksql.query.transient.max.bytes.buffering.total",
             "ksql.suppress.buffer.size.bytes",
         ],
-        "there is no memory limit for all queries together",
+        "`mainstem.sql.state.memory.bytes` is the budget of all queries together",
     ),
     (&["ksql.query.push.v2.*"], "push queries share a reader of their topic whenever they can"),
     (

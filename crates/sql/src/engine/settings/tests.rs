@@ -74,14 +74,14 @@ fn usual_files_start() {
         "listeners=http://0.0.0.0:8088 bootstrap.servers=kafka:9092 compression.type=snappy
          ksql.logging.processing.topic.auto.create=true ksql.schema.registry.url=http://registry:8081
          ksql.resource.extension.class=io.confluent.ksql.security.license.KsqlLicenseValidatorExtension",
-        &["ksql.logging.processing.topic.auto.create"],
+        &[],
     );
     starts(
         "ksql.internal.topic.replicas=3 ksql.internal.topic.min.insync.replicas=2 ksql.streams.replication.factor=3
          ksql.streams.producer.acks=all ksql.streams.producer.delivery.timeout.ms=2147483647
          ksql.streams.producer.max.block.ms=9223372036854775807 ksql.streams.topic.min.insync.replicas=2
          ksql.streams.state.dir=/var/lib/ksql ksql.streams.num.standby.replicas=1",
-        &["ksql.streams.num.standby.replicas", "ksql.streams.state.dir"],
+        &[],
     );
     starts(
         "cache.max.bytes.buffering=0 ksql.streams.auto.offset.reset=earliest host.name=ksqldb

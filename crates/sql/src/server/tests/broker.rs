@@ -8,6 +8,17 @@ pub(super) struct Node {
     pub(super) server: Server,
     pub(super) cluster: client::Cluster,
     runtime: Option<Runtime>,
+    log: Arc<Mutex<Vec<String>>>,
+    _state: tempfile::TempDir,
+}
+
+/// A broker whose groups form at once.
+pub(super) fn quick_broker() -> TestBroker {
+    TestBroker::with(&[
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("group.min.session.timeout.ms", "100"),
+        ("transaction.state.log.num.partitions", "2"),
+    ])
 }
 
 impl Node {
@@ -17,19 +28,86 @@ impl Node {
 
     /// With statements, the server is headless.
     pub(super) fn with(broker: std::net::SocketAddr, more: &[&str], statements: Option<&str>) -> Self {
-        let runtime = Runtime::new().unwrap();
-        let settings = ["ksql.streams.commit.interval.ms=100", "ksql.streams.session.timeout.ms=1000"];
+        Self::open(broker, more, statements, None)
+    }
+
+    pub(super) fn with_registry(broker: &TestBroker, registry: Arc<dyn Registry>) -> Self {
+        Self::open(broker.address(), &[], None, Some(registry))
+    }
+
+    /// Returns a server that the others can reach.
+    pub(super) fn serving(broker: &TestBroker, more: &[&str]) -> Self {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let address = format!("listeners=http://{}", listener.local_addr().unwrap());
+        let node = Self::with(broker.address(), &[more, &[&address]].concat(), None);
+        let server = node.server.clone();
+        node.runtime.as_ref().unwrap().spawn(async {
+            crate::rest::serve(server, listener.try_into().unwrap(), std::future::pending()).await
+        });
+        node
+    }
+
+    fn open(
+        broker: std::net::SocketAddr,
+        more: &[&str],
+        statements: Option<&str>,
+        registry: Option<Arc<dyn Registry>>,
+    ) -> Self {
+        let (runtime, state) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        let directory = format!("ksql.streams.state.dir={}", state.path().display());
+        let settings =
+            ["ksql.streams.commit.interval.ms=100", "ksql.streams.session.timeout.ms=1000", &directory];
         let settings = settings.iter().chain(more).filter_map(|setting| setting.split_once('='));
+        let log = Arc::<Mutex<Vec<String>>>::default();
+        let entries = Arc::clone(&log);
+        let take = Box::new(move |entry: LogEntry| entries.lock().unwrap().push(entry.message));
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let (server, cluster) = runtime.block_on(async {
             let client = client::Cluster::connect(broker.to_string()).await.unwrap();
-            let host = Arc::new(Host::of_this_machine());
+            let host = Arc::new(Host { log: take, registry, ..Host::of_this_machine() });
             let queries = Arc::new(Applications::new(client.clone(), "default_", Arc::clone(&host)));
             let parts =
                 Parts { cluster: Arc::new(KafkaCluster::new(client.clone())), queries, host, settings };
             (Server::start_with(parts, statements, drop).await.unwrap(), client)
         });
-        Self { server, cluster, runtime: Some(runtime) }
+        Self { server, cluster, runtime: Some(runtime), log, _state: state }
+    }
+
+    pub(super) fn kill(self) {
+        drop(self);
+    }
+
+    /// The entries of the processing log so far.
+    pub(super) fn logged(&self) -> Vec<String> {
+        self.log.lock().unwrap().clone()
+    }
+
+    /// Writes records: partition, time, key and value.
+    pub(super) fn write(
+        &self,
+        topic: &str,
+        records: impl IntoIterator<Item = (Option<i32>, i64, String, String)>,
+    ) {
+        self.block_on(async {
+            let (producer, mut deliveries) =
+                (client::Producer::new(&self.cluster, client::producer::Config::default()), Vec::new());
+            for (partition, time, key, value) in records {
+                let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+                let record = client::producer::Record {
+                    topic,
+                    partition,
+                    timestamp: Some(time),
+                    key,
+                    value,
+                    headers: &[],
+                };
+                deliveries.push(producer.send(record).await.unwrap());
+            }
+            for delivery in deliveries {
+                delivery.wait().await.unwrap();
+            }
+        });
     }
 
     pub(super) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
@@ -102,20 +180,6 @@ fn without_a_cache_every_change_of_a_table_is_written() {
         CREATE STREAM changes (id INT KEY, n BIGINT) WITH (kafka_topic='COUNTS', value_format='JSON');",
     );
     node.await_rows("SELECT n FROM changes;", &[1_i64, 2, 3].map(|count| row([count.into()])));
-}
-
-#[test]
-fn a_persistent_query_can_start_at_the_latest_offset() {
-    let broker = TestBroker::with(&[("group.min.session.timeout.ms", "100")]);
-    let node = Node::start(&broker);
-    node.must(ORDERS);
-    node.must("INSERT INTO orders VALUES (1, 'past', 1);");
-    node.must("SET 'auto.offset.reset'='latest'; CREATE STREAM alerts AS SELECT * FROM orders;");
-    let first = testkit::eventually("an alert", || {
-        node.must("INSERT INTO orders VALUES (2, 'now', 1);");
-        node.rows("SELECT city FROM alerts;").into_iter().next()
-    });
-    assert_eq!(first, row(["now".into()]));
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! Queries and commands in transactions, and topics that have markers and aborted records.
-use super::{broker::Node, *};
+use super::{
+    broker::{Node, quick_broker as broker},
+    *,
+};
 use client::{
     Admin, Producer,
     admin::{IsolationLevel, TransactionFilter},
@@ -7,17 +10,9 @@ use client::{
     protocol::ApiKey,
 };
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use testkit::{Fate, Proxy, TestBroker};
+use testkit::{Fate, Proxy};
 
 const COUNTS: &str = "CREATE TABLE counts AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;";
-
-fn broker() -> TestBroker {
-    TestBroker::with(&[
-        ("group.initial.rebalance.delay.ms", "0"),
-        ("group.min.session.timeout.ms", "100"),
-        ("transaction.state.log.num.partitions", "2"),
-    ])
-}
 
 impl Node {
     fn guarantee_of(&self, name: &str) -> Option<String> {

@@ -149,9 +149,10 @@ impl Rig {
         Ok(self.bench.compare_all(outputs, &|topic| self.cluster.records(topic))?)
     }
 
-    /// Queries of the cases read everything unless a case says otherwise.
+    /// Queries of the cases read everything and send every change, as in ksqlDB's runner, unless a case says otherwise.
     fn session(&self) -> BTreeMap<String, String> {
-        let mut session = BTreeMap::from([("auto.offset.reset".to_owned(), "earliest".to_owned())]);
+        let defaults = [("auto.offset.reset", "earliest"), ("cache.max.bytes.buffering", "0")];
+        let mut session = BTreeMap::from(defaults.map(|(name, value)| (name.to_owned(), value.to_owned())));
         session.extend(self.properties.clone());
         session
     }

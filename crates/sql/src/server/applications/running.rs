@@ -1,0 +1,236 @@
+//! Keeps one persistent query running. One that fails starts again after a backoff, which doubles up to five minutes.
+use super::{Settings, Shared, configured, namespace};
+use crate::{
+    plan::QueryPlan,
+    server::{
+        QueryChange,
+        observer::{Observer, skips_unwritable},
+        outage::RegistryWait,
+        retention, start_offsets,
+        storage::explain,
+        takeover::{Prepared, Takeover},
+    },
+    topology::StoredTable,
+};
+use client::Admin;
+use std::{
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+use streams::{Application, Handle, Subtopology};
+use tokio::{sync::watch, task::JoinHandle};
+
+const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
+
+/// The state that a query should reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TargetState {
+    Run,
+    Pause,
+    /// End, and leave nothing behind.
+    Forget,
+}
+
+/// What a query does on this server.
+#[derive(Clone, Debug)]
+pub(in crate::server) enum Phase {
+    Starting,
+    /// Its application runs, or is paused.
+    Started(Arc<Instance>),
+    /// It has failed, has ended, or was paused before it began.
+    Down,
+}
+
+/// The application of a query.
+#[derive(Debug)]
+pub(in crate::server) struct Instance {
+    pub query_id: String,
+    pub application_id: String,
+    pub handle: Handle,
+    pub parts: Vec<Subtopology>,
+    /// Set if pull queries can read the query's table from its state.
+    pub table: Option<Arc<StoredTable>>,
+    /// What the operator should know about its state.
+    pub notices: Vec<String>,
+}
+
+pub(super) struct RunningQuery {
+    shared: Arc<Shared>,
+    plan: Arc<QueryPlan>,
+    settings: Settings,
+    pub observer: Arc<Observer>,
+    phase: Mutex<Phase>,
+}
+
+/// Lets the threads of an application wait for the schema registry until it is dropped.
+struct MayWait(Arc<AtomicBool>);
+
+impl Drop for MayWait {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+}
+
+/// Takes the application of a query away from pull queries when it is dropped, so that it ends.
+struct Published<'a>(&'a RunningQuery);
+
+impl Drop for Published<'_> {
+    fn drop(&mut self) {
+        self.0.set_phase(Phase::Down);
+    }
+}
+
+impl RunningQuery {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        plan: Arc<QueryPlan>,
+        settings: Settings,
+        observer: Arc<Observer>,
+    ) -> Self {
+        Self { shared, plan, settings, observer, phase: Mutex::new(Phase::Starting) }
+    }
+
+    pub(super) fn phase(&self) -> Phase {
+        self.phase.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn set_phase(&self, phase: Phase) {
+        *self.phase.lock().unwrap_or_else(PoisonError::into_inner) = phase;
+    }
+
+    /// Runs the query for as long as somebody wants it. `earlier` has its state before.
+    pub(super) async fn keep_running(
+        self: Arc<Self>,
+        earlier: Option<JoinHandle<()>>,
+        mut targets: watch::Receiver<TargetState>,
+    ) {
+        if let Some(earlier) = earlier {
+            let _ = earlier.await;
+        }
+        let (mut backoff, mut takeover) = (INITIAL_BACKOFF, Takeover::default());
+        loop {
+            let target = *targets.borrow_and_update();
+            match target {
+                TargetState::Forget => return self.shared.forget(&self.plan.query_id).await,
+                _ if targets.has_changed().is_err() => return,
+                TargetState::Pause => {
+                    self.set_phase(Phase::Down);
+                    let _ = targets.changed().await;
+                    continue;
+                }
+                TargetState::Run => {}
+            }
+            let started = Instant::now();
+            let Err(error) = Box::pin(self.run(&mut targets, &mut takeover)).await else { continue };
+            if takeover.wants_restart() {
+                self.set_phase(Phase::Starting);
+                continue;
+            }
+            if targets.has_changed().is_err() {
+                tracing::warn!("query {} has not ended well: {error}", self.plan.query_id);
+                continue;
+            }
+            self.observer.report_failure(&error);
+            self.shared.report(&self.plan.query_id, Some(error));
+            if started.elapsed() > MAX_BACKOFF {
+                // It ran well for a while, so this is another failure than the last one.
+                backoff = INITIAL_BACKOFF;
+            }
+            tokio::select! {
+                () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(MAX_BACKOFF),
+                _ = targets.changed() => {}
+            }
+        }
+    }
+
+    /// Runs the application until it fails, or the query is to end. While it is paused, it serves pull queries.
+    async fn run(
+        &self,
+        targets: &mut watch::Receiver<TargetState>,
+        takeover: &mut Takeover,
+    ) -> Result<(), String> {
+        self.set_phase(Phase::Starting);
+        let (_published, may_wait) = (Published(self), MayWait(Arc::new(true.into())));
+        let wait = {
+            let (may_wait, shared, id) =
+                (Arc::clone(&may_wait.0), Arc::clone(&self.shared), self.plan.query_id.clone());
+            let targets = targets.clone();
+            let is_wanted = move |_| {
+                may_wait.load(Ordering::Relaxed)
+                    && targets.has_changed().is_ok()
+                    && *targets.borrow() != TargetState::Forget
+            };
+            RegistryWait::new(is_wanted, move |reason| shared.report(&id, reason))
+        };
+        let (application, instance) = self.start(&wait, takeover).await?;
+        self.shared.report(&self.plan.query_id, None);
+        let handle = instance.handle.clone();
+        self.set_phase(Phase::Started(Arc::new(instance)));
+        let end = async {
+            while targets.changed().await.is_ok() {
+                match *targets.borrow() {
+                    TargetState::Run => handle.resume(),
+                    TargetState::Pause => handle.pause(),
+                    TargetState::Forget => break,
+                }
+            }
+        };
+        application.run_until(end).await.map_err(|error| explain(&error))
+    }
+
+    async fn start(
+        &self,
+        wait: &Arc<RegistryWait>,
+        takeover: &mut Takeover,
+    ) -> Result<(Application, Instance), String> {
+        let (shared, plan, query_id) = (&self.shared, &self.plan.physical_plan, self.plan.query_id.clone());
+        let (admin, id) = (Admin::new(&shared.cluster), format!("{}{query_id}", shared.prefix));
+        let prepared =
+            takeover.prepare(&admin, &self.plan, &id, (&self.observer.host(wait), &self.observer.rows)).await;
+        let Prepared { topology, table, application_id, is_rebuilt, notices } =
+            prepared.map_err(|error| error.0)?;
+        for notice in &notices {
+            tracing::warn!("query {query_id}: {notice}");
+        }
+        let windows = retention::windows_of(plan, &topology, &application_id);
+        retention::lift_limits(&admin, &windows, &application_id).await;
+        shared.windows().insert(query_id.clone(), windows);
+
+        let config = streams::Config::new(&application_id, shared.cluster.config().clone());
+        let mut config = config.map_err(|error| error.to_string())?;
+        config.errors = self.observer.policy(wait, skips_unwritable(&self.settings));
+        if let Some(services) = shared.services.get() {
+            config.host.clone_from(&services.address);
+            if plan.has_state() {
+                config.state = services.storage.namespace(&namespace(&query_id))?;
+            }
+        }
+        let mut settings = configured(config, &self.settings)?;
+        for topic in if is_rebuilt { plan.topics() } else { plan.table_topics() } {
+            settings.read_from_start(topic);
+        }
+        if !is_rebuilt {
+            start_offsets::apply(&self.settings, &mut settings);
+        }
+        if table.is_some() {
+            settings.follow_state_at_start();
+        }
+        let application =
+            Application::start_with(&topology, settings).await.map_err(|error| explain(&error))?;
+        let (handle, parts) = (application.handle(), topology.subtopologies(&application_id));
+        Ok((
+            application,
+            Instance { query_id, application_id, handle, parts, table: table.map(Arc::new), notices },
+        ))
+    }
+}
+
+impl Shared {
+    fn report(&self, id: &str, error: Option<String>) {
+        let _ = self.changed.send(QueryChange { id: id.to_owned(), error });
+    }
+}

@@ -1,0 +1,239 @@
+//! Starts a server, follows the command topic, and starts and stops the queries that its commands name.
+use super::{
+    ClusterError, Failure, FailureKind, Parts, QueryChange, Read, Reader, Server, StartAt, TopicRecord,
+    applications, log,
+    read_only::check_writable,
+    review_settings, service_id,
+    statements::{complete, read},
+    views,
+};
+use crate::{
+    engine::{
+        Action, NewTopic, Outcome, QueryState, Response, Session, Write, find_setting, with_clause_notices,
+    },
+    text::{Error, Statement},
+};
+use config::policy::Notice;
+use std::{sync::Arc, time::Duration};
+use tokio::time::timeout;
+
+/// How long a request waits for its command to be applied.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Server {
+    /// Starts a server. It serves requests as soon as it has read all commands.
+    ///
+    /// Fails if a setting is refused, and logs the settings that have no effect.
+    pub async fn start(parts: Parts) -> Result<Self, ClusterError> {
+        Self::start_with(parts, None, |notice| log(&notice))
+            .await
+            .map_err(|failure| ClusterError(failure.message))
+    }
+
+    /// Starts a server that runs the statements of a text and takes no others.
+    ///
+    /// Nothing is written into a command topic: all servers with the same text run the same queries.
+    pub async fn headless(parts: Parts, statements: &str) -> Result<Self, Failure> {
+        Self::start_with(parts, Some(statements), |notice| log(&notice)).await
+    }
+
+    /// Like [`Server::start`], or with statements like [`Server::headless`], but hands the server's settings that have no
+    /// effect to `on_notice` instead of logging them. A refused setting fails with [`FailureKind::BadRequest`].
+    pub async fn start_with(
+        parts: Parts,
+        statements: Option<&str>,
+        on_notice: impl FnMut(Notice),
+    ) -> Result<Self, Failure> {
+        match review_settings(&parts.settings) {
+            Ok(notices) => notices.into_iter().for_each(on_notice),
+            Err(refusals) => return Err(Failure::new(FailureKind::BadRequest, refusals.to_string())),
+        }
+        match statements {
+            Some(statements) => Self::start_headless(parts, statements).await,
+            None => Ok(Self::start_interactive(parts).await?),
+        }
+    }
+
+    async fn start_interactive(parts: Parts) -> Result<Self, ClusterError> {
+        let topic = format!("_confluent-ksql-{}_command_topic", service_id(&parts));
+        // Every command is needed for ever.
+        let configs = [("cleanup.policy", "delete"), ("retention.ms", "-1")];
+        let setting = |name| find_setting(&parts.settings, name);
+        let min_isr =
+            setting("ksql.internal.topic.min.insync.replicas").map(|it| ("min.insync.replicas", it));
+        let configs = configs.into_iter().chain(min_isr);
+        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let replicas = setting("ksql.internal.topic.replicas").and_then(|replicas| replicas.parse().ok());
+        let new = NewTopic { name: topic.clone(), partitions: 1, replicas, configs };
+        parts.cluster.create_topic(&new).await?;
+        let server = Self::new(parts, Some(topic.clone())).await;
+        let reader = server.0.parts.cluster.read(vec![topic], StartAt::Beginning);
+        tokio::spawn(server.clone().follow_commands(reader));
+        tokio::spawn(server.clone().follow_queries());
+        if server.0.services.log.is_created_at_start() {
+            Box::pin(server.set_up_processing_log()).await;
+        }
+        Ok(server)
+    }
+
+    async fn start_headless(parts: Parts, statements: &str) -> Result<Self, Failure> {
+        let server = Self::new(parts, None).await;
+        Box::pin(server.set_up_processing_log()).await;
+        let mut session = Session::default();
+        let mut offset = 0;
+        for piece in complete(statements)? {
+            let parsed = read(&server.engine(), piece, &session)?;
+            let failed = |error: &Error| Failure::statement(piece, error);
+            let allowed = matches!(
+                parsed.statement,
+                Statement::CreateSource(_)
+                    | Statement::CreateAs(_)
+                    | Statement::CreateType { .. }
+                    | Statement::InsertInto { .. }
+                    | Statement::SetProperty { .. }
+                    | Statement::UnsetProperty(_)
+                    | Statement::Define { .. }
+                    | Statement::Undefine(_)
+            );
+            if !allowed {
+                return Err(failed(&Error::new(
+                    "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, SET, UNSET and DEFINE.",
+                )));
+            }
+            let topics = server.0.parts.cluster.topics().await?;
+            let statement = parsed.statement.clone();
+            let outcome = server.prepare(parsed, &mut session, topics.clone()).await?;
+            match outcome.map_err(|error| failed(&error.into()))? {
+                Outcome::Write(mut write) => {
+                    check_writable(&Outcome::Write(write.clone()), &server.engine())
+                        .map_err(|error| failed(&error))?;
+                    with_clause_notices(&statement, &write).iter().for_each(log);
+                    server.choose_headless_guarantee(&mut write, &session, &topics).await?;
+                    if let Some(topic) = &write.creates {
+                        server.0.parts.cluster.create_topic(topic).await?;
+                    }
+                    server.apply(offset, &write);
+                    offset += 1;
+                }
+                Outcome::Response(Response::Warning(warning)) => tracing::warn!("{warning}"),
+                _ => {}
+            }
+        }
+        server.start_all();
+        server.0.applied_offset.send_replace(Some(offset));
+        tokio::spawn(server.clone().follow_queries());
+        Ok(server)
+    }
+
+    fn apply(&self, offset: i64, write: &Write) -> Vec<Action> {
+        let value = serde_json::to_vec(&write.command).unwrap_or_default();
+        self.change(|engine| engine.apply(offset, Some(&write.id.as_key()), Some(&value)))
+    }
+
+    /// Applies commands for as long as the server runs.
+    async fn follow_commands(self, mut reader: Reader) {
+        while let Some(read) = reader.recv().await {
+            match read {
+                Ok(Read::Record(TopicRecord { record, .. })) => {
+                    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+                    let is_ready = self.is_ready();
+                    let before = is_ready.then(|| self.engine().catalogue().clone());
+                    let actions = self.change(|engine| engine.apply(record.offset, key, value));
+                    if let Some(before) = before {
+                        self.0.views.remove_outdated(&before, self.engine().catalogue());
+                        actions.into_iter().for_each(|action| self.act(action));
+                        self.0.applied_offset.send_replace(Some(record.offset + 1));
+                    }
+                    if is_ready && self.engine().is_terminated() {
+                        return tracing::warn!("this service was terminated");
+                    }
+                }
+                Ok(Read::End) => {
+                    let end = self.engine().next_offset();
+                    // Queries that old commands have ended never start.
+                    self.start_all();
+                    self.0.applied_offset.send_replace(Some(end));
+                }
+                Err(problem) => tracing::error!("cannot read the command topic: {problem}"),
+            }
+        }
+        tracing::error!("the command topic is read no more, so this server learns of no new queries");
+    }
+
+    fn start_all(&self) {
+        let engine = self.engine();
+        let tables = engine.catalogue().sources().map(|source| views::namespace(source));
+        self.0
+            .services
+            .storage
+            .keep_only(engine.queries().map(|(id, _)| applications::namespace(id)).chain(tables));
+        let queries: Vec<_> =
+            self.engine().queries().map(|(_, query)| (Arc::clone(&query.plan), query.state)).collect();
+        for (plan, state) in queries {
+            self.act(Action::Start(Arc::clone(&plan)));
+            if state == QueryState::Paused {
+                self.act(Action::Pause(plan.query_id.clone()));
+            }
+        }
+    }
+
+    fn act(&self, action: Action) {
+        let queries = &self.0.parts.queries;
+        match action {
+            Action::Start(plan) => {
+                let settings = self.engine().settings_of(&plan.query_id);
+                queries.start(&plan, settings);
+            }
+            Action::Stop(id) => queries.stop(&id),
+            Action::Pause(id) => queries.pause(&id),
+            Action::Resume(id) => queries.resume(&id),
+        }
+    }
+
+    async fn follow_queries(self) {
+        loop {
+            let QueryChange { id, error } = self.0.parts.queries.changed().await;
+            if let Some(error) = &error {
+                tracing::error!("query {id} does not run: {error}");
+            }
+            self.change(|engine| engine.query_changed(&id, error));
+        }
+    }
+
+    /// Waits until all commands before this offset are applied.
+    pub async fn wait_for(&self, offset: i64) -> Result<(), Failure> {
+        let mut applied_offset = self.0.applied_offset.subscribe();
+        let is_reached = |done: &Option<i64>| done.is_some_and(|done| done >= offset);
+        let reached = async { applied_offset.wait_for(is_reached).await.is_ok() };
+        match timeout(COMMAND_TIMEOUT, reached).await {
+            Ok(true) => Ok(()),
+            _ if self.0.applied_offset.borrow().is_none() => {
+                Err(Failure::new(FailureKind::NotReady, "The server has not read all commands yet."))
+            }
+            _ => {
+                let message = format!(
+                    "Timed out while waiting for a previous command to execute. command sequence number: {}",
+                    offset - 1
+                );
+                Err(Failure::new(FailureKind::CommandsBehind, message))
+            }
+        }
+    }
+
+    /// Waits until the server knows all commands that there were when it started. Fails if the service was ended.
+    pub(crate) async fn ready(&self) -> Result<(), Failure> {
+        self.wait_for(0).await?;
+        if self.engine().is_terminated() {
+            let message = "The cluster has been terminated. No new request will be accepted.";
+            return Err(Failure::new(FailureKind::Terminated, message));
+        }
+        Ok(())
+    }
+
+    /// Stops the persistent queries of this server in good order, for its shutdown.
+    pub async fn stop_queries(&self) {
+        if let Some(applications) = self.0.parts.queries.applications() {
+            applications.close().await;
+        }
+    }
+}

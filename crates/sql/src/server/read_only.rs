@@ -1,0 +1,44 @@
+//! Keeps statements from writing or deleting the topics of SQL itself.
+//!
+//! A row in the command topic would be a command that nobody has validated, and a row in a changelog would be wrong state.
+use crate::{
+    engine::{Engine, Outcome},
+    plan::DdlCommand,
+    text::Error,
+};
+
+/// Begins the names of the command topics, changelogs and repartition topics of every service.
+const INTERNAL_PREFIX: &str = "_confluent-ksql-";
+
+/// Checks every topic that a statement writes, creates or deletes.
+pub(super) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), Error> {
+    match outcome {
+        Outcome::Insert(record) => check_topic(&record.topic),
+        Outcome::InsertAll(records) => records.iter().try_for_each(|record| check_topic(&record.topic)),
+        Outcome::Write(write) => {
+            let plan = write.command.plan.as_ref();
+            let sink = plan.and_then(|plan| match (&plan.ddl_command, plan.query_plan.as_ref()?) {
+                (Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)), _) => {
+                    Some(&create.topic_name)
+                }
+                (_, query) => engine.catalogue().source(&query.sink).map(|sink| &sink.topic),
+            });
+            let created = write.creates.as_ref().map(|topic| &topic.name);
+            [sink, created, write.deletes.as_ref()]
+                .into_iter()
+                .flatten()
+                .try_for_each(|topic| check_topic(topic))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn check_topic(topic: &str) -> Result<(), Error> {
+    if !topic.starts_with(INTERNAL_PREFIX) {
+        return Ok(());
+    }
+    let hint = format!(
+        "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. Use another topic."
+    );
+    Err(Error::new(format!("Cannot write to or delete read-only topic: {topic}")).hint(Some(hint)))
+}

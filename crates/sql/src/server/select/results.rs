@@ -1,0 +1,104 @@
+//! What becomes of the rows of a query on their way to the client: the last one of each key, ORDER BY and LIMIT.
+use super::Item;
+use crate::{plan::Sorting, server::ClusterError, topology::ResultRow};
+use std::collections::BTreeMap;
+use tokio::sync::mpsc;
+
+/// Maximum number of rows that a pull query keeps until its end.
+const MAX_HELD_ROWS: usize = 1_000_000;
+
+/// Why a query sends nothing more.
+pub(super) enum Stop {
+    /// The client has gone.
+    Disconnected,
+    LimitReached,
+    Failed(String),
+}
+
+impl From<ClusterError> for Stop {
+    fn from(problem: ClusterError) -> Self {
+        Self::Failed(problem.0)
+    }
+}
+
+pub(super) struct Results {
+    sender: mpsc::Sender<Item>,
+    /// Rows that may still be sent.
+    left: Option<u64>,
+    /// The present row of each key, if the result is a table that changes until the end.
+    latest: BTreeMap<String, ResultRow>,
+    sorting: Option<Sorting>,
+    unsorted: Vec<ResultRow>,
+    /// The result of aggregates over no rows.
+    if_empty: Option<ResultRow>,
+}
+
+impl Results {
+    pub(super) fn new(
+        sender: mpsc::Sender<Item>,
+        limit: Option<u64>,
+        sorting: Option<Sorting>,
+        if_empty: Option<ResultRow>,
+    ) -> Self {
+        Self { sender, left: limit, latest: BTreeMap::new(), sorting, unsorted: Vec::new(), if_empty }
+    }
+
+    pub(super) fn check_limit(&self) -> Result<(), Stop> {
+        if self.left == Some(0) { Err(Stop::LimitReached) } else { Ok(()) }
+    }
+
+    /// Takes a row. With a key, it replaces the earlier rows of that key.
+    pub(super) async fn add(&mut self, key: Option<String>, row: ResultRow) -> Result<(), Stop> {
+        self.if_empty = None;
+        match key {
+            Some(key) if row.is_tombstone => drop(self.latest.remove(&key)),
+            Some(key) => drop(self.latest.insert(key, row)),
+            None if self.sorting.is_some() => self.hold(row),
+            None => return self.send(row).await,
+        }
+        if self.latest.len().max(self.unsorted.len()) <= MAX_HELD_ROWS {
+            return Ok(());
+        }
+        Err(Stop::Failed(format!(
+            "The query must keep more than {MAX_HELD_ROWS} rows until its end. Select fewer with WHERE, add a LIMIT of at most \
+             {} to ORDER BY, or create a table with the result.",
+            MAX_HELD_ROWS / 2
+        )))
+    }
+
+    /// Sends what was held until the end.
+    pub(super) async fn finish(&mut self) -> Result<(), Stop> {
+        for row in std::mem::take(&mut self.latest).into_values().chain(self.if_empty.take()) {
+            self.add(None, row).await?;
+        }
+        self.sort();
+        let hidden = self.sorting.as_ref().map_or(0, Sorting::hidden_columns);
+        for mut row in std::mem::take(&mut self.unsorted) {
+            row.columns.truncate(row.columns.len().saturating_sub(hidden));
+            self.send(row).await?;
+        }
+        Ok(())
+    }
+
+    /// With a LIMIT, only twice as many rows are kept.
+    fn hold(&mut self, row: ResultRow) {
+        self.unsorted.push(row);
+        let limit = self.left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
+        if self.unsorted.len() >= limit.saturating_mul(2) {
+            self.sort();
+            self.unsorted.truncate(limit);
+        }
+    }
+
+    fn sort(&mut self) {
+        if let Some(sorting) = &self.sorting {
+            self.unsorted.sort_by(|left, right| sorting.compare(&left.columns, &right.columns));
+        }
+    }
+
+    async fn send(&mut self, row: ResultRow) -> Result<(), Stop> {
+        self.sender.send(Item::Row(row)).await.map_err(|_| Stop::Disconnected)?;
+        self.left = self.left.map(|left| left.saturating_sub(1));
+        self.check_limit()
+    }
+}

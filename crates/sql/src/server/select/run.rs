@@ -1,0 +1,156 @@
+//! Feeds the records of a push query or pull query through its topology, for as long as its client wants rows.
+use super::results::{Results, Stop};
+use crate::{
+    engine::Scope,
+    server::{
+        cluster::{Read, Reader, TopicRecord},
+        runner::Runner,
+        shared_readers::SharedRecord,
+        storage::{Temporary, explain},
+        tables::TableRead,
+    },
+    topology::{Host, ResultRow},
+};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use streams::{InputRecord, TopicPartition};
+use tokio::{
+    sync::broadcast::{self, error::RecvError},
+    time::{Instant, timeout_at},
+};
+
+/// The commit interval while a push query reads a history. The totals of a short one come out once.
+const HISTORY_COMMIT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Rows, each with its key if it replaces earlier ones.
+pub(super) type Produced = Arc<Mutex<Vec<(Option<String>, ResultRow)>>>;
+
+/// Where the records of a query come from.
+pub(super) enum Records {
+    Own(Reader),
+    /// From a reader that others follow, too.
+    Shared(broadcast::Receiver<SharedRecord>),
+    /// The present rows of a table, as records of its topic.
+    Table(TopicPartition, TableRead),
+}
+
+pub(super) struct Run {
+    pub runner: Runner,
+    pub host: Arc<Host>,
+    /// What the topology has handed over since the last look.
+    pub produced: Produced,
+    pub results: Results,
+    /// `None` without caches.
+    pub commit_interval: Option<Duration>,
+    #[expect(dead_code, reason = "the state goes when it is dropped")]
+    pub state: Option<Temporary>,
+}
+
+impl Run {
+    pub(super) async fn until_end(mut self, records: Records, scope: Scope) -> Result<(), Stop> {
+        self.results.check_limit()?;
+        match records {
+            Records::Shared(shared) => self.follow(shared).await?,
+            Records::Own(reader) if scope == Scope::Changes => self.push(reader).await?,
+            Records::Own(mut reader) => {
+                while let Read::Record(received) = next(&mut reader).await? {
+                    self.take_received(received).await?;
+                }
+            }
+            Records::Table(at, mut read) => {
+                let mut is_first = true;
+                while let Some(records) = read.next().await.map_err(Stop::Failed)? {
+                    if !std::mem::take(&mut is_first) {
+                        // A scan may find nothing to send for long.
+                        tokio::task::yield_now().await;
+                    }
+                    for record in records {
+                        self.take(&at, record).await?;
+                    }
+                }
+            }
+        }
+        self.commit().await?;
+        self.results.finish().await
+    }
+
+    /// Reads for ever. With caches, it sends one row for a key at each commit.
+    async fn push(&mut self, mut reader: Reader) -> Result<(), Stop> {
+        let (mut is_history, mut due) = (true, None);
+        loop {
+            let read = match due {
+                Some(due) if due <= Instant::now() => None,
+                Some(due) => timeout_at(due, next(&mut reader)).await.ok(),
+                None => Some(next(&mut reader).await),
+            };
+            match read.transpose()? {
+                Some(Read::Record(received)) => {
+                    self.take_received(received).await?;
+                    let minimum = if is_history { HISTORY_COMMIT_INTERVAL } else { Duration::ZERO };
+                    due = due.or_else(|| {
+                        self.commit_interval.map(|interval| Instant::now() + interval.max(minimum))
+                    });
+                }
+                end => {
+                    (is_history, due) = (is_history && end.is_none(), None);
+                    self.commit().await?;
+                }
+            }
+        }
+    }
+
+    /// Follows a topic together with others.
+    async fn follow(&mut self, mut shared: broadcast::Receiver<SharedRecord>) -> Result<(), Stop> {
+        loop {
+            match shared.recv().await {
+                Ok(received) => self.take_received(received?).await?,
+                Err(RecvError::Lagged(missed)) => {
+                    return Err(Stop::Failed(format!(
+                        "The client reads too slowly: {missed} records came and went. Select fewer rows, or set \
+                         'auto.offset.reset' to 'earliest' for a query that waits."
+                    )));
+                }
+                Err(RecvError::Closed) => return Err(reader_ended()),
+            }
+        }
+    }
+
+    async fn take_received(
+        &mut self,
+        TopicRecord { topic, partition, record }: TopicRecord,
+    ) -> Result<(), Stop> {
+        self.take(&TopicPartition::new(topic, partition), record).await
+    }
+
+    async fn take(&mut self, at: &TopicPartition, record: InputRecord) -> Result<(), Stop> {
+        let processed = self.runner.process_from(at, record, (self.host.now)());
+        self.hand_over(processed.map(drop)).await
+    }
+
+    async fn commit(&mut self) -> Result<(), Stop> {
+        if self.commit_interval.is_none() {
+            return Ok(());
+        }
+        let committed = self.runner.commit((self.host.now)());
+        self.hand_over(committed.map(drop)).await
+    }
+
+    async fn hand_over(&mut self, outcome: Result<(), streams::Error>) -> Result<(), Stop> {
+        outcome.map_err(|error| Stop::Failed(explain(&error)))?;
+        let rows = std::mem::take(&mut *self.produced.lock().unwrap_or_else(PoisonError::into_inner));
+        for (key, row) in rows {
+            self.results.add(key, row).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn next(reader: &mut Reader) -> Result<Read, Stop> {
+    Ok(reader.recv().await.ok_or_else(reader_ended)??)
+}
+
+fn reader_ended() -> Stop {
+    Stop::Failed("the reader of the topic has ended".to_owned())
+}

@@ -1,0 +1,229 @@
+//! Sets a push query or a pull query up: its topology, its state, and where its records come from.
+use super::{
+    Item, MAX_BUFFERED_ROWS, PULL_QUERY, Rows, permit,
+    results::{Results, Stop},
+    run::{Produced, Records, Run},
+};
+use crate::{
+    catalogue::Format,
+    engine::{
+        Engine, KeyFilter, Refusal, Scope, Selection, Session, find_setting, row_of_no_input,
+        starts_at_latest,
+    },
+    functions::Functions,
+    plan::{Sorting, Step},
+    server::{
+        Caller, Failure, FailureKind, Server,
+        cluster::StartAt,
+        observer::{Observer, skips_unwritable},
+        ordered::{self, Input},
+        outage::RegistryWait,
+        runner::{Inputs, Runner},
+        storage::explain,
+    },
+    text::{Query, SourceKind},
+    topology::{Host, SourceReader, keyed_transient},
+};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+use streams::{TaskOptions, TopicPartition};
+use tokio::sync::mpsc;
+
+/// How often a push query sends what its caches hold, unless `commit.interval.ms` is set.
+const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a pull query waits for the schema registry.
+const PULL_REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Settings = BTreeMap<String, String>;
+
+impl Server {
+    pub(super) async fn start_query(
+        &self,
+        piece: &str,
+        query: &Query,
+        session: &Session,
+        caller: &Caller,
+    ) -> Result<Rows, Failure> {
+        let engine = self.engine();
+        let sorting = Sorting::of(query).map_err(|error| Failure::statement(piece, &error))?;
+        let limit = query.limit.map(|limit| u64::try_from(limit).unwrap_or_default());
+        let query = sorting.as_ref().map_or(query, Sorting::query);
+        let selection = engine.select(query, session).map_err(|refusal| refused(piece, &refusal))?;
+        let is_push = selection.scope == Scope::Changes;
+        let (kind, permits, busy) = match (is_push, selection.is_shared) {
+            (true, true) => ("SCALABLE_PUSH_QUERY", &self.0.pushes, FailureKind::TooManyPushQueries),
+            (true, false) => ("transient", &self.0.pushes, FailureKind::TooManyPushQueries),
+            (false, _) => (PULL_QUERY, &self.0.pulls, FailureKind::TooManyRequests),
+        };
+        let permit = permit(permits, busy)?;
+        let timing = (!is_push).then(|| self.0.metrics.time_pull_query());
+        let (id, (sender, items)) =
+            (self.new_id(kind, &query.first_source()), mpsc::channel(MAX_BUFFERED_ROWS));
+        let mut schema = selection.schema.clone();
+        schema.0.truncate(schema.0.len().saturating_sub(sorting.as_ref().map_or(0, Sorting::hidden_columns)));
+
+        let log = self.0.services.log_for(selection.plan.physical_plan.topics());
+        let (observer, wait) =
+            (Observer::new(&id, &self.0.parts.host, log), self.registry_wait(&id, is_push, &sender));
+        let (host, settings) = (observer.host(&wait), engine.settings_for(session).0);
+        let options = TaskOptions {
+            errors: observer.policy(&wait, skips_unwritable(&settings)),
+            ..TaskOptions::new(&id)
+        };
+        let if_empty = if is_push { None } else { row_of_no_input(query, &selection.schema, self.now()) };
+        let results = Results::new(sender.clone(), limit, sorting.clone(), if_empty);
+        let run = self.open_run(&engine, &selection, (&host, options), &settings, results).await?;
+        // Opened before the response begins, so that the client misses nothing that is written from then on.
+        let records =
+            match engine.catalogue().source(&query.from.name).filter(|_| selection.scope == Scope::Latest) {
+                Some(table) => {
+                    let keys = KeyFilter::new(query.filter.as_ref(), table);
+                    let read = self.read_table(&engine, (table, &keys), (session, caller)).await?;
+                    Records::Table(TopicPartition::new(table.topic.as_str(), 0), read)
+                }
+                None => self.open_topics(&engine, &selection, &host, &settings).await?,
+            };
+        let (scope, last) = (selection.scope, sender.clone());
+        let running = Box::pin(async move {
+            let _permit = permit;
+            let end = run.until_end(records, scope).await;
+            if let Some(timing) = timing {
+                timing.finish(!matches!(end, Err(Stop::Failed(_))));
+            }
+            let item = match end {
+                Err(Stop::Failed(reason)) => Item::Failed(reason),
+                // ksqlDB says nothing more when it has sent the rows of a table.
+                _ if scope == Scope::Latest => return,
+                Ok(()) => Item::Final("Query Completed"),
+                Err(Stop::LimitReached) => Item::Final("Limit Reached"),
+                Err(Stop::Disconnected) => return,
+            };
+            let _ = last.send(item).await;
+        });
+        if scope == Scope::Latest {
+            self.0.selects.finish_or_spawn(id.clone(), sender, running);
+        } else {
+            self.0.selects.spawn(id.clone(), sender, running);
+        }
+        Ok(Rows { id, schema: Some(schema), items })
+    }
+
+    /// A push query waits for the schema registry for as long as its client does.
+    fn registry_wait(&self, id: &str, is_push: bool, sender: &mpsc::Sender<Item>) -> Arc<RegistryWait> {
+        let (sender, selects, id) = (sender.downgrade(), self.0.selects.clone(), Arc::<str>::from(id));
+        let query = Arc::clone(&id);
+        let may_wait = move |waited: Duration| {
+            let is_open = is_push && selects.lock().contains_key(&*id);
+            // The first records of a push query may be read a moment before it is registered.
+            let limit = if is_push { Duration::from_secs(1) } else { PULL_REGISTRY_TIMEOUT };
+            sender.upgrade().is_some_and(|sender| !sender.is_closed()) && (is_open || waited < limit)
+        };
+        RegistryWait::new(may_wait, move |reason| match reason {
+            Some(reason) => tracing::warn!("query {query} is {reason}"),
+            None => tracing::info!("query {query} goes on"),
+        })
+    }
+
+    async fn open_run(
+        &self,
+        engine: &Engine,
+        selection: &Selection,
+        (host, mut options): (&Arc<Host>, TaskOptions),
+        settings: &Settings,
+        results: Results,
+    ) -> Result<Run, Failure> {
+        let (plan, failed) =
+            (&selection.plan, |reason: String| Failure::new(FailureKind::ServerError, reason));
+        let has_state = plan.physical_plan.has_state();
+        let keeps_latest = plan.is_table
+            && match selection.scope {
+                Scope::Changes => false,
+                Scope::UntilEnd => true,
+                Scope::Latest => has_state,
+            };
+        let produced = Produced::default();
+        let take = {
+            let produced = Arc::clone(&produced);
+            move |key: &dyn std::fmt::Debug, row| {
+                let key = keeps_latest.then(|| format!("{key:?}"));
+                produced.lock().unwrap_or_else(PoisonError::into_inner).push((key, row));
+            }
+        };
+        let topology = keyed_transient(plan, Functions::built_in(), Arc::clone(host), Arc::new(take))
+            .map_err(|error| Failure::new(FailureKind::BadRequest, error.message))?;
+        let (mut inputs, mut state) = (Inputs { partitions: 1, have_plain_keys: true }, None);
+        if has_state {
+            let topics = self.0.parts.cluster.topics().await?;
+            for source in plan.sources.iter().filter_map(|name| engine.catalogue().source(name)) {
+                let partitions =
+                    topics.get(&source.topic).and_then(|topic| usize::try_from(topic.partitions).ok());
+                inputs.partitions = inputs.partitions.max(partitions.unwrap_or(1));
+                inputs.have_plain_keys &=
+                    source.formats.key_format.format == Format::Kafka && source.window.is_none();
+            }
+            let (namespace, guard) = self.0.services.storage.temporary().map_err(failed)?;
+            (options.state, state) = (namespace, Some(guard));
+            // The rows of a shared reader have been through the caches of their persistent query.
+            let is_off =
+                find_setting(settings, "statestore.cache.max.bytes") == Some("0") || selection.is_shared;
+            options.caches = plan.is_table && (keeps_latest || !is_off);
+        }
+        let interval = find_setting(settings, "commit.interval.ms").and_then(|it| it.parse().ok());
+        let commit_interval = options.caches.then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
+        let runner =
+            Runner::partitioned(&topology, &options, inputs).map_err(|error| failed(explain(&error)))?;
+        Ok(Run { runner, host: Arc::clone(host), produced, results, commit_interval, state })
+    }
+
+    async fn open_topics(
+        &self,
+        engine: &Engine,
+        selection: &Selection,
+        host: &Host,
+        settings: &Settings,
+    ) -> Result<Records, Failure> {
+        let plan = &selection.plan;
+        let topics = plan.physical_plan.topics();
+        if let (true, [topic]) = (selection.is_shared, &topics[..]) {
+            return Ok(Records::Shared(self.0.readers.follow(topic).await?));
+        }
+        // A join or an aggregate needs all rows of a table. `latest` can only hide them from a query that shows them.
+        let hides_rows = starts_at_latest(settings) == Some(true) && only_shows_rows(&plan.physical_plan);
+        let mut inputs: Vec<Input> = Vec::new();
+        for source in plan.sources.iter().filter_map(|name| engine.catalogue().source(name)) {
+            let is_table = source.kind == SourceKind::Table;
+            let from_beginning = selection.from_beginning || (is_table && !hides_rows);
+            let times = source.timestamp.as_ref().map(|_| SourceReader::new(source, host)).transpose();
+            let times = times.map_err(|error| Failure::new(FailureKind::BadRequest, error.message))?;
+            let from = if from_beginning { StartAt::Beginning } else { StartAt::End };
+            if inputs.iter().all(|input| input.topic != source.topic) {
+                inputs.push(Input { topic: source.topic.clone(), from, is_table, times });
+            }
+        }
+        Ok(Records::Own(
+            ordered::read(&self.0.parts.cluster, inputs, selection.scope != Scope::Changes).await?,
+        ))
+    }
+}
+
+/// Whether a step only filters and projects the rows of its source.
+fn only_shows_rows(step: &Step) -> bool {
+    match step {
+        Step::StreamSelect(it) | Step::TableSelect(it) => only_shows_rows(&it.source),
+        Step::StreamFilter(it) | Step::TableFilter(it) => only_shows_rows(&it.source),
+        Step::TableSource(_) | Step::TableSourceV1(_) => true,
+        other => !other.has_state(),
+    }
+}
+
+fn refused(piece: &str, refusal: &Refusal) -> Failure {
+    let failure = Failure::statement(piece, &refusal.error);
+    if refusal.names_statement {
+        failure
+    } else {
+        Failure { kind: FailureKind::BadRequest, statement: None, ..failure }
+    }
+}

@@ -1,0 +1,50 @@
+//! What the persistent queries, push queries and pull queries of a server share.
+use super::{
+    Parts,
+    processing_log::ProcessingLog,
+    service_id,
+    storage::{Location, Storage},
+};
+use crate::engine::{Engine, Session, find_setting};
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(super) struct Services {
+    pub storage: Arc<Storage>,
+    pub log: Arc<ProcessingLog>,
+    /// Where the other servers reach this one.
+    pub address: Option<streams::Host>,
+}
+
+impl Services {
+    pub(super) async fn start(parts: &Parts, engine: &Engine) -> Self {
+        let (service, setting) = (service_id(parts), |name| find_setting(&parts.settings, name));
+        let location = match (setting("state.dir"), parts.cluster.client()) {
+            (Some(directory), _) => Location::Configured(directory.into()),
+            (None, Some(_)) => Location::Default,
+            (None, None) => Location::Memory,
+        };
+        let memory =
+            engine.number(&Session::default(), "mainstem.sql.state.memory.bytes").unwrap_or_default();
+        let cluster_id = parts.cluster.id().await.unwrap_or_default();
+        let listener = setting("ksql.advertised.listener").or_else(|| setting("listeners"));
+        Self {
+            storage: Arc::new(Storage::new(location, service, cluster_id, memory)),
+            log: Arc::new(ProcessingLog::start(&parts.cluster, service, &parts.settings)),
+            address: listener.and_then(address),
+        }
+    }
+
+    /// Returns the processing log for a query that reads these topics. One that reads the log must not feed itself.
+    pub(super) fn log_for<'a>(
+        &self,
+        topics: impl IntoIterator<Item = &'a str>,
+    ) -> Option<Arc<ProcessingLog>> {
+        topics.into_iter().all(|topic| topic != self.log.topic.name).then(|| Arc::clone(&self.log))
+    }
+}
+
+fn address(listeners: &str) -> Option<streams::Host> {
+    let (listener, _) = web::Listener::parse(listeners).ok()?;
+    (listener.port != 0).then(|| streams::Host { name: listener.advertised_host(), port: listener.port })
+}

@@ -1,0 +1,311 @@
+//! Runs the statements of a request, other than SELECT and PRINT.
+//!
+//! They are validated on a copy of the engine first, so a request with a mistake changes nothing. What must change is written
+//! into the command topic, and the response waits until this server has read it there, as all others do. If another server's
+//! command came first, the statement is planned again.
+use super::{
+    CommandWrite, ExecutionError, Failure, FailureKind, Server, connect, log, read_only::check_topic,
+};
+use crate::{
+    engine::{
+        Engine, ExternalRequest, Insertion, Outcome, Progress, Response, Session, StatementError, Topics,
+        Write, row_from_json, with_clause_notices,
+    },
+    registry::register,
+    text::{self, Error, ParsedStatement, Statement},
+};
+use config::policy::Notice;
+use std::{sync::PoisonError, time::Duration};
+
+/// Maximum number of settings that the server remembers as logged. Clients choose their names.
+const MAX_LOGGED_SETTINGS: usize = 100;
+
+/// The response to one statement of a request.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct StatementResponse {
+    /// The text of the statement.
+    pub statement: String,
+    /// Its result.
+    pub response: Response,
+    /// The WITH properties of the statement, and the session settings of its new query, that have no effect.
+    pub warnings: Vec<Notice>,
+}
+
+impl StatementResponse {
+    pub(super) fn new(statement: &str, response: Response) -> Self {
+        Self { statement: statement.to_owned(), response, warnings: Vec::new() }
+    }
+}
+
+impl Server {
+    /// Lets the engine validate a statement.
+    pub(super) async fn prepare(
+        &self,
+        parsed: ParsedStatement,
+        session: &mut Session,
+        topics: Topics,
+    ) -> Result<Result<Outcome, StatementError>, Failure> {
+        let (engine, mut own, now) = (self.engine(), session.clone(), self.now());
+        let prepare = move || (engine.prepare(&parsed, &mut own, &topics, now), own);
+        let (outcome, changed) = self.with_registry(prepare).await?;
+        *session = changed;
+        Ok(outcome)
+    }
+
+    /// Reviews the settings of a request. Returns those without effect, and logs each of them once.
+    pub(crate) fn review_session(&self, session: &Session) -> Result<Vec<Notice>, Failure> {
+        let reviewed = self.engine().review_session(session);
+        let notices = reviewed.map_err(|error| Failure::new(FailureKind::BadRequest, error.to_string()))?;
+        for notice in &notices {
+            let mut logged = self.0.logged_settings.lock().unwrap_or_else(PoisonError::into_inner);
+            if logged.len() >= MAX_LOGGED_SETTINGS {
+                logged.clear();
+            }
+            if logged.insert(notice.key.chars().take(200).collect()) {
+                log(notice);
+            }
+        }
+        Ok(notices)
+    }
+
+    /// Runs statements in order, and returns the responses of those that have one.
+    ///
+    /// All statements are validated before the first one runs.
+    pub async fn run_statements(
+        &self,
+        statements: &str,
+        session: &mut Session,
+    ) -> Result<Vec<StatementResponse>, ExecutionError> {
+        self.review_session(session)?;
+        self.ready().await?;
+        let pieces = complete(statements)?;
+        self.provide_log_stream(statements).await?;
+        self.run_pieces(&pieces, session).await
+    }
+
+    pub(super) async fn run_pieces(
+        &self,
+        pieces: &[&str],
+        session: &mut Session,
+    ) -> Result<Vec<StatementResponse>, ExecutionError> {
+        let mut topics = self.validate(pieces, session.clone()).await?;
+        // Only those that change something wait for each other.
+        let _writing = if topics.is_none() { Some(self.0.writing.lock().await) } else { None };
+        let mut responses = Vec::new();
+        for piece in pieces {
+            match self.run_statement(piece, session, &mut topics).await {
+                Ok(response) => responses.extend(response),
+                Err(error) => return Err(ExecutionError { responses, ..error }),
+            }
+        }
+        Ok(responses)
+    }
+
+    /// Tries statements in a dry run. Returns the cluster's topics, unless a statement changes something.
+    async fn validate(&self, pieces: &[&str], session: Session) -> Result<Option<Topics>, ExecutionError> {
+        let mut dry_run = self.dry_run(session).await?;
+        let pieces: Vec<String> = pieces.iter().map(|piece| (*piece).to_owned()).collect();
+        let validate = move || {
+            let mut writes = false;
+            for piece in &pieces {
+                let parsed = read(&dry_run.engine, piece, &dry_run.session)?;
+                if matches!(parsed.statement, Statement::Query(_) | Statement::Print(_)) {
+                    return Err(ExecutionError::rejected(&parsed.text, StatementError::NeedsQueryEndpoint));
+                }
+                writes |= dry_run.run(&parsed).map_err(|error| ExecutionError::rejected(piece, error))?;
+            }
+            Ok(((!writes).then_some(dry_run.topics), dry_run.exactly_once))
+        };
+        let (topics, exactly_once) = self.with_registry(validate).await??;
+        if let Some(statement) = exactly_once
+            && !self.has_transactions().await?
+        {
+            let message = "processing.guarantee cannot be exactly_once_v2 here: this Kafka cluster has no transactions, or does not permit them to this server.";
+            return Err(ExecutionError::rejected(&statement, StatementError::Setting(Error::new(message))));
+        }
+        Ok(topics)
+    }
+
+    async fn run_statement(
+        &self,
+        piece: &str,
+        session: &mut Session,
+        known: &mut Option<Topics>,
+    ) -> Result<Option<StatementResponse>, ExecutionError> {
+        let parsed = read(&self.engine(), piece, session)?;
+        loop {
+            let topics = match known.take() {
+                Some(topics) => topics,
+                None => self.0.parts.cluster.topics().await?,
+            };
+            let next_offset = self.engine().next_offset();
+            let outcome = self.prepare(parsed.clone(), session, topics.clone()).await?;
+            let response = match outcome.map_err(|error| ExecutionError::rejected(piece, error))? {
+                Outcome::Response(mut response) => {
+                    self.add_statistics(&mut response).await;
+                    Some(StatementResponse::new(&parsed.text, response))
+                }
+                Outcome::SessionChanged => None,
+                Outcome::Insert(record) => {
+                    self.0.parts.cluster.write(record).await?;
+                    None
+                }
+                Outcome::InsertAll(records) => {
+                    self.write_all(records).await?;
+                    None
+                }
+                Outcome::Write(mut write) => {
+                    let mut warnings = with_clause_notices(&parsed.statement, &write);
+                    if write.command.plan.as_ref().is_some_and(|plan| plan.query_plan.is_some()) {
+                        warnings.extend(self.review_session(session)?);
+                    }
+                    self.choose_guarantee(&mut write, session).await?;
+                    self.fix_start_offsets(&mut write, session).await?;
+                    let Some(response) = self.write(piece, *write, next_offset).await? else { continue };
+                    return Ok(Some(StatementResponse { warnings, ..response }));
+                }
+                Outcome::External(request) => {
+                    let response = self.run_external(piece, request, &topics).await?;
+                    return Ok(Some(StatementResponse::new(piece, response)));
+                }
+            };
+            *known = Some(topics);
+            return Ok(response);
+        }
+    }
+
+    /// Writes the rows of one statement in order. An error says how many were written.
+    async fn write_all(&self, records: Vec<Insertion>) -> Result<(), Failure> {
+        let count = records.len();
+        for (written, record) in records.into_iter().enumerate() {
+            let mut failure = match self.0.parts.cluster.write(record).await {
+                Ok(_) => continue,
+                Err(error) => Failure::from(error),
+            };
+            failure.message += &format!("\nThe first {written} of {count} rows were written.");
+            return Err(failure);
+        }
+        Ok(())
+    }
+
+    /// Writes a command that was planned with all before `next_offset`, and waits until it is applied here.
+    ///
+    /// Returns `None` if other commands came first, once these are applied.
+    pub(super) async fn write(
+        &self,
+        piece: &str,
+        write: Write,
+        next_offset: i64,
+    ) -> Result<Option<StatementResponse>, Failure> {
+        let Some(topic) = self.0.commands.clone() else {
+            let message = "This server runs a file of statements, and takes no others.";
+            return Err(Failure::new(FailureKind::BadRequest, message));
+        };
+        let cluster = &self.0.parts.cluster;
+        if let Some(topic) = &write.creates {
+            cluster.create_topic(topic).await?;
+        }
+        if let (Some(registry), Some(plan)) = (self.0.parts.host.registry.clone(), write.command.plan.clone())
+        {
+            let registered = self.with_registry(move || register(&plan, &registry)).await?;
+            registered.map_err(|error| Failure::statement(piece, &error))?;
+        }
+        let value = serde_json::to_vec(&write.command)
+            .map_err(|error| Failure::new(FailureKind::ServerError, error.to_string()))?;
+        let record =
+            Insertion { topic, timestamp: self.now(), key: Some(write.id.as_key()), value: Some(value) };
+        let offset = match cluster.write_command(self.service_id(), record, next_offset).await? {
+            // Without its offset, the next command that this server reads is most likely this one.
+            CommandWrite::Written(offset) => offset.unwrap_or(next_offset),
+            CommandWrite::Outdated { last_offset } => {
+                return self.wait_for(last_offset + 1).await.map(|()| None);
+            }
+        };
+        self.wait_for(offset + 1).await?;
+        let status = self.engine().status(&write.id).cloned();
+        let Some(status) = status else {
+            return Err(Failure::new(FailureKind::ServerError, "the result of the command is forgotten"));
+        };
+        if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
+            cluster.delete_topic(&topic).await?;
+        }
+        Ok(Some(StatementResponse::new(piece, Response::Command { id: write.id, status, offset })))
+    }
+
+    async fn run_external(
+        &self,
+        piece: &str,
+        request: ExternalRequest,
+        topics: &Topics,
+    ) -> Result<Response, Failure> {
+        match request {
+            ExternalRequest::AssertTopic { exists, topic, expected, timeout_ms } => {
+                let limit = Duration::from_millis(timeout_ms.unsigned_abs());
+                self.assert_topic(piece, topics.clone(), (exists, &topic), &expected, limit).await
+            }
+            ExternalRequest::AssertSchema { exists, subject, id, timeout_ms } => {
+                let limit = Duration::from_millis(timeout_ms.unsigned_abs());
+                self.assert_schema(piece, exists, subject.as_deref(), id, limit).await
+            }
+            ExternalRequest::Connect(statement) => {
+                let url = self.setting("ksql.connect.url");
+                let worker = connect::Worker::new(&url.unwrap_or_default())?;
+                let response = worker.run(&statement).await;
+                response.map_err(|failure| Failure { statement: Some(piece.to_owned()), ..failure })
+            }
+        }
+    }
+
+    /// Writes a row that a client sends as a JSON object with a field for each column.
+    pub async fn insert(&self, target: &str, row: &str) -> Result<(), Failure> {
+        self.check_inserts()?;
+        let source = self.engine().catalogue().source(target).cloned().ok_or_else(|| {
+            let message =
+                format!("Cannot insert values into an unknown stream/table: {}", text::quoted(target));
+            Failure::new(FailureKind::BadRequest, message)
+        })?;
+        if source.read_only || source.window.is_some() {
+            let message = format!("Cannot insert values into read-only or windowed source {target}");
+            return Err(Failure::new(FailureKind::BadRequest, message));
+        }
+        check_topic(&source.topic)
+            .map_err(|error| Failure::new(FailureKind::BadRequest, error.to_string()))?;
+        let (row, now, registry) = (row.to_owned(), self.now(), self.0.parts.host.registry.clone());
+        let record = move || row_from_json(&source, &row, now, registry.as_ref());
+        let record = self.with_registry(record).await?;
+        let record = record.map_err(|error| Failure::new(FailureKind::BadRequest, error.message))?;
+        self.0.parts.cluster.write(record).await?;
+        Ok(())
+    }
+
+    pub(crate) fn check_inserts(&self) -> Result<(), Failure> {
+        self.engine()
+            .check_inserts()
+            .map_err(|error| Failure::new(FailureKind::BadRequest, error.to_string()))
+    }
+}
+
+/// Cuts a request into statements.
+pub(super) fn complete(statements: &str) -> Result<Vec<&str>, ExecutionError> {
+    let script = text::split(statements);
+    if let Some(unfinished) = script.unfinished {
+        // The parser knows best what is missing.
+        let error = text::parse(unfinished).err();
+        let error = error.unwrap_or_else(|| Error::new("a statement must end with a semicolon"));
+        return Err(ExecutionError::rejected(unfinished, StatementError::Syntax(error)));
+    }
+    Ok(script.statements)
+}
+
+/// Parses one statement, with the values of the session's variables in it.
+pub(super) fn read(
+    engine: &Engine,
+    piece: &str,
+    session: &Session,
+) -> Result<ParsedStatement, ExecutionError> {
+    let failed = |error: Error| ExecutionError::rejected(piece, StatementError::Syntax(error));
+    let text = engine.substitute(piece, session).map_err(failed)?;
+    let parsed = text::parse(&text).map_err(failed)?.pop();
+    parsed.ok_or_else(|| failed(Error::new("there is no statement")))
+}

@@ -1,0 +1,165 @@
+//! Bad records, outages of the schema registry, and what people see of them.
+use super::{
+    agreement::{EARLIEST, create},
+    broker::{Node, quick_broker},
+    *,
+};
+use schema::registry::{Definition, Version};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+
+/// A registry that fails when it is told to.
+#[derive(Debug, Default)]
+struct Flaky {
+    inner: Memory,
+    error: Mutex<Option<schema::Error>>,
+    refused: AtomicUsize,
+}
+
+impl Flaky {
+    fn inner(&self) -> Result<&Memory, schema::Error> {
+        let error = self.error.lock().unwrap().clone();
+        self.refused.fetch_add(error.iter().count(), SeqCst);
+        error.map_or(Ok(&self.inner), Err)
+    }
+
+    fn fail(&self, error: Option<schema::Error>) {
+        *self.error.lock().unwrap() = error;
+    }
+}
+
+impl Registry for Flaky {
+    fn schema(&self, id: i32) -> Result<Arc<Definition>, schema::Error> {
+        self.inner()?.schema(id)
+    }
+
+    fn latest(&self, subject: &str) -> Result<Version, schema::Error> {
+        self.inner()?.latest(subject)
+    }
+
+    fn version(&self, subject: &str, version: i32) -> Result<Version, schema::Error> {
+        self.inner()?.version(subject, version)
+    }
+
+    fn register(&self, subject: &str, definition: &Definition) -> Result<i32, schema::Error> {
+        self.inner()?.register(subject, definition)
+    }
+
+    fn lookup(&self, subject: &str, definition: &Definition) -> Result<i32, schema::Error> {
+        self.inner()?.lookup(subject, definition)
+    }
+}
+
+impl Node {
+    /// Waits until the only query is in a state, and returns its reason.
+    fn await_state(&self, state: &str) -> String {
+        testkit::eventually(state, || {
+            let query = self.execute("SHOW QUERIES;").unwrap()[0]["queries"][0].clone();
+            (query["state"] == state).then(|| query["reason"].as_str().unwrap_or_default().to_owned())
+        })
+    }
+}
+
+#[test]
+fn queries_wait_for_the_registry_and_lose_nothing() {
+    let (broker, registry) = (quick_broker(), Arc::new(Flaky::default()));
+    let node = Node::with_registry(&broker, registry.clone());
+    node.must(
+        "CREATE STREAM events (ms BIGINT) WITH (kafka_topic='events', partitions=3, value_format='AVRO', timestamp='ms');
+        INSERT INTO events VALUES (1), (2), (3); CREATE STREAM copy AS SELECT * FROM events; PAUSE ALL;",
+    );
+    node.block_on(node.server.stop_queries());
+    drop(node);
+    let node = Node::with_registry(&broker, registry.clone());
+    node.must("INSERT INTO events VALUES (4), (5);");
+    registry.fail(Some(schema::Error::Refused { code: 401, message: "Unauthorized".to_owned() }));
+    let mut push = node.push("SELECT ROWTIME FROM events", EARLIEST);
+    testkit::eventually("a push query that waits", || (registry.refused.load(SeqCst) > 1).then_some(()));
+    node.must("RESUME ALL;");
+    assert!(node.await_state("ERROR").contains("waiting for the schema registry"));
+    registry.fail(None);
+    assert_eq!(push.take(5), ["1", "2", "3", "4", "5"]);
+    node.await_pull("SELECT ROWTIME FROM copy;", &["1", "2", "3", "4", "5"]);
+    node.await_state("RUNNING");
+
+    // A stop during an outage commits nothing that was not read.
+    node.must("PAUSE ALL;");
+    node.block_on(node.server.stop_queries());
+    node.must("INSERT INTO events VALUES (6);");
+    drop(node);
+    registry.fail(Some(schema::Error::Unreachable {
+        url: "registry".to_owned(),
+        reason: "responds with 503".to_owned(),
+    }));
+    let node = Node::with_registry(&broker, registry.clone());
+    node.must("RESUME ALL;");
+    node.await_state("ERROR");
+    node.block_on(node.server.stop_queries());
+    assert_eq!(node.logged(), [""; 0]);
+    drop(node);
+    registry.fail(None);
+    let node = Node::with_registry(&broker, registry);
+    node.await_pull("SELECT ROWTIME FROM copy;", &["1", "2", "3", "4", "5", "6"]);
+}
+
+#[test]
+fn rows_that_fail_are_in_the_processing_log_and_are_counted() {
+    let broker = quick_broker();
+    let node = Node::with(broker.address(), &["ksql.logging.processing.rows.include=true"], None);
+    node.must(&create("STREAM numbers", "k STRING KEY, n INT", 2));
+    let values = [r#"{"n":5}"#, "oops", r#"{"n":0}"#];
+    node.write("numbers", values.map(|value| (Some(1), 1, "k".to_owned(), value.to_owned())));
+    node.must("CREATE STREAM tenths AS SELECT k, 10 / n AS part FROM numbers;");
+    node.await_pull("SELECT part FROM tenths;", &["2", "null"]);
+    node.await_pull(
+        "SELECT logger, message->type, message->deserializationError->recordB64, message->deserializationError->`topic`
+        FROM ksql_processing_log;",
+        &[
+            "processing.CSAS_TENTHS_1.deserializationError 0 b29wcw== numbers",
+            "processing.CSAS_TENTHS_1.recordProcessingError 1 null null",
+        ],
+    );
+    assert!(node.logged()[0].starts_with("query CSAS_TENTHS_1: "), "{:?}", node.logged());
+    assert!(node.logged().concat().contains("(topic numbers, partition 1, offset 1)"), "{:?}", node.logged());
+
+    let describe = |name: &str| {
+        node.execute(&format!("DESCRIBE {name} EXTENDED;")).unwrap()[0]["sourceDescription"].clone()
+    };
+    let (numbers, tenths) = (describe("numbers"), describe("tenths"));
+    for (text, expected) in [
+        (&numbers["statistics"], "consumer-total-messages: 2  last-message: 2"),
+        (&numbers["errorStats"], "consumer-failed-messages: 1  last-failed: 2"),
+        (&tenths["statistics"], "total-messages: 2  "),
+        (&tenths["errorStats"], "processing-errors: 1  failed-messages: 0  "),
+    ] {
+        assert!(text.as_str().unwrap().starts_with(expected), "{text}");
+    }
+    let offsets = || describe("tenths")["queryOffsetSummaries"][0]["topicSummaries"][0]["offsets"][1].clone();
+    let expected = json!({ "partition": 1, "logStartOffset": 0, "logEndOffset": 3, "consumerOffset": 3 });
+    testkit::eventually("the committed offset", || (offsets() == expected).then_some(()));
+    let metrics = node.server.metrics();
+    for line in [
+        r#"mainstem_sql_rows_read_total{query_id="CSAS_TENTHS_1",topic="numbers"} 2"#,
+        r#"mainstem_sql_row_errors_total{query_id="CSAS_TENTHS_1",kind="deserialization"} 1"#,
+        r#"mainstem_sql_queries{state="RUNNING"} 1"#,
+        "# TYPE mainstem_streams_input_lag_records gauge",
+    ] {
+        assert!(metrics.lines().any(|found| found == line), "{line}\n{metrics}");
+    }
+}
+
+#[test]
+fn a_result_that_cannot_be_written_stops_its_query_unless_a_setting_skips_it() {
+    let broker = quick_broker();
+    let node = Node::with(broker.address(), &["ksql.logging.processing.stream.auto.create=true"], None);
+    assert!(node.server.has_source("KSQL_PROCESSING_LOG"));
+    node.must(&create("STREAM sizes", "n INT", 1));
+    node.must("INSERT INTO sizes VALUES (2000000), (1);");
+    let query = "AS SELECT n, LPAD('', n, 'x') AS text FROM sizes;";
+    node.must(&format!("CREATE STREAM stopped {query}"));
+    node.await_state("ERROR");
+    node.must(&format!(
+        "TERMINATE ALL; SET 'ksql.fail.on.production.error'='false'; CREATE STREAM skipping {query}"
+    ));
+    node.await_pull("SELECT * FROM skipping;", &["1 x"]);
+    node.await_pull("SELECT message->type FROM ksql_processing_log WHERE logger LIKE '%SKIPPING%';", &["2"]);
+}

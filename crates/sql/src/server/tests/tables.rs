@@ -1,0 +1,143 @@
+//! Pull queries on the state of persistent queries and on views, on one server and on several.
+use super::{
+    agreement::create,
+    broker::{Node, quick_broker},
+    *,
+};
+
+const TOTALS: &str =
+    "CREATE TABLE totals AS SELECT k, SUM(n) AS total FROM sales GROUP BY k HAVING SUM(n) <> 7;";
+
+/// Has the keys `k00` to `k19`, each with its number, in other partitions than Java's producers choose.
+fn fill(node: &Node, topic: &str) {
+    node.write(topic, (0..20).map(|n| (Some(n % 3), 1, format!("k{n:02}"), format!(r#"{{"n":{n}}}"#))));
+}
+
+impl Node {
+    fn has_view(&self) -> bool {
+        self.server.0.views.count() > 0
+    }
+
+    fn metric(&self, name: &str) -> u64 {
+        let page = self.server.metrics();
+        let samples = page.lines().filter(|line| line.starts_with(name));
+        samples.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+    }
+}
+
+#[test]
+fn every_table_is_read_by_key_list_and_range() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("STREAM sales", "k STRING KEY, n INT", 3));
+    node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 3));
+    fill(&node, "sales");
+    fill(&node, "plain");
+    node.must(&format!("{TOTALS} CREATE TABLE copy AS SELECT k, n + 0 AS total FROM plain WHERE n <> 7;"));
+    let check = |table: &str, filter: &str| {
+        node.await_pull(&format!("SELECT COUNT(*) FROM {table} WHERE {filter};"), &["19"]);
+        for (condition, expected) in [
+            ("k = 'k03'", &["k03 3"][..]),
+            ("k = 'k07' OR k = 'none'", &[]),
+            ("k IN ('k11', 'k02', 'k11')", &["k02 2", "k11 11"]),
+            ("k > 'k05' AND k <= 'k08'", &["k06 6", "k08 8"]),
+            ("k LIKE 'k1%' ORDER BY 2 DESC LIMIT 2", &["k19 19", "k18 18"]),
+        ] {
+            let column = if table == "plain" { "n" } else { "total" };
+            let query = format!("SELECT k, {column} FROM {table} WHERE {filter} AND {condition};");
+            assert_eq!(node.pull(&query), expected, "{query}");
+        }
+    };
+    check("totals", "total >= 0");
+    check("copy", "total >= 0");
+    node.must("PAUSE ALL;");
+    check("totals", "total >= 0");
+    assert!(!node.has_view(), "the state of the queries is the only copy");
+    check("plain", "n <> 7");
+    // The new row is in another partition than the old one, and is there at once.
+    node.must("INSERT INTO plain VALUES ('k01', 101), ('k02', 102), ('k03', 103); DELETE FROM plain WHERE k = 'k04';");
+    assert_eq!(node.pull("SELECT n FROM plain WHERE k BETWEEN 'k01' AND 'k05';"), ["101", "102", "103", "5"]);
+    node.must("TERMINATE ALL;");
+    check("totals", "total >= 0");
+}
+
+#[test]
+fn a_server_goes_on_from_its_disk() {
+    let broker = quick_broker();
+    let directory = tempfile::tempdir().unwrap();
+    // The group waits for a server that is gone for longer than the test takes.
+    let settings =
+        [&*format!("ksql.streams.state.dir={}", directory.path().display()), "session.timeout.ms=600000"];
+    let node = Node::with(broker.address(), &settings, None);
+    node.must(&create("STREAM sales", "k STRING KEY, n INT", 3));
+    node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 3));
+    fill(&node, "sales");
+    fill(&node, "plain");
+    node.write("plain", [(Some(0), 2, "k00".to_owned(), "not JSON".to_owned())]);
+    node.must(TOTALS);
+    node.await_pull("SELECT SUM(total) FROM totals;", &["183"]);
+    assert_eq!(node.pull("SELECT COUNT(*) FROM plain;"), ["20"]);
+    assert_eq!(node.logged().len(), 1);
+    node.kill();
+    let folder = directory.path().join("_confluent-ksql-default_/0");
+    testkit::eventually("the end of the server", || streams::State::on_disk(&folder, 1 << 20).ok().map(drop));
+
+    let node = Node::with(broker.address(), &settings, None);
+    assert_eq!(node.pull("SELECT total FROM totals WHERE k = 'k19';"), ["19"]);
+    assert_eq!(node.metric("kafka_streams_stream_task_metrics_restore_total"), 0);
+    assert!(!node.has_view());
+    node.must("INSERT INTO plain VALUES ('new', 1);");
+    assert_eq!(node.pull("SELECT COUNT(*) FROM plain;"), ["21"]);
+    assert_eq!(node.logged(), [""; 0], "the topic is not read again");
+    node.must(&format!(
+        "DROP TABLE plain DELETE TOPIC; {}",
+        create("TABLE plain", "k STRING PRIMARY KEY, n INT", 3)
+    ));
+    assert_eq!(node.pull("SELECT COUNT(*) FROM plain;"), ["0"]);
+}
+
+#[test]
+fn any_server_answers_for_the_others_and_for_one_that_is_gone() {
+    let broker = quick_broker();
+    let settings =
+        ["ksql.streams.num.standby.replicas=1", "session.timeout.ms=600000", "heartbeat.interval.ms=100"];
+    let [first, second] = [(); 2].map(|()| Node::serving(&broker, &settings));
+    first.must(&create("STREAM sales", "k STRING KEY, n INT", 3));
+    first.must(TOTALS);
+    let status = || first.block_on(first.server.cluster_status(&Caller::default()))["clusterStatus"].clone();
+    let has = |host: &Value, role: &str| host["activeStandbyPerQuery"]["CTAS_TOTALS_1"][role][0].is_object();
+    testkit::eventually("two servers with tasks and standbys", || {
+        let hosts = status().as_object()?.clone();
+        let is_busy = |host| has(host, "activePartitions") && has(host, "standByPartitions");
+        (hosts.len() == 2 && hosts.values().all(is_busy)).then_some(())
+    });
+    first.write("sales", (0..20).map(|n| (None, 1, format!("k{n:02}"), format!(r#"{{"n":{n}}}"#))));
+    let check = |node: &Node| {
+        node.await_pull("SELECT SUM(total) FROM totals;", &["183"]);
+        assert_eq!(
+            node.pull("SELECT total FROM totals WHERE k IN ('k01', 'k02', 'k03', 'k04');"),
+            ["1", "2", "3", "4"]
+        );
+    };
+    check(&first);
+    check(&second);
+    let name = second.server.own_name();
+    second.kill();
+    testkit::eventually("the end of the second server", || {
+        (status()[&name]["hostAlive"] == false).then_some(())
+    });
+    check(&first);
+}
+
+#[test]
+fn servers_that_cannot_reach_each_other_read_the_topic() {
+    let broker = quick_broker();
+    let [first, second] =
+        [(); 2].map(|()| Node::with(broker.address(), &["heartbeat.interval.ms=100"], None));
+    first.must(&create("STREAM sales", "k STRING KEY, n INT", 3));
+    first.must(TOTALS);
+    let has_tasks = |node: &Node| node.metric("mainstem_streams_active_tasks") > 0;
+    testkit::eventually("two servers with tasks", || (has_tasks(&first) && has_tasks(&second)).then_some(()));
+    fill(&first, "sales");
+    first.await_pull("SELECT SUM(total) FROM totals;", &["183"]);
+}

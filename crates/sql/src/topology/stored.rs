@@ -1,0 +1,190 @@
+//! What pull queries and push queries need to know about records, outside a topology.
+use super::{
+    Host, Result,
+    edges::{Key, KeySerde, Reader, Writer},
+    failures::{RecordError, Target},
+    rows::Row,
+};
+use crate::{
+    catalogue::Source,
+    format::Codec,
+    plan::{SourceStep, Step, StepProperties},
+    text::{Expression, Field},
+};
+use bytes::Bytes;
+use schema::data::Value;
+use std::{cell::Cell, fmt, sync::Arc};
+use streams::{BoxError, InputRecord, StreamRecord, TableReader, serde::Serde};
+
+thread_local! {
+    static IS_READING_STATE: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether this thread computes a row of a persistent query again, for a pull query. Its errors were logged the first time,
+/// and its client does not wait for the schema registry.
+pub(crate) fn is_reading_state() -> bool {
+    IS_READING_STATE.get()
+}
+
+fn reading_state<R>(read: impl FnOnce() -> R) -> R {
+    struct Reset;
+
+    impl Drop for Reset {
+        fn drop(&mut self) {
+            IS_READING_STATE.set(false);
+        }
+    }
+
+    let _reset = Reset;
+    IS_READING_STATE.set(true);
+    read()
+}
+
+/// Whether an expression can have another value each time that it is computed.
+pub(crate) fn is_volatile(expression: &Expression) -> bool {
+    expression.any(&|part| {
+        matches!(part, Expression::Call(call) if call.arguments.is_empty()
+            && ["RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"].iter().any(|name| call.name.eq_ignore_ascii_case(name)))
+    })
+}
+
+/// The table that a persistent query writes, as it follows from one of the query's state stores.
+pub(crate) struct StoredTable {
+    reader: TableReader<Key, Row>,
+    keys: KeySerde,
+    writer: Arc<Writer>,
+    /// Whether the store has aggregates, so that no key is in two partitions.
+    pub is_aggregate: bool,
+}
+
+impl StoredTable {
+    /// `None` if the rows that `step` has written cannot be computed again.
+    pub(super) fn new(
+        mut step: &Step,
+        reader: TableReader<Key, Row>,
+        keys: KeySerde,
+        writer: Arc<Writer>,
+    ) -> Option<Self> {
+        loop {
+            step = match step {
+                Step::TableSelect(it)
+                    if it.select_expressions.iter().any(|it| is_volatile(&it.expression)) =>
+                {
+                    return None;
+                }
+                Step::TableFilter(it) if is_volatile(&it.filter_expression) => return None,
+                Step::TableSelect(it) => &it.source,
+                Step::TableFilter(it) => &it.source,
+                _ => break,
+            };
+        }
+        let is_aggregate = matches!(step, Step::StreamAggregate(_) | Step::TableAggregate(_));
+        Some(Self { reader, keys, writer, is_aggregate })
+    }
+
+    pub(crate) fn store(&self) -> &str {
+        self.reader.store()
+    }
+
+    /// Returns the bytes under which the store has a key.
+    pub(crate) fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
+        reading_state(|| self.reader.key_bytes(&Key { columns: columns.into(), window: None }).ok())
+    }
+
+    /// Returns the record that the query has written for an entry of the store. `None` if it has written none.
+    pub(crate) fn record(
+        &self,
+        key: &Bytes,
+        value: &Bytes,
+        timestamp: i64,
+    ) -> std::result::Result<Option<InputRecord>, BoxError> {
+        reading_state(|| {
+            let Some((key, row)) = self.reader.row(key, value)? else { return Ok(None) };
+            let record = match self.writer.encode(StreamRecord::new(Some(key), Some(row), timestamp)) {
+                Err(RecordError::NoTimestamp(_)) => return Ok(None),
+                encoded => encoded?,
+            };
+            let (Some(key), Some(value)) = (record.key, record.value) else { return Ok(None) };
+            let (key, value) = (Some(self.keys.serialize("", &key)?), Some(value));
+            Ok(Some(InputRecord { timestamp: record.timestamp, key, value, ..InputRecord::default() }))
+        })
+    }
+}
+
+impl fmt::Debug for StoredTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StoredTable({})", self.store())
+    }
+}
+
+/// Reads the records of a stream or table as a query does.
+pub(crate) struct SourceReader {
+    keys: KeySerde,
+    reader: Reader,
+    canonical: KeySerde,
+}
+
+/// A record of a table that a query would take.
+pub(crate) struct TableChange {
+    /// The same bytes for all records of a key, whatever its format and schema version are. It has no window.
+    pub key: Bytes,
+    /// The bytes of the record's key that its partition is chosen by. Its window stands behind them.
+    pub partition_key: Bytes,
+    pub is_deletion: bool,
+}
+
+impl SourceReader {
+    pub(crate) fn new(source: &Source, host: &Host) -> Result<Self> {
+        let step = SourceStep {
+            properties: StepProperties::new("Source"),
+            topic_name: source.topic.clone(),
+            formats: source.formats.clone(),
+            window_info: source.window,
+            timestamp_column: source.timestamp.clone(),
+            source_schema: source.schema.clone(),
+            pseudo_column_version: 1,
+            state_store_formats: None,
+            force_changelog: None,
+        };
+        let field =
+            |column: &crate::text::Column| Field { name: column.name.clone(), kind: column.kind.clone() };
+        let key: Vec<Field> = source.schema.key().map(field).collect();
+        let formats = &source.formats;
+        let topic = host.topic(&source.topic, true);
+        let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
+        Ok(Self {
+            keys: KeySerde::new(codec, &key, source.window),
+            reader: Reader::new(&step, &key, host.topic(&source.topic, false))?,
+            canonical: KeySerde::internal(&key, None),
+        })
+    }
+
+    fn with_key(&self, record: &InputRecord) -> std::result::Result<StreamRecord<Key, Bytes>, RecordError> {
+        let unreadable = |error: BoxError| RecordError::Unreadable(Target::Key, error.to_string().into());
+        let key =
+            record.key.as_ref().map(|key| self.keys.deserialize("", key)).transpose().map_err(unreadable)?;
+        Ok(StreamRecord::new(key, record.value.clone(), record.timestamp))
+    }
+
+    /// Returns the event time of a record, or `None` if a query will skip it.
+    pub(crate) fn time(&self, record: &InputRecord) -> Option<i64> {
+        self.reader.time(&self.with_key(record).ok()?)
+    }
+
+    /// Returns what a record changes in its table. `None` if it has no key.
+    pub(crate) fn change(
+        &self,
+        record: &InputRecord,
+    ) -> std::result::Result<Option<TableChange>, RecordError> {
+        let keyed = self.with_key(record)?;
+        let (Some(key), Some(bytes)) = (&keyed.key, &record.key) else { return Ok(None) };
+        let is_deletion = self.reader.row(&keyed, (0, 0))?.is_none();
+        let partition_key = self.keys.partition_bytes(bytes);
+        Ok(self.key_bytes(&key.columns).map(|key| TableChange { key, partition_key, is_deletion }))
+    }
+
+    /// Returns [`TableChange::key`] for the columns of a key.
+    pub(crate) fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
+        self.canonical.serialize("", &Key { columns: columns.into(), window: None }).ok()
+    }
+}
