@@ -62,12 +62,21 @@ function topic({ name, replicaInfo }) {
   return { name, partitions: replicaInfo.length, replicas: replicaInfo[0] ?? 0 };
 }
 
-function source({ fields, type, topic, keyFormat, valueFormat, statement }) {
+function source({ fields, type, topic, keyFormat, valueFormat, statement, statistics, errorStats, queryOffsetSummaries }) {
+  const lag = ({ logStartOffset, logEndOffset, consumerOffset }) => Math.max(0, logEndOffset - Math.max(logStartOffset, consumerOffset));
+  const lags = (queryOffsetSummaries ?? [])
+    .flatMap(({ topicSummaries }) => topicSummaries)
+    .map(({ kafkaTopic, offsets }) => `${kafkaTopic}: ${offsets.reduce((sum, partition) => sum + lag(partition), 0)}`);
+  const progress = [
+    ["Rows on this server", statistics],
+    ["Errors on this server", errorStats],
+    ["Lag", lags.join("\n")],
+  ];
   const column = (field) => ({ column: field.name, type: typeText(field.schema), role: role(field) });
   return {
     message: `${type === "TABLE" ? "Table" : "Stream"} on topic ${topic}, key ${keyFormat}, value ${valueFormat}`,
     table: listed(fields.map(column)),
-    texts: [["Statement", statement]],
+    texts: [["Statement", statement], ...progress.filter(([, text]) => text)],
   };
 }
 

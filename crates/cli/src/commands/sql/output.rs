@@ -151,7 +151,31 @@ fn source(source: &Value, width: Option<usize>) -> String {
             text += &format!("\n{what}: {}\n", ids.join(", "));
         }
     }
+    for (what, field) in [("Rows", "statistics"), ("Errors", "errorStats")] {
+        if source[field].as_str().is_some_and(|counts| !counts.is_empty()) {
+            text += &format!("\n{what} on this server: {}", line(&source[field]));
+        }
+    }
+    for query in source["queryOffsetSummaries"].as_array().into_iter().flatten() {
+        text += &format!("\nGroup {}\n{}", cell(&query["groupId"]), lags(&query["topicSummaries"], width));
+    }
     text
+}
+
+/// How far a query has read each partition.
+fn lags(topics: &Value, width: Option<usize>) -> String {
+    let mut rows = Vec::new();
+    for topic in topics.as_array().into_iter().flatten() {
+        for partition in topic["offsets"].as_array().into_iter().flatten() {
+            let [number, start, end, offset] =
+                ["partition", "logStartOffset", "logEndOffset", "consumerOffset"]
+                    .map(|field| partition[field].as_i64().unwrap_or_default());
+            let numbers =
+                [number, start, end, offset, (end - offset.max(start)).max(0)].map(|it| it.to_string());
+            rows.push([cell(&topic["kafkaTopic"])].into_iter().chain(numbers).collect());
+        }
+    }
+    drawn(&["TOPIC", "PARTITION", "START", "END", "OFFSET", "LAG"], &rows, width)
 }
 
 fn connector(connector: &Value, width: Option<usize>) -> String {
@@ -180,6 +204,9 @@ fn query(query: &Value, width: Option<usize>) -> String {
     let mut text = format!("{}\n{}\n", cell(&query["id"]), cell(&query["statementText"]));
     if query["fields"].as_array().is_some_and(|fields| !fields.is_empty()) {
         text += &format!("\n{}", columns(&query["fields"], width));
+    }
+    for notice in query["notices"].as_array().into_iter().flatten() {
+        text += &format!("\nNote: {}", line(notice));
     }
     for (heading, field) in [("Execution plan", "executionPlan"), ("Topology", "topology")] {
         text += &format!("\n{heading}\n{}\n", cell(&query[field]).trim_end());
@@ -216,6 +243,18 @@ mod tests {
         });
         let expected = "ID        STATE    SINKS  STATEMENT\nCSAS_A_1  RUNNING  A      CREATE ...;\n";
         assert_eq!(entity(&queries, None), expected);
+    }
+
+    #[test]
+    fn an_extended_description_has_counts_and_lag() {
+        let offsets =
+            [json!({ "partition": 0, "logStartOffset": 2, "logEndOffset": 9, "consumerOffset": 5 })];
+        let summary =
+            json!({ "groupId": "g", "topicSummaries": [{ "kafkaTopic": "a", "offsets": offsets }] });
+        let text =
+            source(&json!({ "statistics": "total-messages: 5", "queryOffsetSummaries": [summary] }), None);
+        assert!(text.contains("Rows on this server: total-messages: 5\n"), "{text}");
+        assert!(text.lines().last().unwrap().split_whitespace().eq(["a", "0", "2", "9", "5", "4"]), "{text}");
     }
 
     #[test]
