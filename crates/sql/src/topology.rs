@@ -10,6 +10,7 @@ mod internal;
 mod join;
 mod layout;
 mod placement;
+mod projection;
 mod rows;
 mod states;
 mod stored;
@@ -22,6 +23,7 @@ pub(crate) use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
 pub(crate) use internal::{ForeignState, SchemaId};
 pub(crate) use layout::{Inventory, Layout, Naming, StateTopic};
 pub(crate) use placement::{MisplacedKey, PartitionCheck};
+pub(crate) use projection::Projection;
 pub(crate) use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};
 
 // Earlier names.

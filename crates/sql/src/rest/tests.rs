@@ -111,6 +111,24 @@ async fn rows_come_in_the_form_of_their_endpoint() {
 }
 
 #[tokio::test]
+async fn each_row_of_a_push_query_ends_its_line() {
+    let address = start().await;
+    ksql(address, &format!("{ORDERS} INSERT INTO orders (id, price) VALUES (1, 2.5);")).await;
+    let query = "SELECT id FROM orders EMIT CHANGES;";
+    let request =
+        json!({ "ksql": query, "streamsProperties": { "auto.offset.reset": "earliest" } }).to_string();
+    let mut response =
+        crate::http::send(&address.to_string(), "POST", "/query", Some(&request)).await.unwrap();
+    let mut line = async || response.line().await.unwrap().unwrap();
+    let (header, row) = (line().await, line().await);
+    assert_eq!(row, r#"{"row":{"columns":[1]}},"#);
+    let id =
+        serde_json::from_str::<Value>(header.trim_matches(['[', ','])).unwrap()["header"]["queryId"].take();
+    ask(address, "POST /close-query", &json!({ "queryId": id }).to_string()).await;
+    assert_eq!(line().await, r#"{"finalMessage":"Query Completed"}]"#);
+}
+
+#[tokio::test]
 async fn each_inserted_row_is_acknowledged() {
     let address = start().await;
     ksql(address, ORDERS).await;

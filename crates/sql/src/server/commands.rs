@@ -193,7 +193,9 @@ impl Server {
     async fn follow_queries(self) {
         loop {
             let QueryChange { id, error } = self.0.parts.queries.changed().await;
-            if let Some(error) = &error {
+            // A query that waits gives its reason again and again.
+            let is_known = self.engine().queries().any(|(known, query)| known == id && query.error == error);
+            if let Some(error) = error.as_ref().filter(|_| !is_known) {
                 tracing::error!("query {id} does not run: {error}");
             }
             self.change(|engine| engine.query_changed(&id, error));

@@ -9,7 +9,7 @@ use crate::{
     catalogue::Source,
     format::Codec,
     plan::{SourceStep, Step, StepProperties},
-    text::{Expression, Field},
+    text::{Column, Expression, Field},
 };
 use bytes::Bytes;
 use schema::data::Value;
@@ -146,15 +146,17 @@ impl SourceReader {
             state_store_formats: None,
             force_changelog: None,
         };
-        let field =
-            |column: &crate::text::Column| Field { name: column.name.clone(), kind: column.kind.clone() };
-        let key: Vec<Field> = source.schema.key().map(field).collect();
-        let formats = &source.formats;
-        let topic = host.topic(&source.topic, true);
+        Self::of_step(&step, host)
+    }
+
+    pub(super) fn of_step(step: &SourceStep, host: &Host) -> Result<Self> {
+        let field = |column: &Column| Field { name: column.name.clone(), kind: column.kind.clone() };
+        let key: Vec<Field> = step.source_schema.key().map(field).collect();
+        let (formats, topic) = (&step.formats, host.topic(&step.topic_name, true));
         let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
         Ok(Self {
-            keys: KeySerde::new(codec, &key, source.window),
-            reader: Reader::new(&step, &key, host.topic(&source.topic, false))?,
+            keys: KeySerde::new(codec, &key, step.window_info),
+            reader: Reader::new(step, &key, host.topic(&step.topic_name, false))?,
             canonical: KeySerde::internal(&key, None),
         })
     }
@@ -164,6 +166,13 @@ impl SourceReader {
         let key =
             record.key.as_ref().map(|key| self.keys.deserialize("", key)).transpose().map_err(unreadable)?;
         Ok(StreamRecord::new(key, record.value.clone(), record.timestamp))
+    }
+
+    /// Returns the row of a record with its pseudocolumns. `None` for a tombstone.
+    pub(super) fn row(&self, record: &InputRecord) -> std::result::Result<Option<Row>, RecordError> {
+        let keyed = self.with_key(record)?;
+        let time = self.reader.time(&keyed).unwrap_or(record.timestamp);
+        self.reader.row(&keyed.at(time), (0, record.offset))
     }
 
     /// Returns the event time of a record, or `None` if a query will skip it.

@@ -9,7 +9,7 @@ use crate::{
         storage::{Temporary, explain},
         tables::TableRead,
     },
-    topology::{Host, ResultRow},
+    topology::{Host, Projection, ResultRow},
 };
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -36,8 +36,15 @@ pub(super) enum Records {
     Table(TopicPartition, TableRead),
 }
 
+/// What makes rows of records.
+pub(super) enum Steps {
+    Topology(Runner),
+    /// For the rows of a table, which are known to be readable.
+    Projection(Box<Projection>),
+}
+
 pub(super) struct Run {
-    pub runner: Runner,
+    pub steps: Steps,
     pub host: Arc<Host>,
     /// What the topology has handed over since the last look.
     pub produced: Produced,
@@ -125,15 +132,24 @@ impl Run {
     }
 
     async fn take(&mut self, at: &TopicPartition, record: InputRecord) -> Result<(), Stop> {
-        let processed = self.runner.process_from(at, record, (self.host.now)());
+        let processed = match &mut self.steps {
+            Steps::Topology(runner) => runner.process_from(at, record, (self.host.now)()),
+            Steps::Projection(projection) => {
+                let Some(row) = projection.row(&record).map_err(|error| Stop::Failed(error.to_string()))?
+                else {
+                    return Ok(());
+                };
+                return self.results.add(None, row).await;
+            }
+        };
         self.hand_over(processed.map(drop)).await
     }
 
     async fn commit(&mut self) -> Result<(), Stop> {
-        if self.commit_interval.is_none() {
+        let (Steps::Topology(runner), Some(_)) = (&mut self.steps, self.commit_interval) else {
             return Ok(());
-        }
-        let committed = self.runner.commit((self.host.now)());
+        };
+        let committed = runner.commit((self.host.now)());
         self.hand_over(committed.map(drop)).await
     }
 

@@ -2,7 +2,7 @@
 use super::{
     Item, MAX_BUFFERED_ROWS, PULL_QUERY, Rows, permit,
     results::{Results, Stop},
-    run::{Produced, Records, Run},
+    run::{Produced, Records, Run, Steps},
 };
 use crate::{
     catalogue::Format,
@@ -21,15 +21,15 @@ use crate::{
         runner::{Inputs, Runner},
         storage::explain,
     },
-    text::{Query, SourceKind},
-    topology::{Host, SourceReader, keyed_transient},
+    text::{Error, Query, SourceKind},
+    topology::{Host, Projection, SourceReader, keyed_transient},
 };
 use std::{
     collections::BTreeMap,
     sync::{Arc, PoisonError},
     time::Duration,
 };
-use streams::{TaskOptions, TopicPartition};
+use streams::{ErrorPolicy, TaskOptions, TopicPartition};
 use tokio::sync::mpsc;
 
 /// How often a push query sends what its caches hold, unless `commit.interval.ms` is set.
@@ -69,13 +69,10 @@ impl Server {
         let (observer, wait) =
             (Observer::new(&id, &self.0.parts.host, log), self.registry_wait(&id, is_push, &sender));
         let (host, settings) = (observer.host(&wait), engine.settings_for(session).0);
-        let options = TaskOptions {
-            errors: observer.policy(&wait, skips_unwritable(&settings)),
-            ..TaskOptions::new(&id)
-        };
+        let errors = observer.policy(&wait, skips_unwritable(&settings));
         let if_empty = if is_push { None } else { row_of_no_input(query, &selection.schema, self.now()) };
         let results = Results::new(sender.clone(), limit, sorting.clone(), if_empty);
-        let run = self.open_run(&engine, &selection, (&host, options), &settings, results).await?;
+        let run = self.open_run(&engine, &selection, (&id, &host, errors), &settings, results).await?;
         // Opened before the response begins, so that the client misses nothing that is written from then on.
         let records =
             match engine.catalogue().source(&query.from.name).filter(|_| selection.scope == Scope::Latest) {
@@ -131,12 +128,21 @@ impl Server {
         &self,
         engine: &Engine,
         selection: &Selection,
-        (host, mut options): (&Arc<Host>, TaskOptions),
+        (id, host, errors): (&str, &Arc<Host>, ErrorPolicy),
         settings: &Settings,
         results: Results,
     ) -> Result<Run, Failure> {
         let (plan, failed) =
             (&selection.plan, |reason: String| Failure::new(FailureKind::ServerError, reason));
+        let invalid = |error: Error| Failure::new(FailureKind::BadRequest, error.message);
+        let (host, produced) = (Arc::clone(host), Produced::default());
+        if selection.scope == Scope::Latest
+            && let Some(projection) = Projection::new(&plan.physical_plan, &host).map_err(invalid)?
+        {
+            let steps = Steps::Projection(Box::new(projection));
+            return Ok(Run { steps, host, produced, results, commit_interval: None, state: None });
+        }
+        let mut options = TaskOptions { errors, ..TaskOptions::new(id) };
         let has_state = plan.physical_plan.has_state();
         let keeps_latest = plan.is_table
             && match selection.scope {
@@ -144,7 +150,6 @@ impl Server {
                 Scope::UntilEnd => true,
                 Scope::Latest => has_state,
             };
-        let produced = Produced::default();
         let take = {
             let produced = Arc::clone(&produced);
             move |key: &dyn std::fmt::Debug, row| {
@@ -152,8 +157,8 @@ impl Server {
                 produced.lock().unwrap_or_else(PoisonError::into_inner).push((key, row));
             }
         };
-        let topology = keyed_transient(plan, Functions::built_in(), Arc::clone(host), Arc::new(take))
-            .map_err(|error| Failure::new(FailureKind::BadRequest, error.message))?;
+        let topology = keyed_transient(plan, Functions::built_in(), Arc::clone(&host), Arc::new(take))
+            .map_err(invalid)?;
         let (mut inputs, mut state) = (Inputs { partitions: 1, have_plain_keys: true }, None);
         if has_state {
             let topics = self.0.parts.cluster.topics().await?;
@@ -175,7 +180,7 @@ impl Server {
         let commit_interval = options.caches.then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
         let runner =
             Runner::partitioned(&topology, &options, inputs).map_err(|error| failed(explain(&error)))?;
-        Ok(Run { runner, host: Arc::clone(host), produced, results, commit_interval, state })
+        Ok(Run { steps: Steps::Topology(runner), host, produced, results, commit_interval, state })
     }
 
     async fn open_topics(
