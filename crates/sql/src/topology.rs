@@ -5,8 +5,26 @@
 //! the step's context in the plan.
 mod aggregate;
 mod edges;
+mod failures;
+mod internal;
 mod join;
+mod layout;
+mod placement;
+mod projection;
 mod rows;
+mod states;
+mod stored;
+mod survey;
+mod tables;
+mod union;
+
+pub(crate) use edges::RowCallback;
+pub(crate) use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
+pub(crate) use internal::{ForeignState, SchemaId};
+pub(crate) use layout::{Inventory, Layout, Naming, StateTopic};
+pub(crate) use placement::{MisplacedKey, PartitionCheck};
+pub(crate) use projection::Projection;
+pub(crate) use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};
 
 // Earlier names.
 pub use self::ResultRow as HandedRow;
@@ -19,14 +37,12 @@ use crate::{
     plan::{KeyPart, SinkStep, SourceStep, Step, TransientPlan},
     text::{Error, Expression, Field},
 };
-use edges::{Key, KeySerde, Read, Reader, RowSerde, RowSink, Write, Writer};
-use rows::{Explode, Filter, NewKey, Row, Select};
+use edges::{EdgeKeys, Key, KeySerde, Read, Reader, RowSink, Write, Writer};
+use layout::StatePlan;
+use rows::{Explode, Filter, Row, Select};
 use schema::{data::Value, registry::Registry};
 use std::{cell::RefCell, collections::BTreeMap, fmt, sync::Arc};
-use streams::{
-    Consumed, KStream, KTable, Materialized, Produced, StreamRecord, StreamsBuilder, Topology, Windowed,
-    serde::Raw,
-};
+use streams::{Consumed, KStream, KTable, Produced, StreamsBuilder, Topology, Windowed, serde::Raw};
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -61,7 +77,7 @@ impl Host {
             let scratch = scratch.get_or_insert_with(|| Scratch::new(now, now.unsigned_abs()));
             scratch.now_ms = now;
             let result = run(scratch);
-            scratch.log.drain(..).for_each(&self.log);
+            scratch.log.drain(..).filter(|_| !is_reading_state()).for_each(&self.log);
             result
         })
     }
@@ -72,18 +88,25 @@ impl Host {
 /// Records that cannot be read or written fail, and the application's
 /// [`ErrorPolicy`](streams::ErrorPolicy) decides about them. ksqlDB skips them.
 pub fn topology(plan: &Step, functions: &Functions, host: Arc<Host>) -> Result<Topology> {
+    // Queries that share a registry need subjects of their own for their internal topics.
+    let application_id = plan.properties().query_context.clone();
+    Ok(laid_out(plan, functions, host, Layout { application_id, ..Layout::default() })?.0)
+}
+
+/// Makes the topology of a query's plan, so that it fits the topics and the state in a cluster.
+pub(crate) fn laid_out(
+    plan: &Step,
+    functions: &Functions,
+    host: Arc<Host>,
+    layout: Layout,
+) -> Result<(Topology, Inventory)> {
     let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
         return Err(Error::new("a plan must end with a sink"));
     };
-    let mut topology_builder = TopologyBuilder {
-        builder: StreamsBuilder::new(),
-        functions,
-        host,
-        names: BTreeMap::new(),
-        only_final: false,
-    };
-    topology_builder.sink(sink)?;
-    topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))
+    let mut topology_builder = TopologyBuilder::new(functions, host, StatePlan::new(plan, layout));
+    topology_builder.state.inventory.table = topology_builder.sink(sink)?;
+    let topology = topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))?;
+    Ok((topology, topology_builder.state.inventory))
 }
 
 /// A row of a query that no topic gets.
@@ -102,16 +125,20 @@ pub fn transient(
     host: Arc<Host>,
     take: impl Fn(ResultRow) + Send + Sync + 'static,
 ) -> Result<Topology> {
-    let mut topology_builder = TopologyBuilder {
-        builder: StreamsBuilder::new(),
-        functions,
-        host,
-        names: BTreeMap::new(),
-        only_final: false,
-    };
+    keyed_transient(plan, functions, host, Arc::new(move |_, row| take(row)))
+}
+
+/// The same for a function that also gets the keys of the rows.
+pub(crate) fn keyed_transient(
+    plan: &TransientPlan,
+    functions: &Functions,
+    host: Arc<Host>,
+    take: RowCallback,
+) -> Result<Topology> {
+    let mut topology_builder =
+        TopologyBuilder::new(functions, host, StatePlan::new(&plan.physical_plan, Layout::transient()));
     let relation = topology_builder.build(&plan.physical_plan)?;
     let key_parts: Arc<[Option<KeyPart>]> = plan.key_parts.as_slice().into();
-    let take: edges::RowCallback = Arc::new(take);
     let is_table = plan.is_table;
     records(relation.flow).process(&[], move || RowSink {
         key_parts: Arc::clone(&key_parts),
@@ -135,30 +162,33 @@ struct Relation {
     window: Option<WindowInfo>,
 }
 
-impl Relation {
-    fn key_serde(&self) -> KeySerde {
-        KeySerde::internal(&self.key, self.window)
-    }
-
-    fn row_serde(&self) -> RowSerde {
-        RowSerde::new(&self.columns)
-    }
-}
-
 struct TopologyBuilder<'a> {
     builder: StreamsBuilder,
     functions: &'a Functions,
     host: Arc<Host>,
     /// How often each name was used.
     names: BTreeMap<String, usize>,
+    /// The rows of each topic that is read. Subqueries can read one twice.
+    topics: BTreeMap<String, KStream<Key, Row>>,
     /// Whether windows send one result, when they close.
     only_final: bool,
+    state: StatePlan,
 }
 
-impl TopologyBuilder<'_> {
+impl<'a> TopologyBuilder<'a> {
+    fn new(functions: &'a Functions, host: Arc<Host>, state: StatePlan) -> Self {
+        let (builder, names, topics) = (StreamsBuilder::new(), BTreeMap::new(), BTreeMap::new());
+        Self { builder, functions, host, names, topics, only_final: false, state }
+    }
+
     /// A name for a store, an internal topic or an operator of a step.
     fn name(&mut self, step: &Step, part: &str) -> String {
-        let name = format!("{}-{part}", step.properties().query_context.replace('/', "-"));
+        self.unique(&format!("{}-{part}", step.properties().query_context))
+    }
+
+    /// Returns a name that no other part of the topology has.
+    fn unique(&mut self, name: &str) -> String {
+        let name = name.replace('/', "-");
         let used = self.names.entry(name.clone()).or_default();
         *used += 1;
         if *used == 1 { name } else { format!("{name}-{used}") }
@@ -166,18 +196,11 @@ impl TopologyBuilder<'_> {
 
     fn build(&mut self, step: &Step) -> Result<Relation> {
         match step {
-            Step::StreamSource(source) | Step::WindowedStreamSource(source) => self.source(source),
-            Step::TableSource(source) | Step::TableSourceV1(source) => {
-                let relation = self.source(source)?;
-                let store = Materialized::named(self.name(step, "Reduce"));
-                let store = store.keys(relation.key_serde()).values(relation.row_serde());
-                match relation.flow {
-                    Flow::Stream(stream) => {
-                        Ok(Relation { flow: Flow::Table(stream.to_table(store)), ..relation })
-                    }
-                    _ => Ok(relation),
-                }
+            _ if step.union_inputs().is_some() => self.union(step),
+            Step::StreamSource(source) | Step::WindowedStreamSource(source) => {
+                self.stream_source(step, source)
             }
+            Step::TableSource(source) | Step::TableSourceV1(source) => self.table_source(step, source),
             Step::StreamFilter(it) | Step::TableFilter(it) => self.filter(&it.source, &it.filter_expression),
             Step::StreamSelect(it) | Step::TableSelect(it) => {
                 let mut relation = self.build(&it.source)?;
@@ -209,26 +232,8 @@ impl TopologyBuilder<'_> {
                     ..relation
                 })
             }
-            Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => {
-                let relation = self.build(&it.source)?;
-                let scope = Scope::new(&relation.columns, self.functions);
-                let new = NewKey::new(&it.key_expressions, &relation.key, &scope)?;
-                let (key, columns) = (new.key.clone(), new.columns.clone());
-                let host = Arc::clone(&self.host);
-                let run = move |record: StreamRecord<Key, Row>| match &record.value {
-                    Some(row) => {
-                        let (key, row) = host.run(|scratch| new.run(row, scratch));
-                        vec![record.with_key(Key::of(key, None)).with_value(Some(row))]
-                    }
-                    None => {
-                        let old = record.key.as_ref().map_or(&[][..], |key| &key.columns[..]);
-                        let key = host.run(|scratch| new.without_row(old, scratch));
-                        vec![record.with_key(Key::of(key, None))]
-                    }
-                };
-                let flow = Flow::Stream(stream(relation.flow)?.flat_map_records(run));
-                Ok(Relation { flow, key, columns, ..relation })
-            }
+            Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => self.select_key(step, it),
+            Step::TableSelectKey(it) => self.select_table_key(step, it),
             Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => {
                 self.aggregate(step, it)
             }
@@ -258,11 +263,16 @@ impl TopologyBuilder<'_> {
         let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(&step.topic_name, false))?);
         let timestamps = Arc::clone(&reader);
-        let consumed = Consumed::with(KeySerde::new(codec, &key, step.window_info), Raw)
-            .timestamps(move |record, _| timestamps.time(record));
-        let stream = self.builder.stream(&step.topic_name, consumed);
+        // A record without a time fails in the next step, which says why. It must not move the stream time.
+        let consumed = Consumed::with(EdgeKeys(KeySerde::new(codec, &key, step.window_info)), Raw)
+            .timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
+        let count = self.state.layout.counts.read.of(&step.topic_name);
+        let stream = self.topics.entry(step.topic_name.clone()).or_insert_with(|| {
+            let stream = self.builder.stream(&step.topic_name, consumed);
+            stream.process_values(&[], move || Read(Arc::clone(&reader), Arc::clone(&count)))
+        });
         Ok(Relation {
-            flow: Flow::Stream(stream.process_values(&[], move || Read(Arc::clone(&reader)))),
+            flow: Flow::Stream(stream.clone()),
             key,
             columns: schema.processing(step.window_info.is_some()).fields(),
             window: step.window_info,
@@ -282,18 +292,23 @@ impl TopologyBuilder<'_> {
         Ok(Relation { flow, ..relation })
     }
 
-    fn sink(&mut self, sink: &SinkStep) -> Result<()> {
+    fn sink(&mut self, sink: &SinkStep) -> Result<Option<StoredTable>> {
         let relation = self.build(&sink.source)?;
         let topic = self.host.topic(&sink.topic_name, true);
         let formats = &sink.formats;
         let codec =
             Codec::for_topic(&formats.key_format, &formats.key_features, relation.key.clone(), topic)?;
-        let keys = KeySerde::new(codec, &relation.key, relation.window);
+        let keys = || KeySerde::new(codec.clone(), &relation.key, relation.window);
         let topic = self.host.topic(&sink.topic_name, false);
         let writer = Arc::new(Writer::new(sink, &relation.key, &relation.columns, topic)?);
-        let written = records(relation.flow).process(&[], move || Write(Arc::clone(&writer)));
+        let reader = if let Flow::Table(table) = &relation.flow { table.reader() } else { None };
+        let table =
+            reader.and_then(|reader| StoredTable::new(&sink.source, reader, keys(), Arc::clone(&writer)));
+        let (keys, counts) = (EdgeKeys(keys()), Arc::clone(&self.state.layout.counts.written));
+        let written =
+            records(relation.flow).process(&[], move || Write(Arc::clone(&writer), Arc::clone(&counts)));
         written.to(&sink.topic_name, Produced::with(keys, Raw));
-        Ok(())
+        Ok(table)
     }
 }
 

@@ -300,8 +300,7 @@ impl Connect {
         let shared = self.shared.clone();
         // In a task of its own, so that a panic of the connector is a response.
         let tried = tokio::spawn(async move {
-            let mut connector =
-                validation::plugin(&shared.catalogue, &resolved)?.connector.create(&resolved)?;
+            let mut connector = shared.connector(&resolved)?;
             let late = |_| {
                 Error::new(format!("the connector does not reach its other system within {CHECK_TIMEOUT:?}"))
             };
@@ -368,7 +367,7 @@ impl Connect {
             let (shared, settings) = (self.shared.clone(), resolved.clone());
             let create = async move {
                 let plugin = validation::plugin(&shared.catalogue, &settings)?;
-                let connector = plugin.connector.create(&settings)?;
+                let connector = shared.connector(&settings)?;
                 if plugin.kind() != Kind::Source {
                     return Ok::<_, Error>(Vec::new());
                 }
@@ -450,6 +449,9 @@ impl Connect {
 
     /// Returns settings as they can be shown.
     pub fn shown(&self, settings: &Settings) -> Settings {
+        if !self.shared.config.boolean("rest.hide.passwords") {
+            return settings.clone();
+        }
         secrets::hide(self.shared.definition(settings).ok().as_ref(), settings)
     }
 

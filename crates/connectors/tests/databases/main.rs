@@ -5,13 +5,18 @@
 #![cfg(feature = "databases")]
 #![allow(clippy::unwrap_used, reason = "a panic says where a test failed")]
 
+mod columns;
 mod conformance;
 mod database;
 mod flow;
 mod outages;
 mod parameters;
+mod progress;
 mod published;
 mod runner;
+mod security;
 mod server;
+mod sessions;
+mod setup;
 mod sink;
 mod source;

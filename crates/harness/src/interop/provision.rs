@@ -27,6 +27,7 @@ const FLINK_CONNECTOR: &str = "4.0.1-2.0";
 const FRANZ_GO: &str = "v1.22.4";
 /// For machines without Go. Debian's is too old for [`FRANZ_GO`].
 const GO: &str = "go-nocgo=1.26";
+const MYSQL: &str = "mysql-server=9";
 const POWERSHELL: &str = "powershell=7";
 /// What drives a browser, and what checks a page's accessibility.
 const BROWSER_TOOLS: [&str; 2] = ["playwright-core@1.66.1", "axe-core@4.14.1"];
@@ -66,6 +67,8 @@ pub(crate) enum Need {
     SqlClients,
     Openssl,
     Databases,
+    /// MySQL itself, which Debian does not have.
+    Mysql,
     Browser,
     Shells,
     /// nginx and wrk, which make an access log.
@@ -100,11 +103,12 @@ impl Need {
             ],
             Self::PythonClient => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients => &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")],
-            Self::SqlClients | Self::FranzGo => &[],
+            Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Databases => &[
                 ("/usr/lib/postgresql/15/bin/postgres", "postgresql-15"),
                 ("/usr/sbin/mariadbd", "mariadb-server"),
+                ("/usr/sbin/pgbouncer", "pgbouncer"),
             ],
             Self::Browser => &[("/usr/bin/chromium", "chromium"), ("/usr/bin/npm", "npm")],
             Self::Shells => &[("/usr/bin/zsh", "zsh"), ("/usr/bin/fish", "fish")],
@@ -144,6 +148,7 @@ impl Need {
             Self::SecurityClients => security_clients(tools),
             Self::SqlClients => sql_clients(tools),
             Self::Browser => browser_tools(tools),
+            Self::Mysql => conda(tools, "mysql", &[MYSQL]),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
             Self::Deployment => conda(tools, "deployment", DEPLOYMENT_TOOLS),
             Self::Kcat
@@ -198,6 +203,12 @@ impl Tools {
 
     pub(crate) fn librdkafka(&self) -> PathBuf {
         self.root.join("librdkafka")
+    }
+
+    /// The server of MySQL, or `None` where nothing could install it.
+    pub(crate) fn mysqld(&self) -> Option<PathBuf> {
+        let program = self.root.join("mysql/bin/mysqld");
+        program.exists().then_some(program)
     }
 
     /// PowerShell, or `None` where nothing could install it.

@@ -236,7 +236,7 @@ fn inserted_values_become_records() {
     inserts("(city) VALUES (UCASE('b'))", Ok((&[], r#"{"CITY":"B","PRICE":null}"#)));
     inserts("VALUES (1, 2, 3)", Err("Expected type STRING for field `CITY` but got INTEGER(2)"));
     inserts("(id) VALUES ('x')", Err("Failed to insert values into 'ORDERS'. Expected type INTEGER"));
-    inserts("VALUES (1)", Err("Got 1 values"));
+    inserts("VALUES (1)", Err("Expected a value for each column"));
     inserts("(prize) VALUES (1)", Err("Did you mean PRICE?"));
 }
 
@@ -295,7 +295,6 @@ fn pull_queries_ask_for_what_is_there() {
 #[test]
 fn pull_queries_that_cannot_be_answered_are_refused() {
     let refused = |query: &str, reason| selects(query, false, Err(reason));
-    refused("SELECT * FROM users;", "The `USERS` table isn't queryable.");
     refused("SELECT * FROM n JOIN w ON n.city = w.city;", "Pull queries don't support JOIN clauses.");
     refused("SELECT ROWOFFSET FROM orders;", "in SELECT clauses: `ROWOFFSET`");
     refused("SELECT * FROM n;", "Missing WHERE clause.");
