@@ -26,7 +26,7 @@ async def main(url):
 
     try:
         await client.ksql("DROP STREAM nothing;")
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - the next line checks which error it is
         assert error.error_code == 40001, error
     else:
         raise AssertionError("a statement without a meaning was accepted")

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod docs;
+mod lint_scripts;
 mod tidy;
 mod unify;
 mod verify;

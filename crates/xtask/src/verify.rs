@@ -1,6 +1,6 @@
 //! The gate: what must hold before a change is pushed, apart from the tests themselves.
 
-use crate::{steps, tidy, unify, workspace};
+use crate::{lint_scripts, steps, tidy, unify, workspace};
 use anyhow::{Context, Result};
 use std::{path::PathBuf, process::Command};
 
@@ -12,6 +12,7 @@ pub(crate) fn run() -> Result<()> {
         ("format", format),
         ("tidy", tidy::run),
         ("generated code", || codegen::run(true)),
+        ("lints of scripts", lint_scripts::run),
         ("dependencies", deny),
         ("unified features", || unify::run(true)),
         // `unify` gives the dependencies the same features in these four steps, so they are checked once.
