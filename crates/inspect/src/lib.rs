@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+pub mod acls;
 mod cluster;
 pub mod dead_letters;
 pub mod doctor;

@@ -1,6 +1,7 @@
 //! `kafka-configs`: settings of topics, brokers, loggers, groups and client metrics; quotas and SCRAM credentials.
 use super::{
-    Outcome, Stop, client, errors,
+    Outcome, Stop, client,
+    errors::{self, refused},
     options::{Arguments, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, value},
     render::join,
 };
@@ -144,10 +145,6 @@ fn without_secrets(words: &[String]) -> Vec<String> {
 }
 
 const EXCEPTION: &str = "org.apache.kafka.common.errors.";
-
-fn refused(error: &::client::Error) -> Stop {
-    Stop::Failed(errors::exception(error))
-}
 
 fn check(args: &Arguments) -> Result<Entities, Stop> {
     if args.count(&["alter", "describe"]) != 1 {

@@ -34,6 +34,11 @@ pub(super) fn exception(error: &Error) -> String {
     format!("org.apache.kafka.common.errors.{}: {}", class(error), message(error))
 }
 
+/// Ends a tool with the error as a Java exception.
+pub(super) fn refused(error: &Error) -> super::Stop {
+    super::Stop::Failed(exception(error))
+}
+
 /// As [`exception`], where Kafka's client takes only the code from the response.
 pub(super) fn exception_of_code(error: &Error) -> String {
     match error.code() {
@@ -63,6 +68,14 @@ fn class_of(name: &str) -> String {
         "COORDINATOR_LOAD_IN_PROGRESS" => "COORDINATOR_LOAD_IN_PROGRESS",
         "UNKNOWN_SERVER_ERROR" => "UNKNOWN_SERVER",
         "MESSAGE_TOO_LARGE" => "RECORD_TOO_LARGE",
+        "TOPIC_AUTHORIZATION_FAILED"
+        | "GROUP_AUTHORIZATION_FAILED"
+        | "CLUSTER_AUTHORIZATION_FAILED"
+        | "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
+        | "DELEGATION_TOKEN_AUTHORIZATION_FAILED"
+        | "SASL_AUTHENTICATION_FAILED" => name.trim_end_matches("_FAILED"),
+        "DELEGATION_TOKEN_AUTH_DISABLED" => "DELEGATION_TOKEN_DISABLED",
+        "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED" => "UNSUPPORTED_BY_AUTHENTICATION",
         other => other,
     };
     let words = renamed.split('_').map(|word| {

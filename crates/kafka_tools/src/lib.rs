@@ -14,8 +14,10 @@
 #[macro_use]
 extern crate terminal;
 
+mod acls;
 mod broker_api_versions;
 mod client;
+mod client_metrics;
 mod cluster;
 mod configs;
 mod console_consumer;
@@ -23,6 +25,7 @@ mod console_producer;
 mod console_share_consumer;
 mod consumer_groups;
 mod consumer_perf;
+mod delegation_tokens;
 mod delete_records;
 mod dump_log;
 mod e2e_latency;
@@ -63,6 +66,7 @@ use std::{
     pin::Pin,
     process::ExitCode,
 };
+pub use storage::format_with_credentials;
 use subcommands::Program;
 
 /// One of Kafka's command-line tools.
@@ -85,10 +89,16 @@ enum Syntax {
 }
 
 const TOOLS: &[Tool] = &[
+    Tool { name: "kafka-acls", syntax: Syntax::Options(&acls::OPTIONS), run: acls::run },
     Tool {
         name: "kafka-broker-api-versions",
         syntax: Syntax::Options(&broker_api_versions::OPTIONS),
         run: broker_api_versions::run,
+    },
+    Tool {
+        name: "kafka-client-metrics",
+        syntax: Syntax::Options(&client_metrics::OPTIONS),
+        run: client_metrics::run,
     },
     Tool { name: "kafka-cluster", syntax: Syntax::Program(&cluster::PROGRAM), run: cluster::run },
     Tool { name: "kafka-configs", syntax: Syntax::Options(&configs::OPTIONS), run: configs::run },
@@ -116,6 +126,11 @@ const TOOLS: &[Tool] = &[
         name: "kafka-consumer-perf-test",
         syntax: Syntax::Options(&consumer_perf::OPTIONS),
         run: consumer_perf::run,
+    },
+    Tool {
+        name: "kafka-delegation-tokens",
+        syntax: Syntax::Options(&delegation_tokens::OPTIONS),
+        run: delegation_tokens::run,
     },
     Tool {
         name: "kafka-delete-records",

@@ -94,6 +94,24 @@ pub(super) fn run(words: &[String]) -> Outcome {
     }
 }
 
+/// Formats the directories of a server as `kafka-storage format` does, without output. Each credential has the form of `--add-scram`.
+///
+/// A controller whose settings name no other controller becomes the only one.
+pub fn format_with_credentials(
+    server: &ServerConfig,
+    cluster_id: &str,
+    credentials: &[String],
+    ignore_formatted: bool,
+) -> Result<(), String> {
+    let mut found = vec![("cluster-id", Some(cluster_id.to_owned()))];
+    found.extend(credentials.iter().map(|text| ("add-scram", Some(text.clone()))));
+    found.extend(ignore_formatted.then_some(("ignore-formatted", None)));
+    let is_alone = server.node.process_roles.controller && server.controller_addresses().is_empty();
+    found.extend(is_alone.then_some(("standalone", None)));
+    let args = Arguments { found, ..Arguments::default() };
+    format::run(&mut io::sink(), &args, server).map_err(|stop| stop.message().to_owned())
+}
+
 fn server(args: &Arguments) -> Result<ServerConfig, Stop> {
     let properties = client::read_properties(args.get("config")?)?;
     ServerConfig::from_properties(properties).map_err(|error| Stop::Failed(error.to_string()))

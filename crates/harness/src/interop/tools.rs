@@ -4,7 +4,7 @@
 //! The command lines are in `interop/tools/*.txt`, whose marks [`lines`] explains; the answers of Kafka's tools are in
 //! `interop/tools/answers/`. `--against-kafka` runs Kafka's tools and records their answers anew. Each file has a broker to
 //! itself, so its lines see only what those before them did. It is ours, or Apache Kafka where `@kafka WHY` says what ours
-//! lacks; `@set KEY=VALUE` is one of its settings.
+//! lacks; `@set KEY=VALUE` is one of its settings. In these and in command lines, `{l}` is a free address for a second listener.
 
 mod answers;
 mod lines;
@@ -33,7 +33,9 @@ const PLAYERS: usize = 2;
 
 /// A tool and Kafka's class for it.
 const CLASSES: &[(&str, &str)] = &[
+    ("kafka-acls", "org.apache.kafka.tools.AclCommand"),
     ("kafka-broker-api-versions", "org.apache.kafka.tools.BrokerApiVersionsCommand"),
+    ("kafka-client-metrics", "org.apache.kafka.tools.ClientMetricsCommand"),
     ("kafka-cluster", "org.apache.kafka.tools.ClusterTool"),
     ("kafka-configs", "org.apache.kafka.tools.ConfigCommand"),
     ("kafka-console-consumer", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
@@ -41,6 +43,7 @@ const CLASSES: &[(&str, &str)] = &[
     ("kafka-console-share-consumer", "org.apache.kafka.tools.consumer.ConsoleShareConsumer"),
     ("kafka-consumer-groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"),
     ("kafka-consumer-perf-test", "org.apache.kafka.tools.ConsumerPerformance"),
+    ("kafka-delegation-tokens", "org.apache.kafka.tools.DelegationTokenCommand"),
     ("kafka-delete-records", "org.apache.kafka.tools.DeleteRecordsCommand"),
     ("kafka-dump-log", "org.apache.kafka.tools.DumpLogSegments"),
     ("kafka-e2e-latency", "org.apache.kafka.tools.EndToEndLatency"),
@@ -136,6 +139,8 @@ struct Execution {
 /// Runs the lines of a file with the tools of Kafka or with ours. Files without a selected line are left out.
 fn play(session: &Session<'_>, file: &Path, whose: Kind) -> Result<Vec<Execution>> {
     let text = fs::read_to_string(file)?;
+    let [port] = broker::free_ports()?;
+    let second = format!("127.0.0.1:{port}");
     let lines = lines::parse(&text).with_context(|| file.display().to_string())?;
     let is_wanted =
         |line: &Line<'_>| matches!(line, Line::Compare(command) if session.selected(command.line));
@@ -155,10 +160,12 @@ fn play(session: &Session<'_>, file: &Path, whose: Kind) -> Result<Vec<Execution
         .lines()
         .filter_map(|line| line.strip_prefix("@set "))
         .map(|setting| setting.replace("{tiered}", &tiered).replace("{data}", &data.display().to_string()))
+        .map(|setting| setting.replace("{l}", &second))
         .collect();
     let settings: Vec<(&str, &str)> = settings.iter().filter_map(|setting| setting.split_once('=')).collect();
     let broker = session.broker_of(kind, &format!("{name}-for-{}", whose.name()), &settings)?;
-    Player::new(session.tools, whose, &broker, data)?.play(&lines).with_context(|| file.display().to_string())
+    let player = Player::new(session.tools, whose, &broker, second, data)?;
+    player.play(&lines).with_context(|| file.display().to_string())
 }
 
 /// Somebody at a command line who has the tools of Kafka, or ours.
@@ -167,6 +174,7 @@ struct Player<'a> {
     whose: Kind,
     address: String,
     controller: String,
+    second_listener: String,
     /// The folder of the broker's logs.
     logs: PathBuf,
     /// The folder of the files that lines make.
@@ -187,11 +195,17 @@ Configuration:
 ";
 
 impl<'a> Player<'a> {
-    fn new(tools: &'a Tools, whose: Kind, broker: &Broker, data: PathBuf) -> Result<Self> {
+    fn new(
+        tools: &'a Tools,
+        whose: Kind,
+        broker: &Broker,
+        second_listener: String,
+        data: PathBuf,
+    ) -> Result<Self> {
         let logging = data.with_extension("log4j2.yaml");
         fs::write(&logging, LOGGING)?;
         let (address, controller) = (broker.address.clone(), broker.controller()?);
-        Ok(Self { tools, whose, address, controller, logs: broker.data(), data, logging })
+        Ok(Self { tools, whose, address, controller, second_listener, logs: broker.data(), data, logging })
     }
 
     fn play(&self, lines: &[Line<'_>]) -> Result<Vec<Execution>> {
@@ -244,7 +258,7 @@ impl<'a> Player<'a> {
     fn filled(&self, text: &str) -> String {
         let [data, logs] = [&self.data, &self.logs].map(|path| path.display().to_string());
         let text = text.replace("{b}", &self.address).replace("{c}", &self.controller);
-        text.replace("{data}", &data).replace("{logs}", &logs)
+        text.replace("{l}", &self.second_listener).replace("{data}", &data).replace("{logs}", &logs)
     }
 
     fn run(&self, command: &Command<'_>, whose: Kind) -> Result<Outcome> {

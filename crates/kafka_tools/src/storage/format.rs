@@ -22,7 +22,7 @@ use std::{
 /// The first level of `metadata.version` with SCRAM credentials: 3.5-IV2.
 const FIRST_WITH_SCRAM: i16 = 11;
 
-pub(super) fn run(out: &mut impl Write, args: &Arguments, server: &ServerConfig) -> Outcome {
+pub(super) fn run(out: &mut dyn Write, args: &Arguments, server: &ServerConfig) -> Outcome {
     let cluster_id = args.require("cluster-id")?;
     let voters = first_voters(args, server)?;
     let (release, records) = first_records(args, server)?;

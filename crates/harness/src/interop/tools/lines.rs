@@ -130,6 +130,8 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
     static ID: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(^|[^A-Za-z0-9_-])([A-Za-z0-9_-]{22})($|[^A-Za-z0-9_-])").expect("it is fixed")
     });
+    static SECRET: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new("[A-Za-z0-9+/]{86}==").expect("it is fixed"));
     static NUMBERS: LazyLock<[(Regex, &str); 5]> = LazyLock::new(|| {
         [
             (r"\b1[5-9]\d{11}\b", "TIME"),
@@ -141,6 +143,10 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
         .map(|(pattern, name)| (Regex::new(pattern).expect("it is fixed"), name))
     });
     let mut line = line.trim_end().to_owned();
+    // ACLs come in no order, and the first one has a space before it.
+    if line.starts_with(" \t(principal=") {
+        line.remove(0);
+    }
     for (text, name) in names {
         line = line.replace(text, name);
     }
@@ -158,6 +164,8 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
         let is_id = found[2].contains(char::is_uppercase) && found[2].contains(char::is_lowercase);
         format!("{}{}{}", &found[1], if is_id { "ID" } else { &found[2] }, &found[3])
     };
+    // First, because a part of a token's secret can look like an id.
+    let line = SECRET.replace_all(&line, "SECRET");
     let line = ID.replace_all(&line, id).into_owned();
     NUMBERS.iter().fold(line, |line, (pattern, name)| pattern.replace_all(&line, *name).into_owned())
 }

@@ -1,0 +1,223 @@
+//! Explains why a cluster allows or denies an operation, with the authorizer that Mainstem's brokers use.
+//!
+//! That has the rules of Kafka's `StandardAuthorizer`, so the explanation also holds for Apache Kafka.
+use client::{
+    Admin, Error, ErrorCode,
+    admin::{
+        AclBinding, AclFilter, AclOperation, AclResourceType, DescribeClusterOptions, DescribeConfigsOptions,
+        Resource,
+    },
+};
+use security::acl::{
+    ANY_PRINCIPAL, Acl, Acls, Authorizer, Operation, PatternType, Permission, ResourceType, Subject, Verdict,
+    WILDCARD,
+};
+use std::net::{IpAddr, Ipv4Addr};
+
+const SUPER_USERS: &str = "super.users";
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const AUTHORIZER: &str = "authorizer.class.name";
+
+/// Whether a request failed because an ACL is missing or denies it.
+pub fn is_denial(error: &Error) -> bool {
+    matches!(
+        error.code(),
+        Some(
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                | ErrorCode::GROUP_AUTHORIZATION_FAILED
+                | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+                | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+                | ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED
+        )
+    )
+}
+
+/// Returns the operations that a type of resource has, with `All` last.
+pub fn operations(resource_type: AclResourceType) -> Vec<AclOperation> {
+    let own = resource_type_of(resource_type).map_or(&[][..], ResourceType::operations);
+    own.iter().filter_map(|operation| operation.name().parse().ok()).chain([AclOperation::All]).collect()
+}
+
+/// An operation that somebody may want to do.
+#[derive(Clone, Copy, Debug)]
+pub struct Action<'a> {
+    /// With its type, as in `User:alice`.
+    pub principal: &'a str,
+    /// The client's address. Without one, only the ACLs for all hosts count.
+    pub address: Option<IpAddr>,
+    /// What is done.
+    pub operation: AclOperation,
+    /// The kind of the resource.
+    pub resource_type: AclResourceType,
+    /// The name of the resource.
+    pub name: &'a str,
+}
+
+/// The decision on an [`Action`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Explanation {
+    /// Whether the brokers carry it out.
+    pub is_allowed: bool,
+    /// Why, in a sentence.
+    pub reason: String,
+    /// What could make a broker decide otherwise.
+    pub caveats: Vec<String>,
+}
+
+/// The ACLs of a cluster, and the settings of its authorizer.
+#[derive(Debug, Default)]
+pub struct Rules {
+    /// `None` if the cluster has no authorizer.
+    acls: Option<Vec<Acl>>,
+    index: Acls,
+    authorizer: Authorizer,
+    caveats: Vec<String>,
+}
+
+impl Rules {
+    /// Reads the ACLs, and the settings of one broker. Settings that cannot be read become caveats.
+    pub async fn fetch(admin: &Admin) -> Result<Self, Error> {
+        let bindings = match admin.describe_acls(&AclFilter::any()).await {
+            Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => return Ok(Self::default()),
+            bindings => bindings?,
+        };
+        let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+        let broker = cluster.brokers.first().map(|broker| broker.id.to_string()).unwrap_or_default();
+        let names = Some([SUPER_USERS, ALLOW_EVERYONE, AUTHORIZER].map(str::to_owned).to_vec());
+        let options = DescribeConfigsOptions { names, ..DescribeConfigsOptions::default() };
+        let mut caveats = Vec::new();
+        let entries = match admin.describe_configs(&[Resource::Broker(broker)], &options).await.only() {
+            Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
+                caveats.push(format!(
+                    "{SUPER_USERS} and {ALLOW_EVERYONE} are taken as unset; reading them needs `describe-configs` on the cluster"
+                ));
+                Vec::new()
+            }
+            entries => entries?,
+        };
+        // Apache Kafka hides the settings of its authorizer.
+        let hidden = entries.iter().filter(|entry| entry.sensitive && entry.value.is_none());
+        caveats
+            .extend(hidden.map(|entry| format!("the broker hides {}, so it is taken as unset", entry.name)));
+        let value =
+            |name| entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref());
+        if let Some(class) = value(AUTHORIZER).filter(|class| !class.ends_with(".StandardAuthorizer")) {
+            caveats.push(format!("the brokers use {class}, which may have other rules"));
+        }
+        let allows_everyone =
+            value(ALLOW_EVERYONE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        // No broker starts with a list that cannot be read.
+        let authorizer =
+            Authorizer::new(value(SUPER_USERS).unwrap_or_default(), allows_everyone).unwrap_or_default();
+        Ok(Self { caveats, ..Self::new(&bindings, authorizer) })
+    }
+
+    fn new(bindings: &[AclBinding], authorizer: Authorizer) -> Self {
+        let acls: Vec<Acl> = bindings.iter().filter_map(acl_of).collect();
+        Self { index: acls.iter().cloned().collect(), acls: Some(acls), authorizer, caveats: Vec::new() }
+    }
+
+    /// Decides as a broker does. Returns `None` for an operation or a type of resource that only filters have.
+    pub fn explain(&self, action: Action<'_>) -> Option<Explanation> {
+        let (operation, resource_type) =
+            (operation_of(action.operation)?, resource_type_of(action.resource_type)?);
+        let mut caveats = self.caveats.clone();
+        let Some(acls) = &self.acls else {
+            let reason = format!("the cluster has no {AUTHORIZER}, so it allows everything");
+            return Some(Explanation { is_allowed: true, reason, caveats });
+        };
+        let address = action.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let subject = Subject { principal: action.principal, address };
+        let verdict = self.authorizer.authorize(&self.index, subject, operation, resource_type, action.name);
+        let depends_on_host = |acl: &&Acl| {
+            acl.host != WILDCARD
+                && [action.principal, ANY_PRINCIPAL].contains(&acl.principal.as_str())
+                && acl.resource_type == resource_type
+                && acl.matches_name(action.name)
+        };
+        if action.address.is_none() && verdict != Verdict::SuperUser {
+            let left_out = acls.iter().filter(depends_on_host);
+            caveats.extend(left_out.map(|acl| format!("the ACL `{acl}` depends on the client's address")));
+        }
+        Some(Explanation { is_allowed: verdict.is_allowed(), reason: verdict.to_string(), caveats })
+    }
+}
+
+fn operation_of(operation: AclOperation) -> Option<Operation> {
+    Operation::VALUES.iter().copied().find(|known| known.name() == operation.word())
+}
+
+fn resource_type_of(resource_type: AclResourceType) -> Option<ResourceType> {
+    ResourceType::VALUES.iter().copied().find(|known| known.name() == resource_type.word())
+}
+
+/// `None` for what only a newer broker knows.
+fn acl_of(binding: &AclBinding) -> Option<Acl> {
+    let pattern = &binding.pattern;
+    Some(Acl {
+        resource_type: resource_type_of(pattern.resource_type)?,
+        resource_name: pattern.name.clone(),
+        pattern_type: *PatternType::VALUES
+            .iter()
+            .find(|known| known.name() == pattern.pattern_type.word())?,
+        principal: binding.principal.clone(),
+        host: binding.host.clone(),
+        operation: operation_of(binding.operation)?,
+        permission: *Permission::VALUES.iter().find(|known| known.name() == binding.permission.word())?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use client::admin::ResourcePattern;
+
+    fn binding(line: &str) -> AclBinding {
+        let [permission, principal, host, operation, pattern_type, name] =
+            line.split(' ').collect::<Vec<_>>()[..]
+        else {
+            panic!("{line}")
+        };
+        AclBinding {
+            pattern: ResourcePattern {
+                resource_type: AclResourceType::Topic,
+                name: name.to_owned(),
+                pattern_type: pattern_type.parse().unwrap(),
+            },
+            principal: principal.to_owned(),
+            host: host.to_owned(),
+            operation: operation.parse().unwrap(),
+            permission: permission.parse().unwrap(),
+        }
+    }
+
+    #[test]
+    fn a_decision_names_its_acl_and_what_it_leaves_out() {
+        let acls =
+            ["allow User:a * read prefixed shop-", "deny User:* 10.0.0.1 all literal shop-pay"].map(binding);
+        let rules = Rules::new(&acls, Authorizer::new("User:root", false).unwrap());
+        for (principal, address, operation, name, is_allowed, reason, caveats) in [
+            ("User:a", None, "describe", "shop-orders", true, "allows it", 0),
+            ("User:a", None, "write", "shop-orders", false, "no ACL of the resource", 0),
+            ("User:a", None, "read", "shop-pay", true, "allows it", 1),
+            ("User:a", Some("10.0.0.1"), "read", "shop-pay", false, "denies it", 0),
+            ("User:a", None, "read", "other", false, "has no ACL", 0),
+            ("User:root", None, "read", "shop-pay", true, "super.users", 0),
+        ] {
+            let (address, operation) =
+                (address.map(|text: &str| text.parse().unwrap()), operation.parse().unwrap());
+            let action =
+                Action { principal, address, operation, resource_type: AclResourceType::Topic, name };
+            let found = rules.explain(action).unwrap();
+            assert_eq!((found.is_allowed, found.caveats.len()), (is_allowed, caveats), "{action:?}");
+            assert!(found.reason.contains(reason), "{action:?}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn client_and_authorizer_have_the_same_names() {
+        assert_eq!(AclOperation::ALL.iter().filter(|it| operation_of(**it).is_none()).count(), 1);
+        assert_eq!(AclResourceType::ALL.iter().filter(|it| resource_type_of(**it).is_none()).count(), 1);
+    }
+}
