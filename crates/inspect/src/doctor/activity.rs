@@ -51,7 +51,9 @@ impl ClusterState {
         let behind = stable.filter(|(at, stable)| ends.get(at).is_some_and(|end| stable < end));
         let behind: Vec<TopicPartition> = behind.map(|(at, _)| at).collect();
         let hanging = transactions::hanging(admin, &behind, self.now_ms - MIN_HANGING_AGE_MS).await;
-        self.hanging_transactions = hanging.unwrap_or_default();
+        let check = ("hanging transactions", "read", "--topic '*'");
+        self.hanging_transactions =
+            hanging.inspect_err(|error| self.note_denial(error, check)).unwrap_or_default();
         let filter = TransactionFilter {
             states: vec![
                 TransactionState::Ongoing,
@@ -79,7 +81,9 @@ impl ClusterState {
                 rebalancing
                     .extend(groups::describe(admin, &listed.group_id).await.map(|group| group.description));
             }
-            let Ok(positions) = groups::positions(admin, &listed.group_id, listed.group_type).await else {
+            let positions = groups::positions(admin, &listed.group_id, listed.group_type).await;
+            let check = ("the offsets of groups", "describe", "--group '*'");
+            let Ok(positions) = positions.inspect_err(|error| self.note_denial(error, check)) else {
                 continue;
             };
             let lag = positions.iter().filter_map(|(at, position)| position.lag(ends.get(at).copied())).sum();

@@ -18,6 +18,16 @@ pub fn diagnose(state: &ClusterState, describe: fn(&Error) -> String) -> Vec<Fin
     quorum(state, &mut findings);
     idle_groups(state, &mut findings);
     coordinators::check(state, &mut findings);
+    for (what, operation, resource) in &state.denied {
+        let next_step = format!("an administrator can run `mainstem acl allow USER {operation} {resource}`");
+        add(
+            &mut findings,
+            Severity::Note,
+            "your rights",
+            format!("do not suffice to check {what}"),
+            next_step,
+        );
+    }
     findings.sort_by_key(|finding| finding.severity);
     findings
 }
@@ -138,13 +148,7 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
             Ok(dirs) => dirs,
             Err(error) => {
                 let what = format!("does not describe its log directories: {}", with_causes(error));
-                add(
-                    findings,
-                    Severity::Note,
-                    subject,
-                    what,
-                    "ask an administrator for an ACL to describe the cluster",
-                );
+                add(findings, Severity::Note, subject, what, "look at the broker's log");
                 continue;
             }
         };

@@ -1,12 +1,15 @@
 //! Collects the state of a cluster with admin requests.
-use crate::{all_brokers, transactions::OpenTransaction};
+use crate::{acls::is_denial, all_brokers, transactions::OpenTransaction};
 use base::NodeId;
 use client::{
     Admin, Cluster, Error, ErrorCode, Topic,
     admin::{DescribeConfigsOptions, Features, GroupState, LogDir, Quorum, Resource, TransactionDescription},
 };
 use jiff::Timestamp;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The responses of a cluster that [`diagnose`](super::diagnose) examines. A part is empty if the brokers do not support
 /// its request or refuse it.
@@ -31,7 +34,12 @@ pub struct ClusterState {
     pub(super) is_quorum_silent: bool,
     pub(super) features: Option<Features>,
     pub(super) now_ms: i64,
+    /// The checks for which the user lacks a right.
+    pub(super) denied: BTreeSet<Check>,
 }
+
+/// What is checked, the operation that it needs, and the option of `mainstem acl` for its resources.
+pub(super) type Check = (&'static str, &'static str, &'static str);
 
 impl ClusterState {
     /// Requests the state from the cluster. Fails only if its brokers or topics cannot be listed.
@@ -57,22 +65,36 @@ impl ClusterState {
         state.topics = cluster.all_topics().await?;
         match admin.describe_quorum().await {
             Ok(quorum) => state.quorum = Some(quorum),
-            Err(error) => state.is_quorum_silent = !reachable.is_empty() && lacks_leader(&error),
+            Err(error) => {
+                state.is_quorum_silent = !reachable.is_empty() && lacks_leader(&error);
+                state.note_denial(&error, ("the controllers", "describe", "--cluster"));
+            }
         }
         state.features = admin.describe_features(None).await.ok();
         if reachable.is_empty() {
             return Ok(state);
         }
         for (broker, dirs) in admin.describe_log_dirs(&reachable, None).await {
-            state.log_dirs.push((broker.0, dirs));
+            match dirs {
+                Err(error) if is_denial(&error) => {
+                    state.note_denial(&error, ("disks", "describe", "--cluster"));
+                }
+                dirs => state.log_dirs.push((broker.0, dirs)),
+            }
         }
-        state.settings = settings(&admin, &state.topics).await;
+        state.fetch_settings(&admin).await;
         state.outdated_brokers = outdated_brokers(&admin, &reachable).await;
         for broker in reachable {
             state.fetch_problems(&admin, broker).await;
         }
         state.fetch_activity(&admin).await;
         Ok(state)
+    }
+
+    pub(super) fn note_denial(&mut self, error: &Error, check: Check) {
+        if is_denial(error) {
+            self.denied.insert(check);
+        }
     }
 
     /// Returns the number of registered brokers, fenced ones included.
@@ -164,18 +186,21 @@ async fn outdated_brokers(admin: &Admin, brokers: &[NodeId]) -> Vec<i32> {
 const SETTINGS: [&str; 4] =
     ["cleanup.policy", "min.insync.replicas", "retention.ms", "unclean.leader.election.enable"];
 
-async fn settings(admin: &Admin, topics: &[Arc<Topic>]) -> BTreeMap<String, BTreeMap<String, String>> {
-    let resources: Vec<Resource> =
-        topics.iter().map(|topic| Resource::Topic(topic.name.to_string())).collect();
-    let names = SETTINGS.map(str::to_owned).to_vec();
-    let options = DescribeConfigsOptions { names: Some(names), ..DescribeConfigsOptions::default() };
-    let mut settings = BTreeMap::new();
-    for (resource, entries) in admin.describe_configs(&resources, &options).await {
-        let (Resource::Topic(topic), Ok(entries)) = (resource, entries) else { continue };
-        let values = entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?)));
-        settings.insert(topic, values.collect());
+impl ClusterState {
+    async fn fetch_settings(&mut self, admin: &Admin) {
+        let resources: Vec<Resource> =
+            self.topics.iter().map(|topic| Resource::Topic(topic.name.to_string())).collect();
+        let names = SETTINGS.map(str::to_owned).to_vec();
+        let options = DescribeConfigsOptions { names: Some(names), ..DescribeConfigsOptions::default() };
+        for (resource, entries) in admin.describe_configs(&resources, &options).await {
+            if let Err(error) = &entries {
+                self.note_denial(error, ("the settings of topics", "describe-configs", "--topic '*'"));
+            }
+            let (Resource::Topic(topic), Ok(entries)) = (resource, entries) else { continue };
+            let values = entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?)));
+            self.settings.insert(topic, values.collect());
+        }
     }
-    settings
 }
 
 /// A Mainstem broker responds with a line for each log that is not compacted as it should be: `PARTITION failed REASON` or
@@ -197,7 +222,8 @@ impl ClusterState {
         let options = DescribeConfigsOptions { names, ..DescribeConfigsOptions::default() };
         let entries =
             admin.describe_configs(&[Resource::Broker(broker.0.to_string())], &options).await.only();
-        let entries = entries.unwrap_or_default();
+        let check = ("compaction, damaged logs and cut-off brokers", "describe-configs", "--cluster");
+        let entries = entries.inspect_err(|error| self.note_denial(error, check)).unwrap_or_default();
         let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
         let lines = |name: &str| value(name).unwrap_or_default().lines().map(str::to_owned);
         let off = TURNED_OFF
