@@ -1,8 +1,8 @@
 use crate::cluster::ClusterArguments;
 use crate::{
     commands::{
-        cluster, completion, config, connect, consume, dev, doctor, dump, group, link, log_dirs, perf,
-        produce, profile, server, sql, storage, streams, top, topic, txn,
+        acl, cluster, completion, config, connect, consume, dev, doctor, dump, group, link, log_dirs, perf,
+        produce, profile, quota, security, server, sql, storage, streams, token, top, topic, txn, user,
     },
     output,
 };
@@ -55,6 +55,16 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Txn(txn::Command),
     #[command(subcommand)]
+    Security(security::Command),
+    #[command(subcommand)]
+    User(user::Command),
+    #[command(subcommand)]
+    Acl(acl::Command),
+    #[command(subcommand)]
+    Quota(quota::Command),
+    #[command(subcommand)]
+    Token(token::Command),
+    #[command(subcommand)]
     Storage(storage::Command),
     Dump(dump::Arguments),
     #[command(subcommand)]
@@ -82,6 +92,10 @@ const OTHER_NAMES: &[(&str, &[&str])] = &[
     ("cluster", &["clusters"]),
     ("log-dirs", &["log-dir", "logdirs"]),
     ("txn", &["txns", "tx", "transaction", "transactions"]),
+    ("user", &["users"]),
+    ("acl", &["acls"]),
+    ("quota", &["quotas"]),
+    ("token", &["tokens"]),
     ("profile", &["profiles"]),
     ("completion", &["completions"]),
     ("list", &["ls"]),
@@ -137,6 +151,7 @@ pub(crate) fn parse(words: Vec<OsString>) -> Arguments {
     let words = with_cluster_options_last(with_default_command(words));
     let matches = command().color(colour).try_get_matches_from(words);
     let matches = matches.unwrap_or_else(|error| without_aliases(error).exit());
+    crate::rights::set_command(&matches);
     let parsed = Arguments::from_arg_matches(&matches);
     parsed.unwrap_or_else(|error| error.format(&mut command()).exit())
 }

@@ -58,7 +58,8 @@ impl Sources<'_> {
 }
 
 impl ClusterArguments {
-    fn merged(&self) -> Result<Properties, Failure> {
+    /// Returns the client properties of all sources.
+    pub(crate) fn merged(&self) -> Result<Properties, Failure> {
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
         let profiles = Profiles::of_user();
         let chosen = match self.profile.clone().or_else(|| variable("MAINSTEM_PROFILE")) {

@@ -1,3 +1,4 @@
+pub(crate) mod acl;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
@@ -12,16 +13,20 @@ pub(crate) mod log_dirs;
 pub(crate) mod perf;
 pub(crate) mod produce;
 pub(crate) mod profile;
+pub(crate) mod quota;
 mod rest;
 mod retried;
 mod roles;
+pub(crate) mod security;
 pub(crate) mod server;
 pub(crate) mod sql;
 pub(crate) mod storage;
 pub(crate) mod streams;
+pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
+pub(crate) mod user;
 
 use crate::{
     args::Command,
@@ -48,6 +53,11 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Sql(arguments) => sql::run(arguments),
         Command::Streams(command) => block_on(streams::run(command)),
         Command::Txn(command) => block_on(txn::run(command)),
+        Command::Security(command) => security::run(command),
+        Command::User(command) => block_on(user::run(command)),
+        Command::Acl(command) => block_on(acl::run(command)),
+        Command::Quota(command) => block_on(quota::run(command)),
+        Command::Token(command) => block_on(token::run(command)),
         Command::Storage(command) => storage::run(command),
         Command::Dump(arguments) => dump::run(&arguments),
         Command::Perf(command) => block_on(perf::run(command)),

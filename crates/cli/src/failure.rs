@@ -1,10 +1,11 @@
 //! The error message and the exit code of a command that failed.
 mod address;
 
-use crate::{cluster, suggestion::UnknownName};
+use crate::{cluster, rights, suggestion::UnknownName};
 pub(crate) use address::BootstrapState;
 use address::seconds;
 use client::{Error, ErrorCode, sasl};
+use inspect::acls::is_denial;
 use protocol::ApiKey;
 use std::{io, process::ExitCode};
 pub(crate) use terminal::Exit;
@@ -63,7 +64,6 @@ impl Failure {
         Self { is_quiet: true, ..Self::new(exit, "") }
     }
 
-    #[cfg(test)]
     pub(crate) fn exit(&self) -> Exit {
         self.exit
     }
@@ -100,6 +100,7 @@ impl Failure {
         }
         let failure = Self { missing: UnknownName::of(error), ..Self::new(exit, describe(error)) };
         match next_step(error, exit) {
+            None if is_denial(error) => failure.next_step(rights::advice(error)),
             Some(step) => failure.next_step(step),
             None => failure,
         }
@@ -186,12 +187,11 @@ fn exit_of(error: &Error) -> Exit {
         _ => {}
     }
     match error.code() {
+        _ if is_denial(error) => Exit::Authorisation,
         Some(
-            ErrorCode::TOPIC_AUTHORIZATION_FAILED
-            | ErrorCode::GROUP_AUTHORIZATION_FAILED
-            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
-            | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-            | ErrorCode::SASL_AUTHENTICATION_FAILED,
+            ErrorCode::SASL_AUTHENTICATION_FAILED
+            | ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
+            | ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH,
         ) => Exit::Authorisation,
         Some(
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -233,8 +233,18 @@ fn next_step(error: &Error, exit: Exit) -> Option<&'static str> {
         (Exit::NotFound, _) if matches!(error, Error::UnknownPartition { .. }) => None,
         (Exit::NotFound, _) => Some("`mainstem topic list` shows the existing topics"),
         (Exit::Exists, _) => Some("`mainstem topic describe` shows it, `mainstem topic alter` changes it"),
-        (Exit::Authorisation, Some(ErrorCode::SASL_AUTHENTICATION_FAILED)) => None,
-        (Exit::Authorisation, _) => Some("ask an administrator for an ACL that allows it"),
+        (_, Some(ErrorCode::SECURITY_DISABLED)) => Some(
+            "set authorizer.class.name on all nodes, or make a new cluster with `mainstem security init`",
+        ),
+        (_, Some(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)) => {
+            Some("set delegation.token.secret.key on all nodes")
+        }
+        (_, Some(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)) => {
+            Some("log in with a password or a certificate")
+        }
+        (_, Some(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH)) => {
+            Some("only its owner and its renewers can do that")
+        }
         (Exit::Timeout, _) => Some("try again, or look at the broker's log"),
         _ => match error {
             Error::UnsupportedApi { api: ApiKey::ConsumerGroupHeartbeat, .. } => {

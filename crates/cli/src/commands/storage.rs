@@ -58,6 +58,9 @@ pub(crate) struct Format {
     /// Succeed if the directories are already formatted for this cluster and node.
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
+    /// First user of a new cluster, as `SCRAM-SHA-512=[name=NAME,password=PASSWORD]`. Repeatable. All controllers need the same.
+    #[arg(short = 'S', long, value_name = "CREDENTIAL", conflicts_with_all = ["folders", "node_id"])]
+    add_scram: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -105,11 +108,7 @@ impl LogDirArguments {
     /// Returns the directories, and the node id if it is in a settings file.
     fn read(&self) -> Result<(Vec<PathBuf>, Option<NodeId>), Failure> {
         let Some(path) = &self.config else { return Ok((self.folders.clone(), None)) };
-        let wrong = |reason: String| Failure::new(Exit::Usage, format!("{}: {reason}", path.display()));
-        let bytes = fs::read(path).map_err(|error| wrong(error.to_string()))?;
-        let properties = config::read_properties(&bytes).map_err(|error| wrong(error.to_string()))?;
-        let config =
-            config::ServerConfig::from_properties(properties).map_err(|error| wrong(error.to_string()))?;
+        let config = read_settings(path)?;
         let mut folders = config.log_dirs();
         let metadata_dir = config.metadata_log_dir();
         if !folders.contains(&metadata_dir) {
@@ -117,6 +116,13 @@ impl LogDirArguments {
         }
         Ok((folders, Some(config.node.node_id)))
     }
+}
+
+fn read_settings(path: &Path) -> Result<config::ServerConfig, Failure> {
+    let wrong = |reason: String| Failure::new(Exit::Usage, format!("{}: {reason}", path.display()));
+    let bytes = fs::read(path).map_err(|error| wrong(error.to_string()))?;
+    let properties = config::read_properties(&bytes).map_err(|error| wrong(error.to_string()))?;
+    config::ServerConfig::from_properties(properties).map_err(|error| wrong(error.to_string()))
 }
 
 pub(crate) fn run(command: Command) -> Result<(), Failure> {
@@ -135,6 +141,17 @@ fn format(arguments: &Format) -> Result<(), Failure> {
             return Err(formatted(&folder.display().to_string(), &cluster, &node));
         }
     }
+    let new_id = || TopicId(uuid::Uuid::new_v4()).to_string();
+    if let Some(path) = arguments.log_dirs.config.as_ref().filter(|_| !arguments.add_scram.is_empty()) {
+        let known = folders.iter().find_map(|folder| describe(folder).ok()?.cluster_id);
+        if known.is_some() {
+            note!("warning: --add-scram has no effect on a directory that is already formatted");
+        }
+        let cluster_id = arguments.cluster_id.clone().or(known).unwrap_or_else(new_id);
+        kafka_tools::format_with_credentials(&read_settings(path)?, &cluster_id, &arguments.add_scram, true)
+            .map_err(|reason| Failure::new(Exit::Usage, reason))?;
+        return report(&folders, &cluster_id, node_id);
+    }
     let unusable = |error: storage::Error| Failure::new(Exit::Other, with_causes(&error));
     let manager = LogManager::open(StorageOptions::new(folders.clone())).map_err(unusable)?;
     let existing = manager.meta_properties();
@@ -145,10 +162,13 @@ fn format(arguments: &Format) -> Result<(), Failure> {
         return Err(formatted(&all, &known.cluster_id, &known.node_id.to_string()));
     }
     let known = existing.map(|known| known.cluster_id);
-    let cluster_id =
-        arguments.cluster_id.clone().or(known).unwrap_or_else(|| TopicId(uuid::Uuid::new_v4()).to_string());
+    let cluster_id = arguments.cluster_id.clone().or(known).unwrap_or_else(new_id);
     manager.format(&cluster_id, node_id).map_err(unusable)?;
-    for folder in &folders {
+    report(&folders, &cluster_id, node_id)
+}
+
+fn report(folders: &[PathBuf], cluster_id: &str, node_id: NodeId) -> Result<(), Failure> {
+    for folder in folders {
         output::say(&format!("formatted {} for cluster {cluster_id} and node {node_id}", folder.display()))?;
     }
     Ok(())

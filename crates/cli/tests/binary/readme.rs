@@ -12,12 +12,12 @@ use std::{
 /// How long a result may take to pass through connectors and queries on a busy machine.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-fn read(path: &str) -> String {
+pub(crate) fn read(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
 }
 
 /// Returns the commands of a page with their output, from the code blocks that begin with a prompt.
-fn transcript(page: &str) -> Vec<(&str, &str)> {
+pub(crate) fn transcript(page: &str) -> Vec<(&str, &str)> {
     let blocks = page.split("```").filter_map(|block| block.strip_prefix("text\n$ "));
     let commands = blocks.flat_map(|block| block.split("\n$ "));
     commands

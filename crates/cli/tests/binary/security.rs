@@ -1,0 +1,247 @@
+//! Clusters that `mainstem security init` has made, and the commands that administer them.
+use crate::{
+    node::{CommandOutput, binary, finish},
+    readme::{read, transcript},
+};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    process::{Child, Command, Stdio},
+};
+use tempfile::TempDir;
+use testkit::{eventually, free_port};
+
+/// A working directory with profiles of its own, and the nodes that run in it.
+struct Site {
+    folder: TempDir,
+    nodes: Vec<Child>,
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        for node in &mut self.nodes {
+            let _ = node.kill();
+            let _ = node.wait();
+        }
+    }
+}
+
+/// An address with three free ports in a row, which no other test of this process gets.
+fn node_address() -> String {
+    let port = eventually("three ports in a row are free", || {
+        let ports = [(); 3].map(|()| free_port());
+        (ports[1] == ports[0] + 1 && ports[2] == ports[0] + 2).then_some(ports[0])
+    });
+    format!("localhost:{port}")
+}
+
+impl Site {
+    fn new() -> Self {
+        Self { folder: tempfile::tempdir().unwrap(), nodes: Vec::new() }
+    }
+
+    /// Starts a cluster, with the administrator as the default profile.
+    fn with_nodes(count: usize) -> Self {
+        let mut site = Self::new();
+        let nodes: Vec<_> = (0..count).map(|_| format!("--node {}", node_address())).collect();
+        site.run(&format!("security init secure {}", nodes.join(" "))).ok();
+        site.start(count);
+        site.run("profile create admin --file secure/admin.properties --use").ok();
+        eventually("all nodes serve", || {
+            let info = site.run("cluster info -o json");
+            (info.code == Some(0) && info.json()["brokers"].as_array()?.len() == count).then_some(())
+        });
+        site
+    }
+
+    fn start(&mut self, count: usize) {
+        for id in 1..=count {
+            let mut server = self.command(&format!(
+                "server secure/node-{id}/server.properties --override mainstem.admin.listener=127.0.0.1:0 \
+                 --override offsets.topic.num.partitions=1 --override transaction.state.log.num.partitions=1 \
+                 --override group.initial.rebalance.delay.ms=0"
+            ));
+            let log = fs::File::create(self.folder.path().join(format!("node-{id}.log"))).unwrap();
+            self.nodes.push(server.stdout(log).stderr(Stdio::null()).spawn().unwrap());
+        }
+        for id in 1..=count {
+            let log = self.folder.path().join(format!("node-{id}.log"));
+            eventually("the node runs", || {
+                fs::read_to_string(&log).ok().filter(|log| log.contains("RUNNING"))
+            });
+        }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = binary();
+        command.args(line.split(' ').map(|word| word.trim_matches('\'')));
+        command.current_dir(self.folder.path()).env("XDG_CONFIG_HOME", self.folder.path());
+        command
+    }
+
+    fn run(&self, line: &str) -> CommandOutput {
+        finish(self.command(line), b"")
+    }
+
+    /// Creates a user without rights, and its profile.
+    fn add_user(&self, name: &str) {
+        self.run(&format!("user create {name} --file {name}.properties")).ok();
+        self.run(&format!("profile create {name} --file {name}.properties")).ok();
+    }
+
+    /// A change reaches the other brokers a moment later.
+    #[track_caller]
+    fn wait_for_code(&self, line: &str, code: i32) -> CommandOutput {
+        eventually(line, || Some(self.run(line)).filter(|output| output.code == Some(code)))
+    }
+}
+
+#[test]
+fn the_page_about_a_secured_cluster_is_real() {
+    let (mut site, page) = (Site::new(), read("docs/security/README.md"));
+    let transcript = transcript(&page);
+    assert_eq!(transcript.len(), 13, "{transcript:#?}");
+    let address = node_address();
+    for (command, shown) in transcript {
+        let (line, is_init) = (command.strip_prefix("mainstem ").unwrap(), command.contains("security init"));
+        let output = site.run(&if is_init { format!("{line} --node {address}") } else { line.to_owned() });
+        let printed = format!("{}{}", String::from_utf8_lossy(&output.out), output.errors)
+            .replace(&address, "localhost:9092");
+        let code = if shown.starts_with("error:") || shown.contains("denied:") { 4 } else { 0 };
+        assert_eq!((output.code, printed.trim_end()), (Some(code), shown), "{command}");
+        if is_init {
+            site.start(1);
+        }
+    }
+}
+
+#[test]
+fn only_the_owner_can_read_the_secrets_and_none_is_replaced() {
+    let site = Site::new();
+    site.run("security init secure --node a --node b --node-dir /var/lib/mainstem").ok();
+    let path = |name: &str| site.folder.path().join("secure").join(name);
+    for name in ["", "ca.key", "admin.properties", "node-2", "node-2/node.pem", "node-2/server.properties"] {
+        assert_eq!(fs::metadata(path(name)).unwrap().permissions().mode() & 0o77, 0, "{name}");
+    }
+    assert!(
+        fs::read_to_string(path("node-2/server.properties")).unwrap().contains("=/var/lib/mainstem/node.pem")
+    );
+    site.run("security init secure").failed(6, &["not empty"]);
+    site.run("security issue secure a --file secure/ca.key").failed(2, &["belongs to the authority"]);
+    site.run("security issue nowhere a --file a.pem").failed(5, &["ca.key"]);
+    site.run("security init other --node a --node a:9094").failed(2, &["overlap"]);
+    assert!(!Path::exists(&site.folder.path().join("other")));
+}
+
+/// A user without rights does what each message says, until the command works.
+#[test]
+fn a_denial_names_the_right_that_makes_the_command_work() {
+    let site = Site::with_nodes(1);
+    site.add_user("u");
+    for line in [
+        "topic create t",
+        "produce t a b",
+        "consume t --group g --max-messages 1",
+        "topic describe t",
+        "topic alter t --partitions 2",
+        "config set topic t retention.ms=86400000",
+        "config describe topic t",
+        "config describe broker 1",
+        "group describe g",
+        "group reset g --topic t --to-earliest --execute",
+        "group delete-offsets g --topic t",
+        "quorum describe",
+        "log-dirs describe",
+        "user list",
+        "user create other",
+        "acl list",
+        "acl allow other read --topic t",
+        "quota set --user other producer_byte_rate=1000",
+        "quota list",
+        "topic delete t",
+    ] {
+        let mut granted = Vec::new();
+        loop {
+            let output = site.run(&format!("{line} --profile u"));
+            if output.code == Some(0) {
+                break;
+            }
+            assert_eq!(output.code, Some(4), "{line}: {}", output.errors);
+            let advice = output.errors.split("`mainstem ").nth(1).and_then(|rest| rest.split('`').next());
+            let advice = advice.unwrap_or_else(|| panic!("{line}: {}", output.errors));
+            let advice = advice.replace("USER", "u").replace("NAME", "t");
+            assert!(!granted.contains(&advice), "{line}: {}", output.errors);
+            site.run(&advice).ok();
+            granted.push(advice);
+        }
+        assert!(!granted.is_empty(), "`{line}` needs no right");
+        site.run("acl delete u").ok();
+    }
+
+    assert!(site.run("doctor --profile u").text().contains("acl allow USER describe --cluster"));
+    site.run("acl allow u describe,describe-configs --cluster --topic '*' --group '*'").ok();
+    assert!(!site.run("doctor --profile u").text().contains("your rights"));
+}
+
+#[test]
+fn three_nodes_know_each_other_and_the_same_users() {
+    let site = Site::with_nodes(3);
+    site.run("topic create t --partitions 3").ok();
+    site.add_user("u");
+    site.run("acl allow u write --topic t*").ok();
+    for partition in 0..3 {
+        site.wait_for_code(&format!("produce t a -p {partition} --profile u"), 0);
+    }
+    site.run("user create u").failed(6, &["already exists"]);
+    site.run("user create v --file u.properties").failed(6, &["u.properties"]);
+    assert_eq!(site.run("user list -o name").text(), "admin\nu\n");
+
+    let id = site.run("token create --owner u --renewer admin --file job.properties -o name").text();
+    site.run("profile create job --file job.properties").ok();
+    site.wait_for_code("produce t a --profile job", 0);
+    site.wait_for_code(&format!("token renew --for 1h -- {}", id.trim()), 0);
+    site.wait_for_code(&format!("token expire -- {}", id.trim()), 0);
+    site.wait_for_code("topic list --profile job", 4);
+
+    site.run("user alter u --file new.properties").ok();
+    site.wait_for_code("topic list --profile u", 4);
+    site.run("profile create new --file new.properties").ok();
+    site.wait_for_code("topic list --profile new", 0);
+    assert!(site.run("user delete u").errors.contains("still has 1 ACL"));
+    site.wait_for_code("topic list --profile new", 4);
+
+    site.run("quota set --user u --default-client producer_byte_rate=1000").ok();
+    site.wait_for_code("quota unset --user u --default-client producer_byte_rate", 0);
+    site.wait_for_code("quota unset --user u --default-client producer_byte_rate", 5);
+
+    // The port for brokers takes the certificate of a node, and nothing else.
+    let settings = fs::read_to_string(site.folder.path().join("secure/node-1/server.properties")).unwrap();
+    let brokers = settings.split("BROKERS://").nth(1).unwrap().split(',').next().unwrap();
+    let tls = format!(
+        "topic list -b {brokers} --profile tls -X security.protocol=SSL -X ssl.truststore.type=PEM \
+         -X ssl.truststore.location=secure/ca.pem"
+    );
+    site.run(&format!("profile create tls -b {brokers}")).ok();
+    assert_ne!(site.run(&tls).code, Some(0));
+    for (option, is_accepted) in [("", true), (" --http", false)] {
+        site.run(&format!("security issue secure localhost --file more.pem{option}")).ok();
+        let output = site.run(&format!("{tls} -X ssl.keystore.type=PEM -X ssl.keystore.location=more.pem"));
+        assert_eq!(output.code == Some(0), is_accepted, "{}", output.errors);
+    }
+}
+
+#[test]
+fn a_formatted_directory_has_its_first_user() {
+    let mut site = Site::new();
+    site.run(&format!("security init secure --node {}", node_address())).ok();
+    fs::remove_dir_all(site.folder.path().join("secure/node-1/data")).unwrap();
+    site.run("storage format -c secure/node-1/server.properties --add-scram SCRAM-SHA-512=[name=admin,password=own]").ok();
+    site.start(1);
+    site.run("profile create old --file secure/admin.properties").ok();
+    site.run("user list --profile old").failed(4, &[]);
+    let login = "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=admin password=own;";
+    let mut command = site.command("user list -o name --profile old");
+    command.args(["-X", login]);
+    assert_eq!(finish(command, b"").text(), "admin\n");
+}
