@@ -37,6 +37,8 @@ mod tests;
 
 const FOR_NODES: Authorization = Authorization::AllOf(&[permission!(ClusterAction on Cluster)]);
 const FOR_OPERATORS: Authorization = Authorization::AllOf(&[permission!(Alter on Cluster)]);
+const FOR_BOTH: Authorization =
+    Authorization::AnyOf(&[permission!(Alter on Cluster), permission!(ClusterAction on Cluster)]);
 
 /// Requests that the handlers of the listeners for clients answer.
 const AS_ON_BROKERS: [ApiKey; 8] = [
@@ -119,7 +121,7 @@ decided! {
 pub(crate) fn specs() -> &'static [&'static ApiSpec] {
     static SORTED: LazyLock<Vec<&'static ApiSpec>> = LazyLock::new(|| {
         let for_nodes = [ApiKey::Fetch, ApiKey::Envelope, ApiKey::FetchSnapshot, ApiKey::BrokerRegistration];
-        let for_operators = [ApiKey::DescribeCluster, ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter];
+        let for_operators = [ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter];
         let nodes = DECIDED_FOR_NODES.iter().chain(&for_nodes).map(|key| (*key, FOR_NODES));
         let operators = for_operators.into_iter().map(|key| (key, FOR_OPERATORS));
         let clients = DECIDED_FOR_CLIENTS.iter().map(|spec| (spec.key, spec.authorization));
@@ -128,7 +130,13 @@ pub(crate) fn specs() -> &'static [&'static ApiSpec] {
             versions: key.stable_versions(),
             authorization,
         };
-        let specs: &[ApiSpec] = nodes.chain(operators).chain(clients).map(spec).collect::<Vec<_>>().leak();
+        let specs: &[ApiSpec] = nodes
+            .chain(operators)
+            .chain([(ApiKey::DescribeCluster, FOR_BOTH)])
+            .chain(clients)
+            .map(spec)
+            .collect::<Vec<_>>()
+            .leak();
         let shared = routes::specs().iter().copied().filter(|spec| AS_ON_BROKERS.contains(&spec.key));
         let mut specs: Vec<_> = specs.iter().chain(shared).collect();
         specs.sort_by_key(|spec| spec.key as i16);

@@ -69,8 +69,13 @@ impl ConfigSchema for ControllerSettings {
     }
 }
 
-/// Names stored settings that would be refused now. An earlier release or Kafka has accepted them.
+/// Names stored settings that would be refused now. An earlier release or Kafka has accepted them. Also warns of ACLs without effect.
 pub(crate) fn warn_about_stored(node: &NodeContext) {
+    if node.access_control.is_none() && node.image().acls().next().is_some() {
+        tracing::warn!(
+            "the cluster has ACLs, but this node allows everything; set authorizer.class.name to enforce them"
+        );
+    }
     for (resource, values) in node.image().configs() {
         let Some(target) = target(resource) else { continue };
         if target == Target::Group {

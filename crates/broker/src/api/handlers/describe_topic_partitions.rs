@@ -57,7 +57,7 @@ pub(crate) async fn handle(
         false => Box::new(names.into_iter()),
     };
     let mut response = page(&image, context.listener_name(), names, (&first_topic, first_partition), limit);
-    for topic in response.topics.iter_mut().filter(|topic| topic.error_code == ErrorCode::NONE.0) {
+    for topic in &mut response.topics {
         let name = topic.name.as_deref().unwrap_or_default();
         topic.topic_authorized_operations = access.operations_if(true, ResourceType::Topic, name);
     }

@@ -54,7 +54,7 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 /// First version in which a follower sends its broker epoch (KIP-903).
 const REPLICA_STATE_FROM_VERSION: i16 = 15;
 /// First version that names topics by id.
-const TOPIC_IDS_FROM_VERSION: i16 = 13;
+pub(crate) const TOPIC_IDS_FROM_VERSION: i16 = 13;
 /// Clients before this version do not know KAFKA_STORAGE_ERROR.
 const STORAGE_ERROR_FROM_VERSION: i16 = 6;
 const READ_COMMITTED: i8 = 1;

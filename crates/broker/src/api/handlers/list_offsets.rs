@@ -23,7 +23,10 @@ use storage::TimestampedOffset;
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ListOffsets,
     versions: 1..=11,
-    authorization: Authorization::AllOf(&[permission!(Describe on Topic)]),
+    authorization: Authorization::ByRequest(&[
+        permission!(Describe on Topic),
+        permission!(ClusterAction on Cluster),
+    ]),
 };
 
 const READ_COMMITTED: i8 = 1;

@@ -168,7 +168,9 @@ acl_changes! {
 
 impl Rule for DescribeClusterRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<DescribeClusterResponse> {
-        if access.context.connection.is_for_controllers {
+        // A broker that was not formatted asks for the id of the cluster. It may read all metadata anyway.
+        let is_node = || access.has_on_cluster(permission!(ClusterAction on Cluster));
+        if access.context.connection.is_for_controllers && !is_node() {
             let allowed = access.require_on_cluster(permission!(Alter on Cluster));
             allowed.map_err(|code| refused!(DescribeClusterResponse, code, error_message: message(code)))?;
         }

@@ -29,12 +29,21 @@ impl Rule for FetchRequest {
         let Err(denied) = access.require_on_cluster(permission!(ClusterAction on Cluster)) else {
             return Ok(None);
         };
-        if is_for_metadata {
-            return Err(refused!(FetchResponse, denied));
-        }
+        let version = access.context.version();
+        let (whole, each) = match is_for_metadata {
+            true if version >= handlers::fetch::TOPIC_IDS_FROM_VERSION => {
+                return Err(refused!(FetchResponse, denied));
+            }
+            true => (denied, denied),
+            // An incremental fetch may name nothing. The error makes the follower begin anew, with a request that does.
+            false if self.session_epoch > 0 => {
+                (ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+            }
+            false => (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+        };
         let topics = self.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|wanted| {
-                refused!(PartitionData, ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                refused!(PartitionData, each,
                     partition_index: wanted.partition, high_watermark: -1, records: Some(RecordBytes::new()))
             });
             FetchableTopicResponse {
@@ -43,16 +52,17 @@ impl Rule for FetchRequest {
                 partitions: partitions.collect(),
             }
         });
-        // An incremental fetch may name nothing. The error makes the follower begin anew, with a request that does.
-        let code =
-            if self.session_epoch > 0 { ErrorCode::FETCH_SESSION_ID_NOT_FOUND } else { ErrorCode::NONE };
-        Err(refused!(FetchResponse, code, responses: topics.collect()))
+        Err(refused!(FetchResponse, whole, responses: topics.collect()))
     }
 }
 
 impl Rule for ListOffsetsRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<ListOffsetsResponse> {
         use list_offsets::response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+        // A follower may read all records, and needs their offsets to catch up.
+        if self.replica_id >= 0 && access.has_on_cluster(permission!(ClusterAction on Cluster)) {
+            return Ok(None);
+        }
         each(
             &mut self.topics,
             |response: &mut ListOffsetsResponse| &mut response.topics,

@@ -133,10 +133,11 @@ impl Decide for CreateDelegationTokenRequest {
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, _: &str) -> Self::Response {
+        let given = |part: &Option<Text>| part.clone().filter(|part| !part.is_empty());
         CreateDelegationTokenResponse {
             error_code: code.0,
-            principal_type: Text::from_static(USER),
-            principal_name: Text::from_static("ANONYMOUS"),
+            principal_type: given(&self.owner_principal_type).unwrap_or(Text::from_static(USER)),
+            principal_name: given(&self.owner_principal_name).unwrap_or(Text::from_static("ANONYMOUS")),
             issue_timestamp_ms: NO_TIME,
             expiry_timestamp_ms: NO_TIME,
             max_timestamp_ms: NO_TIME,
