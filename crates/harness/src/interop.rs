@@ -6,6 +6,7 @@
 //!
 //! Two suites run at a time: one that mostly waits beside one that keeps the processor busy.
 
+mod acls;
 mod batches;
 pub(crate) mod broker;
 pub(crate) mod built;
@@ -73,6 +74,15 @@ const SUITES: &[Suite] = &[
         minutes: 8,
         waits: true,
         run: client::run,
+    },
+    Suite {
+        name: "acls",
+        about: "every API as restricted users, on Apache Kafka and on our broker; records Kafka's answers",
+        always: false,
+        needs: &[Need::Kafka],
+        minutes: 3,
+        waits: true,
+        run: acls::run,
     },
     Suite {
         name: "librdkafka",
