@@ -34,6 +34,8 @@ cargo xtask COMMAND
           --provision               only download and build what the suites need
   bench                  the scoreboard, ours beside Apache Kafka
           --runs N  --gib N  --durability os|flush  --broker mainstem|kafka|both  --only TEXT
+  bench acls             what 10,000 ACLs add to the smallest requests
+          --runs N
   bench client           the client's scoreboard, ours beside librdkafka and kcat
           --runs N  --mib N  --broker mainstem|kafka  --only TEXT
   bench cluster          three nodes of ours beside three of Apache Kafka

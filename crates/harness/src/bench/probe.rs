@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-const TOPIC: &str = "probe";
+pub(super) const TOPIC: &str = "probe";
 const TIMEOUT: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(1);
 
@@ -43,7 +43,7 @@ fn attempt(address: SocketAddr) -> Result<bool> {
     Ok(false)
 }
 
-fn request(stream: &mut TcpStream, key: i16, version: i16, body: &[u8]) -> Result<Vec<u8>> {
+pub(super) fn request(stream: &mut TcpStream, key: i16, version: i16, body: &[u8]) -> Result<Vec<u8>> {
     let mut request = Vec::new();
     request.extend(key.to_be_bytes());
     request.extend(version.to_be_bytes());
@@ -62,7 +62,7 @@ fn request(stream: &mut TcpStream, key: i16, version: i16, body: &[u8]) -> Resul
     Ok(answer.split_off(4))
 }
 
-fn text(value: &str) -> Vec<u8> {
+pub(super) fn text(value: &str) -> Vec<u8> {
     let mut bytes = (value.len() as u16).to_be_bytes().to_vec();
     bytes.extend(value.as_bytes());
     bytes
@@ -75,7 +75,7 @@ fn metadata() -> Vec<u8> {
     body
 }
 
-fn produce() -> Vec<u8> {
+pub(super) fn produce() -> Vec<u8> {
     let records = batch();
     let mut body = (-1_i16).to_be_bytes().to_vec(); // No transactional id.
     body.extend((-1_i16).to_be_bytes()); // acks=all
@@ -90,7 +90,7 @@ fn produce() -> Vec<u8> {
 }
 
 /// The error code of the one partition: after the count, the name, the count and the index.
-fn produced(answer: &[u8]) -> Option<i16> {
+pub(super) fn produced(answer: &[u8]) -> Option<i16> {
     let at = 4 + 2 + TOPIC.len() + 4 + 4;
     let code = answer.get(at..at + 2)?;
     Some(i16::from_be_bytes(code.try_into().ok()?))

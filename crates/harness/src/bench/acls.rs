@@ -1,0 +1,125 @@
+//! What 10,000 ACLs add to the smallest requests: a produce of one record and a fetch of one batch, one at a time.
+//!
+//! All ACLs are for the client's principal, half of them with prefixes, which is the worst case for the index. One broker has them and
+//! another has no authorizer. They take turns, and the cost is the processor time of their processes.
+//!
+//! Not here: assertions. A metric that falls short is for a person to look at.
+
+use super::{
+    Options,
+    probe::{self, TOPIC, request, text},
+    processor_seconds,
+};
+use crate::interop::{
+    broker::{self, Broker, Kind},
+    provision,
+};
+use anyhow::{Result, ensure};
+use std::{
+    fs,
+    net::TcpStream,
+    time::{Duration, Instant},
+};
+
+const ACLS: i32 = 10_000;
+/// Processor time comes in ticks of 10 ms, so one turn needs hundreds of them.
+const TURN: Duration = Duration::from_secs(5);
+/// The cluster has no ACL, so the client may create the others. Its topic has some, so they decide there.
+const AUTHORIZER: &[(&str, &str)] = &[
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("allow.everyone.if.no.acl.found", "true"),
+];
+
+pub(super) fn run(options: &Options) -> Result<()> {
+    let tools = provision::provision(&[])?;
+    broker::build()?;
+    let start = |name: &str, own: &[(&str, &str)]| {
+        let settings = [options.durability.settings(Kind::Mainstem), own].concat();
+        let broker =
+            Broker::start(&tools, Kind::Mainstem, &tools.run_folder("bench-acls").join(name), &settings)?;
+        probe::first_acknowledged(Instant::now(), &broker.address)?;
+        anyhow::Ok(broker)
+    };
+    let brokers = [start("without", &[])?, start("with", AUTHORIZER)?];
+    create_acls(&brokers[1])?;
+    let mut page = format!(
+        "{} Processor time of the broker for one request, medians of {} runs.\n\n\
+         | request | without an authorizer | with 10,000 ACLs | difference |\n|---|---:|---:|---:|\n",
+        broker::which_build(),
+        options.runs
+    );
+    for (name, key, version, body, code_at) in
+        [("Produce", 0, 7, probe::produce(), 0), ("Fetch", 1, 4, fetch(), 4)]
+    {
+        let mut costs = [Vec::new(), Vec::new()];
+        for run in 0..options.runs as usize {
+            for side in [run % 2, 1 - run % 2] {
+                costs[side].push(cost(&brokers[side], (key, version, &body), code_at)?);
+            }
+        }
+        let [without, with] = costs.map(|mut costs| {
+            costs.sort_by(f64::total_cmp);
+            costs[costs.len() / 2]
+        });
+        page += &format!(
+            "| {name} | {without:.2} µs | {with:.2} µs | {:+.1} % |\n",
+            100.0 * (with / without - 1.0)
+        );
+    }
+    println!("\n{page}");
+    Ok(fs::write(tools.logs("bench")?.join("acls.md"), page)?)
+}
+
+/// Returns microseconds for each request. The list of topics begins `skipped` bytes into a response.
+fn cost(broker: &Broker, (key, version, body): (i16, i16, &[u8]), skipped: usize) -> Result<f64> {
+    let mut stream = TcpStream::connect(&broker.address)?;
+    stream.set_nodelay(true)?;
+    let (before, started, mut requests) = (processor_seconds(broker.pid())?, Instant::now(), 0.0);
+    while started.elapsed() < TURN {
+        let code = probe::produced(&request(&mut stream, key, version, body)?[skipped..]);
+        ensure!(code == Some(0), "the request has failed with the error code {code:?}");
+        requests += 1.0;
+    }
+    Ok(1e6 * (processor_seconds(broker.pid())? - before) / requests)
+}
+
+/// CreateAcls v1. One prefix allows the topic, and the other names sort on both sides of it.
+fn create_acls(broker: &Broker) -> Result<()> {
+    let (topic, literal, prefixed, all, allow) = (2, 3, 4, 2, 3);
+    let mut body = ACLS.to_be_bytes().to_vec();
+    for number in 0..ACLS {
+        let name = match number {
+            0 => TOPIC[..3].to_owned(),
+            _ => format!("{}-{number}", ["orders", "pro", "stock"][number as usize % 3]),
+        };
+        body.push(topic);
+        body.extend(text(&name));
+        body.push(if number % 2 == 0 { prefixed } else { literal });
+        body.extend([text("User:ANONYMOUS"), text("*"), vec![all, allow]].concat());
+    }
+    let answer = request(&mut TcpStream::connect(&broker.address)?, 30, 1, &body)?;
+    // After the throttle time and the count, each result has no error and no message.
+    ensure!(answer[8..] == [0, 0, 0xff, 0xff].repeat(ACLS as usize), "the ACLs were not created");
+    Ok(())
+}
+
+/// Fetch v4 of the first batch.
+fn fetch() -> Vec<u8> {
+    let [consumer, max_wait_ms, min_bytes, max_bytes, one, partition] =
+        [-1, 0, 1, 1, 1, 0].map(i32::to_be_bytes);
+    let (uncommitted, offset) = ([0], 0_i64.to_be_bytes());
+    [
+        &consumer[..],
+        &max_wait_ms,
+        &min_bytes,
+        &max_bytes,
+        &uncommitted,
+        &one,
+        &text(TOPIC),
+        &one,
+        &partition,
+        &offset,
+        &max_bytes,
+    ]
+    .concat()
+}
