@@ -10,11 +10,14 @@
 mod database;
 pub mod datagen;
 pub mod file;
+pub mod firebase;
 #[cfg_attr(
     not(feature = "databases"),
     allow(dead_code, unused_imports, reason = "only the drivers use some of it")
 )]
 pub mod jdbc;
+mod service;
+pub mod snowflake;
 #[cfg(test)]
 mod tests;
 
@@ -24,5 +27,11 @@ use connect_api::plugin::ConnectorPlugin;
 pub fn all() -> Vec<ConnectorPlugin> {
     let mut all = vec![file::source(), file::sink(), datagen::source()];
     all.extend(jdbc::plugins());
+    all.extend([
+        firebase::firestore_sink(),
+        firebase::realtime_sink(),
+        snowflake::sink(),
+        snowflake::classic_sink(),
+    ]);
     all
 }

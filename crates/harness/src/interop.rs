@@ -12,6 +12,7 @@ pub(crate) mod broker;
 pub(crate) mod built;
 mod chaos;
 mod client;
+mod cloud;
 mod cluster;
 mod compaction;
 mod configs;
@@ -119,6 +120,24 @@ const SUITES: &[Suite] = &[
         minutes: 12,
         waits: true,
         run: databases::run_setups,
+    },
+    Suite {
+        name: "cloud",
+        about: "the sinks for Firebase and Snowflake",
+        always: true,
+        needs: &[Need::Kafka, Need::Openssl],
+        minutes: 1,
+        waits: true,
+        run: cloud::run,
+    },
+    Suite {
+        name: "cloud-crashes",
+        about: "the same sinks in workers that are killed, and read back with Google's libraries",
+        always: false,
+        needs: &[Need::Kafka, Need::Openssl, Need::FirebaseClients],
+        minutes: 4,
+        waits: true,
+        run: cloud::run_long,
     },
     Suite {
         name: "sql",

@@ -506,6 +506,11 @@ enum Content<'a> {
 }
 
 impl Pem {
+    /// Reads a private key that is used without a certificate, and decrypts it with `password`.
+    pub fn private_key(&self, password: Option<&str>) -> Result<PrivateKeyDer<'static>, Error> {
+        self.key(&StoreOptions { key_password: password.map(str::to_owned), ..StoreOptions::default() })
+    }
+
     fn issuers(&self, opening: &StoreOptions) -> Result<Vec<CertificateDer<'static>>, Error> {
         match self.read(opening, "certificate")? {
             Content::Pem(text) => self.certificates(&text),

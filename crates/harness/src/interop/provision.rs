@@ -36,6 +36,7 @@ const RDKAFKA_SYS: &str = "4.10.0+2.12.1";
 const KAFKA_PYTHON: &str = "kafka-python==3.0.13";
 const KAFKAJS: &str = "kafkajs@2.2.4";
 const PYTHON_CLIENT: [&str; 2] = ["confluent-kafka==2.16.2", "crc32c==2.9.post0"];
+const FIREBASE_CLIENTS: [&str; 2] = ["firebase-admin==7.8.0", "google-cloud-firestore==2.34.3"];
 /// ksql-python-ng does not start with a later httpx.
 const SQL_PYTHON_CLIENTS: &[&str] =
     &["jetblack-ksql-dbapi==0.1.0", "ksql-python-ng==0.29.0.1", "httpx[http2]==0.27.2"];
@@ -63,6 +64,8 @@ pub(crate) enum Need {
     PythonClient,
     /// Clients for Go, Python and JavaScript that have TLS and SASL.
     SecurityClients,
+    /// Google's Python libraries for Firestore and the Realtime Database.
+    FirebaseClients,
     /// Clients of ksqlDB.
     SqlClients,
     Openssl,
@@ -101,7 +104,7 @@ impl Need {
                 ("/usr/include/zlib.h", "zlib1g-dev"),
                 ("/usr/include/rapidjson/rapidjson.h", "rapidjson-dev"),
             ],
-            Self::PythonClient => &[("/usr/bin/pip3", "python3-pip")],
+            Self::PythonClient | Self::FirebaseClients => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients => &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")],
             Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
@@ -144,7 +147,8 @@ impl Need {
             Self::FranzGo => franz_go(tools),
             Self::TieredStorage => test_fixtures(tools, "tiered-storage", &["kafka-storage"]),
             Self::Librdkafka => librdkafka_sources(tools).and_then(|()| build_librdkafka(tools)),
-            Self::PythonClient => python_client(tools),
+            Self::PythonClient => python_packages(&tools.python_packages(), &PYTHON_CLIENT),
+            Self::FirebaseClients => python_packages(&tools.firebase_packages(), &FIREBASE_CLIENTS),
             Self::SecurityClients => security_clients(tools),
             Self::SqlClients => sql_clients(tools),
             Self::Browser => browser_tools(tools),
@@ -242,6 +246,11 @@ impl Tools {
     /// A folder with packages for Python, `node_modules`, and the program `login` if there is Go.
     pub(crate) fn security_clients(&self) -> PathBuf {
         self.root.join("security-clients")
+    }
+
+    /// A folder for `PYTHONPATH` that has the [`FIREBASE_CLIENTS`].
+    pub(crate) fn firebase_packages(&self) -> PathBuf {
+        self.root.join("firebase-clients")
     }
 
     /// The class path of Kafka Streams.
@@ -344,12 +353,11 @@ fn browser_tools(tools: &Tools) -> Result<()> {
     })
 }
 
-fn python_client(tools: &Tools) -> Result<()> {
-    let folder = tools.python_packages();
-    piece(&folder, &PYTHON_CLIENT.join(" "), || {
+fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
+    piece(folder, &packages.join(" "), || {
         let mut pip = Command::new("python3");
         pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
-        steps::quiet(pip.arg(&folder).args(PYTHON_CLIENT))?;
+        steps::quiet(pip.arg(folder).args(packages))?;
         Ok(())
     })
 }

@@ -1,0 +1,270 @@
+//! Writes documents to Firestore with `documents:commit`, which is atomic.
+//!
+//! Each partition has a position document. A task writes it when it gets the partition, and again in each commit, on the condition
+//! that nobody else has written it since. So a task that was replaced cannot put an old value over a newer one.
+//!
+//! The position is not used to skip records. A reset of the offsets, or a topic that was created again, would then lose them.
+
+use super::{
+    credentials::Session,
+    document::{self, Layout},
+};
+use crate::service::{self, refusal};
+use client::TopicPartition;
+use connect_api::{
+    Error, Result,
+    config_def::{Config, Settings},
+    connector::{Connector, Finding, Offsets, SinkReply, SinkTask, Step},
+    payload::Parts,
+    record::SinkRecord,
+};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use web::{Method, Response, StatusCode, Url, percent_encode};
+
+const SCOPE: &str = "https://www.googleapis.com/auth/datastore";
+/// Maximum number of records in a commit.
+const MAX_WRITES: usize = 400;
+/// A commit takes no further record beyond this size. Firestore allows 10 MiB, and its emulator 4.
+const MAX_COMMIT_BYTES: usize = 2 << 20;
+
+pub(super) struct Task {
+    settings: Settings,
+    session: Session,
+    layout: Layout,
+    /// The beginning of the names of the position documents.
+    positions: String,
+    /// Marks the position documents that this task has written.
+    writer: String,
+    /// The update time of each position document, as this task has left it.
+    fences: BTreeMap<TopicPartition, String>,
+}
+
+/// The write for the record with this index in its batch.
+struct Write {
+    index: usize,
+    json: String,
+}
+
+impl Task {
+    pub(super) fn new(config: &Config) -> Result<Self> {
+        let url = Url::parse(config.string("firestore.url"))
+            .map_err(|error| refusal("firestore.url", format!("is no URL: {error}")))?;
+        let session = Session::new(config, "Firestore", url, SCOPE)?;
+        let project = config.optional_string("gcp.firebase.project.id").or(session.project());
+        let project = project.ok_or_else(|| refusal("gcp.firebase.project.id", "is missing".to_owned()))?;
+        let root = format!("projects/{project}/databases/{}/documents", config.string("firestore.database"));
+        let connector = document::id(config.settings().get("name").map_or("", String::as_str));
+        let positions =
+            format!("{root}/{}/{connector}:", collection(config, "firestore.positions.collection")?);
+        let merges = config.string("insert.mode") == "update";
+        let layout = Layout { root, collection: collection(config, "collection")?, merges };
+        let writer = format!("{:016x}", rand::random::<u64>());
+        Ok(Self {
+            settings: config.settings().clone(),
+            session,
+            layout,
+            positions,
+            writer,
+            fences: BTreeMap::new(),
+        })
+    }
+
+    fn position_name(&self, at: &TopicPartition) -> String {
+        format!("{}{}:{}", self.positions, at.topic, at.partition)
+    }
+
+    /// Returns the write of a position document. `next_offset` is for people who look at it.
+    fn position(&self, at: &TopicPartition, next_offset: Option<i64>) -> Value {
+        let mut fields = json!({"writer": {"stringValue": self.writer}});
+        if let Some(offset) = next_offset {
+            fields["offset"] = json!({"integerValue": offset.to_string()});
+        }
+        let mut write = json!({"update": {"name": self.position_name(at), "fields": fields}});
+        if let Some(time) = self.fences.get(at) {
+            write["currentDocument"] = json!({"updateTime": time});
+        }
+        write
+    }
+
+    /// Commits the position of a partition and the writes behind it.
+    async fn commit(
+        &mut self,
+        at: &TopicPartition,
+        next_offset: Option<i64>,
+        writes: &[Write],
+    ) -> Result<Response> {
+        let mut body = format!(r#"{{"writes":[{}"#, self.position(at, next_offset));
+        for write in writes {
+            body.extend([",", &write.json]);
+        }
+        let path = format!("{}:commit", path(&self.layout.root));
+        let response = self.session.send(Method::POST, &path, body + "]}").await?;
+        if response.status.is_success() {
+            let answer = service::body(&response);
+            let time = answer.pointer("/writeResults/0/updateTime").and_then(Value::as_str);
+            let time = time.ok_or_else(|| Error::new("firestore.url does not answer as Firestore does"))?;
+            self.fences.insert(at.clone(), time.to_owned());
+        }
+        Ok(response)
+    }
+
+    /// Takes a partition over from whichever task had it.
+    async fn fence(&mut self, at: &TopicPartition) -> Result<()> {
+        self.fences.remove(at);
+        let response = self.commit(at, None, &[]).await?;
+        if response.status.is_success() { Ok(()) } else { Err(failure(&response)) }
+    }
+
+    /// Finds out why a position document has changed. A commit whose response was lost is the task's own change.
+    async fn recover(&mut self, at: &TopicPartition) -> Result<()> {
+        let response = self.session.send(Method::GET, &path(&self.position_name(at)), String::new()).await?;
+        let document = service::body(&response);
+        let is_own = document["fields"]["writer"]["stringValue"] == self.writer.as_str();
+        match document["updateTime"].as_str() {
+            Some(time) if is_own && self.fences.get(at).is_none_or(|known| known != time) => {
+                self.fences.insert(at.clone(), time.to_owned());
+                Ok(())
+            }
+            Some(_) if is_own => {
+                Err(Error::retriable("Firestore has refused a commit although its condition holds"))
+            }
+            Some(_) => Err(Error::new(format!(
+                "another task writes {at} to Firestore now; if this one was not replaced, two connectors have the same name"
+            ))),
+            None if response.status == StatusCode::NOT_FOUND => self.fence(at).await,
+            None => Err(failure(&response)),
+        }
+    }
+
+    /// Writes the records of one partition in order. If Firestore finds a commit invalid, halves of it show which record is to blame.
+    async fn write(
+        &mut self,
+        records: &[SinkRecord],
+        mut writes: &[Write],
+        reply: &mut SinkReply,
+    ) -> Result<()> {
+        let mut max_writes = MAX_WRITES;
+        while let Some(first) = writes.first() {
+            let at = &records[first.index].at;
+            if !self.fences.contains_key(at) {
+                self.fence(at).await?;
+            }
+            let count = service::leading(
+                writes.iter().take(max_writes).map(|write| write.json.len()),
+                MAX_COMMIT_BYTES,
+            );
+            let (batch, rest) = writes.split_at(count);
+            let response = self.commit(at, Some(records[batch[count - 1].index].offset + 1), batch).await?;
+            match service::body(&response)["error"]["status"].as_str() {
+                _ if response.status.is_success() => {
+                    (writes, max_writes) = (rest, MAX_WRITES.min(max_writes * 2));
+                }
+                Some("FAILED_PRECONDITION" | "NOT_FOUND") => self.recover(at).await?,
+                Some("INVALID_ARGUMENT") if count > 1 => max_writes = count / 2,
+                Some("INVALID_ARGUMENT") => {
+                    reply.rejected.push((first.index, failure(&response)));
+                    writes = rest;
+                }
+                _ => return Err(failure(&response)),
+            }
+        }
+        Ok(())
+    }
+}
+
+impl SinkTask for Task {
+    fn looks_at(&self) -> Parts {
+        Parts::KEY | Parts::VALUE
+    }
+
+    fn assigned<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<Offsets>> {
+        Box::pin(async move {
+            for at in partitions {
+                match self.fence(at).await {
+                    // `put` tries again, and an outage then shows in the status.
+                    Err(error) if error.is_retriable() => break,
+                    fenced => fenced?,
+                }
+            }
+            Ok(Offsets::new())
+        })
+    }
+
+    fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
+        Box::pin(async move {
+            let mut reply = SinkReply::default();
+            let mut by_partition: BTreeMap<&TopicPartition, Vec<Write>> = BTreeMap::new();
+            for (index, record) in records.iter().enumerate() {
+                match self.layout.write(record) {
+                    Ok(json) => by_partition.entry(&record.at).or_default().push(Write { index, json }),
+                    Err(error) => reply.rejected.push((index, error)),
+                }
+            }
+            for writes in by_partition.values() {
+                self.write(records, writes, &mut reply).await?;
+            }
+            reply.rejected.sort_by_key(|(index, _)| *index);
+            Ok(reply)
+        })
+    }
+
+    fn revoked<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<()>> {
+        let partitions: BTreeSet<_> = partitions.iter().collect();
+        self.fences.retain(|at, _| !partitions.contains(at));
+        Box::pin(async { Ok(()) })
+    }
+}
+
+impl Connector for Task {
+    fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
+        Box::pin(async move { Ok(vec![self.settings.clone(); max_tasks]) })
+    }
+
+    fn check(&mut self) -> Step<'_, Vec<Finding>> {
+        Box::pin(async {
+            let path = format!("{}:commit", path(&self.layout.root));
+            let error = match self.session.send(Method::POST, &path, "{}".to_owned()).await {
+                Ok(response) if response.status.is_success() => return Vec::new(),
+                Ok(response) => failure(&response).for_setting("firestore.database"),
+                Err(error) if error.is_retriable() => error.for_setting("firestore.url"),
+                Err(error) => error,
+            };
+            vec![error.into_finding()]
+        })
+    }
+
+    fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
+        self.layout
+            .write(record)
+            .err()
+            .map(|error| error.for_setting("value.converter").into_finding())
+            .into_iter()
+            .collect()
+    }
+}
+
+/// Returns the path of a collection in a setting.
+fn collection(config: &Config, key: &str) -> Result<String> {
+    let path = config.string(key).trim_matches('/');
+    let is_valid =
+        |part: &str| !part.is_empty() && document::id(&part.replace('%', "")) == part.replace('%', "");
+    if path.split('/').count().is_multiple_of(2) || !path.split('/').all(is_valid) {
+        return Err(refusal(
+            key,
+            format!("is `{path}`, but a collection looks like `orders` or `shops/chur/orders`"),
+        ));
+    }
+    Ok(path.to_owned())
+}
+
+/// Returns the path of the REST resource with this name.
+fn path(name: &str) -> String {
+    name.split('/').fold("/v1".to_owned(), |path, part| format!("{path}/{}", percent_encode(part)))
+}
+
+fn failure(response: &Response) -> Error {
+    let message = format!("Firestore refuses the request: {}", service::describe(response));
+    // 409 says that another commit has touched the same documents.
+    if response.status == StatusCode::CONFLICT { Error::retriable(message) } else { Error::new(message) }
+}

@@ -1,0 +1,287 @@
+//! The requests to Snowflake: login with a key pair, the SQL API for tables, and the channels of Snowpipe Streaming.
+
+use super::{channel::Rows, names};
+use crate::service::{
+    self, CachedToken,
+    jwt::{self, SigningKey},
+    refusal,
+};
+use connect_api::{Error, Result, config_def::Config};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use web::{Client, Method, Request, Response, StatusCode, Url, percent_encode};
+
+const URL: &str = "snowflake.url.name";
+const KEY: &str = "snowflake.private.key";
+const TOKEN_TYPE: &str = "X-Snowflake-Authorization-Token-Type";
+
+pub(super) struct Api {
+    client: Client,
+    account: Url,
+    /// `ACCOUNT.USER`.
+    user: String,
+    key: SigningKey,
+    role: Option<String>,
+    database: String,
+    schema: String,
+    /// The host for rows, which the account names, and its token.
+    ingest_host: Option<Url>,
+    token: CachedToken,
+}
+
+/// What Snowflake says about a channel.
+pub(super) struct ChannelStatus {
+    /// The name in Snowflake's spelling, which a request for the status needs.
+    pub name: Option<String>,
+    /// The status code, unless the channel is healthy.
+    pub fault: Option<String>,
+    pub committed: Option<i64>,
+    pub refused_rows: u64,
+    pub last_error: String,
+}
+
+impl Api {
+    pub(super) fn new(config: &Config) -> Result<Self> {
+        let address = config.string(URL);
+        let address = if address.contains("://") { address.to_owned() } else { format!("https://{address}") };
+        let account = Url::parse(&address).map_err(|error| refusal(URL, format!("is no URL: {error}")))?;
+        let name = account.authority().split(['.', ':']).next().unwrap_or_default().to_owned();
+        let secret =
+            |key: &str| config.password(key).map(|secret| secret.reveal()).filter(|text| !text.is_empty());
+        let key =
+            SigningKey::parse(secret(KEY).unwrap_or_default(), secret("snowflake.private.key.passphrase"));
+        Ok(Self {
+            client: Client::new(),
+            account,
+            user: format!("{name}.{}", config.string("snowflake.user.name")).to_uppercase(),
+            key: key.map_err(|error| refusal(KEY, error.to_string()))?,
+            role: config
+                .optional_string("snowflake.role.name")
+                .filter(|role| !role.is_empty())
+                .map(names::identifier),
+            database: names::identifier(config.string("snowflake.database.name")),
+            schema: names::identifier(config.string("snowflake.schema.name")),
+            ingest_host: None,
+            token: CachedToken::default(),
+        })
+    }
+
+    /// Logs in, and looks for the schema.
+    pub(super) async fn check(&mut self) -> Result<()> {
+        self.login()
+            .await
+            .map_err(|error| if error.is_retriable() { error.for_setting(URL) } else { error })?;
+        let schema = format!("{}.{}", names::quote(&self.database), names::quote(&self.schema));
+        let response = self.execute(&format!("describe schema {schema}")).await?;
+        success(&response, &format!("use the schema {schema}"))
+            .map_err(|error| error.for_setting("snowflake.schema.name"))
+            .map(drop)
+    }
+
+    /// Creates a table with these columns of the type `VARIANT`, unless it exists. Snowflake adds further columns as rows need them.
+    pub(super) async fn create_table(&self, table: &str, columns: &[&str]) -> Result<()> {
+        let name = [&self.database, &self.schema, table].map(names::quote).join(".");
+        // A role that may only insert must not be asked to create.
+        if self.execute(&format!("describe table {name}")).await?.status.is_success() {
+            return Ok(());
+        }
+        let columns: Vec<_> = columns.iter().map(|column| format!("{column} variant")).collect();
+        let statement = format!(
+            "create table if not exists {name} ({}) enable_schema_evolution = true error_logging = true",
+            columns.join(", ")
+        );
+        success(&self.execute(&statement).await?, &format!("create the table {name}")).map(drop)
+    }
+
+    /// Opens a channel, which fences whoever has it. Returns the continuation token.
+    pub(super) async fn open(&mut self, table: &str, channel: &str) -> Result<(String, ChannelStatus)> {
+        let path = format!("/v2/streaming{}/channels/{}", self.pipe(table), percent_encode(channel));
+        let response = self.streaming(Method::PUT, &path, "application/json", "{}".to_owned()).await?;
+        let action = format!("open the channel {channel} of the table {table}");
+        let body = success(&response, &action)?;
+        let status = ChannelStatus::parse(&body["channel_status"])?;
+        match (body["next_continuation_token"].as_str(), &status.fault) {
+            (Some(token), None) => Ok((token.to_owned(), status)),
+            (_, fault) => Err(Error::new(format!(
+                "Snowflake cannot {action}: {} {}",
+                fault.as_deref().unwrap_or("the response has no continuation token"),
+                status.last_error
+            ))),
+        }
+    }
+
+    /// Sends rows, and returns the next continuation token. They are not committed yet.
+    pub(super) async fn append(
+        &mut self,
+        table: &str,
+        channel: &str,
+        continuation: &str,
+        rows: Rows,
+    ) -> Result<String> {
+        let Rows { lines, first, last } = rows;
+        let path = format!(
+            "/v2/streaming/data{}/channels/{}/rows?continuationToken={}&startOffsetToken={first}&endOffsetToken={last}",
+            self.pipe(table),
+            percent_encode(channel),
+            percent_encode(continuation)
+        );
+        let response = self.streaming(Method::POST, &path, "application/x-ndjson", lines).await?;
+        let body = service::body(&response);
+        match body["next_continuation_token"].as_str() {
+            Some(token) if response.status.is_success() && body["status_code"].as_i64().unwrap_or(0) == 0 => {
+                Ok(token.to_owned())
+            }
+            // Most causes end when the channel is opened again. The others make that fail.
+            _ => Err(Error::retriable(format!(
+                "Snowflake has refused rows for the channel {channel}: {}",
+                service::describe(&response)
+            ))),
+        }
+    }
+
+    /// Returns the status of those channels of a table that exist.
+    pub(super) async fn statuses(
+        &mut self,
+        table: &str,
+        channels: &[&str],
+    ) -> Result<BTreeMap<String, ChannelStatus>> {
+        let path = format!("/v2/streaming{}:bulk-channel-status", self.pipe(table));
+        let body = json!({"channel_names": channels}).to_string();
+        let response = self.streaming(Method::POST, &path, "application/json", body).await?;
+        if response.status == StatusCode::NOT_FOUND {
+            return Ok(BTreeMap::new());
+        }
+        let body = success(&response, &format!("report on the channels of the table {table}"))?;
+        let statuses = body["channel_statuses"].as_object().into_iter().flatten();
+        statuses.map(|(name, status)| Ok((name.clone(), ChannelStatus::parse(status)?))).collect()
+    }
+
+    /// Returns the path of the pipe that Snowflake keeps for each table.
+    fn pipe(&self, table: &str) -> String {
+        let [database, schema, table] = [&self.database, &self.schema, table].map(percent_encode);
+        format!("/databases/{database}/schemas/{schema}/pipes/{table}-STREAMING")
+    }
+
+    async fn execute(&self, statement: &str) -> Result<Response> {
+        let mut body = json!({"statement": statement, "timeout": 25});
+        if let Some(role) = &self.role {
+            body["role"] = role.as_str().into();
+        }
+        let request = self.signed(Method::POST, "/api/v2/statements")?.header("Accept", "application/json");
+        let response = self.logged_in(service::send("Snowflake", request.json(body.to_string())).await?)?;
+        if response.status == StatusCode::ACCEPTED {
+            return Err(Error::retriable(format!("Snowflake is still running `{statement}`")));
+        }
+        Ok(response)
+    }
+
+    async fn streaming(
+        &mut self,
+        method: Method,
+        path: &str,
+        content_type: &str,
+        body: String,
+    ) -> Result<Response> {
+        let is_new = self.token.get().is_none();
+        let (host, token) = self.login().await?;
+        let request =
+            self.client.request(method, &host, path).header("Authorization", &format!("Bearer {token}"));
+        let request = request.header(TOKEN_TYPE, "OAUTH").header("Content-Type", content_type).body(body);
+        let response = service::send("Snowflake", request.header("User-Agent", USER_AGENT)).await?;
+        // The token has expired, or the account has moved to another host.
+        if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::GONE) && !is_new {
+            self.token.clear();
+            return Err(Error::retriable(format!(
+                "Snowflake asks for a new login: {}",
+                service::describe(&response)
+            )));
+        }
+        Ok(response)
+    }
+
+    /// Returns the host for rows, and a token for it.
+    async fn login(&mut self) -> Result<(Url, String)> {
+        if let (Some(host), Some(token)) = (&self.ingest_host, self.token.get()) {
+            return Ok((host.clone(), token));
+        }
+        let host = self.ask(self.signed(Method::GET, "/v2/streaming/hostname")?, "hostname").await?;
+        // Certificates are not valid for names with underscores.
+        let (host, scheme) = (host.replace('_', "-"), if self.account.is_https() { "https" } else { "http" });
+        let url = Url::parse(&format!("{scheme}://{host}"))
+            .map_err(|_| refusal(URL, "is not the address of a Snowflake account".to_owned()))?;
+        let scope =
+            self.role.as_ref().map_or_else(|| host.clone(), |role| format!("session:role:{role} {host}"));
+        let request = service::jwt_bearer_grant(self.signed(Method::POST, "/oauth/token")?, "scope", &scope);
+        let token = self.ask(request, "token").await?;
+        self.ingest_host = Some(url.clone());
+        Ok((url, self.token.set(token, jwt::LIFETIME)))
+    }
+
+    /// Returns the text of a response. The manual shows it as a member of an object, and Snowflake sends it bare.
+    async fn ask(&self, request: Request, member: &str) -> Result<String> {
+        let response = self.logged_in(service::send("Snowflake", request).await?)?;
+        let text = response.text();
+        let body = success(&response, &format!("give a {member} for Snowpipe Streaming"))
+            .map_err(|error| error.for_setting(URL))?;
+        Ok(body[member].as_str().unwrap_or(text.trim()).to_owned())
+    }
+
+    /// Begins a request to the account, with a token that the user's key has signed.
+    fn signed(&self, method: Method, path: &str) -> Result<Request> {
+        let claims =
+            json!({"iss": format!("{}.SHA256:{}", self.user, self.key.fingerprint()), "sub": self.user});
+        let token = self.key.sign(claims, jiff::Timestamp::now().as_second())?;
+        let request = self.client.request(method, &self.account, path).header("User-Agent", USER_AGENT);
+        Ok(request.header("Authorization", &format!("Bearer {token}")).header(TOKEN_TYPE, "KEYPAIR_JWT"))
+    }
+
+    fn logged_in(&self, response: Response) -> Result<Response> {
+        if response.status != StatusCode::UNAUTHORIZED {
+            return Ok(response);
+        }
+        let (user, fingerprint, reason) = (&self.user, self.key.fingerprint(), service::describe(&response));
+        Err(refusal(
+            KEY,
+            format!(
+                "is refused for {user}: {reason}; `DESCRIBE USER` must show the fingerprint SHA256:{fingerprint}"
+            ),
+        ))
+    }
+}
+
+/// The SQL API refuses a request without one.
+const USER_AGENT: &str = concat!("mainstem/", env!("CARGO_PKG_VERSION"));
+
+impl ChannelStatus {
+    fn parse(status: &Value) -> Result<Self> {
+        let text = |name: &str| status[name].as_str().filter(|text| !text.is_empty());
+        let offset = |token: &str| {
+            let message = || {
+                format!(
+                    "the channel has the offset token `{token}`, so another program uses it; rename the connector"
+                )
+            };
+            token.parse::<i64>().map_err(|_| Error::new(message()))
+        };
+        Ok(Self {
+            name: text("channel_name").map(str::to_owned),
+            fault: text("channel_status_code")
+                .filter(|code| !["SUCCESS", "ACTIVE"].contains(code))
+                .map(str::to_owned),
+            committed: text("last_committed_offset_token").map(offset).transpose()?,
+            // The manual has both names.
+            refused_rows: status["rows_error_count"].as_u64().or(status["rows_errors"].as_u64()).unwrap_or(0),
+            last_error: text("last_error_message").unwrap_or_default().to_owned(),
+        })
+    }
+}
+
+/// Returns the JSON of a successful response. A conflict passes: the channel is still committing, or being opened.
+fn success(response: &Response, action: &str) -> Result<Value> {
+    let message = || format!("Snowflake cannot {action}: {}", service::describe(response));
+    match response.status {
+        status if status.is_success() => Ok(service::body(response)),
+        StatusCode::CONFLICT => Err(Error::retriable(message())),
+        _ => Err(Error::new(message())),
+    }
+}

@@ -1,0 +1,169 @@
+//! Pure: what a task knows of one partition's channel, and where it goes on after the channel was opened.
+//!
+//! Snowflake commits rows seconds after it has accepted them, and drops those that are not committed when the channel is opened again.
+//! So the task keeps no accepted row. It reads them from Kafka again.
+
+use super::row::MAX_REQUEST_BYTES;
+use crate::service;
+use std::{
+    collections::VecDeque,
+    time::{Duration, Instant},
+};
+
+/// A channel that commits nothing for so long is opened again. Another task may have opened it, which drops rows without a word.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) struct Channel {
+    pub table: String,
+    pub name: String,
+    /// Authorises the next request. `None` while the channel must be opened.
+    pub continuation: Option<String>,
+    /// How many rows Snowflake has refused in the life of the channel, as far as that was reported.
+    pub refused_rows: Option<u64>,
+    /// All records before this offset are in Snowflake, or were rejected.
+    durable: i64,
+    /// The offset after the last row that was queued.
+    next: i64,
+    /// The offset after the last row that Snowflake has accepted, and since when it has committed none.
+    accepted: Option<(i64, Instant)>,
+    /// The rows that are not sent yet, with their offsets.
+    queue: VecDeque<(i64, String)>,
+    queued_bytes: usize,
+    /// Whether the worker must be told to read from `next` on.
+    must_rewind: bool,
+}
+
+/// The body of a request, and the offsets of its first and last row.
+pub(super) struct Rows {
+    pub lines: String,
+    pub first: i64,
+    pub last: i64,
+}
+
+impl Channel {
+    /// `first` is the offset of the first record that the task got.
+    pub(super) fn new(table: String, name: String, first: i64) -> Self {
+        Self {
+            table,
+            name,
+            continuation: None,
+            refused_rows: None,
+            durable: first,
+            next: first,
+            accepted: None,
+            queue: VecDeque::new(),
+            queued_bytes: 0,
+            must_rewind: false,
+        }
+    }
+
+    /// Goes on after the last committed row.
+    pub(super) fn opened(&mut self, continuation: String, committed: Option<i64>) {
+        self.durable = self.durable.max(committed.map_or(i64::MIN, |offset| offset.saturating_add(1)));
+        // A channel that is new to the task goes on with the records at hand.
+        self.must_rewind |= self.next != self.durable;
+        (self.next, self.accepted, self.continuation) = (self.durable, None, Some(continuation));
+        (self.queue, self.queued_bytes) = (VecDeque::new(), 0);
+    }
+
+    /// Whether records must be left alone, because they will come again or are in Snowflake.
+    pub(super) fn must_rewind(&self) -> bool {
+        self.must_rewind
+    }
+
+    pub(super) fn take_rewind(&mut self) -> Option<i64> {
+        std::mem::take(&mut self.must_rewind).then_some(self.next)
+    }
+
+    pub(super) fn next_offset(&self) -> i64 {
+        self.next
+    }
+
+    pub(super) fn durable_offset(&self) -> i64 {
+        self.durable
+    }
+
+    pub(super) fn push(&mut self, offset: i64, row: String) {
+        self.next = offset + 1;
+        self.queued_bytes += row.len();
+        self.queue.push_back((offset, row));
+    }
+
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.queued_bytes
+    }
+
+    /// Takes the rows for one request. All are before the offset `end`.
+    pub(super) fn take_rows(&mut self, end: i64) -> Option<Rows> {
+        let sizes = self.queue.iter().take_while(|(offset, _)| *offset < end).map(|(_, row)| row.len());
+        let count = service::leading(sizes, MAX_REQUEST_BYTES);
+        let (first, last) = (self.queue.front()?.0, self.queue.get(count.checked_sub(1)?)?.0);
+        let lines: String = self.queue.drain(..count).map(|(_, row)| row).collect();
+        self.queued_bytes -= lines.len();
+        Some(Rows { lines, first, last })
+    }
+
+    pub(super) fn accepted(&mut self, continuation: String, last: i64, now: Instant) {
+        self.continuation = Some(continuation);
+        self.accepted = Some((last + 1, self.accepted.map_or(now, |(_, since)| since)));
+    }
+
+    /// Takes note of the channel's status.
+    pub(super) fn committed(&mut self, committed: Option<i64>, now: Instant) {
+        let Some((end, since)) = self.accepted else { return };
+        let durable = committed.map_or(self.durable, |offset| offset.saturating_add(1).max(self.durable));
+        if durable >= end {
+            self.accepted = None;
+        } else if durable > self.durable {
+            self.accepted = Some((end, now));
+        } else if now > since + COMMIT_TIMEOUT {
+            self.continuation = None;
+        }
+        self.durable = durable.min(end);
+    }
+
+    pub(super) fn awaits_commit(&self) -> bool {
+        self.accepted.is_some()
+    }
+
+    /// Whether every row that the task took is in Snowflake.
+    pub(super) fn is_settled(&self) -> bool {
+        self.durable >= self.next && self.continuation.is_some() && !self.must_rewind
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_accepted_rows(now: Instant) -> Channel {
+        let mut channel = Channel::new("T".to_owned(), "C".to_owned(), 5);
+        channel.opened("a".to_owned(), None);
+        assert_eq!(channel.take_rewind(), None);
+        (5..9).for_each(|offset| channel.push(offset, "{}\n".to_owned()));
+        let rows = channel.take_rows(8).unwrap();
+        assert_eq!((rows.first, rows.last, rows.lines.len()), (5, 7, 9));
+        channel.accepted("b".to_owned(), rows.last, now);
+        channel
+    }
+
+    #[test]
+    fn rows_that_were_not_committed_are_read_again() {
+        for (committed, next) in [(None, 5), (Some(2), 5), (Some(6), 7), (Some(20), 21)] {
+            let mut channel = with_accepted_rows(Instant::now());
+            channel.opened("c".to_owned(), committed);
+            assert_eq!((channel.take_rewind(), channel.queued_bytes()), (Some(next), 0));
+        }
+    }
+
+    #[test]
+    fn a_channel_that_commits_nothing_is_opened_again() {
+        let start = Instant::now();
+        let mut channel = with_accepted_rows(start);
+        channel.committed(Some(5), start + COMMIT_TIMEOUT);
+        channel.committed(Some(5), start + COMMIT_TIMEOUT * 2);
+        assert_eq!((channel.continuation.as_deref(), channel.durable_offset()), (Some("b"), 6));
+        channel.committed(Some(5), start + COMMIT_TIMEOUT * 3);
+        assert_eq!(channel.continuation, None);
+    }
+}

@@ -1,0 +1,101 @@
+//! Pure: the names of tables, columns and channels. They equal those of Snowflake's connector, so that a pipeline can move over.
+
+use client::TopicPartition;
+use regex::Regex;
+
+/// Chooses the table for a topic.
+pub(super) struct Tables {
+    mapping: Vec<(Regex, String)>,
+    sanitizes: bool,
+}
+
+impl Tables {
+    /// Parses `snowflake.topic2table.map`. The error is the rest of a sentence about that setting.
+    pub(super) fn parse(mapping: &str, sanitizes: bool) -> Result<Self, String> {
+        let pair = |pair: &str| {
+            let [topic, table] = split(pair, ':')[..] else {
+                return Err(format!("has `{pair}`, which is not TOPIC:TABLE"));
+            };
+            let pattern = Regex::new(&format!("^(?:{})$", topic.trim_matches('"')));
+            match pattern {
+                Ok(pattern) if !topic.is_empty() && !table.is_empty() => Ok((pattern, identifier(table))),
+                Ok(_) => Err(format!("has `{pair}`, which is not TOPIC:TABLE")),
+                Err(_) => Err(format!("has the topic `{topic}`, which is no regular expression")),
+            }
+        };
+        let mapping = split(mapping, ',').into_iter().filter(|pair| !pair.is_empty()).map(pair);
+        Ok(Self { mapping: mapping.collect::<Result<_, _>>()?, sanitizes })
+    }
+
+    pub(super) fn of(&self, topic: &str) -> String {
+        match self.mapping.iter().find(|(pattern, _)| pattern.is_match(topic)) {
+            Some((_, table)) => table.clone(),
+            None if self.sanitizes => sanitize(topic),
+            None => topic.to_owned(),
+        }
+    }
+}
+
+/// Splits a text at each separator that is not in double quotes.
+fn split(text: &str, separator: char) -> Vec<&str> {
+    let mut is_quoted = false;
+    let is_separator = |character| {
+        is_quoted ^= character == '"';
+        character == separator && !is_quoted
+    };
+    text.split(is_separator).map(str::trim).collect()
+}
+
+/// Returns the name that SQL means by an identifier: upper case, unless it is in double quotes.
+pub(super) fn identifier(text: &str) -> String {
+    match text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(quoted) => quoted.replace("\"\"", "\""),
+        None => text.to_uppercase(),
+    }
+}
+
+/// Returns a name as an identifier of SQL.
+pub(super) fn quote(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+pub(super) fn channel(connector: &str, at: &TopicPartition) -> String {
+    format!("{}_{}_{}", sanitize(connector), at.topic, at.partition)
+}
+
+/// Returns an identifier that needs no quotes. A hash keeps names apart that differ only in the replaced characters.
+fn sanitize(name: &str) -> String {
+    let is_start = |character: char| character == '_' || character.is_ascii_alphabetic();
+    let is_part = |character: char| is_start(character) || character == '$' || character.is_ascii_digit();
+    if name.len() > 1 && name.starts_with(is_start) && name.chars().all(is_part) {
+        return name.to_ascii_uppercase();
+    }
+    let prefix = if name.starts_with(is_start) { "" } else { "_" };
+    let replaced = name.replace(|character| !is_part(character), "_").to_ascii_uppercase();
+    format!("{prefix}{replaced}_{}", java::hash_code(name).wrapping_abs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topics_find_their_tables() {
+        let tables = Tables::parse(r#" orders:all_orders, "logs-\d{1,3}":"Logs, old" ,"#, true).unwrap();
+        let topics = ["orders", "logs-12", "orders2", "a.b", "1st"];
+        assert_eq!(
+            topics.map(|topic| tables.of(topic)),
+            ["ALL_ORDERS", "Logs, old", "ORDERS2", "A_B_94741", "_1ST_50770"]
+        );
+        assert_eq!(Tables::parse("", false).unwrap().of("a.b"), "a.b");
+        assert_eq!(channel("a.b", &TopicPartition::new("orders", 3)), "A_B_94741_orders_3");
+    }
+
+    #[test]
+    fn a_wrong_pair_is_named() {
+        for pair in ["orders", "orders:", "a:b:c", "(:x"] {
+            let error = Tables::parse(pair, false).err().unwrap();
+            assert!(error.contains(pair.trim_end_matches(":x")), "{error}");
+        }
+    }
+}

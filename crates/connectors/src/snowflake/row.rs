@@ -1,0 +1,132 @@
+//! Pure: turns a record into a line of JSON, whose members are the columns.
+
+use super::names;
+use crate::service::json::{self, Json};
+use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
+use schema::data::Value;
+use std::{collections::BTreeMap, fmt::Write};
+
+/// Maximum size of the rows in one request.
+pub(super) const MAX_REQUEST_BYTES: usize = 4_000_000;
+/// Maximum number of digits in a `NUMBER`.
+const MAX_PRECISION: usize = 38;
+pub(super) const METADATA: &str = "RECORD_METADATA";
+pub(super) const CONTENT: &str = "RECORD_CONTENT";
+
+pub(super) struct RowFormat {
+    /// Whether each field of the value is a column.
+    pub has_columns: bool,
+    normalizes: bool,
+    ignores_tombstones: bool,
+    metadata: Option<Metadata>,
+}
+
+/// Which parts of the metadata are written, beside key and headers.
+struct Metadata {
+    topic: bool,
+    offset: bool,
+    timestamp: bool,
+}
+
+impl RowFormat {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            has_columns: config.boolean("snowflake.enable.schematization"),
+            normalizes: config.boolean("snowflake.compatibility.enable.column.identifier.normalization"),
+            ignores_tombstones: config.string("behavior.on.null.values").eq_ignore_ascii_case("ignore"),
+            metadata: config.boolean("snowflake.metadata.all").then(|| Metadata {
+                topic: config.boolean("snowflake.metadata.topic"),
+                offset: config.boolean("snowflake.metadata.offset.and.partition"),
+                timestamp: config.boolean("snowflake.metadata.createtime"),
+            }),
+        }
+    }
+
+    /// Returns the row with its line end, or `None` for a tombstone that the settings leave out.
+    pub(super) fn encode(&self, record: &SinkRecord) -> Result<Option<String>> {
+        let value = record.record.value.view();
+        let columns = match value.value {
+            Value::Null if self.ignores_tombstones => return Ok(None),
+            Value::Null => Vec::new(),
+            _ if self.has_columns => json::top_members(value)?,
+            _ => vec![(CONTENT.into(), value)],
+        };
+        // Snowflake finds a column whatever its case, so one of two such fields would be lost.
+        let mut seen = BTreeMap::from_iter(self.metadata.as_ref().map(|_| (METADATA.to_owned(), METADATA)));
+        for (name, _) in &columns {
+            if let Some(other) = seen.insert(name.to_uppercase(), name) {
+                return Err(Error::new(format!(
+                    "`{other}` and `{name}` are the same column; rename one with ReplaceField"
+                )));
+            }
+        }
+        let columns = columns.iter().map(Some).chain(self.metadata.is_some().then_some(None));
+        let row = json::text(|json| {
+            json.object(columns, |json, column| match (column, &self.metadata) {
+                (Some((name, value)), _) => {
+                    json.key(&if self.normalizes { names::identifier(name).into() } else { name.clone() });
+                    json::write(json, *value, &scalar)
+                }
+                (None, metadata) => metadata.iter().try_for_each(|metadata| metadata.write(json, record)),
+            })
+        })?;
+        if row.len() >= MAX_REQUEST_BYTES {
+            let length = row.len();
+            return Err(Error::new(format!(
+                "the row has {length} bytes, but Snowflake takes {MAX_REQUEST_BYTES} in a request"
+            )));
+        }
+        Ok(Some(row + "\n"))
+    }
+}
+
+impl Metadata {
+    fn write(&self, json: &mut Json<'_>, SinkRecord { record, at, offset }: &SinkRecord) -> Result<()> {
+        let mut members: Vec<(&str, String)> = Vec::new();
+        if self.topic {
+            members.push(("topic", serde_json::Value::from(&*record.topic).to_string()));
+        }
+        if self.offset {
+            members.extend([("partition", at.partition.to_string()), ("offset", offset.to_string())]);
+        }
+        members
+            .extend(record.timestamp.filter(|_| self.timestamp).map(|time| ("CreateTime", time.to_string())));
+        if !record.key.value.is_null() {
+            members.push(("key", json::text(|json| json::write(json, record.key.view(), &scalar))?));
+        }
+        if !record.headers.is_empty() {
+            let headers = record.headers.iter().map(|header| {
+                let text = Some(header.value.view()).filter(|view| !view.value.is_null()).map(json::name);
+                (header.key.as_str(), text)
+            });
+            members.push(("headers", serde_json::Value::from_iter(headers).to_string()));
+        }
+        json.key(METADATA);
+        json.object(members, |json, (name, value)| {
+            json.key(name);
+            json.raw(&value);
+            Ok(())
+        })
+    }
+}
+
+/// Writes a value in the form from which Snowflake reads its type.
+fn scalar(json: &mut Json<'_>, value: &Value) -> Result<()> {
+    match (value, json::iso_text(value)?) {
+        (_, Some(text)) => json.string(&text),
+        (Value::Decimal(number), _) if number.precision() > MAX_PRECISION => {
+            json.string(&number.to_plain_string());
+        }
+        (Value::Bytes(bytes), _) => {
+            json.string(&bytes.as_slice().iter().fold(String::new(), |mut hex, byte| {
+                let _ = write!(hex, "{byte:02x}");
+                hex
+            }));
+        }
+        (Value::Float32(_) | Value::Float64(_), _) if value.as_f64().is_some_and(f64::is_infinite) => {
+            json.string(if value.as_f64() > Some(0.0) { "Inf" } else { "-Inf" });
+        }
+        _ => json.scalar(value),
+    }
+    Ok(())
+}

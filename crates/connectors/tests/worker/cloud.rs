@@ -1,0 +1,9 @@
+//! The sinks for Firebase and Snowflake. Firestore is Google's emulator; the Realtime Database and Snowflake are stand-ins.
+
+mod crashes;
+mod firestore;
+mod realtime;
+mod realtime_server;
+mod snowflake;
+mod snowflake_server;
+mod support;

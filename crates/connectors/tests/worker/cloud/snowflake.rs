@@ -1,0 +1,149 @@
+use super::{
+    snowflake_server,
+    support::{KEYS, assert_rejected, findings, numbered, partition, records, task, with},
+};
+use axum::http::StatusCode;
+use connect::{
+    conformance::check_sink_exactly_once,
+    connector::{Durable, SinkTask},
+    record::Header,
+};
+use connectors::snowflake::{classic_sink, sink};
+use schema::data::{Data, Decimal, Value};
+use serde_json::json;
+
+async fn settle(task: &mut dyn SinkTask) {
+    task.put(&[]).await.unwrap();
+    for _ in 0..10 {
+        if task.flush().await.unwrap() == Durable::Everything {
+            return;
+        }
+    }
+    panic!("the rows are not committed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn each_record_is_written_once_beside_zombies() {
+    let (server, settings) = snowflake_server::start().await;
+    let stored = async || server.lock().unwrap().numbers();
+    check_sink_exactly_once(&sink(), &settings, numbered(2000), stored, testkit::seed()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn rows_have_columns_or_content() {
+    let (server, settings) = snowflake_server::start().await;
+    let mut batch = records(7, &[(json!("k"), json!({})), (json!(1), json!(null))]);
+    batch[0].record.value = Data::schemaless(Value::map([
+        ("price", Value::Decimal(Box::new(Decimal::new(1250, 2)))),
+        ("day", Value::Date(19_844)),
+        ("at", Value::Timestamp(253_402_300_799_000)),
+        ("image", Value::from(Some(bytes::Bytes::from_static(&[0, 255])))),
+    ]));
+    batch[0].record.headers.push(Header { key: "tries".into(), value: Data::schemaless(Value::Int32(3)) });
+    let classic = with(
+        settings.clone(),
+        &[("name", "old"), ("snowflake.metadata.all", "false"), ("behavior.on.null.values", "IGNORE")],
+    );
+    for (plugin, settings) in [(sink(), settings), (classic_sink(), classic)] {
+        let mut task = task(&plugin, &settings).await;
+        task.put(&batch).await.unwrap();
+        settle(&mut *task).await;
+    }
+    let value =
+        json!({"price": 12.5, "day": "2024-05-01", "at": "9999-12-31T23:59:59.000Z", "image": "00ff"});
+    let mut row = value.clone();
+    row["RECORD_METADATA"] = json!({"topic": "orders", "partition": 0, "offset": 7, "CreateTime": 1_700_000_000_000_i64, "key": "k", "headers": {"tries": "3"}});
+    let server = server.lock().unwrap();
+    assert_eq!(server.tables["orders"][0], row);
+    assert_eq!(server.tables["orders"][1]["RECORD_METADATA"]["key"], 1);
+    assert_eq!(server.tables["ORDERS"], [json!({"RECORD_CONTENT": value})]);
+    assert!(server.statements[1].contains(r#""ORDERS" (RECORD_METADATA variant, RECORD_CONTENT variant)"#));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn no_row_passes_a_rejected_record_before_the_worker_has_dealt_with_it() {
+    let (server, settings) = snowflake_server::start().await;
+    let values = [
+        json!({"n": 0}),
+        json!("text"),
+        json!({"n": 1, "N": 2}),
+        json!({"n": "x".repeat(4_000_000)}),
+        json!({"n": 4}),
+    ];
+    let mut task = task(&sink(), &settings).await;
+    let reply = task.put(&records(0, &values.map(|value| (json!(null), value)))).await.unwrap();
+    assert_rejected(
+        &reply.rejected,
+        &[(1, "HoistField"), (2, "the same column"), (3, "Snowflake takes 4000000")],
+    );
+    for durable in [0, 1, 1] {
+        assert_eq!(task.flush().await.unwrap(), Durable::Before([(partition(), durable)].into()));
+    }
+    assert_eq!(server.lock().unwrap().numbers(), [0]);
+    settle(&mut *task).await;
+    assert_eq!(server.lock().unwrap().numbers(), [0, 4]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn outages_expired_tokens_and_lost_responses_are_no_bad_records() {
+    let (server, settings) = snowflake_server::start().await;
+    let mut task = task(&sink(), &settings).await;
+    let batch = |n: i64| records(n, &[(json!(null), json!({"n": n}))]);
+    task.put(&batch(0)).await.unwrap();
+    server.lock().unwrap().loses_response = true;
+    assert!(task.put(&batch(1)).await.unwrap_err().is_retriable());
+    for status in [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE] {
+        server.lock().unwrap().outage = Some(status);
+        assert!(task.put(&batch(1)).await.unwrap_err().is_retriable());
+    }
+    server.lock().unwrap().outage = None;
+    assert!(task.put(&batch(1)).await.unwrap().rewind.is_empty());
+    server.lock().unwrap().token_generation += 1;
+    assert!(task.put(&batch(2)).await.unwrap_err().is_retriable());
+    assert_eq!(task.put(&batch(2)).await.unwrap().rewind, [(partition(), 1)].into());
+    task.put(&[batch(1), batch(2)].concat()).await.unwrap();
+    settle(&mut *task).await;
+    assert_eq!(server.lock().unwrap().numbers(), [0, 1, 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn refused_rows_and_a_topic_that_begins_again_fail_the_task() {
+    let (_server, settings) = snowflake_server::start().await;
+    let batch = records(0, &[(json!(null), json!({"n": 0, "wrong_type": true}))]);
+    let mut first = task(&sink(), &settings).await;
+    first.put(&batch).await.unwrap();
+    first.flush().await.unwrap();
+    let error = first.flush().await.unwrap_err();
+    assert!(!error.is_retriable() && error.to_string().contains("refused 1 rows"), "{error}");
+
+    let mut second = task(&sink(), &settings).await;
+    assert_eq!(second.put(&batch).await.unwrap().rewind, [(partition(), 1)].into());
+    assert!(second.put(&batch).await.unwrap_err().to_string().contains("created again"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn keys_work_as_people_paste_them_and_mistakes_name_their_setting() {
+    const KEY: &str = "snowflake.private.key";
+    const PASSPHRASE: &str = "snowflake.private.key.passphrase";
+    let (_server, settings) = snowflake_server::start().await;
+    let bare = |pem: &str| pem.lines().filter(|line| !line.starts_with('-')).collect::<Vec<_>>().join(" ");
+    let check = async |more: &[(&str, &str)]| findings(&sink(), &with(settings.clone(), more)).await;
+    for key in [bare(&KEYS.private), KEYS.private.replace('\n', "\r\n"), KEYS.private.replace('\n', r"\n")] {
+        assert_eq!(check(&[(KEY, &key), ("snowflake.role.name", "writer")]).await, "");
+    }
+    for key in [bare(&KEYS.encrypted), KEYS.encrypted.clone()] {
+        assert_eq!(check(&[(KEY, &key), (PASSPHRASE, "secret")]).await, "");
+        assert!(check(&[(KEY, &key)]).await.contains("passphrase"));
+        assert!(check(&[(KEY, &key), (PASSPHRASE, "wrong")]).await.contains("passphrase"));
+    }
+    assert!(
+        check(&[(KEY, &KEYS.foreign)]).await.starts_with("snowflake.private.key is refused for 127.LOADER")
+    );
+    assert!(check(&[("snowflake.schema.name", "other")]).await.starts_with("snowflake.schema.name"));
+}

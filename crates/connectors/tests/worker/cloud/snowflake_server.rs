@@ -1,0 +1,187 @@
+//! A stand-in for Snowflake, after its manual. It commits late, fences by sequencers, and drops what is not committed when a channel
+//! is opened again.
+
+use super::support::{self, Answer, Call, KEYS};
+use axum::http::StatusCode;
+use connect::config_def::Settings;
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::{Arc, Mutex},
+};
+
+const PIPES: &str = "/databases/SHOP/schemas/PUBLIC/pipes/";
+
+#[derive(Default)]
+pub(super) struct Snowflake {
+    address: String,
+    pub tables: BTreeMap<String, Vec<Value>>,
+    pub statements: Vec<String>,
+    channels: BTreeMap<String, Channel>,
+    verified: BTreeSet<String>,
+    /// A higher number makes the earlier tokens expire.
+    pub token_generation: u32,
+    /// The status of every response, in an outage.
+    pub outage: Option<StatusCode>,
+    /// Whether the next rows are taken, but answered with 500.
+    pub loses_response: bool,
+}
+
+#[derive(Default)]
+struct Channel {
+    table: String,
+    client_sequencer: u64,
+    row_sequencer: u64,
+    uncommitted: VecDeque<(String, Vec<Value>)>,
+    committed: Option<String>,
+    errors: u64,
+}
+
+/// Starts one, and returns the settings of a connector for it.
+pub(super) async fn start() -> (Arc<Mutex<Snowflake>>, Settings) {
+    let server = Arc::new(Mutex::new(Snowflake::default()));
+    let address = support::serve(&server, Snowflake::answer).await;
+    let settings = [
+        ("name", "orders"),
+        ("snowflake.url.name", &format!("http://{address}")),
+        ("snowflake.user.name", "loader"),
+        ("snowflake.private.key", &KEYS.private),
+        ("snowflake.database.name", "shop"),
+        ("snowflake.schema.name", "public"),
+        ("linger.ms", "0"),
+    ];
+    server.lock().unwrap().address = address;
+    (server, support::with(Settings::new(), &settings))
+}
+
+fn error(status: u16, code: &str) -> Answer {
+    (StatusCode::from_u16(status).unwrap(), json!({"code": code, "message": code}).to_string())
+}
+
+impl Snowflake {
+    fn answer(&mut self, call: &Call) -> Answer {
+        if let Some(status) = self.outage {
+            return (status, "try later".to_owned());
+        }
+        let token = format!("scoped-{}", self.token_generation);
+        let is_streaming = call.path.contains(PIPES);
+        if !(if is_streaming { call.bearer() == token } else { self.is_signed(call.bearer()) }) {
+            return error(401, "the token is invalid");
+        }
+        match call.path.as_str() {
+            "/v2/streaming/hostname" => (StatusCode::OK, self.address.clone()),
+            "/oauth/token" if support::form(&call.body)["scope"].ends_with(&self.address) => {
+                (StatusCode::OK, token)
+            }
+            "/api/v2/statements" if call.headers.contains_key("user-agent") => self.execute(&call.body),
+            path if is_streaming => {
+                let (table, rest) = path.split_once(PIPES).unwrap().1.split_once("-STREAMING").unwrap();
+                let (table, rest) = (web::percent_decode(table), rest.split('/').collect::<Vec<_>>());
+                match (call.method.as_str(), &rest[..]) {
+                    _ if !self.tables.contains_key(&table) => {
+                        error(404, "ERR_PIPE_DOES_NOT_EXIST_OR_NOT_AUTHORIZED")
+                    }
+                    ("PUT", ["", "channels", name]) => self.open(table, &name.to_uppercase()),
+                    ("POST", ["", "channels", name, "rows"]) => self.append(&name.to_uppercase(), call),
+                    ("POST", [":bulk-channel-status"]) => self.statuses(&call.body),
+                    _ => error(404, "no such route"),
+                }
+            }
+            _ => error(400, "no such route"),
+        }
+    }
+
+    fn is_signed(&mut self, token: &str) -> bool {
+        // The account is the first label of the host.
+        let issuer = format!("127.LOADER.SHA256:{}", KEYS.fingerprint);
+        let is_right = |claims: Value| claims["iss"] == issuer.as_str() && claims["sub"] == "127.LOADER";
+        self.verified.contains(token)
+            || support::verified_claims(token).is_some_and(is_right) && self.verified.insert(token.to_owned())
+    }
+
+    fn execute(&mut self, body: &str) -> Answer {
+        let statement =
+            serde_json::from_str::<Value>(body).unwrap()["statement"].as_str().unwrap().to_owned();
+        let table = statement.split('"').nth(5).unwrap_or_default().to_owned();
+        if !statement.contains(r#""SHOP"."PUBLIC""#)
+            || statement.starts_with("describe table") && !self.tables.contains_key(&table)
+        {
+            return error(422, "does not exist or not authorized");
+        }
+        if statement.starts_with("create") {
+            self.tables.entry(table).or_default();
+            self.statements.push(statement);
+        }
+        (StatusCode::OK, "{}".to_owned())
+    }
+
+    fn open(&mut self, table: String, name: &str) -> Answer {
+        let channel =
+            self.channels.entry(name.to_owned()).or_insert_with(|| Channel { table, ..Channel::default() });
+        channel.client_sequencer += 1;
+        channel.uncommitted.clear();
+        (StatusCode::OK, json!({"next_continuation_token": channel.continuation(), "channel_status": channel.status(name)}).to_string())
+    }
+
+    fn append(&mut self, name: &str, call: &Call) -> Answer {
+        let Some(channel) = self.channels.get_mut(name) else {
+            return error(404, "ERR_CHANNEL_DOES_NOT_EXIST");
+        };
+        if call.query["continuationToken"] != channel.continuation() {
+            return error(400, "STALE_CONTINUATION_TOKEN_SEQUENCER");
+        }
+        assert!(call.body.len() <= 4_000_000 && call.body.ends_with('\n'));
+        channel.row_sequencer += 1;
+        let rows = call.body.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        channel.uncommitted.push_back((call.query["endOffsetToken"].clone(), rows));
+        let answer = (StatusCode::OK, json!({"next_continuation_token": channel.continuation()}).to_string());
+        // A busy channel commits without being asked.
+        if channel.uncommitted.len() > 2 || self.loses_response {
+            self.commit_oldest(name);
+        }
+        if std::mem::take(&mut self.loses_response) { error(500, "lost") } else { answer }
+    }
+
+    /// Reports first and commits then, so that the report is always late.
+    fn statuses(&mut self, body: &str) -> Answer {
+        let mut statuses = json!({});
+        for name in serde_json::from_str::<Value>(body).unwrap()["channel_names"].as_array().unwrap() {
+            let name = name.as_str().unwrap();
+            if let Some(channel) = self.channels.get(name) {
+                statuses[name] = channel.status(name);
+                self.commit_oldest(name);
+            }
+        }
+        (StatusCode::OK, json!({"channel_statuses": statuses}).to_string())
+    }
+
+    /// A row with the member `wrong_type` does not fit its table.
+    fn commit_oldest(&mut self, name: &str) {
+        let channel = self.channels.get_mut(name).unwrap();
+        let Some((token, rows)) = channel.uncommitted.pop_front() else { return };
+        let (good, bad): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row["wrong_type"].is_null());
+        self.tables.get_mut(&channel.table).unwrap().extend(good);
+        (channel.committed, channel.errors) = (Some(token), channel.errors + bad.len() as u64);
+    }
+
+    /// Returns the column `n` of the table `orders`.
+    pub(super) fn numbers(&self) -> Vec<i64> {
+        self.tables.get("orders").into_iter().flatten().map(|row| row["n"].as_i64().unwrap()).collect()
+    }
+}
+
+impl Channel {
+    fn continuation(&self) -> String {
+        format!("{}_{}", self.client_sequencer, self.row_sequencer)
+    }
+
+    fn status(&self, name: &str) -> Value {
+        json!({
+            "channel_name": name,
+            "channel_status_code": "SUCCESS",
+            "last_committed_offset_token": self.committed,
+            "rows_error_count": self.errors,
+            "last_error_message": (self.errors > 0).then_some("cannot cast"),
+        })
+    }
+}
