@@ -1,0 +1,188 @@
+//! A server with a real broker, for tests that use only the public interface.
+use client::{
+    Admin, Consumer, Partitioner, Producer, TopicPartition,
+    admin::{IsolationLevel, TransactionFilter},
+    consumer::{self, End, Start},
+    producer,
+};
+use mainstem_sql::{
+    engine::{NewTopic, Session},
+    server::{Applications, Cluster, KafkaCluster, Parts, Rows, Server},
+    topology::Host,
+};
+use schema::registry::Registry;
+use serde_json::Value;
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+};
+use streams::InputRecord;
+use testkit::TestBroker;
+use tokio::runtime::{Builder, Runtime};
+
+/// The id under which ksqlDB's cases name internal topics.
+pub(crate) const SERVICE: &str = "some.ksql.service.id";
+
+/// Returns a broker whose groups form at once, and which keeps records of any age.
+pub(crate) fn broker() -> TestBroker {
+    TestBroker::with(&[
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("group.min.session.timeout.ms", "100"),
+        ("log.retention.ms", "-1"),
+        ("offsets.topic.num.partitions", "1"),
+        ("transaction.state.log.num.partitions", "1"),
+    ])
+}
+
+/// A server on a runtime of its own. Dropping it is like `kill -9`.
+pub(crate) struct LiveServer {
+    server: Server,
+    runtime: Option<Runtime>,
+}
+
+impl LiveServer {
+    /// Starts a server with an empty state folder.
+    pub(crate) fn start(
+        broker: &TestBroker,
+        registry: Option<Arc<dyn Registry>>,
+        mut settings: BTreeMap<String, String>,
+    ) -> Result<Self, String> {
+        static STARTS: AtomicU32 = AtomicU32::new(0);
+        let state = broker.folder().path().join(format!("sql-{}", STARTS.fetch_add(1, Ordering::Relaxed)));
+        settings.insert("ksql.streams.state.dir".to_owned(), state.display().to_string());
+        settings.insert("ksql.service.id".to_owned(), SERVICE.to_owned());
+        let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let server = runtime.block_on(async {
+            let client = client::Cluster::connect(broker.address().to_string()).await.unwrap();
+            let host = Arc::new(Host { registry, ..Host::of_this_machine() });
+            let queries = Arc::new(Applications::new(client.clone(), SERVICE, Arc::clone(&host)));
+            let parts = Parts { cluster: Arc::new(KafkaCluster::new(client)), queries, host, settings };
+            Server::start_with(parts, None, drop).await
+        });
+        Ok(Self { server: server.map_err(|failure| failure.message)?, runtime: Some(runtime) })
+    }
+
+    pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime.as_ref().unwrap().block_on(work)
+    }
+
+    pub(crate) fn execute(&self, statements: &str, session: &mut Session) -> Result<Vec<Value>, String> {
+        self.block_on(self.server.execute(statements, session)).map_err(|failure| failure.message)
+    }
+
+    /// Returns the errors of the persistent queries.
+    pub(crate) fn errors(&self) -> Vec<String> {
+        let listed = self.execute("SHOW QUERIES EXTENDED;", &mut Session::default()).unwrap();
+        let queries = listed[0]["queryDescriptions"].as_array().into_iter().flatten();
+        let failed = queries.filter(|query| query["queryErrors"][0].is_object());
+        failed.map(|query| format!("{}: {}", query["id"], query["queryErrors"])).collect()
+    }
+
+    /// Starts a query. A push query reads its topics from their beginning.
+    pub(crate) fn select(&self, query: &str) -> Result<Rows, String> {
+        let properties = [("auto.offset.reset".to_owned(), "earliest".to_owned())].into();
+        let session = Session { properties, ..Session::default() };
+        self.block_on(self.server.select(query, &session)).map_err(|failure| failure.message)
+    }
+}
+
+impl Drop for LiveServer {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// Reads and writes the broker's topics, whether a server runs or not.
+pub(crate) struct Client {
+    cluster: client::Cluster,
+    runtime: Runtime,
+}
+
+impl Client {
+    pub(crate) fn connect(broker: &TestBroker) -> Self {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        Self {
+            cluster: runtime.block_on(client::Cluster::connect(broker.address().to_string())).unwrap(),
+            runtime,
+        }
+    }
+
+    pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime.block_on(work)
+    }
+
+    pub(crate) fn admin(&self) -> Admin {
+        self.block_on(async { Admin::new(&self.cluster) })
+    }
+
+    pub(crate) fn create_topic(&self, name: &str, partitions: i32) {
+        let topic = NewTopic { name: name.to_owned(), partitions, replicas: None, configs: BTreeMap::new() };
+        self.block_on(async { KafkaCluster::new(self.cluster.clone()).create_topic(&topic).await }).unwrap();
+    }
+
+    /// Writes records, each after the broker has the one before.
+    pub(crate) fn produce<'a>(&self, records: impl IntoIterator<Item = (&'a str, Partitioner, InputRecord)>) {
+        self.block_on(async {
+            let mut producers = BTreeMap::new();
+            for (topic, partitioner, record) in records {
+                let config = || producer::Config { partitioner, ..producer::Config::default() };
+                let producer =
+                    producers.entry(topic).or_insert_with(|| Producer::new(&self.cluster, config()));
+                let headers = record.headers.iter();
+                let headers = headers
+                    .map(|(name, value)| producer::Header { key: name.as_bytes(), value: value.as_deref() });
+                let headers: Vec<_> = headers.collect();
+                let (key, value, timestamp) =
+                    (record.key.as_deref(), record.value.as_deref(), Some(record.timestamp));
+                let record =
+                    producer::Record { topic, partition: None, timestamp, key, value, headers: &headers };
+                let delivery = producer.send(record).await.unwrap();
+                producer.flush().await.unwrap();
+                delivery.wait().await.unwrap();
+            }
+        });
+    }
+
+    /// Returns the committed records of a topic.
+    pub(crate) fn records(&self, topic: &str) -> Vec<InputRecord> {
+        self.block_on(async {
+            let Ok(described) = Admin::new(&self.cluster).describe_topic(topic).await else {
+                return Vec::new();
+            };
+            let start = |partition: &client::Partition| {
+                (TopicPartition::new(topic, partition.index), Start::Earliest)
+            };
+            let starts: Vec<_> = described.partitions.iter().map(start).collect();
+            let config =
+                consumer::Config { isolation: IsolationLevel::ReadCommitted, ..consumer::Config::default() };
+            let (mut consumer, mut records) = (Consumer::new(&self.cluster, config), Vec::new());
+            consumer.assign(&starts, End::Latest).await.unwrap();
+            while let Some(record) = consumer.next().await.unwrap() {
+                let header =
+                    |it: consumer::ConsumedHeader| (String::from_utf8_lossy(&it.key).into_owned(), it.value);
+                let headers = record.headers.into_iter().map(header).collect();
+                let (offset, timestamp) = (record.offset, record.timestamp);
+                records.push(InputRecord {
+                    offset,
+                    timestamp,
+                    headers,
+                    key: record.key,
+                    value: record.value,
+                });
+            }
+            records
+        })
+    }
+
+    /// Returns the transactional ids of the queries that run.
+    pub(crate) fn transactional_ids(&self) -> Vec<String> {
+        let admin = self.admin();
+        let listed = self.block_on(admin.list_transactions(&TransactionFilter::default())).unwrap();
+        listed.found.into_iter().map(|listing| listing.transactional_id).filter(|id| id != SERVICE).collect()
+    }
+}
