@@ -149,6 +149,15 @@ const SUITES: &[Suite] = &[
         run: sql::run,
     },
     Suite {
+        name: "sql-cases",
+        about: "all of ksqlDB's query cases on a real broker, with their topics",
+        always: false,
+        needs: &[],
+        minutes: 20,
+        waits: true,
+        run: sql::run_cases,
+    },
+    Suite {
         name: "connect",
         about: "workers of ours and of Apache Kafka Connect in one group",
         always: true,

@@ -2,6 +2,7 @@
 
 use super::{
     broker::{self, Broker},
+    built,
     process::{self, Process},
     provision::Tools,
     session::{CLIENT_TIMEOUT, Session, contains, same},
@@ -51,6 +52,13 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         });
     }
     Ok(())
+}
+
+/// Runs ksqlDB's query cases on brokers in the test program. `shared-tests` runs a sample of them.
+pub(super) fn run_cases(session: &mut Session<'_>) -> Result<()> {
+    let shared = workspace::shared();
+    let obstacle = (!shared.is_dir()).then(|| format!("there is no folder {}", shared.display()));
+    built::check_tests_of(session, "cargo xtask interop sql-cases", obstacle.as_deref(), Duration::from_secs(1200))
 }
 
 /// What the servers of this suite have in common.
