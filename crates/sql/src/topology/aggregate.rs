@@ -282,7 +282,8 @@ impl TopologyBuilder<'_> {
                 let key = record.value.as_ref().and_then(|row| group_by.logged_key(row));
                 key.map(|key| record.with_key(Some(key))).into_iter().collect()
             }),
-            None => stream,
+            // This drops null values, which would open windows without rows.
+            None => stream.filter(|_, _| true),
         };
         let groups = stream.group_by_key(grouped);
         let Some(window) = window else {
