@@ -58,7 +58,12 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_cases(session: &mut Session<'_>) -> Result<()> {
     let shared = workspace::shared();
     let obstacle = (!shared.is_dir()).then(|| format!("there is no folder {}", shared.display()));
-    built::check_tests_of(session, "cargo xtask interop sql-cases", obstacle.as_deref(), Duration::from_secs(1200))
+    built::check_tests_of(
+        session,
+        "cargo xtask interop sql-cases",
+        obstacle.as_deref(),
+        Duration::from_secs(1200),
+    )
 }
 
 /// What the servers of this suite have in common.

@@ -96,7 +96,7 @@ fn run(case: &Case) -> Result<(), String> {
     let (client, server) =
         (Client::connect(&broker), LiveServer::start(&broker, Some(bench.registry()), settings)?);
 
-    let has_one_task = NEEDS_ONE_TASK.iter().any(|word| case.text().to_uppercase().contains(word));
+    let has_one_task = NEEDS_ONE_TASK.iter().any(|word| case.json.to_string().to_uppercase().contains(word));
     let partitions = |topic: &str| {
         let given = list(&case.json["topics"])
             .iter()
