@@ -64,7 +64,7 @@ impl Rate {
     }
 
     fn sum(&self) -> f64 {
-        self.windows.iter().map(|(_, sum)| sum).sum()
+        self.windows.iter().fold(0.0, |all, (_, sum)| all + sum)
     }
 
     fn forget_past(&mut self, now: Duration, windows: Windows) {
