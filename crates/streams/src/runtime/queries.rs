@@ -63,6 +63,7 @@ pub struct Queries {
     shared: Weak<Shared>,
     timeout: Duration,
     secret: Option<Arc<str>>,
+    tls: Option<web::ServerTls>,
     transport: Option<Arc<dyn PageTransport>>,
 }
 
@@ -73,6 +74,7 @@ impl Handle {
             shared: Arc::downgrade(&self.shared),
             timeout: Duration::from_secs(10),
             secret: None,
+            tls: None,
             transport: None,
         }
     }
@@ -87,10 +89,20 @@ impl Queries {
     }
 
     /// Sets a secret that all instances share. It is sent with each request to another instance, and the
-    /// [`router`](Self::router) refuses requests without it. It travels unencrypted.
+    /// [`router`](Self::router) refuses requests without it. Without [`with_tls`](Self::with_tls), it travels unencrypted.
     #[must_use]
     pub fn with_secret(self, secret: &str) -> Self {
         Self { secret: Some(http::authorization(secret).into()), ..self }
+    }
+
+    /// Encrypts the requests between instances. [`serve`](Self::serve) then shows the identity of `tls`, and requests to other
+    /// instances trust its roots and show that identity, too. Changed files take effect without a restart.
+    pub fn with_tls(
+        self,
+        tls: client::Tls,
+        client_auth: client::tls::ClientAuth,
+    ) -> Result<Self, client::tls::Error> {
+        Ok(Self { tls: Some(web::ServerTls::new(tls, client_auth, Default::default())?), ..self })
     }
 
     /// Sends requests to other instances through a program's own client. The program hands them to

@@ -60,8 +60,22 @@ async fn start(config: Config, standbys: &str) -> Instance {
     let host = Host { name: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
     let config = Config { host: Some(host), ..config };
     let application = crate::start(&topology(), config, &[("num.standby.replicas", standbys)]).await;
-    let queries = application.queries().with_timeout(LIMIT).with_secret("shared");
+    let mut queries = application.queries().with_timeout(LIMIT).with_secret("shared");
+    // The tests with standbys also cover TLS.
+    if standbys != "0" {
+        queries = queries.with_tls(shared_certificate(), client::tls::ClientAuth::Required).unwrap();
+    }
     Instance { server: queries.serve_on(listener).unwrap(), application, queries }
+}
+
+fn shared_certificate() -> client::Tls {
+    use client::tls::{Identity, Pem, Roots};
+    static PEM: std::sync::LazyLock<Pem> = std::sync::LazyLock::new(|| {
+        let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        Pem::Text(own.cert.pem() + &own.signing_key.serialize_pem())
+    });
+    let identity = Some(Identity { certificates: PEM.clone(), key: PEM.clone() });
+    client::Tls { identity, roots: Roots::Pem(PEM.clone()), ..Default::default() }
 }
 
 /// Starts two instances, and waits until both have tasks.

@@ -125,6 +125,7 @@ impl Queries {
         let address = listener.local_addr()?;
         let mut options = web::ServerOptions::new("streams queries");
         options.max_body_bytes = MAX_REQUEST_BYTES;
+        options.security.tls.clone_from(&self.tls);
         options
             .allowed_hosts
             .extend(self.shared().ok().and_then(|shared| Some(shared.config.host.clone()?.name)));
@@ -225,7 +226,7 @@ pub(super) async fn request(
     let sent = match &queries.transport {
         Some(transport) => transport.send(host, application, body, timeout).await,
         None => {
-            let url = url_of(host)
+            let url = url_of(if queries.tls.is_some() { "https" } else { "http" }, host)
                 .map_err(|error| failed(format!("its address is not valid: {}", error.reason())))?;
             send(queries, &url, body, timeout).await
         }
@@ -250,10 +251,13 @@ pub(super) async fn request(
     }
 }
 
-fn url_of(host: &Host) -> Result<web::Url, web::UrlError> {
+fn url_of(scheme: &str, host: &Host) -> Result<web::Url, web::UrlError> {
     let is_bare_ipv6 = host.name.contains(':') && !host.name.starts_with('[');
-    let url =
-        if is_bare_ipv6 { format!("http://[{}]:{}", host.name, host.port) } else { format!("http://{host}") };
+    let url = if is_bare_ipv6 {
+        format!("{scheme}://[{}]:{}", host.name, host.port)
+    } else {
+        format!("{scheme}://{host}")
+    };
     web::Url::parse(&url)
 }
 
@@ -266,6 +270,7 @@ async fn send(
     let mut client = web::Client::new();
     (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
     client.max_response_bytes = MAX_RESPONSE_BYTES;
+    client.tls = queries.tls.as_ref().map(|tls| tls.files().clone()).unwrap_or_default();
     let mut call = client.request(web::Method::POST, url, PATH);
     if let Some(secret) = &queries.secret {
         call = call.header("Authorization", secret);
