@@ -29,6 +29,7 @@ pub struct Settings {
     client: client::Config,
     address: SocketAddr,
     notices: Vec<Notice>,
+    scheme: &'static str,
 }
 
 /// Leaves the values out, because they can be secrets.
@@ -39,12 +40,14 @@ impl fmt::Debug for Settings {
 }
 
 impl Settings {
-    /// Checks the settings of ksqlDB's `ksql-server.properties`.
+    /// Checks the settings of ksqlDB's `ksql-server.properties`, and the certificates and users that they name.
     pub fn review(properties: Properties) -> Result<Self, Error> {
         let mut notices = sql::server::review_settings(&properties)?;
         let client = sql::server::client_config(&properties)?;
         let address = listener::address(&properties, DEFAULT_PORT, &mut notices)?;
-        Ok(Self { properties, client, address, notices })
+        let security = sql::server::open_security(&properties)?;
+        security.check(address).map_err(|refusal| config::policy::Refusals(vec![refusal]))?;
+        Ok(Self { properties, client, address, notices, scheme: security.scheme() })
     }
 
     /// Returns the settings for a broker and a Connect worker in the same process. They are constant, so a test reviews them
@@ -60,12 +63,18 @@ impl Settings {
             client,
             address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
             notices: Vec::new(),
+            scheme: "http",
         })
     }
 
     /// Returns the settings without effect, which the caller must show.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
+    }
+
+    /// Returns `http` or `https`.
+    pub fn scheme(&self) -> &'static str {
+        self.scheme
     }
 
     /// Opens the port that `listeners` names.

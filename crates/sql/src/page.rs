@@ -11,25 +11,21 @@ use crate::{
     server::Server,
     text,
 };
-use axum::{
-    Json, Router,
-    body::Bytes,
-    extract::State,
-    http::HeaderMap,
-    routing::{get, post},
-};
+use axum::{Json, body::Bytes, http::HeaderMap};
 pub(crate) use files::home;
 use serde_json::{Value, json};
+use web::{Need, Routes};
 
-pub(crate) fn routes() -> Router<Server> {
-    Router::new()
-        .route("/console/{*path}", get(files::file))
-        .route("/console/check", post(check))
-        .route("/console/complete", post(complete))
+pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
+    routes.get("/console/{*path}", Need::Login, files::file).post("/console/check", Need::Login, check).post(
+        "/console/complete",
+        Need::Login,
+        complete,
+    )
 }
 
 /// Validates statements without running them, and says where a mistake is. ksqlDB's own responses do not.
-async fn check(State(server): State<Server>, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
+async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     server.ready().await?;
     let dry_run = server.dry_run(request.session()).await?;
@@ -38,12 +34,13 @@ async fn check(State(server): State<Server>, headers: HeaderMap, bytes: Bytes) -
 }
 
 /// Completes the word at the end of a text: how many of its characters are typed, and the candidates.
-async fn complete(State(server): State<Server>, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
+async fn complete(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
+    let names = server.visible_names().await?;
     let functions: Vec<String> =
         Functions::built_in().iter().map(|function| function.name.to_uppercase()).collect();
     let functions: Vec<&str> = functions.iter().map(String::as_str).collect();
-    let (start, words) = text::complete(&request.ksql, &server.names(), &functions);
+    let (start, words) = text::complete(&request.ksql, &names, &functions);
     // A word that can be completed is ASCII, so bytes are characters.
     Ok(Json(json!({ "length": request.ksql.len() - start, "words": words })))
 }

@@ -4,7 +4,7 @@
 //! - `/query-stream` and `/inserts-stream` also work over HTTP/1.1.
 //! - A client that follows a busy query too slowly gets an error that says so, and holds up nobody.
 //!
-//! The crate `web` serves the port. It limits connections and bodies, and refuses requests from pages of other sites.
+//! The crate `web` serves the port. It checks logins, limits connections and bodies, and refuses requests from pages of other sites.
 mod entities;
 mod rows;
 mod socket;
@@ -14,22 +14,21 @@ pub(crate) use entities::render;
 use crate::{
     engine::{Session, check_name},
     page,
-    server::{Caller, Failure, FailureKind, PAGES_PATH, STATUS_PATH, Server},
+    server::{Caller, Failure, FailureKind, PAGES_ROUTE, STATUS_PATH, Server},
 };
 use axum::{
-    Json, Router,
+    Json,
     body::{Body, Bytes},
-    extract::{Path, State},
+    extract::Path,
     http::{HeaderMap, StatusCode, Version, header},
     response::{IntoResponse, Response},
-    routing::{get, post},
 };
 use rows::Form;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, convert::Infallible};
 use tokio::{net::TcpListener, sync::mpsc};
-use web::BodyLines;
+use web::{BodyLines, Need, Operation, Routes};
 
 const JSON: &str = "application/json";
 const KSQL_JSON: &str = "application/vnd.ksql.v1+json";
@@ -62,14 +61,15 @@ pub async fn serve(
     listener: TcpListener,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
-    let options = options(&server);
+    let mut options = options(&server);
+    options.security = server.open_security().map_err(std::io::Error::other)?;
     let queries = server.clone();
     let stop = async move {
         stop.await;
         // Push queries never end by themselves, so the connections would stay open.
         queries.close_all();
     };
-    let served = web::serve(listener, options, router(server.clone()), refusal, stop).await;
+    let served = web::serve_routes(listener, options, router(server.clone()), refusal, stop).await;
     server.stop_queries().await;
     served
 }
@@ -100,32 +100,41 @@ fn refusal(status: StatusCode, message: &str) -> Response {
         .into_response()
 }
 
-fn router(server: Server) -> Router {
-    Router::new()
-        .route("/", get(page::home))
-        .route("/info", get(info))
-        .route("/healthcheck", get(health))
-        .route("/clusterStatus", get(cluster_status))
-        .route("/metrics", get(metrics))
-        .route("/ksql", post(ksql))
-        .route("/ksql/terminate", post(terminate))
-        .route("/query", post(query))
-        .route("/query-stream", post(query_stream))
-        .route("/inserts-stream", post(inserts_stream))
-        .route("/close-query", post(close_query))
-        .route("/ws/query", get(socket::query))
-        .route("/status", get(statuses))
-        .route("/status/{*id}", get(status))
-        .route("/is_valid_property/{name}", get(is_valid_property))
-        .route("/v1/metadata", get(metadata))
-        .route("/v1/metadata/id", get(metadata_id))
-        .route("/chc/live", get(|| async { StatusCode::OK }))
-        .route("/chc/ready", get(ready))
-        .route(STATUS_PATH, get(own_status))
-        .route(&format!("{PAGES_PATH}/{{application}}"), post(store_page))
-        .merge(page::routes())
-        .fallback(|| async { Failure::new(FailureKind::NotFound, "HTTP 404 Not Found") })
-        .with_state(server)
+/// Returns every route of the API, with what a caller needs for it. Statements need further rights.
+pub fn route_table() -> Vec<web::Route> {
+    routes().table().to_vec()
+}
+
+fn routes() -> Routes<Server> {
+    const MONITORING: Need = Need::Cluster(Operation::Describe);
+    let routes = Routes::new()
+        .get("/", Need::Login, page::home)
+        .get("/info", Need::Login, info)
+        .get("/healthcheck", Need::Nothing, health)
+        .get("/clusterStatus", MONITORING, cluster_status)
+        .get("/metrics", MONITORING, metrics)
+        .post("/ksql", Need::Login, ksql)
+        .post("/ksql/terminate", Need::Cluster(Operation::Alter), terminate)
+        .post("/query", Need::Login, query)
+        .post("/query-stream", Need::Login, query_stream)
+        .post("/inserts-stream", Need::Login, inserts_stream)
+        .post("/close-query", Need::Login, close_query)
+        .get("/ws/query", Need::Login, socket::query)
+        .get("/status", MONITORING, statuses)
+        .get("/status/{*id}", Need::Login, status)
+        .get("/is_valid_property/{name}", Need::Login, is_valid_property)
+        .get("/v1/metadata", Need::Nothing, metadata)
+        .get("/v1/metadata/id", Need::Nothing, metadata_id)
+        .get("/chc/live", Need::Nothing, || async { StatusCode::OK })
+        .get("/chc/ready", Need::Nothing, ready)
+        .get(STATUS_PATH, MONITORING, own_status)
+        .post(PAGES_ROUTE, Need::Login, store_page);
+    page::add_routes(routes)
+}
+
+fn router(server: Server) -> Routes {
+    let unknown = || async { Failure::new(FailureKind::NotFound, "HTTP 404 Not Found") };
+    routes().map(|router| router.fallback(unknown).with_state(server))
 }
 
 /// Reads a JSON body. ksqlDB's own type and the usual one are the same.
@@ -178,7 +187,7 @@ impl Statements {
     }
 }
 
-async fn ksql(State(server): State<Server>, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
+async fn ksql(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     let mut session = request.session();
     if let Some(number) = request.command_sequence_number {
@@ -194,16 +203,12 @@ struct Termination {
     delete_topic_list: Vec<String>,
 }
 
-async fn terminate(
-    State(server): State<Server>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> RestResult<Json<Value>> {
+async fn terminate(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let Termination { delete_topic_list } = body(&headers, &bytes)?;
     server.terminate(&delete_topic_list).await.map(|status| Json(json!([render(&status)])))
 }
 
-async fn query(State(server): State<Server>, headers: HeaderMap, bytes: Bytes) -> RestResult<Response> {
+async fn query(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Response> {
     let request: Statements = body(&headers, &bytes)?;
     let rows = server.select_as(&request.ksql, &request.session(), &caller(&headers)).await?;
     let (form, kind) = if rows.schema.is_some() {
@@ -215,7 +220,7 @@ async fn query(State(server): State<Server>, headers: HeaderMap, bytes: Bytes) -
 }
 
 async fn query_stream(
-    State(server): State<Server>,
+    server: Server,
     version: Version,
     headers: HeaderMap,
     bytes: Bytes,
@@ -246,11 +251,7 @@ struct Target {
 }
 
 /// Takes a line that names the target, and then a row in each line. Each gets an object in the response, in their order.
-async fn inserts_stream(
-    State(server): State<Server>,
-    headers: HeaderMap,
-    mut lines: BodyLines,
-) -> RestResult<Response> {
+async fn inserts_stream(server: Server, headers: HeaderMap, mut lines: BodyLines) -> RestResult<Response> {
     check_type(&headers)?;
     server.check_inserts()?;
     let first = next_line(&mut lines).await?.unwrap_or_default();
@@ -266,6 +267,7 @@ async fn inserts_stream(
         let message = format!("Cannot insert values into an unknown stream/table: {target}");
         return Err(Failure::new(FailureKind::BadRequest, message));
     }
+    server.require_insert(&target).await?;
     let (sender, acks) = mpsc::channel::<String>(MAX_PENDING_ACKS);
     tokio::spawn(async move {
         let mut number = 0_u64;
@@ -322,11 +324,7 @@ struct QueryId {
     query_id: String,
 }
 
-async fn close_query(
-    State(server): State<Server>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> RestResult<Json<Value>> {
+async fn close_query(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let QueryId { query_id } = body(&headers, &bytes)?;
     if server.close(&query_id) {
         return Ok(Json(json!({})));
@@ -334,42 +332,43 @@ async fn close_query(
     Err(Failure::new(FailureKind::BadRequest, format!("No query with id {query_id}")))
 }
 
-async fn statuses(State(server): State<Server>) -> Json<Value> {
+async fn statuses(server: Server) -> Json<Value> {
     Json(server.statuses())
 }
 
-async fn status(State(server): State<Server>, Path(id): Path<String>) -> RestResult<Json<Value>> {
+async fn status(server: Server, Path(id): Path<String>) -> RestResult<Json<Value>> {
     let found = server.status(&id);
     found.map(Json).ok_or_else(|| Failure::new(FailureKind::NotFound, "Command not found"))
 }
 
-async fn info(State(server): State<Server>) -> Json<Value> {
+async fn info(server: Server) -> Json<Value> {
     Json(server.info().await)
 }
 
-async fn health(State(server): State<Server>) -> Response {
+async fn health(server: Server) -> Response {
     let (is_healthy, response) = server.health().await;
     let status = if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, Json(response)).into_response()
 }
 
-async fn cluster_status(State(server): State<Server>, headers: HeaderMap) -> Json<Value> {
+async fn cluster_status(server: Server, headers: HeaderMap) -> Json<Value> {
     Json(server.cluster_status(&caller(&headers)).await)
 }
 
-async fn own_status(State(server): State<Server>) -> Json<Value> {
+async fn own_status(server: Server) -> Json<Value> {
     Json(server.own_status())
 }
 
-async fn store_page(State(server): State<Server>, Path(application): Path<String>, bytes: Bytes) -> Response {
+async fn store_page(server: Server, Path(application): Path<String>, bytes: Bytes) -> Response {
     server.serve_page(&application, &bytes).await
 }
 
-async fn metrics(State(server): State<Server>) -> Response {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], server.metrics()).into_response()
+async fn metrics(server: Server) -> Response {
+    let text = server.metrics() + &server.security().metrics("sql");
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 
-async fn ready(State(server): State<Server>) -> StatusCode {
+async fn ready(server: Server) -> StatusCode {
     if server.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
@@ -387,12 +386,12 @@ async fn identity(server: &Server) -> Value {
     json!({ "kafka-cluster": info["kafkaClusterId"], "ksql-cluster": info["ksqlServiceId"] })
 }
 
-async fn metadata(State(server): State<Server>) -> Json<Value> {
+async fn metadata(server: Server) -> Json<Value> {
     let id = json!({ "scope": { "path": [], "clusters": identity(&server).await }, "id": "" });
     Json(json!({ "version": crate::KSQL_VERSION, "clusterId": id }))
 }
 
-async fn metadata_id(State(server): State<Server>) -> Json<Value> {
+async fn metadata_id(server: Server) -> Json<Value> {
     Json(json!({ "scope": { "path": [], "clusters": identity(&server).await }, "id": "" }))
 }
 

@@ -11,6 +11,7 @@
 //!
 //! The cluster and the queries are behind the traits [`Cluster`] and [`Queries`]: [`KafkaCluster`] and [`Applications`] in
 //! production, and [`MemoryCluster`] in tests, which is both.
+mod access;
 mod applications;
 mod assertions;
 mod cluster;
@@ -32,6 +33,7 @@ mod print;
 mod processing_log;
 mod read_only;
 mod retention;
+mod rights;
 mod runner;
 mod select;
 mod services;
@@ -47,6 +49,7 @@ mod transactions;
 mod views;
 
 pub use crate::engine::{client_config, review_settings};
+pub use access::open_security;
 pub use applications::Applications;
 pub use cluster::{
     BoxFuture, Cluster, ClusterError, CommandWrite, Queries, QueryChange, Read, Reader, Replay, StartAt,
@@ -56,7 +59,7 @@ pub(crate) use dry_run::DryRun;
 pub use failure::{ExecutionError, Failure, FailureKind};
 pub use kafka::KafkaCluster;
 pub use memory::MemoryCluster;
-pub(crate) use peers::{Caller, PAGES_PATH, STATUS_PATH};
+pub(crate) use peers::{Caller, PAGES_ROUTE, STATUS_PATH};
 pub use runner::Runner;
 pub use select::{Item, Rows};
 pub use statements::StatementResponse;
@@ -102,9 +105,9 @@ pub struct Parts {
     pub settings: BTreeMap<String, String>,
 }
 
-/// A handle on a running server. Copies are the same server.
+/// A handle on a running server. Copies are the same server. Those of the REST API have the rights of their caller.
 #[derive(Clone)]
-pub struct Server(Arc<Inner>);
+pub struct Server(Arc<Inner>, web::Caller);
 
 struct Inner {
     engine: Mutex<Arc<Engine>>,
@@ -116,6 +119,8 @@ struct Inner {
     /// The offset after the last command that was applied; `None` until all old ones are.
     applied_offset: watch::Sender<Option<i64>>,
     services: Arc<Services>,
+    /// Set when the REST API starts.
+    security: std::sync::OnceLock<web::Security>,
     metrics: Metrics,
     /// The other servers, each with the time at which it has last responded.
     known_peers: Mutex<BTreeMap<streams::Host, i64>>,
@@ -149,7 +154,8 @@ impl Server {
         if let Some(applications) = parts.queries.applications() {
             applications.attach(&services);
         }
-        Self(Arc::new(Inner {
+        let inner = Inner {
+            security: Default::default(),
             readers: SharedReaders::new(Arc::clone(&parts.cluster)),
             views: Views::new(Arc::clone(&parts.cluster), Arc::clone(&parts.host), Arc::clone(&services)),
             services,
@@ -165,7 +171,8 @@ impl Server {
             selects: Selects::default(),
             logged_settings: Mutex::default(),
             next_select: AtomicU64::new(1),
-        }))
+        };
+        Self(Arc::new(inner), web::Caller::unrestricted())
     }
 
     /// The engine as it is now. Nobody waits for statements that are validated on it.

@@ -3,6 +3,7 @@
 //! With `MAINSTEM_TEST_BOOTSTRAP`, the cluster is the one at that address, such as Apache Kafka. It must have the settings of
 //! [`BROKER`], and no data.
 mod connect;
+mod sql;
 
 use crate::{Node, broker};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
@@ -216,7 +217,8 @@ async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_route_refuses_strangers_and_users_without_rights() {
     let mut fixture = Fixture::start().await;
-    let mut servers = vec![Box::pin(connect::check(&mut fixture)).await];
+    let connect = Box::pin(connect::check(&mut fixture)).await;
+    let mut servers = vec![connect, Box::pin(sql::check(&mut fixture, connect)).await];
     if let Some(port) = fixture.admin_port {
         for (call, expected) in [("GET /livez", 200), ("GET /unknown", 401)] {
             assert_eq!(fixture.status(port, "", call).await, expected, "{call}");

@@ -18,6 +18,7 @@ use client::properties::admin_policy;
 use config::policy::{Notice, Refusal, Refusals, Verdict, is_protective};
 use policy::{POLICY, QUERY_EXCEPTIONS};
 use std::collections::BTreeMap;
+use web::{Dialect, SecuritySettings};
 
 type Settings = BTreeMap<String, String>;
 
@@ -127,7 +128,7 @@ settings! {
     File "ksql.service.id": Type::Text, "default_", "Servers with the same id share their streams, tables and queries.";
     Session "ksql.variable.substitution.enable": Type::Boolean, "true", "Whether `${name}` is replaced by a variable.";
     File "listeners": Type::Text, "http://localhost:8088",
-        "Address of the REST API; `http://:8088` listens on every interface.";
+        "Address of the REST API, with `http://` or `https://`; `http://:8088` listens on every interface.";
     File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of the state of all queries together.";
     File "state.dir": Type::Text, "",
@@ -226,7 +227,9 @@ fn connection(settings: &Settings) -> Result<(client::Config, Vec<Notice>), Refu
     let mut properties = client::Properties::default();
     for (key, value) in settings {
         let name = canonical(key);
-        if admin_policy().judge(name, value) == Verdict::Obeyed {
+        if admin_policy().judge(name, value) == Verdict::Obeyed
+            && !Dialect::Ksql.is_only_for_port(key, settings)
+        {
             properties.set(name, settings.get(name).unwrap_or(value));
         }
     }
@@ -256,10 +259,19 @@ fn client_refusal(error: &client::properties::Error) -> Refusal {
 ///
 /// Returns those that have no effect, or all that are refused or have an invalid value.
 pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice>, Refusals> {
-    let (mut notices, mut refusals) = match review(Origin::File, settings) {
+    let mut others = settings.clone();
+    others.retain(|key, _| !Dialect::Ksql.is_only_for_port(key, settings));
+    let (mut notices, mut refusals) = match review(Origin::File, &others) {
         Ok(notices) => (notices, Vec::new()),
         Err(Refusals(refusals)) => (Vec::new(), refusals),
     };
+    let of_port = SecuritySettings::read(Dialect::Ksql, settings).map(|read| read.notices().to_vec());
+    for reviewed in [of_port, connect_tls(settings).map(|(_, notices)| notices)] {
+        match reviewed {
+            Ok(more) => notices.extend(more),
+            Err(refusal) => refusals.push(refusal),
+        }
+    }
     match connection(settings) {
         Ok((_, more)) => notices.extend(more),
         Err(refusal) if refusals.iter().any(|known| canonical(&known.key) == refusal.key) => {}
@@ -278,6 +290,13 @@ pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice
             Err(Refusals(vec![Refusal::new("ksql.schema.registry.*", "[hidden]", error.to_string())]))
         }
     }
+}
+
+/// Returns the certificates for requests to Connect, from the settings `ksql.connect.ssl.*`.
+pub(crate) fn connect_tls(settings: &Settings) -> Result<(client::Tls, Vec<Notice>), Refusal> {
+    let own = settings.iter().filter_map(|(key, value)| Some((key.strip_prefix("ksql.connect.")?, value)));
+    client::Tls::from_settings(own.filter(|(key, _)| key.starts_with("ssl.")))
+        .map_err(|error| Refusal::new("ksql.connect.ssl.*", "[hidden]", error.to_string()))
 }
 
 /// Returns the schema registry of the settings `ksql.schema.registry.*`, if there is one.
@@ -315,6 +334,7 @@ fn judge(origin: Origin, key: &str, value: &str, all: &Settings) -> Verdict {
     let first_origin = match definition {
         Some(Definition(_, _, first)) => *first,
         None if is_connection_setting(key) || key.starts_with("ksql.schema.registry.") => Origin::File,
+        None if key.starts_with("mainstem.http.") || key == "mainstem.jaas.file" => Origin::File,
         None => Origin::Session,
     };
     if origin < first_origin {

@@ -6,7 +6,7 @@ use crate::{
 };
 use axum::{
     extract::{
-        Query, State,
+        Query,
         ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code},
     },
     http::HeaderMap,
@@ -26,7 +26,7 @@ pub(super) struct Parameters {
 }
 
 pub(super) async fn query(
-    State(server): State<Server>,
+    server: Server,
     Query(parameters): Query<Parameters>,
     headers: HeaderMap,
     upgrade: WebSocketUpgrade,

@@ -1,12 +1,12 @@
 //! Connectors in SQL: each statement becomes requests to the Connect worker at `ksql.connect.url`.
 use super::{Failure, FailureKind};
 use crate::{
-    engine::{ConnectorSummary, Response},
+    engine::{ConnectorSummary, Response, connect_tls},
     text::{Description, Expression, Listing, Property, Statement},
 };
 use serde_json::{Value, json};
-use std::time::Duration;
-use web::{Client, Method, Url, percent_encode};
+use std::{collections::BTreeMap, time::Duration};
+use web::{Client, Credentials, Method, Url, percent_encode};
 
 /// A worker gives up its own requests after 90 seconds, and its error says more than ours.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
@@ -15,6 +15,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
 pub(super) struct Worker {
     url: Url,
     client: Client,
+    credentials: Option<Credentials>,
 }
 
 impl Worker {
@@ -27,12 +28,27 @@ impl Worker {
         })?;
         let mut client = Client::new();
         client.timeout = Some(REQUEST_TIMEOUT);
-        Ok(Self { url, client })
+        Ok(Self { url, client, credentials: None })
+    }
+
+    /// Sends these credentials, and uses the certificates of the settings `ksql.connect.ssl.*`.
+    pub(super) fn secure(
+        &mut self,
+        settings: &BTreeMap<String, String>,
+        credentials: Option<Credentials>,
+    ) -> Result<(), Failure> {
+        let (tls, _) = connect_tls(settings)
+            .map_err(|refusal| Failure::new(FailureKind::ServerError, refusal.to_string()))?;
+        (self.client.tls, self.credentials) = (tls, credentials);
+        Ok(())
     }
 
     /// Returns the status and the body of the response. A body that is not JSON is null.
     async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<(u16, Value), Failure> {
         let mut request = self.client.request(method, &self.url, path);
+        if let Some(credentials) = &self.credentials {
+            request = request.header("Authorization", &credentials.to_header());
+        }
         if let Some(body) = body {
             request = request.json(body.to_string());
         }

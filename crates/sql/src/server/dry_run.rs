@@ -1,5 +1,5 @@
 //! Tries statements on a copy of the engine, so that a mistake is found before anything changes.
-use super::{Failure, Server, read_only::check_writable};
+use super::{Failure, Server, read_only::check_writable, rights};
 use crate::{
     engine::{Engine, Outcome, Session, StatementError, TopicInfo, Topics, is_exactly_once},
     plan::Sorting,
@@ -14,6 +14,8 @@ pub(crate) struct DryRun {
     pub(super) topics: Topics,
     pub(crate) session: Session,
     now: i64,
+    /// What the caller needs for the statements so far.
+    pub(super) rights: Vec<web::Right>,
     /// The first statement whose query wants to count each record once.
     pub(super) exactly_once: Option<String>,
 }
@@ -26,6 +28,7 @@ impl Server {
             topics,
             session,
             now: self.now(),
+            rights: Vec::new(),
             exactly_once: None,
         })
     }
@@ -50,6 +53,7 @@ impl DryRun {
         }
         let outcome = self.engine.prepare(parsed, &mut self.session, &self.topics, self.now)?;
         check_writable(&outcome, &self.engine)?;
+        self.rights.extend(rights::of_outcome(&self.engine, &parsed.statement, &outcome));
         let Outcome::Write(write) = outcome else { return Ok(false) };
         if let (Some(registry), Some(plan)) = (self.engine.registry(), &write.command.plan) {
             // While the statement is written, others wait. So a registry that is away must show before.

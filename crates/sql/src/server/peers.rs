@@ -11,7 +11,8 @@ use std::{collections::BTreeSet, sync::PoisonError, time::Duration};
 use streams::{Host, PageFuture, PageTransport, TaskId};
 
 /// `POST` with the id of an application behind it. It reads any state store of the server.
-pub(crate) const PAGES_PATH: &str = "/_sql/v1/pages";
+const PAGES_PATH: &str = "/_sql/v1/pages";
+pub(crate) const PAGES_ROUTE: &str = "/_sql/v1/pages/{application}";
 /// `GET` returns this server's entry of `/clusterStatus`.
 pub(crate) const STATUS_PATH: &str = "/_sql/v1/status";
 
@@ -30,6 +31,8 @@ pub(crate) struct Caller {
 /// The other servers, as one caller reaches them.
 pub(super) struct Peers {
     caller: Caller,
+    /// All servers of a service have TLS, or none.
+    security: web::Security,
 }
 
 impl Peers {
@@ -41,11 +44,11 @@ impl Peers {
         body: Option<Vec<u8>>,
         timeout: Duration,
     ) -> Result<(u16, Bytes), String> {
-        let url = web::Url::parse(&format!("http://{host}"));
+        let url = web::Url::parse(&format!("{}://{host}", self.security.scheme()));
         let url = url.map_err(|error| format!("has no valid address: {}", error.reason()))?;
         let mut client = web::Client::new();
         (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
-        client.max_response_bytes = MAX_RESPONSE_BYTES;
+        (client.max_response_bytes, client.tls) = (MAX_RESPONSE_BYTES, self.security.client_tls());
         let mut request = match body {
             Some(body) => client.request(web::Method::POST, &url, path).json(body),
             None => client.request(web::Method::GET, &url, path),
@@ -73,7 +76,7 @@ impl PageTransport for Peers {
 
 impl Server {
     pub(super) fn peers(&self, caller: &Caller) -> Peers {
-        Peers { caller: caller.clone() }
+        Peers { caller: caller.clone(), security: self.security() }
     }
 
     /// Responds to another server's request for a page of a state store.
@@ -82,7 +85,10 @@ impl Server {
             return (StatusCode::FORBIDDEN, "pull queries are disabled").into_response();
         }
         match self.instances().into_iter().find(|it| it.application_id == application) {
-            Some(instance) => instance.handle.queries().respond(body).await,
+            Some(instance) => match self.require_stores(&instance.query_id).await {
+                Ok(()) => instance.handle.queries().respond(body).await,
+                Err(failure) => failure.into_response(),
+            },
             None => (StatusCode::SERVICE_UNAVAILABLE, "does not run the query").into_response(),
         }
     }

@@ -266,7 +266,8 @@ impl Server {
         let statement = format!(
             "CREATE STREAM IF NOT EXISTS {name} ({COLUMNS}) WITH (KAFKA_TOPIC='{topic}', KEY_FORMAT='KAFKA', VALUE_FORMAT='JSON');"
         );
-        self.run_pieces(&[&statement], &mut Session::default()).await.map(drop).map_err(Failure::from)
+        let server = self.acting_for(web::Caller::unrestricted());
+        server.run_pieces(&[&statement], &mut Session::default()).await.map(drop).map_err(Failure::from)
     }
 }
 

@@ -19,6 +19,7 @@ use crate::{
 use futures_util::FutureExt as _;
 use std::{
     collections::BTreeMap,
+    hash::{BuildHasher, RandomState},
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering},
 };
 use tokio::{
@@ -135,6 +136,7 @@ impl Server {
     }
 
     async fn start_print(&self, piece: &str, print: Print) -> Result<Rows, Failure> {
+        self.require(vec![web::Operation::Read.on_topic(&print.topic)]).await?;
         let cluster = &self.0.parts.cluster;
         let topics = cluster.topics().await?;
         if !topics.contains_key(&print.topic) {
@@ -159,7 +161,11 @@ impl Server {
     }
 
     fn new_id(&self, kind: &str, of: &str) -> String {
-        let number = self.0.next_select.fetch_add(1, Ordering::Relaxed);
+        let mut number = self.0.next_select.fetch_add(1, Ordering::Relaxed);
+        if !self.1.is_unrestricted() {
+            // Whoever knows the id can close the query.
+            number = RandomState::new().hash_one(number);
+        }
         format!("{kind}_{of}_{:x}_{number}", self.now())
     }
 

@@ -4,7 +4,7 @@
 //! into the command topic, and the response waits until this server has read it there, as all others do. If another server's
 //! command came first, the statement is planned again.
 use super::{
-    CommandWrite, ExecutionError, Failure, FailureKind, Server, connect, log, read_only::check_topic,
+    CommandWrite, ExecutionError, Failure, FailureKind, Server, connect, log, read_only::check_topic, rights,
 };
 use crate::{
     engine::{
@@ -115,9 +115,10 @@ impl Server {
                 }
                 writes |= dry_run.run(&parsed).map_err(|error| ExecutionError::rejected(piece, error))?;
             }
-            Ok(((!writes).then_some(dry_run.topics), dry_run.exactly_once))
+            Ok(((!writes).then_some(dry_run.topics), dry_run.exactly_once, dry_run.rights))
         };
-        let (topics, exactly_once) = self.with_registry(validate).await??;
+        let (topics, exactly_once, rights) = self.with_registry(validate).await??;
+        self.require(rights).await?;
         if let Some(statement) = exactly_once
             && !self.has_transactions().await?
         {
@@ -141,8 +142,12 @@ impl Server {
             };
             let next_offset = self.engine().next_offset();
             let outcome = self.prepare(parsed.clone(), session, topics.clone()).await?;
-            let response = match outcome.map_err(|error| ExecutionError::rejected(piece, error))? {
+            let outcome = outcome.map_err(|error| ExecutionError::rejected(piece, error))?;
+            // Since the dry run, a name may have come to mean another topic.
+            self.require(rights::of_outcome(&self.engine(), &parsed.statement, &outcome)).await?;
+            let response = match outcome {
                 Outcome::Response(mut response) => {
+                    self.hide_items(&mut response).await?;
                     self.add_statistics(&mut response).await;
                     Some(StatementResponse::new(&parsed.text, response))
                 }
@@ -166,7 +171,8 @@ impl Server {
                     return Ok(Some(StatementResponse { warnings, ..response }));
                 }
                 Outcome::External(request) => {
-                    let response = self.run_external(piece, request, &topics).await?;
+                    let mut response = self.run_external(piece, request, &topics).await?;
+                    self.hide_items(&mut response).await?;
                     return Ok(Some(StatementResponse::new(piece, response)));
                 }
             };
@@ -250,7 +256,8 @@ impl Server {
             }
             ExternalRequest::Connect(statement) => {
                 let url = self.setting("ksql.connect.url");
-                let worker = connect::Worker::new(&url.unwrap_or_default())?;
+                let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
+                worker.secure(&self.0.parts.settings, self.credentials_for_connect()?)?;
                 let response = worker.run(&statement).await;
                 response.map_err(|failure| Failure { statement: Some(piece.to_owned()), ..failure })
             }
@@ -265,6 +272,7 @@ impl Server {
                 format!("Cannot insert values into an unknown stream/table: {}", text::quoted(target));
             Failure::new(FailureKind::BadRequest, message)
         })?;
+        self.require(vec![web::Operation::Write.on_topic(&source.topic)]).await?;
         if source.read_only || source.window.is_some() {
             let message = format!("Cannot insert values into read-only or windowed source {target}");
             return Err(Failure::new(FailureKind::BadRequest, message));

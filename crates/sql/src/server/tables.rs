@@ -70,6 +70,9 @@ impl Server {
                 Some(Phase::Starting) => ("its query is starting".to_owned(), false),
                 Some(Phase::Started(instance)) => {
                     let Some(table) = &instance.table else { return view(Purpose::OnlyCopy).await };
+                    if !self.may_read_stores(&instance.query_id).await? && instance.handle.hosts().len() > 1 {
+                        return view(Purpose::OnlyCopy).await;
+                    }
                     let options = (engine.max_standby_lag(session), limit);
                     match StoreRead::open(&instance, table, keys, options, self.peers(caller)).await {
                         Ok(read) => return Ok(TableRead::Store(Box::new(read))),

@@ -40,9 +40,9 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     let aborted =
         || Failure::new(Exit::Other, "a second signal stopped the server before all requests were finished");
     roles::run(aborted, async move |node| {
-        let listener = settings.bind()?;
+        let (listener, scheme) = (settings.bind()?, settings.scheme());
         let address = node.add(node::sql::start(settings, listener, mode)?);
         node.ready().await?;
-        Ok(format!("SQL is ready at http://{address}\n"))
+        Ok(format!("SQL is ready at {scheme}://{address}\n"))
     })
 }

@@ -66,37 +66,33 @@ const ADVERTISED: &str =
 
 /// Settings that protect the server or its data.
 fn security() -> Policy {
-    let no_authentication = "the server has no authentication; remove it, and put a proxy that authenticates in front of the server";
-    let no_tls = "the REST API has no TLS; remove it, and put a proxy with TLS in front of the server";
+    let no_classes =
+        "Java classes cannot be loaded; remove it, and set `mainstem.http.authentication=cluster`";
     let no_authorization =
-        "the server has no authorization; remove it, and limit the server's own access in Kafka";
-    let no_connect_login =
-        "requests to Connect have no credentials, and trust the system's certificates; remove it";
-    Policy::new()
-        .refuse_unless("authentication.method", &["NONE"], no_authentication)
+        "it is not supported; remove it, and let ACLs decide with `mainstem.http.authentication=cluster`";
+    let one_port = "the server has one port with one certificate; remove it";
+    web::Dialect::Ksql
+        .policy()
         .refuse(
             [
                 "ksql.authentication.plugin.class",
                 "rest.servlet.initializor.classes",
                 "websocket.servlet.initializor.classes",
             ],
-            no_authentication,
+            no_classes,
         )
-        .refuse_unless("ksql.websocket.connection.max.timeout.ms", &["0"], no_authentication)
-        .without_effect(
-            ["authentication.realm", "authentication.roles", "authentication.skip.paths"],
-            "the server has no authentication",
+        .refuse_unless(
+            "ksql.websocket.connection.max.timeout.ms",
+            &["0"],
+            "a web socket ends when its user or a right is gone; remove it",
         )
-        .refuse_unless("ssl.client.auth", &["false"], no_tls)
-        .refuse_unless("ssl.client.authentication", &["NONE"], no_tls)
-        .refuse_unless("ksql.internal.ssl.client.authentication", &["NONE"], no_tls)
-        .refuse_unless("ksql.server.sni.check.enable", &["false"], no_tls)
-        .refuse_unless("ssl.keystore.reload", &["false"], no_tls)
-        .refuse(["ksql.ssl.keystore.alias.*", "ssl.keystore.watch.location"], no_tls)
+        .refuse_unless("ksql.internal.ssl.client.authentication", &["NONE"], one_port)
+        .refuse_unless("ksql.server.sni.check.enable", &["false"], one_port)
+        .refuse(["ksql.ssl.keystore.alias.*"], one_port)
         .refuse(["listeners.proxy.protocol"], "the server does not speak the PROXY protocol; remove it")
         .refuse(["ksql.security.extension.class", "ksql.readonly.topics"], no_authorization)
         .refuse_unless("ksql.access.validator.enable", &["off", "auto"], no_authorization)
-        .without_effect(["ksql.authorization.cache.*"], "the server has no authorization")
+        .without_effect(["ksql.authorization.cache.*"], "rights are remembered for 10 seconds")
         .refuse_unless(
             "ksql.resource.extension.class",
             &["io.confluent.ksql.security.license.KsqlLicenseValidatorExtension"],
@@ -108,12 +104,15 @@ fn security() -> Policy {
             &["denylist"],
             "use `ksql.properties.overrides.denylist` instead",
         )
-        .refuse_unless("ksql.connect.basic.auth.credentials.source", &["NONE"], no_connect_login)
-        .refuse(["ksql.connect.ssl.*", "ksql.connect.request.headers.plugin"], no_connect_login)
-        .without_effect(
-            ["ksql.connect.basic.auth.credentials.file", "ksql.connect.basic.auth.credentials.reload"],
-            "requests to Connect have no credentials",
+        .refuse_unless(
+            "ksql.connect.basic.auth.credentials.source",
+            &["NONE", "FILE"],
+            "expected NONE or FILE",
         )
+        // The file is read for each statement.
+        .obey(["ksql.connect.basic.auth.credentials.file", "ksql.connect.basic.auth.credentials.reload"])
+        .include("ksql.connect.", client::tls::policy())
+        .refuse(["ksql.connect.request.headers.plugin"], "Java classes cannot be loaded; remove it")
         .refuse(
             ["ksql.metastore.backup.location"],
             "the server writes no backup of the command topic; remove it",

@@ -88,15 +88,19 @@ fn usual_files_start() {
          producer.interceptor.classes=io.confluent.monitoring.clients.interceptor.MonitoringProducerInterceptor",
         &["host.name", "producer.interceptor.classes"],
     );
+    starts(
+        "listeners=https://:8088 ssl.keystore.location=a ssl.enabled.protocols=TLSv1.3 ssl.keystore.reload=true",
+        &[],
+    );
     starts("security.protocol=SSL producer.security.protocol=SSL authentication.method=NONE", &[]);
 }
 
 #[test]
 fn settings_that_protect_or_change_results_stop_the_start() {
-    is_refused("authentication.method=BASIC", "the server has no authentication");
-    is_refused("ksql.authentication.plugin.class=a.B", "the server has no authentication");
+    is_refused("authentication.method=BASIC", "set `authentication.realm`");
+    is_refused("ksql.authentication.plugin.class=a.B", "Java classes cannot be loaded");
     is_refused("ssl.client.authentication=REQUIRED", "no TLS");
-    is_refused("ksql.readonly.topics=payments", "no authorization");
+    is_refused("ksql.readonly.topics=payments", "let ACLs decide");
     is_refused("ksql.server.command.producer.sasl.mechanism=PLAIN", "it protects data");
     is_refused("producer.security.protocol=SSL", "set only `security.protocol`");
     is_refused("producer.interceptor.classes=com.example.Encrypt", "interceptors");
@@ -122,6 +126,8 @@ fn a_session_cannot_change_the_server() {
         "ksql.streams.sasl.jaas.config",
         "ksql.schema.registry.url",
         "ksql.connect.url",
+        "mainstem.http.behind.proxy",
+        "mainstem.jaas.file",
         "ksql.insert.into.values.enabled",
         "ksql.properties.overrides.denylist",
     ] {

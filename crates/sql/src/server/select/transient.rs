@@ -52,6 +52,7 @@ impl Server {
         let limit = query.limit.map(|limit| u64::try_from(limit).unwrap_or_default());
         let query = sorting.as_ref().map_or(query, Sorting::query);
         let selection = engine.select(query, session).map_err(|refusal| refused(piece, &refusal))?;
+        self.require(crate::server::rights::of_selection(&selection)).await?;
         let is_push = selection.scope == Scope::Changes;
         let (kind, permits, busy) = match (is_push, selection.is_shared) {
             (true, true) => ("SCALABLE_PUSH_QUERY", &self.0.pushes, FailureKind::TooManyPushQueries),

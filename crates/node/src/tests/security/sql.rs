@@ -1,0 +1,139 @@
+//! SQL's REST API.
+use super::{AclOperation, AclResourceType, Fixture, eventually};
+use crate::sql::{self as role, Mode, Settings};
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+
+const SERVER: &str = "
+mainstem.http.authentication=cluster
+ssl.keystore.location={folder}/key.pem
+ssl.truststore.location={folder}/ca.pem
+ksql.connect.ssl.truststore.location={folder}/ca.pem
+ksql.streams.auto.offset.reset=earliest
+ksql.streams.commit.interval.ms=100
+ksql.streams.state.dir={folder}/state
+";
+
+/// Returns the address of a server that goes on running.
+pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketAddr {
+    let settings =
+        Settings::review(fixture.settings(&format!("{SERVER}ksql.connect.url=https://{connect}"))).unwrap();
+    let listener = settings.bind().unwrap();
+    let server = fixture.node.add(role::start(settings, listener, Mode::Interactive).unwrap());
+    fixture.node.ready().await.unwrap();
+    let fixture = &*fixture;
+    fixture.allow("reader", &[AclOperation::Read], AclResourceType::Topic, "shop").await;
+    let own = [AclOperation::Read, AclOperation::Write, AclOperation::Create];
+    fixture.allow("reader", &own, AclResourceType::Topic, "OWN").await;
+    let run = async |caller: &str, statement: &str| {
+        let call = if ["SELECT", "PRINT"].iter().any(|it| statement.starts_with(it)) {
+            "POST /query"
+        } else {
+            "POST /ksql"
+        };
+        fixture.send(server, caller, call, &json!({ "ksql": statement })).await
+    };
+    let setup =
+        "CREATE STREAM shop (id INT KEY, n INT) WITH (KAFKA_TOPIC='shop', FORMAT='JSON', PARTITIONS=1);
+        CREATE STREAM wages (id INT KEY, n INT) WITH (KAFKA_TOPIC='wages', FORMAT='JSON', PARTITIONS=1);
+        CREATE TABLE totals AS SELECT id, SUM(n) FROM wages GROUP BY id;
+        INSERT INTO shop VALUES (1, 77);";
+    let (status, text) = run("admin", setup).await;
+    assert_eq!(status, 200, "{text}");
+
+    // Handlers check what a body names. The pages of a query that does not run are 503 for every user, and `/` redirects.
+    let mut routes = sql::rest::route_table();
+    routes.retain(|route| !["/", "/_sql/v1/pages/{application}"].contains(&route.path));
+    assert_eq!(fixture.status(server, "", "GET /").await, 401);
+    let open =
+        ["GET /healthcheck", "GET /v1/metadata", "GET /v1/metadata/id", "GET /chc/live", "GET /chc/ready"];
+    let for_all_users = [
+        "GET /info",
+        "POST /ksql",
+        "POST /query",
+        "POST /query-stream",
+        "POST /inserts-stream",
+        "POST /close-query",
+        "GET /ws/query",
+        "GET /status/{*id}",
+        "GET /is_valid_property/{name}",
+        "GET /console/{*path}",
+        "POST /console/check",
+        "POST /console/complete",
+    ];
+    fixture.walk(server, &routes, &open, &for_all_users).await;
+    let select = json!({ "sql": "SELECT * FROM shop;" });
+    for (call, body) in
+        [("POST /query-stream", &select), ("POST /inserts-stream", &json!({ "target": "shop" }))]
+    {
+        assert_eq!(fixture.send(server, "nobody", call, body).await.0, 403, "{call}");
+    }
+    let (_, queries) = run("admin", "SHOW QUERIES;").await;
+    let query =
+        serde_json::from_str::<Value>(&queries).unwrap()[0]["queries"][0]["id"].as_str().unwrap().to_owned();
+    let page = format!("POST /_sql/v1/pages/_confluent-ksql-default_query_{query}");
+    assert_eq!(fixture.status(server, "", &page).await, 401);
+    eventually("the query runs, and refuses its pages", async || {
+        fixture.status(server, "reader", &page).await == 403
+    })
+    .await;
+
+    for (statement, missing) in [
+        ("SELECT * FROM wages;", "Read on the topic `wages`"),
+        ("SELECT * FROM totals WHERE id = 1;", "Read on the topic `TOTALS`"),
+        (
+            "SELECT * FROM shop JOIN wages WITHIN 1 HOUR ON shop.id = wages.id EMIT CHANGES;",
+            "Read on the topic `wages`",
+        ),
+        ("SELECT * FROM (SELECT * FROM wages) w EMIT CHANGES;", "Read on the topic `wages`"),
+        ("PRINT wages;", "Read on the topic `wages`"),
+        ("DESCRIBE wages;", "Describe on the topic `wages`"),
+        ("EXPLAIN SELECT * FROM wages EMIT CHANGES;", "Describe on the topic `wages`"),
+        ("INSERT INTO shop VALUES (1, 1);", "Write on the topic `shop`"),
+        ("INSERT INTO wages SELECT * FROM shop;", "Write on the topic `wages`"),
+        ("CREATE STREAM own_copy AS SELECT * FROM wages;", "Read on the topic `wages`"),
+        (
+            "CREATE STREAM own_copy WITH (KAFKA_TOPIC='wages') AS SELECT * FROM shop;",
+            "Write on the topic `wages`",
+        ),
+        (
+            "CREATE STREAM alias (n INT) WITH (KAFKA_TOPIC='wages', FORMAT='JSON');",
+            "Read on the topic `wages`",
+        ),
+        (
+            "CREATE STREAM more (n INT) WITH (KAFKA_TOPIC='shop2', FORMAT='JSON', PARTITIONS=1);",
+            "Create on the topic `shop2`",
+        ),
+        ("CREATE STREAM own_first AS SELECT * FROM shop; DROP TABLE totals;", "Write on the topic `TOTALS`"),
+        ("TERMINATE ALL;", "Write on the topic `TOTALS`"),
+        (&format!("PAUSE {query};"), "Write on the topic `TOTALS`"),
+        ("ALTER STREAM shop ADD COLUMN x INT;", "Write on the topic `shop`"),
+        ("CREATE TYPE t AS INT;", "Alter on the cluster"),
+        ("ALTER SYSTEM 'ksql.connect.url'='http://localhost:1';", "Alter on the cluster"),
+        ("DROP CONNECTOR `shop-a`;", "Delete on the group `connect-shop-a`"),
+    ] {
+        let (status, text) = run("reader", statement).await;
+        assert!(status == 403 && text.contains(missing), "{statement} {status} {text}");
+    }
+    for (statement, shown, hidden) in [
+        ("SELECT * FROM shop;", "77", "wages"),
+        ("SHOW STREAMS;", "SHOP", "WAGES"),
+        ("SHOW STREAMS;", "SHOP", "OWN_FIRST"),
+        ("SHOW TOPICS;", "shop", "wages"),
+        ("SHOW CONNECTORS;", "shop-a", "other"),
+        ("CREATE STREAM own_copy AS SELECT * FROM shop;", "SUCCESS", "ERROR"),
+        ("SHOW QUERIES;", "OWN_COPY", "TOTALS"),
+    ] {
+        let (status, text) = run("reader", statement).await;
+        assert!(
+            status == 200 && text.contains(shown) && !text.contains(hidden),
+            "{statement} {status} {text}"
+        );
+    }
+    let words = fixture
+        .send(server, "reader", "POST /console/complete", &json!({ "ksql": "SELECT * FROM " }))
+        .await
+        .1;
+    assert!(words.to_uppercase().contains("SHOP") && !words.to_uppercase().contains("WAGES"), "{words}");
+    server
+}

@@ -1,0 +1,162 @@
+//! Pure: the rights that a statement needs, and those that decide which items of a list a caller sees.
+//!
+//! A stream or table has the rights of its topic, and a connector those of the group `connect-NAME`. What belongs to no topic needs
+//! a right on the cluster.
+use crate::{
+    engine::{Engine, ExternalRequest, Outcome, QueryDescription, Response, Selection, Write},
+    plan::DdlCommand,
+    text::{Description, QuerySelection, Statement},
+};
+use web::{
+    Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read},
+    Right,
+};
+
+/// Returns what a statement needs before its outcome takes effect.
+pub(super) fn of_outcome(engine: &Engine, statement: &Statement, outcome: &Outcome) -> Vec<Right> {
+    match outcome {
+        Outcome::Response(Response::SourceDescription(described)) => {
+            vec![Describe.on_topic(&described.source.topic)]
+        }
+        Outcome::Response(Response::QueryDescription(query)) => of_description(engine, query),
+        Outcome::Response(_) | Outcome::SessionChanged => Vec::new(),
+        Outcome::Insert(record) => vec![Operation::Write.on_topic(&record.topic)],
+        Outcome::InsertAll(records) => {
+            let mut topics: Vec<_> = records.iter().map(|record| &record.topic).collect();
+            topics.dedup();
+            topics.into_iter().map(|topic| Operation::Write.on_topic(topic)).collect()
+        }
+        Outcome::Write(write) => of_command(engine, statement, write),
+        Outcome::External(request) => of_external(request),
+    }
+}
+
+pub(super) fn of_selection(selection: &Selection) -> Vec<Right> {
+    selection.plan.physical_plan.topics().into_iter().map(|topic| Read.on_topic(topic)).collect()
+}
+
+/// The stores of a query have rows and columns that never reach its sink, so they need the rights of its sources.
+pub(super) fn of_stores(engine: &Engine, query_id: &str) -> Vec<Right> {
+    match engine.queries().find(|(id, _)| *id == query_id) {
+        Some((_, query)) => {
+            query.plan.physical_plan.topics().into_iter().map(|topic| Read.on_topic(topic)).collect()
+        }
+        None => vec![Alter.on_cluster()],
+    }
+}
+
+/// Returns the right on the topic of a stream or table, if there is one with this name.
+pub(super) fn on_source(engine: &Engine, operation: Operation, name: &str) -> Option<Right> {
+    engine.catalogue().source(name).map(|source| operation.on_topic(&source.topic))
+}
+
+/// Returns for each item of a list what a caller needs to see it.
+pub(super) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> {
+    let topic = |name: &String| vec![Describe.on_topic(name)];
+    match response {
+        Response::Sources(_, sources) => sources.iter().map(|source| topic(&source.topic)).collect(),
+        Response::SourceDescriptions(all) => {
+            all.iter().map(|described| topic(&described.source.topic)).collect()
+        }
+        Response::Topics { topics, .. } => topics.keys().map(topic).collect(),
+        Response::Queries(queries) => queries
+            .iter()
+            .map(|query| query.sink_topic.as_ref().map_or_else(|| vec![Describe.on_cluster()], topic))
+            .collect(),
+        Response::QueryDescriptions(queries) => {
+            queries.iter().map(|query| of_description(engine, query)).collect()
+        }
+        Response::Connectors(all) => {
+            all.iter().map(|connector| vec![on_connector(Describe, &connector.name)]).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Keeps the items of a list for which `stays` returns true. It is asked in the order of [`of_items`].
+pub(super) fn retain_items(response: &mut Response, mut stays: impl FnMut() -> bool) {
+    match response {
+        Response::Sources(_, sources) => sources.retain(|_| stays()),
+        Response::SourceDescriptions(all) => all.retain(|_| stays()),
+        Response::Topics { topics, .. } => topics.retain(|_, _| stays()),
+        Response::Queries(queries) => queries.retain(|_| stays()),
+        Response::QueryDescriptions(queries) => queries.retain(|_| stays()),
+        Response::Connectors(all) => all.retain(|_| stays()),
+        _ => {}
+    }
+}
+
+fn of_description(engine: &Engine, query: &QueryDescription) -> Vec<Right> {
+    let names = query.sources.iter().chain(&query.sink);
+    let rights: Vec<_> = names.filter_map(|name| on_source(engine, Describe, name)).collect();
+    // A command that has failed has no sources.
+    if rights.is_empty() { vec![Describe.on_cluster()] } else { rights }
+}
+
+fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Right> {
+    let Some(plan) = &write.command.plan else {
+        return match statement {
+            Statement::Terminate(queries) | Statement::Pause(queries) | Statement::Resume(queries) => {
+                on_sinks(engine, queries)
+            }
+            _ => vec![Alter.on_cluster()],
+        };
+    };
+    let mut rights = Vec::new();
+    let changed = |name: &str| on_source(engine, Operation::Write, name);
+    match &plan.ddl_command {
+        Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) => {
+            let operation =
+                if matches!(statement, Statement::CreateSource(_)) { Read } else { Operation::Write };
+            rights.push(operation.on_topic(&create.topic_name));
+            rights.extend(changed(&create.source_name));
+        }
+        Some(DdlCommand::DropSource { source_name } | DdlCommand::AlterSource { source_name, .. }) => {
+            rights.extend(changed(source_name));
+        }
+        Some(DdlCommand::RegisterType { .. } | DdlCommand::DropType { .. }) => {
+            rights.push(Alter.on_cluster())
+        }
+        None => {}
+    }
+    if let Some(query) = &plan.query_plan {
+        rights.extend(query.physical_plan.topics().into_iter().map(|topic| Read.on_topic(topic)));
+        rights.extend(changed(&query.sink));
+    }
+    rights.extend(write.creates.iter().map(|topic| Create.on_topic(&topic.name)));
+    rights.extend(write.deletes.iter().map(|topic| Delete.on_topic(topic)));
+    rights
+}
+
+fn on_sinks(engine: &Engine, selection: &QuerySelection) -> Vec<Right> {
+    let is_selected = |id: &str| !matches!(selection, QuerySelection::Id(wanted) if wanted != id);
+    let queries = engine.queries().filter(|(id, _)| is_selected(id));
+    let on_sink = |sink| on_source(engine, Operation::Write, sink).unwrap_or_else(|| Alter.on_cluster());
+    let rights: Vec<_> = queries.map(|(_, query)| on_sink(&query.plan.sink)).collect();
+    if rights.is_empty() { vec![Alter.on_cluster()] } else { rights }
+}
+
+/// Connect checks its rights, too, but it may have no login, or get the server's own credentials.
+fn of_external(request: &ExternalRequest) -> Vec<Right> {
+    match request {
+        ExternalRequest::AssertTopic { topic, .. } => vec![Describe.on_topic(topic)],
+        ExternalRequest::AssertSchema { subject: Some(subject), .. } => {
+            let topic = subject.strip_suffix("-key").or_else(|| subject.strip_suffix("-value"));
+            vec![Describe.on_topic(topic.unwrap_or(subject))]
+        }
+        ExternalRequest::AssertSchema { subject: None, .. } => vec![Describe.on_cluster()],
+        ExternalRequest::Connect(statement) => match &**statement {
+            Statement::List(_) => Vec::new(),
+            Statement::Describe(Description::Connector(name)) => vec![on_connector(DescribeConfigs, name)],
+            Statement::DropConnector { name, .. } => vec![on_connector(Delete, name)],
+            Statement::CreateConnector { name, .. } => {
+                vec![Alter.on_cluster(), on_connector(AlterConfigs, name.trim())]
+            }
+            _ => vec![Alter.on_cluster()],
+        },
+    }
+}
+
+fn on_connector(operation: Operation, name: &str) -> Right {
+    operation.on_group(format!("connect-{name}"))
+}
