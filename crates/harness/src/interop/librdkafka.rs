@@ -4,7 +4,6 @@
 //! test that needs a broker. A test of the source that is in neither is a failure, as is one that skips itself.
 
 use super::{
-    broker::free_ports,
     nodes::{Nodes, Setup},
     process::{self, Outcome},
     provision::KAFKA,
@@ -52,12 +51,15 @@ const ACLS: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("allow.everyone.if.no.acl.found", "true"),
 ];
+/// The one listener for clients keeps its name, and gets SASL.
 const SASL: &[(&str, &str)] = &[
-    ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT"),
+    ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT"),
     ("sasl.enabled.mechanisms", "PLAIN"),
+    ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
     (
-        "listener.name.sasl.plain.sasl.jaas.config",
-        "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"secret\";",
+        "listener.name.plaintext.plain.sasl.jaas.config",
+        "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"secret\" \
+         user_alice=\"secret\";",
     ),
     ("connections.max.reauth.ms", "10000"),
 ];
@@ -107,6 +109,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let setups = [
         (false, "acls", "true"),
         (false, "sasl", "true"),
+        (true, "sasl", "true"),
         (false, "default", "true"),
         (false, "noautocreate", "false"),
         (true, "default", "true"),
@@ -125,21 +128,16 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         }
         // Some tests count on members that join at once to share a generation.
         let settings = [("auto.create.topics.enable", creates), ("group.initial.rebalance.delay.ms", "1000")];
-        let settings = [&settings[..], COORDINATORS].concat();
+        let acls = if ["acls", "sasl"].contains(&scenario) { ACLS } else { &[] };
+        let settings =
+            [&settings[..], COORDINATORS, acls, if scenario == "sasl" { SASL } else { &[] }].concat();
         if several {
             let settings = [&settings[..], REPLICATED].concat();
             let setup = Setup { racks: RACKS, settings: &settings, ..Setup::of(session.kind) };
             let folder = session.folder("several").join(&name);
             let nodes = Nodes::start(session.tools, &folder, setup)?;
             run_units(session, &nodes.bootstrap(), &kafka_home, units)?;
-        } else if scenario == "sasl" {
-            let address = format!("127.0.0.1:{}", free_ports::<1>()?[0]);
-            let listener = format!("SASL://{address}");
-            let settings = [&settings[..], SASL, ACLS, &[("listeners", &listener)]].concat();
-            let _broker = session.broker_of(session.kind, &name, &settings)?;
-            run_units(session, &address, &kafka_home, units)?;
         } else {
-            let settings = [&settings[..], if scenario == "acls" { ACLS } else { &[] }].concat();
             let broker = session.broker_of(session.kind, &name, &settings)?;
             run_units(session, &broker.address, &kafka_home, units)?;
         }

@@ -11,7 +11,7 @@ pub(crate) mod credentials;
 pub(super) mod rollout;
 
 use super::{
-    broker::{self, Broker},
+    broker::{self, Broker, Kind},
     kcat::Kcat,
     process,
     provision::Tools,
@@ -69,7 +69,12 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let is_for_kcat =
         |login: &&Login| !["TOKEN", "OAUTHBEARER"].contains(&login.mechanism) && login.listener != "RENEWED";
     for login in LOGINS.iter().filter(is_for_kcat) {
-        session.check(&format!("kcat: {}", login.name), || secured.kcat(login));
+        let name = format!("kcat: {}", login.name);
+        if session.kind == Kind::Kafka && login.mechanism.starts_with("SCRAM") {
+            session.skip(&name, "Apache Kafka refuses the SCRAM nonce of librdkafka before 2.6.1");
+        } else {
+            session.check(&name, || secured.kcat(login));
+        }
     }
     Ok(())
 }
