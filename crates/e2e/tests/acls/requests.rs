@@ -86,16 +86,16 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             }
         }
         ApiKey::ListOffsets => {
-            send!(visit, ListOffsetsRequest { replica_id: -1 }, topics, |item, topic| in topics => name!(item.name, topic, partitions).timestamp = -1)
+            send!(visit, ListOffsetsRequest { replica_id: -1 }, topics, |item, topic| in topics => name!(item.name, topic, partitions).timestamp = -1);
         }
         ApiKey::OffsetForLeaderEpoch => {
-            send!(visit, OffsetForLeaderEpochRequest {}, topics, |item, topic| in topics => name!(item.topic, topic, partitions))
+            send!(visit, OffsetForLeaderEpochRequest {}, topics, |item, topic| in topics => name!(item.topic, topic, partitions));
         }
         ApiKey::DescribeProducers => {
-            send!(visit, DescribeProducersRequest {}, topics, |item, topic| in topics => name!(item.name, topic, partition_indexes))
+            send!(visit, DescribeProducersRequest {}, topics, |item, topic| in topics => name!(item.name, topic, partition_indexes));
         }
         ApiKey::DeleteRecords => {
-            send!(visit, DeleteRecordsRequest {}, topics, |item, topic| in topics => name!(item.name, topic, partitions))
+            send!(visit, DeleteRecordsRequest {}, topics, |item, topic| in topics => name!(item.name, topic, partitions));
         }
         ApiKey::Metadata => {
             let all = MetadataRequest {
@@ -147,12 +147,12 @@ fn administration(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Op
         ApiKey::CreateTopics => {
             send!(visit, CreateTopicsRequest { validate_only: true }, topics, |item, name| in ["open", "secret", "open-new", "secret-new"] => {
                 (item.name, item.num_partitions, item.replication_factor) = (text(name), 1, 1);
-            })
+            });
         }
         ApiKey::CreatePartitions => {
             send!(visit, CreatePartitionsRequest { validate_only: true, timeout_ms: 30_000 }, topics, |item, topic| in topics => {
                 (item.name, item.count, item.assignments) = (text(topic.name), 2, None);
-            })
+            });
         }
         ApiKey::DeleteTopics if visit.version < 6 => {
             send!(
@@ -168,7 +168,7 @@ fn administration(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Op
             send!(visit, DeleteTopicsRequest { timeout_ms: 30_000 }, topics, |item, topic| in topics => item.topic_id = topic.id);
         }
         ApiKey::DescribeConfigs => {
-            configs!(DescribeConfigsRequest {}, resources.into_iter().chain([(4, "1"), (8, "1")]))
+            configs!(DescribeConfigsRequest {}, resources.into_iter().chain([(4, "1"), (8, "1")]));
         }
         ApiKey::AlterConfigs => configs!(AlterConfigsRequest { validate_only: true }, resources),
         ApiKey::IncrementalAlterConfigs => configs!(
@@ -206,7 +206,7 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                 let keys = texts(&["open:AAAAAAAAAAAAAAAAAAAATQ:0", "secret:AAAAAAAAAAAAAAAAAAAATQ:0"]);
                 match version {
                     4.. => {
-                        send!(visit, FindCoordinatorRequest { key_type: key_type, coordinator_keys: keys })
+                        send!(visit, FindCoordinatorRequest { key_type: key_type, coordinator_keys: keys });
                     }
                     _ => send!(visit, FindCoordinatorRequest { key_type: key_type, key: keys[0].clone() }),
                 }
@@ -224,7 +224,7 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
         ApiKey::Heartbeat => send!(visit, HeartbeatRequest { group_id: group() }),
         ApiKey::LeaveGroup if version < 3 => send!(visit, LeaveGroupRequest { group_id: group() }),
         ApiKey::LeaveGroup => {
-            send!(visit, LeaveGroupRequest { group_id: group(), members: vec![Default::default()] })
+            send!(visit, LeaveGroupRequest { group_id: group(), members: vec![Default::default()] });
         }
         ApiKey::ListGroups => send!(visit, ListGroupsRequest {}),
         ApiKey::DescribeGroups => send!(
@@ -235,7 +235,7 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             }
         ),
         ApiKey::DeleteGroups => {
-            send!(visit, DeleteGroupsRequest { groups_names: texts(&["open-missing", "secret-group"]) })
+            send!(visit, DeleteGroupsRequest { groups_names: texts(&["open-missing", "secret-group"]) });
         }
         ApiKey::ConsumerGroupDescribe => send!(
             visit,
@@ -428,7 +428,7 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
             }
         ),
         ApiKey::CreateAcls => {
-            send!(visit, CreateAclsRequest { creations: vec![acl("DENY * DELETE TOPIC open")] })
+            send!(visit, CreateAclsRequest { creations: vec![acl("DENY * DELETE TOPIC open")] });
         }
         ApiKey::DeleteAcls => send!(visit, DeleteAclsRequest {}, filters, |item, name| in ["none"] => {
             (item.resource_type_filter, item.resource_name_filter, item.operation, item.permission_type) = (2, Some(text(name)), 1, 1);
@@ -438,13 +438,13 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
             send!(visit, AlterClientQuotasRequest { validate_only: true }, entries, |item, kind| in ["user"] => {
                 let part = add(&mut item.entity);
                 (part.entity_type, part.entity_name) = (text(kind), None);
-            })
+            });
         }
         ApiKey::DescribeUserScramCredentials => {
-            send!(visit, DescribeUserScramCredentialsRequest { users: Some(vec![Default::default()]) })
+            send!(visit, DescribeUserScramCredentialsRequest { users: Some(vec![Default::default()]) });
         }
         ApiKey::AlterUserScramCredentials => {
-            send!(visit, AlterUserScramCredentialsRequest { deletions: vec![Default::default()] })
+            send!(visit, AlterUserScramCredentialsRequest { deletions: vec![Default::default()] });
         }
         ApiKey::CreateDelegationToken => {
             // The type of the renewer is refused last.
@@ -481,7 +481,7 @@ fn cluster(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             send!(visit, AlterReplicaLogDirsRequest {}, dirs, |directory, topic| in &topics[1..2] => {
                 let item = add(&mut directory.topics);
                 name!(item.name, topic, partitions);
-            })
+            });
         }
         ApiKey::ElectLeaders => {
             let wanted =
@@ -489,19 +489,19 @@ fn cluster(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             send!(visit, ElectLeadersRequest { topic_partitions: Some(vec![wanted]) });
         }
         ApiKey::AlterPartitionReassignments => {
-            send!(visit, AlterPartitionReassignmentsRequest {}, topics, |item, topic| in &topics[1..2] => name!(item.name, topic, partitions))
+            send!(visit, AlterPartitionReassignmentsRequest {}, topics, |item, topic| in &topics[1..2] => name!(item.name, topic, partitions));
         }
         ApiKey::ListPartitionReassignments => send!(visit, ListPartitionReassignmentsRequest {}),
         ApiKey::DescribeQuorum => {
             send!(visit, DescribeQuorumRequest {}, topics, |item, name| in ["__cluster_metadata"] => {
                 item.topic_name = text(name);
                 add(&mut item.partitions);
-            })
+            });
         }
         ApiKey::UpdateFeatures => send!(visit, UpdateFeaturesRequest {}),
         ApiKey::UnregisterBroker => send!(visit, UnregisterBrokerRequest { broker_id: STRANGE_NODE }),
         ApiKey::UnregisterController => {
-            send!(visit, UnregisterControllerRequest { controller_id: STRANGE_NODE })
+            send!(visit, UnregisterControllerRequest { controller_id: STRANGE_NODE });
         }
         ApiKey::AddRaftVoter => send!(visit, AddRaftVoterRequest { cluster_id: Some(text("other")) }),
         ApiKey::RemoveRaftVoter => send!(visit, RemoveRaftVoterRequest { cluster_id: Some(text("other")) }),
@@ -512,7 +512,7 @@ fn cluster(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
         ApiKey::BrokerHeartbeat => send!(visit, BrokerHeartbeatRequest { broker_id: STRANGE_NODE }),
         ApiKey::AllocateProducerIds => send!(visit, AllocateProducerIdsRequest { broker_id: STRANGE_NODE }),
         ApiKey::ControllerRegistration => {
-            send!(visit, ControllerRegistrationRequest { controller_id: STRANGE_NODE })
+            send!(visit, ControllerRegistrationRequest { controller_id: STRANGE_NODE });
         }
         ApiKey::AssignReplicasToDirs => send!(visit, AssignReplicasToDirsRequest { broker_id: STRANGE_NODE }),
         _ => return None,

@@ -52,7 +52,7 @@ fn check(session: &mut Session<'_>, is_long: bool) -> Result<()> {
     } else {
         let skipped: Vec<String> = tests.extract_if(.., |test| has(test, &NEED_EMULATOR)).collect();
         skipped.iter().for_each(|test| {
-            session.skip(test, "no emulator of Firestore; name its jar in FIRESTORE_EMULATOR_JAR")
+            session.skip(test, "no emulator of Firestore; name its jar in FIRESTORE_EMULATOR_JAR");
         });
         session.count_ignored(&skipped, skipped.iter().map(String::as_str));
     }

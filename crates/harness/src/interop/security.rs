@@ -89,7 +89,7 @@ pub(super) fn run_others(session: &mut Session<'_>) -> Result<()> {
     // Go does not look for a host name in the CN.
     match clients.join("login") {
         go if go.exists() => {
-            secured.check(session, "franz-go", process::command(go), |login| login.listener != "OLD")
+            secured.check(session, "franz-go", process::command(go), |login| login.listener != "OLD");
         }
         _ => session.skip("franz-go", "there is no `go`, and no micromamba to install it"),
     }

@@ -148,7 +148,7 @@ impl Fixture {
             let found = [self.status(server, "", &call).await, self.status(server, "nobody", &call).await];
             match route.need {
                 Need::Nothing => {
-                    assert!(open.contains(&name.as_str()) && !found.contains(&401), "{name}: {found:?}")
+                    assert!(open.contains(&name.as_str()) && !found.contains(&401), "{name}: {found:?}");
                 }
                 _ if for_all_users.contains(&name.as_str()) => {
                     assert!(found[0] == 401 && ![401, 403, 503].contains(&found[1]), "{name}: {found:?}");

@@ -139,7 +139,7 @@ impl Runner {
         now_ms: i64,
     ) -> Result<Vec<OutputRecord>, Error> {
         let (mut outputs, mut results) = (VecDeque::new(), Vec::new());
-        self.offer(at, record, now_ms, &mut outputs)?;
+        self.offer(at, &record, now_ms, &mut outputs)?;
         self.settle(outputs, now_ms, &mut results)?;
         self.since_commit = self.since_commit.wrapping_add(1);
         let is_full = self.since_commit.is_multiple_of(MEASURE_AFTER)
@@ -170,7 +170,7 @@ impl Runner {
     fn offer(
         &mut self,
         at: &TopicPartition,
-        record: InputRecord,
+        record: &InputRecord,
         now_ms: i64,
         outputs: &mut VecDeque<OutputRecord>,
     ) -> Result<(), Error> {
@@ -216,7 +216,12 @@ impl Runner {
                 Partitioning::To(partition) => usize::try_from(partition).unwrap_or(0) % count,
             };
             let at = TopicPartition::new(topic, i32::try_from(partition).unwrap_or(0));
-            self.offer(&at, InputRecord { offset: 0, timestamp, key, value, headers }, now_ms, &mut outputs)?;
+            self.offer(
+                &at,
+                &InputRecord { offset: 0, timestamp, key, value, headers },
+                now_ms,
+                &mut outputs,
+            )?;
         }
         Ok(())
     }

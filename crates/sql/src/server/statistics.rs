@@ -39,7 +39,7 @@ impl Server {
                 match timeout(OFFSETS_TIMEOUT, Box::pin(self.offsets_of(&query.id))).await {
                     Ok(Ok(offsets)) => description.offsets.extend(offsets),
                     Ok(Err(error)) => {
-                        tracing::warn!("the offsets of query {} are not known: {error}", query.id)
+                        tracing::warn!("the offsets of query {} are not known: {error}", query.id);
                     }
                     Err(_) => tracing::warn!("the offsets of query {} have not come in time", query.id),
                 }

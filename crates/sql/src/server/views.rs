@@ -92,7 +92,7 @@ impl Views {
             let _ = view.requests.send(request);
             // Without a response, the view has ended meanwhile.
             if let Ok(snapshot) = response.await {
-                return Ok(ViewRead::new(snapshot?, keys.spans(&|key| view.keys.key_bytes(key)), source));
+                return Ok(ViewRead::new(snapshot?, &keys.spans(&|key| view.keys.key_bytes(key)), source));
             }
             if self.views().get(&(source.name.clone(), purpose)).is_none_or(|it| !Arc::ptr_eq(it, &view)) {
                 return Err(format!("The table {} was dropped or changed.", source.name));
@@ -193,12 +193,12 @@ pub(super) struct ViewRead {
 }
 
 impl ViewRead {
-    fn new(view: Snapshot, spans: Vec<KeySpan>, source: &Source) -> Self {
+    fn new(view: Snapshot, spans: &[KeySpan], source: &Source) -> Self {
         let range = |span: &KeySpan| match span.only_key() {
             Some(key) if source.window.is_none() => (layout::row_key(key, &[]), None),
             _ => (layout::row_key(&span.from, &[]), Some(layout::after(span.to.as_deref()))),
         };
-        let is_short = matches!(&spans[..], [span] if span.only_key().is_some() && source.window.is_none());
+        let is_short = matches!(spans, [span] if span.only_key().is_some() && source.window.is_none());
         let frozen = (!is_short).then(|| view.state.backend().snapshot());
         Self { view, frozen, ranges: spans.iter().map(range).collect() }
     }

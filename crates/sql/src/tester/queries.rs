@@ -45,7 +45,7 @@ impl Bench {
             Action::Resume(id) => {
                 if let Some(index) = self.position(&id) {
                     let backlog = self.queries[index].backlog.take();
-                    return self.catch_up(index, backlog.unwrap_or_default());
+                    return self.catch_up(index, &backlog.unwrap_or_default());
                 }
             }
         }
@@ -92,10 +92,10 @@ impl Bench {
         let sink = self.catalogue().source(&plan.sink);
         let sink = sink.ok_or_else(|| Error::new("the query has no sink"))?.topic.clone();
         self.queries.insert(index, Query { plan, sink, internal_topics, driver, state, backlog: None });
-        self.catch_up(index, unread)
+        self.catch_up(index, &unread)
     }
 
-    fn catch_up(&mut self, index: usize, records: Vec<(String, InputRecord)>) -> Result<()> {
+    fn catch_up(&mut self, index: usize, records: &[(String, InputRecord)]) -> Result<()> {
         records.iter().try_for_each(|(topic, record)| self.offer(index, topic, record, 0))
     }
 

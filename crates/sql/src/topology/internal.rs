@@ -279,7 +279,7 @@ mod tests {
 
     /// Writes a row of a string and a sum of INTEGER, expects how its bytes begin, and reads it back.
     #[track_caller]
-    fn check(format: Format, row: [Value; 2], start: &[u8]) {
+    fn check(format: Format, row: &[Value; 2], start: &[u8]) {
         let field = |name: &str, kind| Field { name: name.to_owned(), kind };
         let fields = [field("A", SqlType::String), field("B", SqlType::Bigint)];
         let sum = StoredColumn {
@@ -291,20 +291,20 @@ mod tests {
         let codec = InternalCodec::new((&FormatInfo::plain(format), &[]), &fields, columns, topic);
         let bytes = codec.serialize("", &row.clone().into()).unwrap();
         assert!(bytes.starts_with(start), "{bytes:?}");
-        assert_eq!(*codec.deserialize("", &bytes).unwrap(), row);
+        assert_eq!(*codec.deserialize("", &bytes).unwrap(), *row);
     }
 
     #[test]
     fn rows_have_ksqldbs_format_unless_it_loses_a_value() {
         let (small, large) = (Value::Int64(7), Value::Int64(1 << 40));
-        check(Format::Json, ["a".into(), small.clone()], br#"{"A":"a","B":7}"#);
-        check(Format::Delimited, ["a".into(), small.clone()], b"a,7");
-        check(Format::ProtobufNosr, ["a".into(), small.clone()], b"\x0a\x01a\x10\x07");
-        check(Format::Json, ["a".into(), large], EXACT_PREFIX);
-        check(Format::ProtobufNosr, [Value::Null, small.clone()], EXACT_PREFIX);
-        check(Format::Kafka, ["a".into(), small.clone()], EXACT_PREFIX);
+        check(Format::Json, &["a".into(), small.clone()], br#"{"A":"a","B":7}"#);
+        check(Format::Delimited, &["a".into(), small.clone()], b"a,7");
+        check(Format::ProtobufNosr, &["a".into(), small.clone()], b"\x0a\x01a\x10\x07");
+        check(Format::Json, &["a".into(), large], EXACT_PREFIX);
+        check(Format::ProtobufNosr, &[Value::Null, small.clone()], EXACT_PREFIX);
+        check(Format::Kafka, &["a".into(), small.clone()], EXACT_PREFIX);
         for text in ["", "{\"MAINSTEM\""] {
-            check(Format::Delimited, [text.into(), small.clone()], b"");
+            check(Format::Delimited, &[text.into(), small.clone()], b"");
         }
     }
 }

@@ -58,7 +58,7 @@ impl Aggregates {
         for argument in &call.arguments {
             argument.walk(&mut |part| match part {
                 Expression::Call(inner) if is_aggregate(part, functions) => {
-                    nested = nested.or(Some(&inner.name))
+                    nested = nested.or(Some(&inner.name));
                 }
                 _ => {}
             });

@@ -213,7 +213,8 @@ impl Follower {
             Input::Replay(replay) => {
                 let mut outcome = Ok(());
                 let mut take = |record| {
-                    outcome = std::mem::replace(&mut outcome, Ok(())).and_then(|()| rows.apply(table, record))
+                    outcome =
+                        std::mem::replace(&mut outcome, Ok(())).and_then(|()| rows.apply(table, &record));
                 };
                 replay.catch_up(&mut take).await?;
                 return outcome.and_then(|()| rows.save());
@@ -245,7 +246,7 @@ impl Follower {
                 continue;
             };
             for record in batch.into_records() {
-                rows.apply(table, received(record?))?;
+                rows.apply(table, &received(record?))?;
             }
             tokio::task::yield_now().await;
         }
@@ -290,13 +291,13 @@ impl Rows {
         Ok(Self { view, checkpoint, reader, wait, changes: BTreeMap::new(), changed_bytes: 0, budget })
     }
 
-    fn apply(&mut self, table: &Table, received: TopicRecord) -> Result<(), Stop> {
+    fn apply(&mut self, table: &Table, received: &TopicRecord) -> Result<(), Stop> {
         match self.reader.change(&received.record) {
-            Ok(Some(change)) => self.change(&change, &received)?,
+            Ok(Some(change)) => self.change(&change, received)?,
             Ok(None) => {}
             Err(error) => match self.wait.failure() {
                 Some(failure) => return Err(Stop::Failed(failure)),
-                None => report(table, &received, error),
+                None => report(table, received, error),
             },
         }
         let partition = usize::try_from(received.partition).unwrap_or(usize::MAX);

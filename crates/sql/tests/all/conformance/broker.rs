@@ -137,7 +137,7 @@ fn wait(mut check: impl FnMut() -> Result<(), String>) -> Result<(), String> {
     loop {
         match check() {
             Err(_) if began.elapsed() < TIMEOUT => {
-                thread::sleep(Duration::from_millis(10) + began.elapsed() / 10)
+                thread::sleep(Duration::from_millis(10) + began.elapsed() / 10);
             }
             result => return result,
         }

@@ -86,7 +86,7 @@ pub(super) fn exploded(
             let mut inner = None;
             if matches!(part, Expression::Case { operand: None, .. }) || is_table(part) {
                 part.children(&mut |child| {
-                    child.walk(&mut |it| inner = inner.or(Some(it).filter(|it| is_table(it))))
+                    child.walk(&mut |it| inner = inner.or(Some(it).filter(|it| is_table(it))));
                 });
             }
             problem = problem.take().or(match (part, inner) {
