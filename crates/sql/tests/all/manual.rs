@@ -25,10 +25,21 @@ fn the_list_of_functions_is_fresh() {
     assert!(committed == page, "docs/sql/functions.md is stale: run this test with MAINSTEM_WRITE_DOCS=1");
 }
 
+const PAGES: [&str; 8] = [
+    "README.md",
+    "statements.md",
+    "queries.md",
+    "types.md",
+    "formats.md",
+    "joins.md",
+    "windows.md",
+    "settings.md",
+];
+
 /// Each page's SQL blocks run in order on a new server. A block with `--@test` is a test script.
 #[tokio::test]
 async fn the_examples_run() {
-    for name in ["README.md", "reference.md", "settings.md"] {
+    for name in PAGES {
         let page =
             fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/sql").join(name))
                 .unwrap();
