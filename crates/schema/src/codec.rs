@@ -70,6 +70,7 @@ pub struct Codec {
     is_key: bool,
     options: Options,
     mapping: Mapping,
+    unwraps_primitives: bool,
     parsed: Mutex<HashMap<CacheKey, Arc<ParsedSchema>>>,
     /// The latest ones are at the end.
     writers: Mutex<Vec<Arc<Writer>>>,
@@ -122,6 +123,7 @@ impl Codec {
             is_key,
             options,
             mapping,
+            unwraps_primitives: false,
             parsed: Mutex::default(),
             writers: Mutex::default(),
         }
@@ -131,6 +133,14 @@ impl Codec {
     #[must_use]
     pub fn with_mapping(self, mapping: Mapping) -> Self {
         Self { mapping, parsed: Mutex::default(), writers: Mutex::default(), ..self }
+    }
+
+    /// Treats the wrapper types in a Protobuf schema, such as `google.protobuf.StringValue`, as their values.
+    ///
+    /// Unlike [`Nulls::Wrapper`], this does not put wrappers into the schemas that the codec generates.
+    #[must_use]
+    pub fn with_unwrapped_primitives(self, unwraps_primitives: bool) -> Self {
+        Self { unwraps_primitives, parsed: Mutex::default(), writers: Mutex::default(), ..self }
     }
 
     /// Reads a key or a value.
@@ -228,8 +238,8 @@ impl Codec {
                     (None, []) => MessageSelector::At(&[0]),
                     (_, path) => MessageSelector::At(path),
                 };
-                Protobuf::parse(&definition.text, used, message, self.options.nulls)
-                    .map(ParsedSchema::Protobuf)
+                let nulls = if self.unwraps_primitives { Nulls::Wrapper } else { self.options.nulls };
+                Protobuf::parse(&definition.text, used, message, nulls).map(ParsedSchema::Protobuf)
             }
         }
     }

@@ -7,7 +7,7 @@ mod registered;
 
 pub(crate) use examples::parse_exactly;
 pub use registered::Topic;
-pub(crate) use registered::{format_of, options};
+pub(crate) use registered::{format_of, schema_codec};
 pub use sql_plan::json;
 
 use crate::{
@@ -94,7 +94,7 @@ impl Codec {
         match (&self.registered, self.format) {
             (Some(_), Format::JsonSr) => {
                 let text = std::str::from_utf8(registered::without_id(bytes)?);
-                return self.read_json(&Json::parse(text.map_err(|_| "this is not UTF-8")?)?);
+                return self.read_json(&first_json(text.map_err(|_| "this is not UTF-8")?)?);
             }
             (Some(registered), _) => return registered.read(bytes, &self.columns, self.bare),
             (None, _) => {}
@@ -103,8 +103,10 @@ impl Codec {
             Format::Kafka => {
                 self.columns.first().map(|column| Ok(vec![from_kafka(bytes, &column.kind)?])).transpose()
             }
-            Format::Delimited => delimited::read(text()?, &self.columns, self.delimiter).map(Some),
-            Format::Json => self.read_json(&Json::parse(text()?)?),
+            Format::Delimited => {
+                delimited::read(&String::from_utf8_lossy(bytes), &self.columns, self.delimiter).map(Some)
+            }
+            Format::Json => self.read_json(&first_json(text()?)?),
             _ => Ok(Some(Vec::new())),
         }
     }
@@ -155,6 +157,20 @@ impl Codec {
             _ => Ok(None),
         }
     }
+}
+
+/// Reads JSON as Jackson does: without a byte order mark, and up to the end of the first object, array or string.
+fn first_json(text: &str) -> Result<Json<'_>, RowError> {
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    if text.trim_start().starts_with(['{', '[', '"']) { Json::parse_start(text) } else { Json::parse(text) }
+}
+
+/// The milliseconds of a day as a TIME.
+fn time_of_day(milliseconds: i32) -> Result<Value, RowError> {
+    if (0..86_400_000).contains(&milliseconds) {
+        return Ok(Value::Time(milliseconds));
+    }
+    Err("Time values must use number of milliseconds greater than 0 and less than 86400000.".into())
 }
 
 /// Fields by name; if there is none, by name in any case.
@@ -215,7 +231,7 @@ pub(crate) fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowErr
         },
         SqlType::Time => match json {
             Json::String(text) if text.contains(':') => Value::Time(parse_time(text)?),
-            _ => Value::Time(small()?),
+            _ => time_of_day(small()?)?,
         },
         SqlType::Timestamp => match json {
             Json::String(text) if text.contains('-') && text.len() > 4 => {

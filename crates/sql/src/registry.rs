@@ -4,15 +4,11 @@
 //! statement does declare are registered by [`register`], as ksqlDB does it, before the first record comes.
 use crate::{
     catalogue::{Feature, Format, FormatInfo, Formats, Schema, SourceProperties},
-    format::{Codec, Topic, format_of, options},
+    format::{Codec, Topic, format_of, schema_codec},
     plan::{DdlCommand, Plan, Settings},
-    text::{
-        Column, ColumnRole, CreateSource, Error, Field, Location, ParsedStatement, SourceKind, SqlType,
-        Statement,
-    },
+    text::{Column, ColumnRole, Error, Field, Location, ParsedStatement, SourceKind, SqlType, Statement},
 };
 use schema::{
-    Codec as SchemaCodec,
     data::{Kind, Logical, Schema as DataSchema},
     registry::Registry,
 };
@@ -52,7 +48,7 @@ pub fn with_columns(
             let topic = Topic { registry: Some(registry), name: topic, is_key };
             let bare = is_key && info.format.wraps_and_unwraps()
                 || !is_key && properties.value_feature == Some(Feature::UnwrapSingles);
-            let found = columns(topic, &info, id, bare, create)?;
+            let found = columns(topic, &info, id, bare, create.kind)?;
             let at = if is_key { 0 } else { create.columns.len() };
             create.columns.splice(at..at, found);
         }
@@ -65,15 +61,14 @@ fn columns(
     info: &FormatInfo,
     id: Option<i32>,
     bare: bool,
-    create: &CreateSource,
+    kind: SourceKind,
 ) -> Result<Vec<Column>> {
     let Topic { registry: Some(registry), name, is_key } = topic else { return Ok(Vec::new()) };
     let Some(language) = format_of(info.format) else { return Ok(Vec::new()) };
     let part = if is_key { "key" } else { "value" };
     let missing = |reason: &schema::Error| {
-        let which = id.map_or_else(String::new, |id| format!(" with the id {id}"));
         Error::new(format!(
-            "Schema for message {part}s on topic '{name}'{which} does not exist in the Schema Registry."
+            "Schema for message {part}s on topic '{name}' does not exist in the Schema Registry."
         ))
         .hint(Some(reason.to_string()))
     };
@@ -84,13 +79,21 @@ fn columns(
     let id_found = match found {
         Ok(id) => id,
         // The planner says what a table needs.
-        Err(schema::Error::NotFound(_)) if create.kind == SourceKind::Table && !is_key => {
+        Err(schema::Error::NotFound(_)) if kind == SourceKind::Table && !is_key => {
             return Ok(Vec::new());
         }
         Err(error @ schema::Error::NotFound(_)) => return Err(missing(&error)),
         Err(error) => return Err(error.into()),
     };
-    let codec = SchemaCodec::new(Arc::clone(registry), language, is_key, options(info));
+    if let Some(found) = registry.schema(id_found).ok().filter(|found| found.format != language) {
+        let (part, property) = if is_key { ("Key", "KEY") } else { ("Value", "VALUE") };
+        return Err(Error::new(format!(
+            "{part} schema is not in the expected format. You may want to set {property}_FORMAT to '{}'.\ntopic: \
+             {name}\nexpected format: {}\nactual format from Schema Registry: {}",
+            found.format, language, found.format,
+        )));
+    }
+    let codec = schema_codec(info, language, registry, is_key);
     let schema = codec.schema(id_found).map_err(|error| match error {
         schema::Error::NotFound(_) => missing(&error),
         schema::Error::Unreachable { .. } | schema::Error::Refused { .. } => error.into(),
@@ -98,7 +101,7 @@ fn columns(
             Error::new(format!("The schema for message {part}s on topic '{name}' cannot be used: {other}"))
         }
     })?;
-    let role = match (is_key, create.kind) {
+    let role = match (is_key, kind) {
         (false, _) => ColumnRole::Value,
         (true, SourceKind::Stream) => ColumnRole::Key,
         (true, SourceKind::Table) => ColumnRole::PrimaryKey,
@@ -123,7 +126,55 @@ fn columns(
     let found = fields
         .iter()
         .filter_map(|field| Some(column(cased(&field.name, upper), sql_type(&field.schema, upper)?)));
-    Ok(found.collect())
+    let found: Vec<Column> = found.collect();
+    if found.is_empty() {
+        return Err(Error::new(format!(
+            "Schema for message {part}s on topic '{name}' cannot be used: Schema does not include any columns with types \
+             that ksqlDB supports."
+        )));
+    }
+    Ok(found)
+}
+
+/// Checks that the columns of a query are the first ones of the schemas that it names by their ids.
+pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<()> {
+    let (Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)), Some(_)) =
+        (&plan.ddl_command, &plan.query_plan)
+    else {
+        return Ok(());
+    };
+    let Formats { key_format, value_format, key_features, value_features } = &create.formats;
+    for (part, info, features, own) in [
+        ("key", key_format, key_features, create.schema.key().collect::<Vec<_>>()),
+        ("value", value_format, value_features, create.schema.value().collect()),
+    ] {
+        let Some(id) = info.properties.get("schemaId").and_then(|id| id.parse().ok()) else { continue };
+        if !info.format.infers_schema() {
+            let (part, format) = (part.to_uppercase(), info.format);
+            return Err(Error::new(format!(
+                "{part}_FORMAT should support schema inference when {part}_SCHEMA_ID is provided. Current format is \
+                 {format}."
+            )));
+        }
+        let topic = Topic { registry: Some(registry), name: &create.topic_name, is_key: part == "key" };
+        let bare = features.contains(&Feature::UnwrapSingles);
+        let registered = columns(topic, info, Some(id), bare, SourceKind::Stream)?;
+        let differs = |(index, column): &(usize, &Column)| {
+            registered.get(*index).is_none_or(|it| it.kind != column.kind || !bare && it.name != column.name)
+        };
+        let changed: Vec<Column> =
+            own.into_iter().enumerate().filter(differs).map(|(_, it)| it.clone()).collect();
+        if !changed.is_empty() {
+            let registered =
+                registered.into_iter().map(|it| Column { role: ColumnRole::Value, ..it }).collect();
+            return Err(Error::new(format!(
+                "The following {part} columns are changed, missing or reordered: [{}]. Schema from schema registry is [{}]",
+                Schema(changed),
+                Schema(registered)
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn cased(name: &str, upper: bool) -> String {
@@ -147,15 +198,15 @@ fn sql_type(schema: &DataSchema, upper: bool) -> Option<SqlType> {
         (_, Kind::String) => SqlType::String,
         (_, Kind::Bytes) => SqlType::Bytes,
         (_, Kind::Array(items)) => SqlType::array(sql_type(items, upper)?),
-        (_, Kind::Map(keys, values)) => SqlType::map(sql_type(keys, upper)?, sql_type(values, upper)?),
+        (_, Kind::Map(keys, values)) => {
+            let is_scalar = !matches!(keys.kind(), Kind::Array(_) | Kind::Map(..) | Kind::Struct(_));
+            SqlType::map(is_scalar.then_some(SqlType::String)?, sql_type(values, upper)?)
+        }
         (_, Kind::Struct(fields)) => {
             let field = |field: &schema::data::Field| {
                 Some(Field { name: cased(&field.name, upper), kind: sql_type(&field.schema, upper)? })
             };
             let fields: Vec<Field> = fields.iter().filter_map(field).collect();
-            if fields.is_empty() {
-                return None;
-            }
             SqlType::Struct(fields.into())
         }
     })

@@ -134,12 +134,12 @@ impl Bench {
         }
     }
 
-    /// Parses one statement of a text, with the variables that are defined by now. Positions count from the text's start.
-    fn parse(&self, statement: &str, text: &str) -> Result<Vec<ParsedStatement>> {
+    /// Returns one statement of a text with the variables that are defined by now, at its line and column.
+    fn substituted(&self, statement: &str, text: &str) -> Result<String> {
         let before = &text[..statement.as_ptr().addr() - text.as_ptr().addr()];
         let column = before.chars().rev().take_while(|character| *character != '\n').count();
         let margin = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
-        text::parse_script(&self.engine.substitute(&(margin + statement), &self.session)?)
+        self.engine.substitute(&(margin + statement), &self.session)
     }
 
     fn insert(&mut self, Insertion { topic, timestamp, key, value }: Insertion) -> Result<()> {

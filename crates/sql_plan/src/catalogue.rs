@@ -97,6 +97,12 @@ impl Catalogue {
                 "Did you mean {upper}? Hint: try removing double quotes from the source name."
             ));
         }
+        if let Some(known) = self.sources.keys().find(|known| known.to_uppercase() == name && *known != name)
+        {
+            return Some(format!(
+                "Did you mean \"{known}\"? Hint: wrap the source name in double quotes to make it case-sensitive."
+            ));
+        }
         let near = nearest(name, self.sources.keys().map(String::as_str))?;
         Some(format!("Did you mean {near}?"))
     }

@@ -39,11 +39,22 @@ pub(super) fn resolver<'a>(
     used: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> ChainFileResolver {
     let owned = |(name, text): (&str, &str)| (name.to_owned(), text.to_owned());
+    let complete = |(name, text): (&str, &str)| (name.to_owned(), with_meta_import(text));
     let mut resolver = ChainFileResolver::new();
-    resolver.add(Texts(used.into_iter().chain([(MAIN, text)]).map(owned).collect()));
+    resolver.add(Texts(used.into_iter().chain([(MAIN, text)]).map(complete).collect()));
     resolver.add(Texts(KNOWN.into_iter().map(owned).collect()));
     resolver.add(GoogleFileResolver::new());
     resolver
+}
+
+/// Confluent's serializers register files that use its options without importing them.
+fn with_meta_import(text: &str) -> String {
+    let uses_options = text.contains("(confluent.") || text.contains("(.confluent.");
+    if uses_options && !text.contains("confluent/meta.proto") {
+        format!("{text}\nimport \"confluent/meta.proto\";")
+    } else {
+        text.to_owned()
+    }
 }
 
 struct Texts(HashMap<String, String>);

@@ -253,10 +253,14 @@ fn tag() -> String {
     format!("{NAMESPACE}.Tag")
 }
 
-/// Key and value, if the field is a map whose keys Protobuf does not allow. See [`from_connect`](super::from_connect).
+/// Key and value, if a repeated field is a map: as Confluent's converter writes maps, or as
+/// [`from_connect`](super::from_connect) writes those whose keys Protobuf does not allow.
 fn entry(type_: &Type, field: &FieldDescriptor) -> Option<(Type, Type)> {
     let Type::Message(message) = type_ else { return None };
-    let is_map = parameter(field, "connect.type").as_deref() == Some("map");
+    let is_entry = field.kind().as_message().is_some_and(|entry| {
+        entry.name().ends_with("Entry") && entry.fields().map(|it| it.name().to_owned()).eq(["key", "value"])
+    });
+    let is_map = is_entry || parameter(field, "connect.type").as_deref() == Some("map");
     let inner = |field: &Field| match &field.shape {
         Shape::Plain(type_) | Shape::Present(type_) => Some(type_.clone()),
         _ => None,

@@ -106,6 +106,9 @@ fn constant(
     }
     let program = compile(expression, &Scope::new(&[], functions))?;
     let value = program.run(&[], scratch).map_err(|error| Error::new(error.to_string()))?;
+    if let Some(entry) = scratch.log.pop() {
+        return Err(Error::new(entry.message));
+    }
     let Some(kind) = &program.kind else { return Ok(Value::Null) };
     fitted(value.clone(), kind, wanted).ok().flatten().ok_or_else(|| {
         let shown = printed(&value, kind).unwrap_or_else(|_| "...".to_owned());

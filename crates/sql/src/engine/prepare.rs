@@ -6,7 +6,7 @@ use super::{
 use crate::{
     functions::Functions,
     plan::{DdlCommand, Plan, Planner, Settings, upgraded},
-    registry::with_columns,
+    registry::{check_schema_ids, with_columns},
     text::{Error, ParsedStatement, QuerySelection, Statement, quoted},
 };
 use config::policy::Notice;
@@ -181,8 +181,9 @@ impl Engine {
         {
             return Err(StatementError::TooManyQueries(limit));
         }
-        if self.registry.is_none() {
-            check_formats(&plan)?;
+        match &self.registry {
+            Some(registry) => check_schema_ids(&plan, registry)?,
+            None => check_formats(&plan)?,
         }
         if plan.query_plan.as_ref().is_some_and(|query| query.query_id == "CLUSTER") {
             // TERMINATE CLUSTER; would end all queries.
@@ -195,7 +196,20 @@ impl Engine {
                 if source.is_some_and(|source| source.read_only) {
                     return Err(StatementError::ReadOnlySource(name.clone()));
                 }
-                source.map(|source| source.topic.clone())
+                let topic = source.map(|source| source.topic.clone());
+                let sharing = self
+                    .catalogue
+                    .sources()
+                    .filter(|it| it.name != *name && Some(&it.topic) == topic.as_ref());
+                let others: Vec<&str> = sharing.map(|source| source.name.as_str()).collect();
+                if let Some(topic) = topic.as_ref().filter(|_| !others.is_empty()) {
+                    let others = others.join(", ");
+                    let message = format!(
+                        "Refusing to delete topic. Found other data sources ({others}) using topic {topic}"
+                    );
+                    return Err(Error::new(message).into());
+                }
+                topic
             }
             _ => None,
         };

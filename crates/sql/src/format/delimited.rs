@@ -1,5 +1,5 @@
 //! Values between delimiters, quoted where they have to be.
-use super::exact;
+use super::{exact, time_of_day};
 use crate::{
     eval::{RowError, printed},
     text::{Field, SqlType},
@@ -48,7 +48,7 @@ fn split(text: &str, delimiter: char) -> Result<Vec<(String, bool)>, RowError> {
 }
 
 fn value((text, quoted): &(String, bool), column: &Field) -> Result<Value, RowError> {
-    if text.is_empty() && !quoted {
+    if text.is_empty() && !(*quoted && matches!(column.kind, SqlType::String | SqlType::Bytes)) {
         return Ok(Value::Null);
     }
     let wrong = || RowError::from(format!("{}: '{text}' is no {}", column.name, column.kind));
@@ -64,7 +64,7 @@ fn value((text, quoted): &(String, bool), column: &Field) -> Result<Value, RowEr
         SqlType::String => Value::from(text),
         SqlType::Bytes => STANDARD.decode(text).map_err(|_| wrong())?.into(),
         SqlType::Date => Value::Date(trimmed.parse().map_err(|_| wrong())?),
-        SqlType::Time => Value::Time(trimmed.parse().map_err(|_| wrong())?),
+        SqlType::Time => time_of_day(trimmed.parse().map_err(|_| wrong())?)?,
         SqlType::Timestamp => Value::Timestamp(trimmed.parse().map_err(|_| wrong())?),
         _ => return Err(wrong()),
     })

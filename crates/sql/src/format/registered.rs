@@ -8,7 +8,7 @@ use crate::{
 use bytes::Bytes;
 use schema::{
     Codec, Error, Options, Writing,
-    data::{Data, Schema, Value},
+    data::{Data, Kind, Schema, Value, java_f64},
     json_schema::Decimals,
     protobuf::{self, Nulls, Protobuf, Which},
     registry::{self, Registry},
@@ -37,6 +37,8 @@ pub(super) struct RegistryCodec {
     pub(super) topic: String,
     /// What the columns are for Kafka Connect.
     schema: Arc<Schema>,
+    /// Whether the statement has chosen a registered schema.
+    has_schema_id: bool,
     /// Where the columns are in the records of the schema that came last.
     indexes: Mutex<Option<(Arc<Schema>, Indexes)>>,
 }
@@ -66,7 +68,7 @@ pub(crate) fn format_of(format: Format) -> Option<registry::Format> {
 }
 
 /// What the properties of a format say about schemas.
-pub(crate) fn options(info: &FormatInfo) -> Options {
+fn options(info: &FormatInfo) -> Options {
     let property = |name: &str| info.properties.get(name).map(String::as_str);
     Options {
         writing: property("schemaId").and_then(|id| id.parse().ok()).map_or(Writing::Register, Writing::Id),
@@ -79,6 +81,17 @@ pub(crate) fn options(info: &FormatInfo) -> Options {
         message: property("fullSchemaName").filter(|_| info.format == Format::Protobuf).map(str::to_owned),
         ..Options::default()
     }
+}
+
+/// Returns the codec for the records of a format in a registry.
+pub(crate) fn schema_codec(
+    info: &FormatInfo,
+    format: registry::Format,
+    registry: &Arc<dyn Registry>,
+    is_key: bool,
+) -> Codec {
+    let unwraps = info.properties.get("unwrapPrimitives").is_some_and(|value| value == "true");
+    Codec::new(Arc::clone(registry), format, is_key, options(info)).with_unwrapped_primitives(unwraps)
 }
 
 impl RegistryCodec {
@@ -101,17 +114,32 @@ impl RegistryCodec {
                 return Err(Error::Setting(format!("The format {} needs a schema registry.", info.format)));
             }
             (Some(format), Some(registry)) => {
-                let codec = Codec::new(Arc::clone(registry), format, topic.is_key, options(info));
+                let codec = schema_codec(info, format, registry, topic.is_key);
                 (Records::Registry { codec, registry: Arc::clone(registry), is_key: topic.is_key }, schema()?)
             }
         };
-        Ok(Some(Self { records, topic: topic.name.to_owned(), schema, indexes: Mutex::default() }))
+        let has_schema_id = info.properties.contains_key("schemaId");
+        Ok(Some(Self {
+            records,
+            topic: topic.name.to_owned(),
+            schema,
+            has_schema_id,
+            indexes: Mutex::default(),
+        }))
     }
 
     /// Registers the schema of the columns.
     pub(super) fn register(&self) -> Result<(), Error> {
         match &self.records {
-            Records::Registry { codec, .. } => codec.register(&self.topic, &self.schema).map(drop),
+            Records::Registry { codec, registry, is_key } => {
+                let id = codec.register(&self.topic, &self.schema)?;
+                if self.has_schema_id {
+                    // Readers look for the schema in the topic's subject.
+                    let subject = format!("{}-{}", self.topic, if *is_key { "key" } else { "value" });
+                    registry.register(&subject, &*registry.schema(id)?)?;
+                }
+                Ok(())
+            }
             Records::Columns(_) => Ok(()),
         }
     }
@@ -198,13 +226,21 @@ fn position(schema: &Schema, name: &str) -> Option<usize> {
 fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<Value, RowError> {
     let wrong = || RowError::from(format!("Cannot deserialize type {schema} as type {kind}"));
     Ok(match (kind, value) {
-        (_, Value::Null) => Value::Null,
+        (_, Value::Null) => match schema.default() {
+            Some(default) if !default.is_null() => column(schema, default, kind)?,
+            _ => Value::Null,
+        },
         (SqlType::Boolean, Value::Boolean(_))
         | (SqlType::Bytes, Value::Bytes(_))
         | (SqlType::String, Value::String(_))
         | (SqlType::Date, Value::Date(_))
         | (SqlType::Time, Value::Time(_))
         | (SqlType::Timestamp, Value::Timestamp(_)) => value.clone(),
+        (SqlType::Integer, Value::Date(number) | Value::Time(number)) => Value::Int32(*number),
+        (SqlType::Date, Value::Int32(number)) => Value::Date(*number),
+        (SqlType::Time, Value::Int32(number)) => super::time_of_day(*number)?,
+        (SqlType::Timestamp, Value::Int64(number)) => Value::Timestamp(*number),
+        (SqlType::String, Value::Float64(number)) => java_f64(*number).into(),
         (SqlType::Integer, _) => {
             let number = value.as_i64().and_then(|number| i32::try_from(number).ok());
             Value::Int32(number.ok_or_else(wrong)?)
@@ -222,11 +258,11 @@ fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<Value, RowEr
             number.as_i64().unwrap_or_default().to_string().into()
         }
         (SqlType::Array(item), Value::Array(values)) => {
-            let schema::data::Kind::Array(schema) = schema.kind() else { return Err(wrong()) };
+            let Kind::Array(schema) = schema.kind() else { return Err(wrong()) };
             Value::Array(values.iter().map(|value| column(schema, value, item)).collect::<Result<_, _>>()?)
         }
         (SqlType::Map(key_kind, value_kind), Value::Map(entries)) => {
-            let schema::data::Kind::Map(keys, values) = schema.kind() else { return Err(wrong()) };
+            let Kind::Map(keys, values) = schema.kind() else { return Err(wrong()) };
             let entry = |(key, value): &(Value, Value)| {
                 Ok((column(keys, key, key_kind)?, column(values, value, value_kind)?))
             };
@@ -239,6 +275,20 @@ fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<Value, RowEr
                 None => Ok(Value::Null),
             };
             Value::Struct(columns.iter().map(part).collect::<Result<_, _>>()?)
+        }
+        // A column that is declared with the message of a wrapper type, or of the entries of a map.
+        (SqlType::Struct(columns), _) if matches!(&columns[..], [only] if only.name.eq_ignore_ascii_case("value")) => {
+            Value::Struct([column(schema, value, &columns[0].kind)?].into())
+        }
+        (SqlType::Array(item), Value::Map(entries)) => {
+            let Kind::Map(keys, values) = schema.kind() else { return Err(wrong()) };
+            let entry =
+                Schema::structure().field("key", Schema::clone(keys)).field("value", Schema::clone(values));
+            let entry = entry.build().map_err(|_| wrong())?;
+            let items = entries
+                .iter()
+                .map(|pair| column(&entry, &Value::Struct(<[Value; 2]>::from(pair.clone()).into()), item));
+            Value::Array(items.collect::<Result<_, _>>()?)
         }
         _ => return Err(wrong()),
     })

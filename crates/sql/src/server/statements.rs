@@ -11,7 +11,7 @@ use crate::{
         Engine, ExternalRequest, Insertion, Outcome, Progress, Response, Session, StatementError, Topics,
         Write, row_from_json, with_clause_notices,
     },
-    registry::register,
+    registry::{delete_subjects, register},
     text::{self, Error, ParsedStatement, Statement},
 };
 use config::policy::Notice;
@@ -235,6 +235,15 @@ impl Server {
         };
         if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
             cluster.delete_topic(&topic).await?;
+            if let Some(registry) = self.0.parts.host.registry.clone() {
+                // The statement has succeeded, so a registry that refuses only leaves a line in the log.
+                let deleted = self.with_registry(move || delete_subjects(&topic, &*registry)).await;
+                if let Err(reason) =
+                    deleted.map_err(|it| it.message).and_then(|it| it.map_err(|it| it.message))
+                {
+                    tracing::warn!("{reason}");
+                }
+            }
         }
         Ok(Some(StatementResponse::new(piece, Response::Command { id: write.id, status, offset })))
     }

@@ -3,7 +3,7 @@ use super::{Bench, DEFAULT_TOPIC, Failure, judge_error, statements};
 use crate::{
     engine::TopicInfo,
     format::parse_exactly,
-    text::{Error, Statement},
+    text::{self, Error, Statement},
 };
 use schema::registry::{Definition, Format as Language, Memory, Reference, Registry};
 use serde_json::Value;
@@ -76,40 +76,45 @@ impl Case {
     }
 
     fn play(&self, bench: &mut Bench) -> std::result::Result<(), Failure> {
-        for topic in list(&self.json["topics"]) {
-            let count = |name: &str| topic[name].as_i64().and_then(|count| i32::try_from(count).ok());
-            let partitions = count("partitions").unwrap_or(DEFAULT_TOPIC.partitions);
-            let replicas = count("replicas").unwrap_or(DEFAULT_TOPIC.replicas);
-            let name = topic["name"].as_str().unwrap_or_default().to_owned();
-            bench.topics.insert(name, TopicInfo { partitions, replicas });
-        }
+        // A statement can choose the partitions of a topic for which the case has none.
+        self.add_topics(bench, |topic| topic["partitions"].is_number() || topic["replicas"].is_number());
         register_schemas(&self.json, &bench.registry, true).map_err(Failure::Earlier)?;
         let mut has_query = false;
         let text = self.statements.join("\n");
         let statements = statements(&text);
         for (index, statement) in statements.iter().enumerate() {
             let failed = |error: Error| Failure::new(error.to_string(), index + 1 == statements.len());
-            for parsed in bench.parse(statement, &text).map_err(failed)? {
+            for parsed in
+                bench.substituted(statement, &text).and_then(|it| text::parse(&it)).map_err(failed)?
+            {
                 if !has_query && matches!(parsed.statement, Statement::CreateAs(_)) {
                     register_schemas(&self.json, &bench.registry, false).map_err(Failure::Earlier)?;
                     has_query = true;
                 }
-                if let Statement::AssertValues(_) | Statement::AssertTombstone(_) | Statement::AssertSource(_) =
-                    parsed.statement
-                {
-                    return Err(Failure::Earlier(format!("{} belongs into a test in SQL", parsed.text)));
-                }
                 bench.run(&parsed).map_err(failed)?;
             }
         }
+        self.add_topics(bench, |_| true);
         bench.feed(list(&self.json["inputs"])).map_err(Failure::Last)
+    }
+
+    fn add_topics(&self, bench: &mut Bench, is_wanted: fn(&Value) -> bool) {
+        for topic in list(&self.json["topics"]).iter().filter(|topic| is_wanted(topic)) {
+            let count = |name: &str| topic[name].as_i64().and_then(|count| i32::try_from(count).ok());
+            let partitions = count("partitions").unwrap_or(DEFAULT_TOPIC.partitions);
+            let replicas = count("replicas").unwrap_or(DEFAULT_TOPIC.replicas);
+            let name = topic["name"].as_str().unwrap_or_default().to_owned();
+            bench.topics.entry(name).or_insert(TopicInfo { partitions, replicas });
+        }
     }
 }
 
 impl Bench {
     /// Registers all schemas that a case gives for its topics.
     pub fn register_schemas(&self, case: &Value) -> Result<()> {
-        [true, false].into_iter().try_for_each(|with_inputs| register_schemas(case, &self.registry, with_inputs))
+        [true, false]
+            .into_iter()
+            .try_for_each(|with_inputs| register_schemas(case, &self.registry, with_inputs))
     }
 }
 

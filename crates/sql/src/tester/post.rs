@@ -64,10 +64,18 @@ impl Bench {
             if schema.is_null() {
                 continue;
             }
-            let found = self.registry.latest(&format!("{name}-{part}")).map_err(|error| error.to_string())?;
+            // The internal topics of a join share one subject for their keys.
+            let sample = owner.and_then(|query| query.samples.get(name));
+            let bytes =
+                sample.and_then(|it| if part == "key" { it.key.as_deref() } else { it.value.as_deref() });
+            let found = match bytes {
+                Some([0, a, b, c, d, ..]) => self.registry.schema(i32::from_be_bytes([*a, *b, *c, *d])),
+                _ => self.registry.latest(&format!("{name}-{part}")).map(|latest| latest.definition),
+            };
+            let found = found.map_err(|error| error.to_string())?;
             let wanted = definition(schema, &Value::Null).text;
-            if !is_same_schema(&found.definition, &wanted) {
-                return Err(format!("the {part} schema is {}\nand not {wanted}", found.definition.text));
+            if !is_same_schema(&found, &wanted) {
+                return Err(format!("the {part} schema is {}\nand not {wanted}", found.text));
             }
         }
         Ok(())
@@ -108,7 +116,9 @@ fn check_window(window: Option<WindowInfo>, format: &Value) -> Result {
     same("windowType", &kind, &format["windowType"])?;
     same("windowInfo.type", &kind, &format["windowInfo"]["type"])?;
     let sizes = [format["windowSize"].as_f64().map(|ms| ms / 1000.0), format["windowInfo"]["size"].as_f64()];
-    sizes.iter().try_for_each(|wanted| same("the size of windows in seconds", &json!(seconds), &json!(wanted)))
+    sizes
+        .iter()
+        .try_for_each(|wanted| same("the size of windows in seconds", &json!(seconds), &json!(wanted)))
 }
 
 /// What a case leaves out can be anything.

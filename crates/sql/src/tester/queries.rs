@@ -8,6 +8,7 @@ use crate::{
     topology::{Host, Layout, laid_out},
 };
 use std::{
+    collections::BTreeMap,
     sync::{Arc, PoisonError},
     time::Duration,
 };
@@ -25,6 +26,8 @@ pub(super) struct Query {
     sink: String,
     /// Its changelogs and repartition topics.
     pub(super) internal_topics: Vec<Arc<str>>,
+    /// The latest record of each of them.
+    pub(super) samples: BTreeMap<Arc<str>, OutputRecord>,
     driver: TestDriver,
     /// The query of CREATE OR REPLACE goes on with it.
     state: State,
@@ -91,7 +94,10 @@ impl Bench {
         let driver = TestDriver::with_options(&topology, options).map_err(|error| failed(&error))?;
         let sink = self.catalogue().source(&plan.sink);
         let sink = sink.ok_or_else(|| Error::new("the query has no sink"))?.topic.clone();
-        self.queries.insert(index, Query { plan, sink, internal_topics, driver, state, backlog: None });
+        self.queries.insert(
+            index,
+            Query { plan, sink, internal_topics, samples: BTreeMap::new(), driver, state, backlog: None },
+        );
         self.catch_up(index, &unread)
     }
 
@@ -113,7 +119,7 @@ impl Bench {
     }
 
     fn offer(&mut self, index: usize, topic: &str, record: &InputRecord, hops: usize) -> Result<()> {
-        let Query { sink, driver, backlog, .. } = &mut self.queries[index];
+        let Query { sink, driver, backlog, internal_topics, samples, .. } = &mut self.queries[index];
         if let Some(backlog) = backlog {
             backlog.push((topic.to_owned(), record.clone()));
             return Ok(());
@@ -122,6 +128,9 @@ impl Bench {
             Ok(()) => {}
             Err(streams::Error::UnknownTopic(_)) => return Ok(()),
             Err(error) => return Err(failed(&error)),
+        }
+        for name in internal_topics.iter() {
+            samples.extend(driver.take(name).pop().map(|record| (Arc::clone(name), record)));
         }
         let (sink, results) = (sink.clone(), driver.take(sink));
         for OutputRecord { timestamp, key, value, headers, .. } in results {

@@ -49,7 +49,8 @@ impl ScriptTest {
         let statements = statements(&self.statements);
         let mut result = Ok(());
         for (index, statement) in statements.iter().enumerate() {
-            let parsed = runner.bench.parse(statement, &self.statements);
+            let parsed =
+                runner.bench.substituted(statement, &self.statements).and_then(|it| text::parse_script(&it));
             let Err(error) = parsed.and_then(|parsed| parsed.iter().try_for_each(|it| runner.run(it))) else {
                 continue;
             };

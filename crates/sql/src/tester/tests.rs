@@ -1,4 +1,7 @@
 mod language;
+mod mutations;
+mod rules;
+mod wrong_tests;
 
 use super::script_tests;
 

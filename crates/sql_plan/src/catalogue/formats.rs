@@ -1,8 +1,8 @@
 //! The formats of keys and values, and which columns they can hold.
-use super::Schema;
+use super::{Schema, Source};
 use crate::text::{Column, Error, SqlType};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// The serialization format of a key or value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +25,9 @@ pub enum Format {
     /// Kafka's own serializers, for one simple column.
     Kafka,
 }
+
+/// The property with which Protobuf's wrapper types are their values. Sources of the first releases lack it.
+pub(super) const UNWRAP_PRIMITIVES: &str = "unwrapPrimitives";
 
 const ALL: [(&str, Format); 8] = [
     ("NONE", Format::None),
@@ -97,6 +100,17 @@ impl Format {
         for column in columns {
             let (base, name) = (column.kind.base_name(), crate::text::quoted(&column.name));
             match (self, &column.kind) {
+                (Self::Json | Self::JsonSr, kind) if has_other_keys(kind) => {
+                    return Err("JSON only supports MAP types with STRING keys".to_owned());
+                }
+                (Self::Avro, kind) if has_other_keys(kind) => {
+                    return Err("Avro only supports MAPs with STRING keys".to_owned());
+                }
+                (Self::Protobuf | Self::ProtobufNosr, kind) if has_other_keys(kind) => {
+                    return Err("PROTOBUF format only supports MAP types with STRING keys. See \
+                                https://github.com/confluentinc/ksql/issues/6177."
+                        .to_owned());
+                }
                 (Self::Delimited, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)) => {
                     return Err(format!(
                         "The 'DELIMITED' format does not support type '{base}', column: {name}"
@@ -159,6 +173,27 @@ impl FormatInfo {
         format
     }
 
+    /// Refuses the properties of other formats. `part` is `KEY` or `VALUE`.
+    pub(super) fn check_properties(&self, part: &str) -> Result<(), Error> {
+        let format = self.format;
+        let is_protobuf = matches!(format, Format::Protobuf | Format::ProtobufNosr);
+        if !is_protobuf && self.properties.contains_key("nullableRepresentation") {
+            return Err(Error::new(format!(
+                "Property {part}_PROTOBUF_NULLABLE_REPRESENTATION can only be enabled with protobuf format"
+            )));
+        }
+        let is_foreign = |name: &&str| match *name {
+            "delimiter" => format != Format::Delimited,
+            "fullSchemaName" => !is_protobuf && !format.infers_schema(),
+            _ => false,
+        };
+        let foreign: Vec<&str> = self.properties.keys().map(String::as_str).filter(is_foreign).collect();
+        if foreign.is_empty() {
+            return Ok(());
+        }
+        Err(Error::new(format!("{format} does not support the following configs: [{}]", foreign.join(", "))))
+    }
+
     /// Names the Avro schema of a source's keys, so that those of several sources can be used together.
     pub(crate) fn with_key_name(mut self, source: &str) -> Self {
         if self.format == Format::Avro {
@@ -208,6 +243,21 @@ impl fmt::Display for Formats {
 }
 
 impl Formats {
+    /// Keeps what a statement of an earlier release has chosen, so that the same statement can replace it.
+    pub(crate) fn continuing(mut self, old: Option<&Arc<Source>>) -> Self {
+        let Some(old) = old else { return self };
+        if old.schema.key().next().is_none() && old.formats.key_format.format == Format::None {
+            self.key_format = old.formats.key_format.clone();
+        }
+        let Self { key_format, value_format, .. } = &old.formats;
+        for (new, old) in [(&mut self.key_format, key_format), (&mut self.value_format, value_format)] {
+            if !old.properties.contains_key(UNWRAP_PRIMITIVES) {
+                new.properties.remove(UNWRAP_PRIMITIVES);
+            }
+        }
+        self
+    }
+
     /// The formats for a schema. A single key column is written bare where that is a choice.
     pub fn new(key: FormatInfo, value: FormatInfo, schema: &Schema, value_feature: Option<Feature>) -> Self {
         let bare = schema.key().count() == 1 && key.format.wraps_and_unwraps();
@@ -256,6 +306,16 @@ pub(crate) fn has_map(kind: &SqlType) -> bool {
         SqlType::Map(..) => true,
         SqlType::Array(item) => has_map(item),
         SqlType::Struct(fields) => fields.iter().any(|field| has_map(&field.kind)),
+        _ => false,
+    }
+}
+
+/// Whether a type has a map whose keys are not strings.
+fn has_other_keys(kind: &SqlType) -> bool {
+    match kind {
+        SqlType::Map(keys, values) => **keys != SqlType::String || has_other_keys(values),
+        SqlType::Array(item) => has_other_keys(item),
+        SqlType::Struct(fields) => fields.iter().any(|field| has_other_keys(&field.kind)),
         _ => false,
     }
 }

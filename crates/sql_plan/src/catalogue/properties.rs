@@ -1,5 +1,5 @@
 //! What the WITH clause of a source says.
-use super::{Feature, Format, FormatInfo};
+use super::{Feature, Format, FormatInfo, formats::UNWRAP_PRIMITIVES};
 use crate::text::{Error, Expression, Property, Span, TimeUnit, nearest};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
@@ -132,11 +132,17 @@ impl SourceProperties {
         for name in ["KEY_FORMAT", "VALUE_FORMAT"] {
             if both.is_some() && reader.text(name).is_some() {
                 let message = format!(
-                    "Cannot supply both '{name}' and 'FORMAT' properties, as 'FORMAT' sets both key and value formats.\n\
+                    "Cannot supply both '{name}' and 'FORMAT' properties, as 'FORMAT' sets both key and value formats. \
                      Either use just 'FORMAT', or use 'KEY_FORMAT' and 'VALUE_FORMAT'."
                 );
                 return Err(Error::new(message));
             }
+        }
+        if reader.value("VALUE_AVRO_SCHEMA_FULL_NAME").and(reader.value("VALUE_SCHEMA_FULL_NAME")).is_some() {
+            return Err(Error::new(
+                "Cannot supply both 'VALUE_AVRO_SCHEMA_FULL_NAME' and 'VALUE_SCHEMA_FULL_NAME' properties. Please only \
+                 set 'VALUE_SCHEMA_FULL_NAME'.",
+            ));
         }
         read.key_format = reader.format("KEY", both.as_deref())?;
         read.value_format = reader.format("VALUE", both.as_deref())?;
@@ -205,23 +211,32 @@ impl<'a> Reader<'a> {
 
     fn parsed<T: FromStr>(&self, name: &str, kind: &str) -> Result<Option<T>, Error> {
         let Some(text) = self.text(name) else { return Ok(None) };
-        let message =
-            || format!("Invalid value {text} for configuration {name}: Not a number of type {kind}");
+        let message = || format!("Invalid value {text} for property {name}: Not a number of type {kind}");
         text.parse().map(Some).map_err(|_| Error::new(message()))
     }
 
     fn format(&self, part: &str, both: Option<&str>) -> Result<Option<FormatInfo>, Error> {
         let name = self.text(&format!("{part}_FORMAT"));
         let Some(name) = name.as_deref().or(both) else { return Ok(None) };
-        self.with_options(part, FormatInfo::plain(Format::named(name)?)).map(Some)
+        let info = self.with_options(part, FormatInfo::plain(Format::named(name)?))?;
+        info.check_properties(part)?;
+        Ok(Some(info))
     }
 
     fn with_options(&self, part: &str, mut info: FormatInfo) -> Result<FormatInfo, Error> {
+        if matches!(info.format, Format::Protobuf | Format::ProtobufNosr) {
+            info.properties.insert(UNWRAP_PRIMITIVES.to_owned(), "true".to_owned());
+        }
         if let Some(delimiter) = self.delimiter(part)? {
             info.properties.insert("delimiter".to_owned(), delimiter);
         }
         let old = self.text("VALUE_AVRO_SCHEMA_FULL_NAME").filter(|_| part == "VALUE");
         if let Some(name) = self.text(&format!("{part}_SCHEMA_FULL_NAME")).or(old) {
+            if name.trim().is_empty() {
+                return Err(Error::new(
+                    "fullSchemaName cannot be empty. Format configuration: {fullSchemaName=}",
+                ));
+            }
             info.properties.insert("fullSchemaName".to_owned(), name);
         }
         if let Some(id) = self.number(&format!("{part}_SCHEMA_ID"))? {
@@ -230,7 +245,7 @@ impl<'a> Reader<'a> {
         if let Some(nulls) = self.text(&format!("{part}_PROTOBUF_NULLABLE_REPRESENTATION")) {
             if !["optional", "wrapper"].contains(&nulls.to_lowercase().as_str()) {
                 return Err(Error::new(format!(
-                    "Invalid value {nulls} for configuration {part}_PROTOBUF_NULLABLE_REPRESENTATION: String must be one \
+                    "Invalid value {nulls} for property {part}_PROTOBUF_NULLABLE_REPRESENTATION: String must be one \
                      of: OPTIONAL, WRAPPER, null"
                 )));
             }
@@ -256,7 +271,7 @@ impl<'a> Reader<'a> {
             _ => {
                 let near = nearest(&name, ["SESSION", "TUMBLING", "HOPPING"]);
                 let message = format!(
-                    "Invalid value {name} for configuration WINDOW_TYPE: String must be one of: SESSION, HOPPING, TUMBLING, null"
+                    "Invalid value {name} for property WINDOW_TYPE: String must be one of: SESSION, HOPPING, TUMBLING, null"
                 );
                 return Err(Error::new(message).hint(near.map(|near| format!("Did you mean {near}?"))));
             }

@@ -47,6 +47,13 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
             let (precision, scale) = (*precision, *scale);
             Box::new(move |value| Ok(number::fit(&decimal(&value, precision)?, precision, scale)?.into()))
         }
+        (T::String, T::Bytes) => from_text(|text| {
+            use base64::{Engine, engine::general_purpose::STANDARD};
+            Ok(STANDARD
+                .decode(text.trim())
+                .map_err(|_| RowError::from("BYTES are written in base64"))?
+                .into())
+        }),
         (T::Bytes, _) | (_, T::Bytes) => return None,
         (T::String, T::Boolean) => from_text(|text| Ok(Value::Boolean(is_true(text)))),
         (T::String, T::Integer) => {

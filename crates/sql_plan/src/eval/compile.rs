@@ -5,7 +5,14 @@ use crate::{
     text::{Arithmetic, Call, Comparison, Error, Expression, Field, Location, SqlType, TimeUnit, nearest},
 };
 use schema::data::{Decimal, Value};
-use std::{fmt, sync::Arc};
+use std::{
+    collections::HashMap,
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
 
 type Row = dyn Fn(&[Value], &mut Scratch) -> std::result::Result<Value, RowError> + Send + Sync;
 type Run = Box<Row>;
@@ -59,6 +66,9 @@ impl Program {
     }
 }
 
+/// BETWEEN and CASE compile their operand more than once, so nesting them doubles the work with each level.
+const MAX_STEPS: usize = 500_000;
+
 /// Names that an expression can use.
 #[derive(Clone, Debug)]
 pub struct Scope<'a> {
@@ -68,12 +78,14 @@ pub struct Scope<'a> {
     pub functions: &'a Functions,
     /// Parameters of the lambdas around the expression, outermost first.
     parameters: Vec<(String, SqlType)>,
+    /// How many expressions were compiled in this scope and those inside it.
+    steps: Arc<AtomicUsize>,
 }
 
 impl<'a> Scope<'a> {
     /// Returns the scope of an expression outside any lambda.
     pub fn new(columns: &'a [Field], functions: &'a Functions) -> Self {
-        Self { columns, functions, parameters: Vec::new() }
+        Self { columns, functions, parameters: Vec::new(), steps: Arc::default() }
     }
 
     /// The type of an expression; `None` for NULL.
@@ -84,6 +96,9 @@ impl<'a> Scope<'a> {
 
 /// Compiles an expression for rows with the columns of the scope.
 pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
+    if scope.steps.fetch_add(1, Relaxed) > MAX_STEPS {
+        return Err(too_complex());
+    }
     match expression {
         Expression::Null => Ok(literal(None, Value::Null)),
         Expression::Boolean(value) => Ok(literal(Some(SqlType::Boolean), Value::Boolean(*value))),
@@ -148,6 +163,13 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
             case(operand.as_deref(), branches, otherwise.as_deref(), scope)
         }
     }
+}
+
+fn too_complex() -> Error {
+    Error::new(format!(
+        "The expressions have more than {MAX_STEPS} parts once BETWEEN, IN and CASE are written out."
+    ))
+    .hint(Some("Compute the inner parts in a subquery.".to_owned()))
 }
 
 fn literal(kind: Option<SqlType>, value: Value) -> Program {
@@ -262,10 +284,14 @@ fn alike<'e>(
     expressions: impl Iterator<Item = &'e Expression> + Clone,
     scope: &Scope<'_>,
 ) -> Result<Option<(SqlType, Vec<Program>)>> {
-    let common = common_type(expressions.clone(), &|expression: &Expression| scope.kind_of(expression))?;
-    let Some(common) = common else { return Ok(None) };
-    let programs =
-        expressions.map(|expression| compile(expression, scope)?.cast_to(&common)).collect::<Result<_>>()?;
+    let programs: Vec<Program> = expressions.clone().map(|it| compile(it, scope)).collect::<Result<_>>()?;
+    let known: HashMap<_, _> = expressions.clone().map(std::ptr::from_ref).zip(&programs).collect();
+    let kind_of = |expression: &Expression| match known.get(&std::ptr::from_ref(expression)) {
+        Some(program) => Ok(program.kind.clone()),
+        None => scope.kind_of(expression),
+    };
+    let Some(common) = common_type(expressions, &kind_of)? else { return Ok(None) };
+    let programs = programs.into_iter().map(|program| program.cast_to(&common)).collect::<Result<_>>()?;
     Ok(Some((common, programs)))
 }
 
@@ -274,6 +300,15 @@ fn runs(programs: Vec<Program>) -> (bool, Vec<Run>) {
         programs.iter().all(|program| program.constant),
         programs.into_iter().map(|program| program.run).collect(),
     )
+}
+
+/// The parts of an array, a map or a struct. One that fails is NULL, and the others keep their values.
+fn elements(programs: Vec<Program>, what: &'static str) -> (bool, Vec<Run>) {
+    let constant = programs.iter().all(|program| program.constant);
+    let lenient = |program: Program| -> Run {
+        Box::new(move |row: &[Value], scratch: &mut Scratch| Ok(program.evaluate(row, scratch, &what)))
+    };
+    (constant, programs.into_iter().map(lenient).collect())
 }
 
 fn array(items: &[Expression], scope: &Scope<'_>) -> Result<Program> {
@@ -289,7 +324,7 @@ fn array(items: &[Expression], scope: &Scope<'_>) -> Result<Program> {
         );
         return Err(Error::new(message));
     };
-    let (constant, items) = runs(items);
+    let (constant, items) = elements(items, "Error processing array item");
     let array = move |row: &[Value], scratch: &mut Scratch| {
         let items = items.iter().map(|item| item(row, scratch));
         Ok(Value::Array(items.collect::<std::result::Result<_, _>>()?))
@@ -314,7 +349,8 @@ fn map(entries: &[(Expression, Expression)], scope: &Scope<'_>) -> Result<Progra
         alike(entries.iter().map(|(key, _)| key), scope)?.ok_or_else(|| all_null("keys", "key"))?;
     let (value_kind, values) =
         alike(entries.iter().map(|(_, value)| value), scope)?.ok_or_else(|| all_null("values", "value"))?;
-    let ((constant_keys, keys), (constant_values, values)) = (runs(keys), runs(values));
+    let ((constant_keys, keys), (constant_values, values)) =
+        (runs(keys), elements(values, "Error processing map value"));
     let map = move |row: &[Value], scratch: &mut Scratch| {
         let mut entries: Vec<(Value, Value)> = Vec::with_capacity(keys.len());
         for (key, value) in keys.iter().zip(&values) {
@@ -345,7 +381,7 @@ fn structure(fields: &[(String, Expression)], scope: &Scope<'_>) -> Result<Progr
         kinds.push(Field { name: name.clone(), kind });
         programs.push(program);
     }
-    let (constant, values) = runs(programs);
+    let (constant, values) = elements(programs, "Error processing struct field");
     let structure = move |row: &[Value], scratch: &mut Scratch| {
         let values = values.iter().map(|value| value(row, scratch));
         Ok(Value::Struct(values.collect::<std::result::Result<_, _>>()?))

@@ -397,9 +397,11 @@ fn deviation(root: bool) -> Aggregation {
         add: Box::new(move |old, arguments, _| {
             let Some(value) = arguments[0].as_f64() else { return Ok(old) };
             let (count, mean, squares) = numbers(&old);
-            let distance = value - mean;
-            let mean = mean + distance / (count + 1.0);
-            Ok(state(count + 1.0, mean, squares + distance * (value - mean)))
+            // Youngs and Cramer's update, which rounds as ksqlDB does.
+            let sum = mean * count + value;
+            let distance = value * (count + 1.0) - sum;
+            let added = if count > 0.0 { distance * distance / ((count + 1.0) * count) } else { 0.0 };
+            Ok(state(count + 1.0, sum / (count + 1.0), squares + added))
         }),
         undo: Some(Box::new(move |old, arguments, _| {
             let Some(value) = arguments[0].as_f64() else { return Ok(old) };
@@ -590,7 +592,10 @@ fn by_order(kind: &SqlType, constants: &[Value], earliest: bool) -> std::result:
     let count = match many.map(usize::try_from) {
         None => 1,
         Some(Ok(count)) if (1..=MAX_COLLECTED).contains(&count) => count,
-        Some(_) => return Err(format!("the number of values must be between 1 and {MAX_COLLECTED}")),
+        Some(_) => {
+            let name = if earliest { "earliestN" } else { "latestN" };
+            return Err(format!("{name} must be 1 or greater, and at most {MAX_COLLECTED}"));
+        }
     };
     let ignore_nulls = constants.last().and_then(Value::as_bool).unwrap_or(true);
     let sequence = |entry: &Value| entry.as_struct().and_then(|parts| parts[0].as_i64()).unwrap_or_default();

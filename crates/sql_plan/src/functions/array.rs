@@ -189,8 +189,6 @@ fn slice(call: &mut Call<'_>) -> Result {
         None => default,
     };
     let (from, to) = (index(&call.values[1], 1), index(&call.values[2], items.len()));
-    if from == 0 || from > items.len() || to < from {
-        return Ok(Value::Null);
-    }
-    Ok(Value::array(items[from - 1..to.min(items.len())].iter().cloned()))
+    let part = from.checked_sub(1).and_then(|start| items.get(start..to));
+    Ok(part.map_or(Value::Null, |part| Value::array(part.iter().cloned())))
 }

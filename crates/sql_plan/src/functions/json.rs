@@ -32,7 +32,7 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "JSON_ARRAY_LENGTH",
             "The length of a JSON array; NULL for other values.",
-            vec![form("(json STRING) -> INTEGER", |call| match Json::parse(call.text(0)?)? {
+            vec![form("(json STRING) -> INTEGER", |call| match Json::parse_start(call.text(0)?)? {
                 Json::Array(items) => Ok(Value::Int32(items.len() as i32)),
                 _ => Ok(Value::Null),
             })],
@@ -45,7 +45,7 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "JSON_ITEMS",
             "The elements of a JSON array, each as JSON.",
-            vec![form("(json STRING) -> ARRAY<STRING>", |call| match Json::parse(call.text(0)?)? {
+            vec![form("(json STRING) -> ARRAY<STRING>", |call| match Json::parse_start(call.text(0)?)? {
                 Json::Array(items) => Ok(Value::array(items.iter().map(|item| item.to_string().into()))),
                 _ => Ok(Value::Null),
             })],
@@ -53,22 +53,24 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "JSON_KEYS",
             "The keys of a JSON object.",
-            vec![form("(json STRING) -> ARRAY<STRING>", |call| match Json::parse(call.text(0)?)? {
+            vec![form("(json STRING) -> ARRAY<STRING>", |call| match Json::parse_start(call.text(0)?)? {
                 Json::Object(fields) => Ok(Value::array(fields.iter().map(|(name, _)| Value::from(&**name)))),
                 _ => Ok(Value::Null),
             })],
         ),
         define(
             "JSON_RECORDS",
-            "A JSON object as a map whose values are JSON.",
-            vec![form("(json STRING) -> MAP<STRING, STRING>", |call| match Json::parse(call.text(0)?)? {
-                Json::Object(fields) => {
-                    let entry = |(name, value): &(std::borrow::Cow<'_, str>, Json<'_>)| {
-                        (Value::from(&**name), Value::from(value.to_string()))
-                    };
-                    Ok(Value::Map(fields.iter().map(entry).collect()))
+            "A JSON object as a map whose values are strings, or else JSON.",
+            vec![form("(json STRING) -> MAP<STRING, STRING>", |call| {
+                match Json::parse_start(call.text(0)?)? {
+                    Json::Object(fields) => {
+                        let entry = |(name, value): &(std::borrow::Cow<'_, str>, Json<'_>)| {
+                            (Value::from(&**name), unquoted(value))
+                        };
+                        Ok(Value::Map(fields.iter().map(entry).collect()))
+                    }
+                    _ => Ok(Value::Null),
                 }
-                _ => Ok(Value::Null),
             })],
         ),
         define(
@@ -78,7 +80,7 @@ pub(super) fn functions() -> Vec<Function> {
                 let kind = call.site.kinds[0].clone().unwrap_or(SqlType::String);
                 let mut json = String::new();
                 write(&mut json, &call.values[0], &kind, Dates::Text)?;
-                Ok(json.into())
+                Ok(sorted(Json::parse(&json)?).to_string().into())
             })],
         ),
     ]
@@ -90,16 +92,34 @@ fn extract(call: &mut Call<'_>) -> Result {
     for step in steps(call.text(1)?)? {
         position = match (position, step) {
             (Some(Json::Array(items)), Step::Index(index)) => items.get(index),
+            (Some(Json::Array(items)), Step::Name(name)) => {
+                name.parse().ok().and_then(|index: usize| items.get(index))
+            }
             (Some(object @ Json::Object(_)), Step::Name(name)) => object.get(&name),
             (Some(object @ Json::Object(_)), Step::Index(index)) => object.get(&index.to_string()),
             _ => None,
         };
     }
-    Ok(match position {
-        None | Some(Json::Null) => Value::Null,
-        Some(Json::String(text)) => Value::from(&**text),
-        Some(other) => other.to_string().into(),
-    })
+    Ok(position.map_or(Value::Null, unquoted))
+}
+
+fn unquoted(json: &Json<'_>) -> Value {
+    match json {
+        Json::String(text) => Value::from(&**text),
+        other => other.to_string().into(),
+    }
+}
+
+/// Sorts the members of all objects by their names.
+fn sorted(json: Json<'_>) -> Json<'_> {
+    match json {
+        Json::Array(items) => Json::Array(items.into_iter().map(sorted).collect()),
+        Json::Object(mut fields) => {
+            fields.sort_by(|(left, _), (right, _)| left.cmp(right));
+            Json::Object(fields.into_iter().map(|(name, value)| (name, sorted(value))).collect())
+        }
+        scalar => scalar,
+    }
 }
 
 enum Step {
@@ -142,7 +162,7 @@ fn steps(path: &str) -> std::result::Result<Vec<Step>, RowError> {
 
 fn contains(call: &mut Call<'_>) -> Result {
     let Some(text) = call.values[0].as_str() else { return Ok(Value::Boolean(false)) };
-    let Json::Array(items) = Json::parse(text)? else { return Ok(Value::Boolean(false)) };
+    let Ok(Json::Array(items)) = Json::parse_start(text) else { return Ok(Value::Boolean(false)) };
     let wanted = &call.values[1];
     let same = |item: &Json<'_>| match (item, wanted) {
         (Json::Null, Value::Null) => true,
@@ -166,6 +186,9 @@ fn concat(call: &mut Call<'_>) -> Result {
     let mut values = Vec::with_capacity(call.values.len());
     for position in 0..call.values.len() {
         values.push(Json::parse(call.text(position)?)?);
+    }
+    if let [only] = &values[..] {
+        return Ok(only.to_string().into());
     }
     if values.iter().all(|value| matches!(value, Json::Object(_))) {
         let mut all: Vec<(std::borrow::Cow<'_, str>, Json<'_>)> = Vec::new();

@@ -35,7 +35,9 @@ pub(super) fn functions() -> Vec<Function> {
             vec![
                 lenient("(array ARRAY<T>, start S, next (S, T) => S) -> S", |call| {
                     let mut state = call.values[1].clone();
-                    let Some(items) = call.values[0].as_array() else { return Ok(state) };
+                    let Some(items) = call.values[0].as_array().filter(|_| !state.is_null()) else {
+                        return Ok(state);
+                    };
                     for item in items {
                         state = call.lambda(0, [state, item.clone()])?;
                     }
@@ -43,7 +45,9 @@ pub(super) fn functions() -> Vec<Function> {
                 }),
                 lenient("(map MAP<K, V>, start S, next (S, K, V) => S) -> S", |call| {
                     let mut state = call.values[1].clone();
-                    let Some(entries) = call.values[0].as_map() else { return Ok(state) };
+                    let Some(entries) = call.values[0].as_map().filter(|_| !state.is_null()) else {
+                        return Ok(state);
+                    };
                     for (key, value) in entries {
                         state = call.lambda(0, [state, key.clone(), value.clone()])?;
                     }

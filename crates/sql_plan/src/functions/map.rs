@@ -6,13 +6,20 @@ use std::cmp::Ordering;
 
 type Result = std::result::Result<Value, RowError>;
 
+/// The entries of the first argument as Java's `HashMap` lists them, so that equal maps give equal arrays.
+fn in_java_order(call: &Call<'_>) -> std::result::Result<Vec<(Value, Value)>, RowError> {
+    let mut entries = call.entries(0)?.to_vec();
+    java::sort_in_hash_order(&mut entries, |(key, _)| key.as_str().unwrap_or_default());
+    Ok(entries)
+}
+
 pub(super) fn functions() -> Vec<Function> {
     let define = |name, about, forms| function("MAP", name, about, forms);
     let entries = ["INTEGER", "BIGINT", "DOUBLE", "BOOLEAN", "STRING"].map(|kind| {
         let signature =
             format!("(map MAP<STRING, {kind}>, sorted BOOLEAN) -> ARRAY<STRUCT<K STRING, V {kind}>>");
         form(&signature, |call| {
-            let mut entries = call.entries(0)?.to_vec();
+            let mut entries = in_java_order(call)?;
             if call.values[1] == Value::Boolean(true) {
                 entries.sort_by(|(left, _), (right, _)| left.compare(right).unwrap_or(Ordering::Equal));
             }
@@ -24,7 +31,8 @@ pub(super) fn functions() -> Vec<Function> {
             "AS_MAP",
             "A map from an array of keys and one of values.",
             vec![form("(keys ARRAY<STRING>, values ARRAY<T>) -> MAP<STRING, T>", |call| {
-                let entries = call.items(0)?.iter().cloned().zip(call.items(1)?.iter().cloned());
+                let values = call.items(1)?.iter().cloned().chain(std::iter::repeat(Value::Null));
+                let entries = call.items(0)?.iter().cloned().zip(values);
                 Ok(merged(entries))
             })],
         ),
@@ -33,7 +41,7 @@ pub(super) fn functions() -> Vec<Function> {
             "MAP_KEYS",
             "The keys of a map.",
             vec![form("(map MAP<STRING, T>) -> ARRAY<STRING>", |call| {
-                Ok(Value::array(call.entries(0)?.iter().map(|(key, _)| key.clone())))
+                Ok(Value::array(in_java_order(call)?.into_iter().map(|(key, _)| key)))
             })],
         ),
         define(
@@ -45,7 +53,7 @@ pub(super) fn functions() -> Vec<Function> {
             "MAP_VALUES",
             "The values of a map.",
             vec![form("(map MAP<STRING, T>) -> ARRAY<T>", |call| {
-                Ok(Value::array(call.entries(0)?.iter().map(|(_, value)| value.clone())))
+                Ok(Value::array(in_java_order(call)?.into_iter().map(|(_, value)| value)))
             })],
         ),
     ]

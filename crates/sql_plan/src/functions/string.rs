@@ -85,9 +85,9 @@ pub(super) fn functions() -> Vec<Function> {
             "INSTR",
             "The position of a substring, from 1; 0 if it does not occur. A negative start searches backwards.",
             vec![
-                form("(text STRING, part STRING) -> INTEGER", instr),
-                form("(text STRING, part STRING, from INTEGER) -> INTEGER", instr),
-                form("(text STRING, part STRING, from INTEGER, occurrence INTEGER) -> INTEGER", instr),
+                lenient("(text STRING, part STRING) -> INTEGER", instr),
+                lenient("(text STRING, part STRING, from INTEGER) -> INTEGER", instr),
+                lenient("(text STRING, part STRING, from INTEGER, occurrence INTEGER) -> INTEGER", instr),
             ],
         ),
         define(
@@ -277,6 +277,9 @@ fn capitals(text: &str) -> String {
 }
 
 fn instr(call: &mut Call<'_>) -> Result {
+    if call.values.iter().any(Value::is_null) {
+        return Ok(if call.values[2..].iter().any(Value::is_null) { Value::Null } else { Value::Int32(0) });
+    }
     let (text, part): (Vec<char>, Vec<char>) =
         (call.text(0)?.chars().collect(), call.text(1)?.chars().collect());
     let from = if call.values.len() > 2 { call.integer(2)? } else { 1 };
@@ -387,7 +390,7 @@ fn split_to_map(call: &mut Call<'_>) -> Result {
         return Ok(Value::Null);
     }
     let mut map: Vec<(Value, Value)> = Vec::new();
-    for entry in text.split(entries).map(str::trim).filter(|entry| !entry.is_empty()) {
+    for entry in text.split(entries).filter(|entry| !entry.is_empty()) {
         // What follows a second delimiter is lost, as in ksqlDB.
         let mut parts = entry.split(keys);
         let (Some(key), Some(value)) = (parts.next(), parts.next()) else { continue };

@@ -237,6 +237,7 @@ impl Planner<'_> {
         let feature = properties.value_feature.or(self.settings.wrapping(value_format.format, &schema));
         let formats = Formats::new(key_format, value_format, &schema, feature);
         formats.check(&schema)?;
+        let formats = formats.continuing(self.catalogue.source(&create.name).filter(|_| create.or_replace));
         let command = CreateSourceCommand {
             source_name: create.name.clone(),
             timestamp_column: timestamp(&properties, &schema)?,
@@ -285,6 +286,19 @@ impl Planner<'_> {
             if columns.iter().any(|known| known.name == column.name) {
                 return wrong(format!("Duplicate column names: {name}"));
             }
+            if let ColumnRole::Headers(key) = &column.role {
+                for known in &columns {
+                    match &known.role {
+                        ColumnRole::Headers(other) if key.is_none() || other.is_none() => {
+                            return wrong("Schema already contains a HEADERS column.".to_owned());
+                        }
+                        ColumnRole::Headers(Some(other)) if key.as_ref() == Some(other) => {
+                            return wrong(format!("Schema already contains a HEADER('{other}') column."));
+                        }
+                        _ => {}
+                    }
+                }
+            }
             let kind = self.catalogue.resolved(&column.kind).map_err(|error| error.at(column.at))?;
             match &column.role {
                 ColumnRole::Headers(Some(key)) if kind != SqlType::Bytes => {
@@ -312,7 +326,7 @@ impl Planner<'_> {
                 return Ok(None);
             }
             let kind = if kind == SourceKind::Stream { "Stream" } else { "Table" };
-            return Err(Error::new(format!("{kind} {name} does not exist")).hint(self.catalogue.near(name)));
+            return Err(Error::new(format!("{kind} {name} does not exist.")).hint(self.catalogue.near(name)));
         };
         if source.kind != kind {
             return Err(Error::new(format!(
@@ -390,14 +404,14 @@ pub(super) fn timestamp(properties: &SourceProperties, schema: &Schema) -> Resul
         (SqlType::Bigint | SqlType::Timestamp, None) | (SqlType::String, Some(_)) => {}
         (SqlType::Bigint | SqlType::Timestamp, Some(_)) => {
             return Err(Error::new(format!(
-                "'TIMESTAMP_FORMAT' set in the WITH clause can only be used when the timestamp column is of type STRING, \
-                 and {} is not",
+                "'TIMESTAMP_FORMAT' set in the WITH clause can only be used when the timestamp column is of type STRING. \
+                 {} has another type.",
                 quoted(name)
             )));
         }
         _ => {
             return Err(Error::new(format!(
-                "Timestamp column, {}, should be LONG(INT64), TIMESTAMP, or a String with a timestamp_format specified",
+                "Timestamp column, {}, should be LONG(INT64), TIMESTAMP, or a String with a timestamp_format specified.",
                 quoted(name)
             )));
         }

@@ -69,9 +69,6 @@ async fn play(case: &Case) -> Result<(), Problem> {
     };
     let (rows, admin): (Vec<&String>, Vec<&String>) = case.statements.iter().partition(is_rows);
     let admin = admin.into_iter().map(String::as_str).collect::<Vec<_>>().join("\n");
-    for topic in case.json["topics"].as_array().into_iter().flatten() {
-        cluster.add_topic(topic["name"].as_str().unwrap_or_default(), 1);
-    }
     for parsed in text::parse(&admin).unwrap_or_default() {
         add_topic(&parsed, &cluster);
         // What the server refuses is judged there.

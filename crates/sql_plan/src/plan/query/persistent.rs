@@ -38,7 +38,8 @@ pub(in crate::plan) fn create_as(
         stage.key_format.inherited()
     };
     let key_format = if no_key {
-        FormatInfo::plain(Format::None)
+        let keeps_format = create.query.partition_by.is_none() && properties.key_format.is_none();
+        if keeps_format { inherited.with_key_name(&create.name) } else { FormatInfo::plain(Format::None) }
     } else {
         let format = properties.key_format.clone().unwrap_or(inherited);
         SourceProperties::with_options(&create.properties, "key", format)?.with_key_name(&create.name)
@@ -52,6 +53,7 @@ pub(in crate::plan) fn create_as(
     let feature = properties.value_feature.or(planner.settings.wrapping(value_format.format, &schema));
     let formats = Formats::new(key_format, value_format, &schema, feature);
     formats.check(&schema)?;
+    let formats = formats.continuing(planner.catalogue.source(&create.name).filter(|_| create.or_replace));
     let prefix = planner.settings.get("ksql.output.topic.name.prefix").unwrap_or_default();
     let topic_name = properties.topic.clone().unwrap_or_else(|| format!("{prefix}{}", create.name));
     let timestamp_column = timestamp(&properties, &schema)?;
