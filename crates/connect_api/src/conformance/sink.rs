@@ -12,7 +12,7 @@ use client::TopicPartition;
 use std::{
     future::poll_fn,
     ops::Range,
-    pin::{Pin, pin},
+    pin::Pin,
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     task::Poll,
     time::{Duration, Instant},
@@ -131,20 +131,22 @@ impl<'a> Check<'a> {
     /// Freezes a task, also within a call, and starts its successor. Then both go on, and the successor may be dropped.
     async fn replace(&self, zombie: &Run<'_>, successor: &Run<'_>, random: &mut Random) {
         let (mut old_task, mut new_task) = (self.task().await, self.task().await);
-        let mut old = pin!(zombie.write(&mut *old_task, random.fork()));
-        let mut new = pin!(successor.write(&mut *new_task, random.fork()));
+        let (old_random, new_random) = (random.fork(), random.fork());
+        // Each owns its task, so that its locks end with it.
+        let mut old = Box::pin(async move { zombie.write(&mut *old_task, old_random).await });
+        let mut new = Box::pin(async move { successor.write(&mut *new_task, new_random).await });
         let frozen = timeout(TIMEOUT, zombie.partly(old.as_mut(), random)).await;
         let has_old_ended = frozen.expect("the sink takes records");
         let has_new_ended = timeout(HEAD_START, successor.partly(new.as_mut(), random)).await == Ok(true);
         let is_dropped = random.below(4) == 0;
-        let old = async {
+        let old = async move {
             if !has_old_ended {
                 drop(old.await);
             }
         };
-        let new = async {
+        let new = async move {
             if !has_new_ended && is_dropped {
-                successor.partly(new, random).await;
+                successor.partly(new.as_mut(), random).await;
             } else if !has_new_ended {
                 drop(new.await);
             }
