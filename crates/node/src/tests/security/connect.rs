@@ -31,8 +31,8 @@ async fn start(fixture: &mut Fixture, settings: &str) -> SocketAddr {
 /// Returns the address of a worker that goes on running.
 pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
     let (leader, follower) = (start(fixture, WORKER).await, start(fixture, WORKER).await);
-    let operations = [AclOperation::Describe, AclOperation::AlterConfigs];
-    fixture.allow("reader", &operations, AclResourceType::Group, "connect-shop-").await;
+    fixture.allow("reader", &[AclOperation::Describe], AclResourceType::Group, "connect-shop-").await;
+    fixture.allow("reader", &[AclOperation::AlterConfigs], AclResourceType::Group, "connect-shop-b").await;
     let file = fixture.folder.path().join("out.txt");
     let config = json!({ "connector.class": "FileStreamSink", "topics": "lines", "file": file });
     for name in ["shop-a", "other"] {
@@ -77,9 +77,10 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
         ("GET /connectors/shop%2Da/status/", 200),
         ("GET /connectors/shop-b/status", 404),
         ("GET /connectors/other/status", 403),
-        ("PUT /connectors/shop-a/pause", 202),
+        ("PUT /connectors/shop-a/pause", 403),
+        ("PUT /connectors/shop-b/pause", 404),
         ("GET /connectors/shop-a/config", 403),
-        ("PUT /connectors/shop-a/config", 403),
+        ("PUT /connectors/shop-b/config", 403),
         ("DELETE /connectors/shop-a", 403),
     ] {
         assert_eq!(fixture.status(leader, "reader", call).await, expected, "{call}");
