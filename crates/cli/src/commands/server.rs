@@ -167,7 +167,7 @@ mod tests {
         };
         assert_eq!(line(&[("num.io.threads", "8"), ("num.partitions", "3")]), None);
         let all = [("num.io.threads", "9"), ("log.preallocate", "true"), ("super.users", "User:admin")];
-        let expected = "settings that are not acted on yet: log.preallocate, super.users; settings without \
+        let expected = "settings that are not acted on yet: log.preallocate; settings without \
                         effect here: num.io.threads";
         assert_eq!(line(&all).as_deref(), Some(expected));
     }
