@@ -62,6 +62,8 @@ const SASL: &[(&str, &str)] = &[
          user_alice=\"secret\";",
     ),
     ("connections.max.reauth.ms", "10000"),
+    // The controllers, which must reach each other before there are ACLs.
+    ("super.users", "User:ANONYMOUS"),
 ];
 const SASL_CLIENT: &str =
     "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\nsasl.username=alice\nsasl.password=secret\n";
