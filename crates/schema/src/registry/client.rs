@@ -123,11 +123,18 @@ impl Client {
         self.request_with(&if body.is_some() { Method::POST } else { Method::GET }, path, body, what)
     }
 
-    fn request_with(&self, method: &Method, path: &str, body: Option<&Json>, what: &dyn Fn() -> String) -> Result<Json, Error> {
+    fn request_with(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<&Json>,
+        what: &dyn Fn() -> String,
+    ) -> Result<Json, Error> {
         blocking(|| {
             let (mut retries, mut backoff) = (0, self.config.retry_backoff);
             loop {
-                let mut results = self.config.urls.iter().map(|url| self.send(method.clone(), url, path, body, what));
+                let mut results =
+                    self.config.urls.iter().map(|url| self.send(method.clone(), url, path, body, what));
                 let mut result = results.next().expect("a configuration has at least one URL");
                 while result.as_ref().is_err_and(Error::is_retriable)
                     && let Some(next) = results.next()

@@ -29,7 +29,9 @@ const PROPERTIES: [Property; 11] = [
     ("value format properties", |it| format!("{:?}", it.formats.value_format.properties)),
     ("value serde features", |it| format!("{:?}", it.formats.value_features)),
     ("timestamp column", |it| it.timestamp.as_ref().map_or("none", |it| &it.column).to_owned()),
-    ("timestamp format", |it| it.timestamp.as_ref().and_then(|it| it.format.clone()).unwrap_or("none".into())),
+    ("timestamp format", |it| {
+        it.timestamp.as_ref().and_then(|it| it.format.clone()).unwrap_or("none".into())
+    }),
     ("window", |it| it.window.map_or("none".to_owned(), |window| format!("{window:?}"))),
 ];
 
@@ -44,16 +46,20 @@ impl Bench {
         let found = self.source(&expected.name)?;
         let mut catalogue = Catalogue::default();
         for (name, kind) in self.catalogue().types() {
-            catalogue.apply(&DdlCommand::RegisterType { type_name: name.into(), kind: TypeText(kind.clone()) })?;
+            catalogue
+                .apply(&DdlCommand::RegisterType { type_name: name.into(), kind: TypeText(kind.clone()) })?;
         }
         let settings = self.engine.settings_for(&self.session);
-        let create = ParsedStatement { statement: Statement::CreateSource(expected.clone()), ..parsed.clone() };
+        let create =
+            ParsedStatement { statement: Statement::CreateSource(expected.clone()), ..parsed.clone() };
         let create = with_columns(&create, &settings, &self.registry())?;
-        let planner = Planner { catalogue: &catalogue, functions: Functions::built_in(), settings: &settings };
+        let planner =
+            Planner { catalogue: &catalogue, functions: Functions::built_in(), settings: &settings };
         if let Some(command) = planner.plan(&create, 0)?.and_then(|plan| plan.ddl_command) {
             catalogue.apply(&command)?;
         }
-        let wanted = catalogue.source(&expected.name).ok_or_else(|| Error::new("the assertion names no source"))?;
+        let wanted =
+            catalogue.source(&expected.name).ok_or_else(|| Error::new("the assertion names no source"))?;
         // ksqlDB does not compare windows, so its tests leave them out.
         let compared = PROPERTIES.iter().filter(|(name, _)| *name != "window" || wanted.window.is_some());
         for (name, property) in compared {
@@ -74,7 +80,8 @@ impl Bench {
             ExternalRequest::AssertTopic { exists, topic, expected, .. } => {
                 let found = self.topics.get(topic);
                 for (name, wanted) in expected {
-                    let actual = found.map(|it| if name == "partitions" { it.partitions } else { it.replicas });
+                    let actual =
+                        found.map(|it| if name == "partitions" { it.partitions } else { it.replicas });
                     if let Some(actual) = actual.filter(|actual| *exists && actual != wanted) {
                         return Err(Error::new(format!(
                             "Mismatched configuration for topic {topic}: For config {name}, expected {wanted} got {actual}"
@@ -90,7 +97,8 @@ impl Bench {
                         .any(|version| id.is_none_or(|id| id == version.id)),
                     (None, id) => id.is_some_and(|id| self.registry.schema(id).is_ok()),
                 };
-                let subject = subject.as_ref().map(|name| format!(" subject name {name}")).unwrap_or_default();
+                let subject =
+                    subject.as_ref().map(|name| format!(" subject name {name}")).unwrap_or_default();
                 let id = id.map(|id| format!(" id {id}")).unwrap_or_default();
                 (format!("Schema with{subject}{id}"), is_found, *exists)
             }
@@ -106,11 +114,14 @@ impl Bench {
     /// ASSERT VALUES and ASSERT NULL VALUES: compares the named columns of the record that follows `seen` others.
     pub(super) fn assert_record(&self, values: &InsertValues, is_tombstone: bool, seen: usize) -> Result<()> {
         let (source, registry) = (self.source(&values.target)?, self.registry());
-        let width = source.schema.key().count() + if is_tombstone { 0 } else { source.schema.value().count() };
+        let width =
+            source.schema.key().count() + if is_tombstone { 0 } else { source.schema.value().count() };
         let width = if values.columns.is_empty() { width } else { values.columns.len() };
         if values.values.len() != width {
             let given = values.values.len();
-            return Err(Error::new(format!("Expected a value for each column. Expected {width}, got {given}")));
+            return Err(Error::new(format!(
+                "Expected a value for each column. Expected {width}, got {given}"
+            )));
         }
         if is_tombstone && source.schema.value().any(|column| values.columns.contains(&column.name)) {
             return Err(Error::new("Unexpected value columns specified in ASSERT NULL VALUES."));

@@ -145,7 +145,11 @@ pub(super) fn headers(json: &Value) -> Result<Headers> {
 }
 
 /// Returns the key without its window, and the value, as JSON.
-pub(super) fn parts(record: &InputRecord, source: Option<&Source>, registry: &Arc<dyn Registry>) -> (Value, Value) {
+pub(super) fn parts(
+    record: &InputRecord,
+    source: Option<&Source>,
+    registry: &Arc<dyn Registry>,
+) -> (Value, Value) {
     let Some((source, key, value)) = source.and_then(|source| {
         Some((source, Part::key(source, registry).ok()?, Part::value(source, registry).ok()?))
     }) else {
@@ -172,4 +176,3 @@ fn window(key: &[u8], length: usize) -> Option<String> {
         None => format!(" in the window from {start}"),
     })
 }
-
