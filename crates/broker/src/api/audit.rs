@@ -133,3 +133,88 @@ fn set_by_resource(changes: &mut [Change], code: i16, results: impl Iterator<Ite
     }
     changes.iter_mut().for_each(|change| change.result = codes.get(&change.resource).copied().map(ErrorCode));
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use protocol::*;
+
+    /// Returns resource, detail and result of each change.
+    fn describe<R: Request>(auditor: &Auditor<R>, request: &R, response: &R::Response) -> Vec<String> {
+        let mut changes = (auditor.changes)(request);
+        (auditor.results)(response, &mut changes);
+        let line = |change: &Change| {
+            format!("{} {} {:?}", change.resource, change.detail, change.result.map(|code| code.0))
+        };
+        changes.iter().map(line).collect()
+    }
+
+    #[test]
+    fn the_value_of_a_sensitive_or_unknown_setting_is_hidden() {
+        use incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
+        let keys = [
+            "ssl.keystore.password",
+            "listener.name.a.plain.sasl.jaas.config",
+            "ssl.keystore.pasword",
+            "log.retention.ms",
+        ];
+        let configs = keys.map(|key| AlterableConfig {
+            name: key.into(),
+            config_operation: 0,
+            value: Some("7".into()),
+        });
+        let resource =
+            AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: configs.into() };
+        let mut request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        assert_eq!(
+            describe(&INCREMENTAL_ALTER_CONFIGS, &request, &Default::default()),
+            [
+                "BROKER:1 set ssl.keystore.password=[hidden], set listener.name.a.plain.sasl.jaas.config=[hidden], \
+              set ssl.keystore.pasword=[hidden], set log.retention.ms=7 None"
+            ]
+        );
+        request.validate_only = true;
+        assert!((INCREMENTAL_ALTER_CONFIGS.changes)(&request).is_empty());
+    }
+
+    #[test]
+    fn users_and_tokens_are_named_without_their_secrets() {
+        use alter_user_scram_credentials::{
+            request::ScramCredentialUpsertion, response::AlterUserScramCredentialsResult,
+        };
+        let upsertion = |name: &str| ScramCredentialUpsertion {
+            name: name.into(),
+            mechanism: 2,
+            salted_password: "secret".into(),
+            ..Default::default()
+        };
+        let request = AlterUserScramCredentialsRequest {
+            deletions: Vec::new(),
+            upsertions: vec![upsertion("a"), upsertion("b")],
+        };
+        let result = |user: &str, error_code| AlterUserScramCredentialsResult {
+            user: user.into(),
+            error_code,
+            error_message: None,
+        };
+        let response = AlterUserScramCredentialsResponse {
+            results: vec![result("b", 93), result("a", 0)],
+            ..Default::default()
+        };
+        assert_eq!(
+            describe(&ALTER_USER_SCRAM_CREDENTIALS, &request, &response),
+            ["USER:a set SCRAM-SHA-512 Some(0)", "USER:b set SCRAM-SHA-512 Some(93)"]
+        );
+        let token = CreateDelegationTokenResponse {
+            principal_type: "User".into(),
+            principal_name: "a".into(),
+            token_id: "id".into(),
+            hmac: "secret".into(),
+            ..Default::default()
+        };
+        assert_eq!(
+            describe(&CREATE_DELEGATION_TOKEN, &Default::default(), &token),
+            ["DELEGATION_TOKEN:id owner User:a Some(0)"]
+        );
+    }
+}
