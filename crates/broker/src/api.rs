@@ -1,4 +1,5 @@
 //! Kafka's APIs: from a request frame to its handler, and from the handler's response to bytes.
+mod access;
 mod access_changes;
 mod audit;
 pub(crate) mod authorization;
@@ -17,4 +18,5 @@ mod routes;
 mod rules;
 pub(crate) mod services;
 pub(crate) mod share_offsets;
+mod throttle;
 pub(crate) mod throttling;

@@ -1,10 +1,6 @@
 //! One request on its way: what its handler sees of it, and what the handler gives back.
 use crate::{
-    api::{
-        authorization::{Access, Authorization},
-        services::Services,
-        throttling::Throttle,
-    },
+    api::{authorization::Authorization, services::Services, throttle::Throttle},
     context::{
         NodeContext,
         metrics::ShardCounters,
@@ -80,11 +76,6 @@ impl RequestContext {
             Some((principal, address)) => Requester { principal, address: *address },
             None => Requester { principal: &self.connection.principal, address: self.connection.peer.ip() },
         }
-    }
-
-    /// What the requester may do now.
-    pub(crate) fn access(&self) -> Access<'_> {
-        Access::of(self)
     }
 
     /// The requester, as the audit log names it.

@@ -15,8 +15,9 @@ mod topics;
 mod transactions;
 
 use super::{
+    access::Access,
     audit::{Auditor, ChangeLog},
-    authorization::{Access, Permission, permission},
+    authorization::{Permission, permission},
     request::RequestContext,
 };
 use base::TopicId;

@@ -1,6 +1,6 @@
 //! The host of an ACL.
 use super::WILDCARD;
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 /// The client addresses that an ACL is for. Names are never looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

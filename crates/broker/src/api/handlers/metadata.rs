@@ -14,10 +14,7 @@
 //! UNKNOWN_TOPIC_OR_PARTITION first and has the topic a moment later, which costs its clients a second question.
 use super::*;
 use crate::{
-    api::{
-        audit::ChangeLog,
-        authorization::{Access, ResourceType},
-    },
+    api::{access::Access, audit::ChangeLog, authorization::ResourceType},
     context::internal_topics,
 };
 use ::metadata::{MetadataImage, Topic};

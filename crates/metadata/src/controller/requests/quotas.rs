@@ -4,6 +4,7 @@ use crate::{
     Error, MetadataImage, QuotaEntity, Record,
     controller::{Decision, repeated},
 };
+use core::net::IpAddr;
 use protocol::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, ErrorCode,
     alter_client_quotas::{
@@ -12,7 +13,6 @@ use protocol::{
     },
     metadata_records::{ClientQuotaRecord, client_quota_record},
 };
-use std::net::IpAddr;
 use wire::Text;
 
 /// A quota, and its maximum if it is a whole number.

@@ -1,0 +1,176 @@
+//! Checks permissions of the sender of a request, and writes denials to the audit log.
+//!
+//! In a debug build, a check of a permission that its API has not declared panics, so the page `docs/reference/apis.md` misses none.
+//! Source: KIP-430 (authorized operations in responses).
+use super::{
+    authorization::{Operation, Permission, ResourceType, permission},
+    request::RequestContext,
+};
+use ::metadata::MetadataImage;
+use base::TopicId;
+use protocol::ErrorCode;
+use security::acl::{Authorizer, CLUSTER_NAME, Subject, Verdict};
+use std::{cell::Cell, sync::Arc};
+use telemetry::audit;
+
+/// The value of a field of authorized operations if the client did not request it.
+const NOT_REQUESTED: i32 = i32::MIN;
+/// One request can name a million resources. The audit log would leave out all but the first ones anyway.
+const MAX_AUDITED_DENIALS: u32 = 100;
+
+impl RequestContext {
+    /// What the requester may do now.
+    pub(crate) fn access(&self) -> Access<'_> {
+        Access::of(self)
+    }
+}
+
+/// What the sender of a request may do, by the ACLs of one moment. Without an authorizer that is everything.
+#[derive(Debug)]
+pub(crate) struct Access<'a> {
+    pub context: &'a RequestContext,
+    judge: Option<(&'a Authorizer, Arc<MetadataImage>)>,
+    denials: Cell<u32>,
+}
+
+impl<'a> Access<'a> {
+    pub(super) fn of(context: &'a RequestContext) -> Self {
+        let node = context.node();
+        let judge = node.access_control.as_ref().map(|control| (&control.authorizer, node.image()));
+        Self { context, judge, denials: Cell::new(0) }
+    }
+
+    pub(crate) fn has_authorizer(&self) -> bool {
+        self.judge.is_some()
+    }
+
+    /// Checks a permission that the request needs. A denial goes to the audit log.
+    pub(crate) fn require(&self, permission: Permission, name: &str) -> Result<(), ErrorCode> {
+        self.assert_is_declared(permission);
+        match self.verdict(permission, name) {
+            verdict if verdict.is_allowed() => Ok(()),
+            verdict => Err(self.deny(permission, name, verdict)),
+        }
+    }
+
+    /// Like [`Self::require`], for a permission on the cluster.
+    pub(crate) fn require_on_cluster(&self, permission: Permission) -> Result<(), ErrorCode> {
+        self.require(permission, CLUSTER_NAME)
+    }
+
+    /// Like [`Self::require`], for a topic that is named by its id. If it were unknown now and known to the handler, it would go
+    /// unchecked, so an unknown id is an error, too.
+    pub(crate) fn require_by_id(&self, permission: Permission, id: TopicId) -> Result<(), ErrorCode> {
+        let Some((_, image)) = &self.judge else { return Ok(()) };
+        self.require(permission, &image.topic(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name)
+    }
+
+    /// Whether the sender has a permission. For filters and alternatives, where a lack is no denial.
+    pub(crate) fn has(&self, permission: Permission, name: &str) -> bool {
+        self.assert_is_declared(permission);
+        self.verdict(permission, name).is_allowed()
+    }
+
+    pub(crate) fn has_on_cluster(&self, permission: Permission) -> bool {
+        self.has(permission, CLUSTER_NAME)
+    }
+
+    /// Whether the sender has a permission on at least one resource.
+    pub(crate) fn has_on_some(&self, permission: Permission) -> bool {
+        self.assert_is_declared(permission);
+        self.judge.as_ref().is_none_or(|(authorizer, image)| {
+            authorizer.allows_on_some(
+                image.acl_index(),
+                self.subject(),
+                permission.operation,
+                permission.resource_type,
+            )
+        })
+    }
+
+    /// Checks that the sender may create a topic.
+    pub(crate) fn require_creation(&self, topic: &str) -> Result<(), ErrorCode> {
+        match self.has_on_cluster(permission!(Create on Cluster)) {
+            true => Ok(()),
+            false => self.require(permission!(Create on Topic), topic),
+        }
+    }
+
+    /// Returns the bit field of the operations that the sender may do to a resource, if it has requested it.
+    pub(crate) fn operations_if(&self, is_requested: bool, resource_type: ResourceType, name: &str) -> i32 {
+        if !is_requested {
+            return NOT_REQUESTED;
+        }
+        let is_allowed = |operation: &Operation| {
+            self.verdict(Permission { operation: *operation, resource_type }, name).is_allowed()
+        };
+        resource_type
+            .operations()
+            .iter()
+            .copied()
+            .filter(is_allowed)
+            .map(|operation| 1 << operation.to_wire())
+            .sum()
+    }
+
+    /// The same for the cluster. It is empty for a sender that may not describe the cluster.
+    pub(crate) fn cluster_operations_if(&self, is_requested: bool) -> i32 {
+        match self.operations_if(is_requested, ResourceType::Cluster, CLUSTER_NAME) {
+            field if is_requested && field & 1 << Operation::Describe.to_wire() == 0 => 0,
+            field => field,
+        }
+    }
+
+    /// Returns a function that tells which topics the sender may describe, for work that outlives the request.
+    pub(crate) fn describable_topics(&self) -> Option<impl Fn(&str) -> bool + Send + Sync + use<>> {
+        self.judge.as_ref()?;
+        let (node, requester) = (self.context.services().node.clone(), self.context.requester());
+        let (node, principal, address) =
+            (Arc::downgrade(&node), requester.principal.as_str().to_owned(), requester.address);
+        Some(move |topic: &str| {
+            let Some(node) = node.upgrade() else { return false };
+            let (subject, image) = (Subject { principal: &principal, address }, node.image());
+            node.access_control.as_ref().is_none_or(|control| {
+                control
+                    .authorizer
+                    .authorize(image.acl_index(), subject, Operation::Describe, ResourceType::Topic, topic)
+                    .is_allowed()
+            })
+        })
+    }
+
+    fn subject(&self) -> Subject<'a> {
+        let requester = self.context.requester();
+        Subject { principal: requester.principal.as_str(), address: requester.address }
+    }
+
+    fn verdict(&self, Permission { operation, resource_type }: Permission, name: &str) -> Verdict<'_> {
+        let Some((authorizer, image)) = &self.judge else { return Verdict::NoAclFound { is_allowed: true } };
+        authorizer.authorize(image.acl_index(), self.subject(), operation, resource_type, name)
+    }
+
+    #[cold]
+    fn deny(&self, permission: Permission, name: &str, verdict: Verdict<'_>) -> ErrorCode {
+        if self.denials.replace(self.denials.get().saturating_add(1)) < MAX_AUDITED_DENIALS {
+            let (context, resource) = (self.context, format!("{}:{name}", permission.resource_type));
+            let operation = permission.operation.name();
+            audit::explained_denial(
+                context.actor(),
+                context.api_name(),
+                &resource,
+                operation,
+                &verdict.to_string(),
+            );
+        }
+        permission.error_code()
+    }
+
+    fn assert_is_declared(&self, permission: Permission) {
+        if cfg!(debug_assertions) {
+            let RequestContext { connection, header, .. } = self.context;
+            let spec = connection.served.iter().find(|spec| spec.key as i16 == header.request_api_key);
+            let is_declared = spec.is_some_and(|spec| spec.authorization.permissions().contains(&permission));
+            assert!(is_declared, "the SPEC of {} lacks {permission:?}", self.context.api_name());
+        }
+    }
+}
