@@ -50,6 +50,8 @@ impl Push<'_> {
 }
 
 pub(super) const EARLIEST: &[(&str, &str)] = &[("auto.offset.reset", "earliest")];
+/// Only the end of the history makes the query commit, however long the machine takes to get there.
+const WHOLE_HISTORY: &[(&str, &str)] = &[("auto.offset.reset", "earliest"), ("commit.interval.ms", "600000")];
 
 fn text_of(row: &[Data]) -> String {
     let text = |value: &Data| match value {
@@ -116,7 +118,7 @@ fn no_partition_makes_the_records_of_another_late() {
     let daily = "SELECT kind, COUNT(*) AS n FROM events WINDOW TUMBLING (SIZE 1 DAY) GROUP BY kind";
     node.must(&format!("CREATE TABLE daily AS {daily};"));
     let counts = "SELECT COUNT(*) FROM events WINDOW TUMBLING (SIZE 1 DAY) GROUP BY kind";
-    assert_eq!(node.push(counts, EARLIEST).take(10), ["240"; 10]);
+    assert_eq!(node.push(counts, WHOLE_HISTORY).take(10), ["240"; 10]);
     node.await_pull("SELECT n FROM daily WHERE kind = 'a';", &["240"; 10]);
 
     // Without a repartition, each partition has its own stream time, also for records as they come.
@@ -139,7 +141,7 @@ fn aggregates_give_totals_and_not_steps() {
     assert_eq!(node.pull("SELECT COUNT(*), MAX(n) FROM sales;"), ["3000 2999"]);
     assert_eq!(node.pull("SELECT n FROM sales ORDER BY city DESC, n DESC LIMIT 2;"), ["2999", "2997"]);
     let query = "SELECT city, COUNT(*) AS n FROM sales GROUP BY city";
-    assert_eq!(node.push(query, EARLIEST).take(2), ["c0 1500", "c1 1500"]);
+    assert_eq!(node.push(query, WHOLE_HISTORY).take(2), ["c0 1500", "c1 1500"]);
     assert_eq!(sorted(node.pull(&format!("SELECT * FROM ({query}) AS totals;"))), ["c0 1500", "c1 1500"]);
     let mut steps = node.push(query, &[("cache.max.bytes.buffering", "0")]);
     node.must("INSERT INTO sales VALUES ('c0', 1), ('c0', 1);");
