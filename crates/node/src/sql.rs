@@ -67,6 +67,13 @@ impl Settings {
         })
     }
 
+    /// Keeps the state of queries in this directory.
+    #[must_use]
+    pub fn with_state_dir(mut self, directory: &std::path::Path) -> Self {
+        self.properties.insert("ksql.streams.state.dir".to_owned(), directory.display().to_string());
+        self
+    }
+
     /// Returns the settings without effect, which the caller must show.
     pub fn notices(&self) -> &[Notice] {
         &self.notices

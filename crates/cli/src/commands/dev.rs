@@ -78,7 +78,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
         let port = listener(connect::NAME, arguments.connect_port, connect::DEFAULT_PORT, "--connect-port")?;
         let connect = node.add(connect::start(&settings, port)?);
-        let settings = sql::Settings::embedded(kafka, connect)?;
+        let settings = sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
         let port = listener(sql::NAME, arguments.sql_port, sql::DEFAULT_PORT, "--sql-port")?;
         let sql = node.add(sql::start(settings, port, sql::Mode::OnDemand)?);
         node.ready().await?;
