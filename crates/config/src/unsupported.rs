@@ -6,7 +6,7 @@
 //! Values that are stored already are never refused. So old data opens, and such a value can always be deleted.
 
 use crate::{
-    Effect, Error, Properties, Scope, ServerConfig, Setting, Target, Value,
+    Effect, Error, Properties, Scope, SecurityProtocol, ServerConfig, Setting, Target, Value,
     broker::{is_for_listeners, names_java_code},
     group::bounds::ASSIGNORS,
     lookup,
@@ -114,9 +114,18 @@ impl ServerConfig {
     pub(crate) fn refusals(&self) -> Vec<Refusal> {
         let judge = |(key, value): (&String, &String)| match lookup(Scope::Broker, key) {
             Ok(setting) => self.refusal(setting, key, value),
+            Err(_) if self.is_setting_of_clients(key, value) => None,
             Err(error) => self.unknown.contains(&error).then(|| refusal_of_unknown(key, value, &error))?,
         };
         self.properties.iter().filter_map(judge).collect()
+    }
+
+    /// Whether an unknown key is the `security.protocol` of a client, such as a metrics reporter, and a listener has that protocol.
+    /// Kafka ignores it. Without such a listener, its author may believe that it protects the broker.
+    fn is_setting_of_clients(&self, key: &str, value: &str) -> bool {
+        let protocol = SecurityProtocol::parse(&value.trim().to_ascii_uppercase()).ok();
+        key.ends_with("security.protocol")
+            && self.listeners.iter().any(|listener| Some(listener.protocol) == protocol)
     }
 
     fn refusal(&self, setting: &Setting, key: &str, value: &str) -> Option<Refusal> {
@@ -166,11 +175,36 @@ fn refusal_of_unknown(key: &str, value: &str, error: &Error) -> Option<Refusal> 
     if needs_secure_listener || !asks_for_protection(key, value, nearest) || why_removed(key).is_some() {
         return None;
     }
-    let meant = nearest.map(|nearest| format!("; did you mean `{nearest}`?")).unwrap_or_default();
+    let meant = match nearest {
+        _ if key == "security.protocol" => {
+            "; it is a setting of clients, and a broker has its protocols in `listeners`".to_owned()
+        }
+        Some(nearest) => format!("; did you mean `{nearest}`?"),
+        None => String::new(),
+    };
     // Nobody knows whether the value of an unknown setting is a secret.
     Some(Refusal::new(
         key,
         "[hidden]",
         format!("it is unknown, and its name says that it protects data{meant}"),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_protocol_of_clients_is_refused_only_if_no_listener_has_it() {
+        let refusals = |listeners: &str| {
+            let settings = [
+                ("listeners", listeners),
+                ("security.protocol", "SSL"),
+                ("confluent.metrics.reporter.security.protocol", "ssl"),
+            ];
+            ServerConfig::from_properties(settings).unwrap().refusals().len()
+        };
+        assert_eq!(refusals("PLAINTEXT://:9092,SSL://:9094"), 0);
+        assert_eq!(refusals("PLAINTEXT://:9092"), 2);
+    }
 }

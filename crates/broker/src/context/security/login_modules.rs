@@ -66,7 +66,11 @@ impl LoginModules {
 
 /// Says how to set a login module with these options.
 pub(super) fn advice(listener: &str, mechanism: Mechanism, options: &str) -> String {
-    format!("set `{}={} required {options};`", key(listener, mechanism), class(mechanism))
+    format!(
+        "set `{}={} required {options};`, or name a JAAS file in `mainstem.jaas.file`",
+        key(listener, mechanism),
+        class(mechanism)
+    )
 }
 
 fn key(listener: &str, mechanism: Mechanism) -> String {
