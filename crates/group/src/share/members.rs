@@ -163,8 +163,9 @@ impl Members for ShareGroup {
         Err(self.not_for_offsets())
     }
 
+    /// The answer is empty, as in Kafka, so that a program can ask for the offsets of all groups that it has listed.
     fn accept_fetch(&self, _: &FetchOffsets) -> Result<(), Failure> {
-        Err(self.not_for_offsets())
+        Ok(())
     }
 
     fn tombstones(&self, out: &mut Vec<CoordinatorRecord>) {
