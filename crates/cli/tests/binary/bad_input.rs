@@ -155,7 +155,7 @@ fn a_script_can_tell_failures_apart() {
         ran.failed(exit, &["error: "]);
     }
     let hidden = Broker { fetch_error: Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), ..Broker::default() };
-    run("consume t -e", &hidden.batch(&["a"]).start()).failed(4, &["ACL"]);
+    run("consume t -e", &hidden.batch(&["a"]).start()).failed(4, &["mainstem acl allow USER read"]);
 }
 
 #[test]

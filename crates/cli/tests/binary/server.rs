@@ -63,7 +63,7 @@ fn a_bad_setting_is_one_line_and_names_the_key() {
     run(&[file.to_str().unwrap()]).failed(2, &["num.partitions", "-3"]);
     run(&["--override", "num.partitons=1"]).failed(2, &["num.partitons", "did you mean `num.partitions`?"]);
     let all_tls = ["--override", "listeners=SSL://:0", "--override", "security.inter.broker.protocol=SSL"];
-    run(&all_tls).failed(2, &["SSL", "PLAINTEXT"]);
+    run(&all_tls).failed(2, &["SSL", "ssl.keystore.location"]);
     run(&["no-such.properties"]).failed(2, &["no-such.properties", "No such file"]);
 }
 
@@ -71,7 +71,10 @@ fn a_bad_setting_is_one_line_and_names_the_key() {
 fn what_would_be_missed_too_late_prevents_the_start() {
     for (settings, says) in [
         ("authorizer.class.name=a.StandardAuthorizer\nsuper.users=User:a", "loads no Java classes"),
-        ("listeners=PLAINTEXT://:0,SASL_SSL://:0", "Kerberos is not supported"),
+        (
+            "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\ninter.broker.listener.name=PLAINTEXT",
+            "Kerberos is not supported",
+        ),
         (
             "listeners=PLAINTEXT://:0,CONTROLLER://:0\ncontroller.quorum.bootstrap.servers=127.0.0.1:1",
             "names 127.0.0.1:1",
