@@ -32,14 +32,21 @@ impl Worker {
     }
 
     /// Sends these credentials, and uses the certificates of the settings `ksql.connect.ssl.*`.
+    ///
+    /// Without these, it uses those of the server's own port, if that has a trust store for HTTP alone. `ssl.truststore.location`
+    /// does not count: it is also that of the brokers, and ksqlDB does not use it for Connect.
     pub(super) fn secure(
         &mut self,
         settings: &BTreeMap<String, String>,
+        of_port: client::Tls,
         credentials: Option<Credentials>,
     ) -> Result<(), Failure> {
         let (tls, _) = connect_tls(settings)
             .map_err(|refusal| Failure::new(FailureKind::ServerError, refusal.to_string()))?;
-        (self.client.tls, self.credentials) = (tls, credentials);
+        let uses_port = settings.contains_key("mainstem.http.ssl.truststore.location")
+            && !settings.keys().any(|key| key.starts_with("ksql.connect.ssl."));
+        self.client.tls = if uses_port { of_port } else { tls };
+        self.credentials = credentials;
         Ok(())
     }
 
@@ -52,9 +59,11 @@ impl Worker {
         if let Some(body) = body {
             request = request.json(body.to_string());
         }
-        let response = request.send().await;
-        let response = response
-            .map_err(|error| Failure::new(FailureKind::ServerError, format!("Kafka Connect at {error}")))?;
+        let response = request.send().await.map_err(|error| {
+            // Errors of TLS name the settings of a Kafka client.
+            let reason = error.to_string().replace("`ssl.", "`ksql.connect.ssl.");
+            Failure::new(FailureKind::ServerError, format!("Kafka Connect at {reason}"))
+        })?;
         Ok((response.status.as_u16(), serde_json::from_slice(&response.body).unwrap_or_default()))
     }
 
@@ -195,6 +204,22 @@ mod tests {
         let result = worker.run(&parsed.statement).await;
         let result = result.map(|response| crate::rest::render(&StatementResponse::new(statement, response)));
         (received.await.unwrap(), result)
+    }
+
+    #[test]
+    fn connect_is_trusted_by_the_trust_store_of_the_port_unless_it_has_its_own_settings() {
+        let uses_port = |keys: &[&str]| {
+            let settings: BTreeMap<_, _> =
+                keys.iter().map(|key| ((*key).to_owned(), "ca.pem".to_owned())).collect();
+            let of_port = client::Tls { check_host_name: false, ..client::Tls::default() };
+            let mut worker = Worker::new("https://localhost").unwrap();
+            worker.secure(&settings, of_port, None).unwrap();
+            !worker.client.tls.check_host_name
+        };
+        let of_http = "mainstem.http.ssl.truststore.location";
+        assert!(uses_port(&[of_http]));
+        assert!(!uses_port(&[of_http, "ksql.connect.ssl.truststore.location"]));
+        assert!(!uses_port(&["ssl.truststore.location"]));
     }
 
     #[tokio::test]

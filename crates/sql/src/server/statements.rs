@@ -266,7 +266,8 @@ impl Server {
             ExternalRequest::Connect(statement) => {
                 let url = self.setting("ksql.connect.url");
                 let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
-                worker.secure(&self.0.parts.settings, self.credentials_for_connect()?)?;
+                let of_port = self.security().client_tls();
+                worker.secure(&self.0.parts.settings, of_port, self.credentials_for_connect()?)?;
                 let response = worker.run(&statement).await;
                 response.map_err(|failure| Failure { statement: Some(piece.to_owned()), ..failure })
             }
