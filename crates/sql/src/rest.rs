@@ -326,6 +326,7 @@ struct QueryId {
 
 async fn close_query(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let QueryId { query_id } = body(&headers, &bytes)?;
+    server.require_close(&query_id).await?;
     if server.close(&query_id) {
         return Ok(Json(json!({})));
     }
@@ -337,6 +338,7 @@ async fn statuses(server: Server) -> Json<Value> {
 }
 
 async fn status(server: Server, Path(id): Path<String>) -> RestResult<Json<Value>> {
+    server.require_status(&id).await?;
     let found = server.status(&id);
     found.map(Json).ok_or_else(|| Failure::new(FailureKind::NotFound, "Command not found"))
 }

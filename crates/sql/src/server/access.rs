@@ -70,6 +70,19 @@ impl Server {
         self.require(Vec::from_iter(rights::on_source(&self.engine(), Operation::Write, target))).await
     }
 
+    /// Checks that the caller may see the status of a command.
+    pub(crate) async fn require_status(&self, command_id: &str) -> Result<(), Failure> {
+        self.require(vec![rights::of_status(&self.engine(), command_id)]).await
+    }
+
+    /// Checks that the caller may close a SELECT or PRINT: their own, or any with Alter on the cluster.
+    pub(crate) async fn require_close(&self, query_id: &str) -> Result<(), Failure> {
+        if self.0.selects.is_of_other_caller(query_id, &self.1) {
+            self.require(vec![Operation::Alter.on_cluster()]).await?;
+        }
+        Ok(())
+    }
+
     /// Checks a request of another server for a page of a state store. The caller's credentials come with it.
     pub(super) async fn require_stores(&self, query_id: &str) -> Result<(), Failure> {
         self.require(rights::of_stores(&self.engine(), query_id)).await

@@ -3,9 +3,12 @@
 //! A stream or table has the rights of its topic, and a connector those of the group `connect-NAME`. What belongs to no topic needs
 //! a right on the cluster.
 use crate::{
-    engine::{Engine, ExternalRequest, Outcome, QueryDescription, Response, Selection, Write},
+    engine::{
+        Engine, ExternalRequest, Outcome, QueryDescription, QuerySummary, Response, Selection,
+        SourceDescription, Write,
+    },
     plan::DdlCommand,
-    text::{Description, QuerySelection, Statement},
+    text::{Description, QuerySelection, Statement, quoted},
 };
 use web::{
     Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read},
@@ -50,19 +53,29 @@ pub(super) fn on_source(engine: &Engine, operation: Operation, name: &str) -> Op
     engine.catalogue().source(name).map(|source| operation.on_topic(&source.topic))
 }
 
-/// Returns for each item of a list what a caller needs to see it.
+/// Returns what a caller needs to see the status of a command. Its id is `KIND/NAME/ACTION`.
+pub(super) fn of_status(engine: &Engine, command_id: &str) -> Right {
+    let name = command_id.split_once('/').and_then(|(_, rest)| rest.rsplit_once('/')).map(|(name, _)| name);
+    let source = engine.catalogue().sources().find(|source| name == Some(quoted(&source.name).as_str()));
+    source.map_or_else(|| Describe.on_cluster(), |source| Describe.on_topic(&source.topic))
+}
+
+/// Returns for each item of a list what a caller needs to see it. The statements in a description are items, too.
 pub(super) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> {
     let topic = |name: &String| vec![Describe.on_topic(name)];
     match response {
         Response::Sources(_, sources) => sources.iter().map(|source| topic(&source.topic)).collect(),
+        Response::SourceDescription(described) => of_statements(engine, described),
         Response::SourceDescriptions(all) => {
-            all.iter().map(|described| topic(&described.source.topic)).collect()
+            let mut items = Vec::new();
+            for described in all {
+                items.extend(of_statements(engine, described));
+                items.push(topic(&described.source.topic));
+            }
+            items
         }
         Response::Topics { topics, .. } => topics.keys().map(topic).collect(),
-        Response::Queries(queries) => queries
-            .iter()
-            .map(|query| query.sink_topic.as_ref().map_or_else(|| vec![Describe.on_cluster()], topic))
-            .collect(),
+        Response::Queries(queries) => queries.iter().map(|query| of_summary(engine, query)).collect(),
         Response::QueryDescriptions(queries) => {
             queries.iter().map(|query| of_description(engine, query)).collect()
         }
@@ -77,7 +90,11 @@ pub(super) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> 
 pub(super) fn retain_items(response: &mut Response, mut stays: impl FnMut() -> bool) {
     match response {
         Response::Sources(_, sources) => sources.retain(|_| stays()),
-        Response::SourceDescriptions(all) => all.retain(|_| stays()),
+        Response::SourceDescription(described) => retain_statements(described, &mut stays),
+        Response::SourceDescriptions(all) => all.retain_mut(|described| {
+            retain_statements(described, &mut stays);
+            stays()
+        }),
         Response::Topics { topics, .. } => topics.retain(|_, _| stays()),
         Response::Queries(queries) => queries.retain(|_| stays()),
         Response::QueryDescriptions(queries) => queries.retain(|_| stays()),
@@ -86,8 +103,41 @@ pub(super) fn retain_items(response: &mut Response, mut stays: impl FnMut() -> b
     }
 }
 
+/// Returns what a caller needs to see each reader, each writer, and the statement of a stream or table.
+fn of_statements(engine: &Engine, described: &SourceDescription) -> Vec<Vec<Right>> {
+    let queries = described.readers.iter().chain(&described.writers);
+    let mut items: Vec<_> = queries.map(|query| of_summary(engine, query)).collect();
+    items.push(match described.writers.iter().find(|query| query.statement == described.statement) {
+        Some(query) => of_summary(engine, query),
+        None if !described.source.derived => Vec::new(),
+        // The query was terminated, so its sources are no longer known.
+        None => vec![Describe.on_cluster()],
+    });
+    items
+}
+
+/// Asks in the order of [`of_statements`].
+fn retain_statements(described: &mut SourceDescription, stays: &mut dyn FnMut() -> bool) {
+    described.readers.retain(|_| stays());
+    described.writers.retain(|_| stays());
+    if !stays() {
+        "[hidden]".clone_into(&mut described.statement);
+    }
+}
+
+fn of_summary(engine: &Engine, summary: &QuerySummary) -> Vec<Right> {
+    match engine.queries().find(|(id, _)| *id == summary.id) {
+        Some((_, query)) => of_query(engine, query.plan.sources.iter().chain(&summary.sink)),
+        None => vec![Describe.on_cluster()],
+    }
+}
+
 fn of_description(engine: &Engine, query: &QueryDescription) -> Vec<Right> {
-    let names = query.sources.iter().chain(&query.sink);
+    of_query(engine, query.sources.iter().chain(&query.sink))
+}
+
+/// The text of a query tells about its sources and its sink, which have these names.
+fn of_query<'a>(engine: &Engine, names: impl Iterator<Item = &'a String>) -> Vec<Right> {
     let rights: Vec<_> = names.filter_map(|name| on_source(engine, Describe, name)).collect();
     // A command that has failed has no sources.
     if rights.is_empty() { vec![Describe.on_cluster()] } else { rights }

@@ -64,12 +64,19 @@ pub enum Item {
     Failed(String),
 }
 
+#[derive(Debug)]
+struct RunningSelect {
+    task: AbortHandle,
+    /// The name of the caller who has started it. All JWTs have the same one.
+    owner: String,
+}
+
 /// The queries that have not ended, by their ids.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Selects(Arc<Mutex<BTreeMap<String, AbortHandle>>>);
+pub(super) struct Selects(Arc<Mutex<BTreeMap<String, RunningSelect>>>);
 
 impl Selects {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, AbortHandle>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, RunningSelect>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -77,8 +84,19 @@ impl Selects {
         self.lock().len()
     }
 
+    pub(super) fn is_of_other_caller(&self, id: &str, caller: &web::Caller) -> bool {
+        let name = caller.to_string();
+        self.lock().get(id).is_some_and(|select| select.owner != name)
+    }
+
     /// Runs a query in a task of its own until it ends, its client goes, or it is closed.
-    fn spawn(&self, id: String, sender: mpsc::Sender<Item>, query: super::BoxFuture<'static, ()>) {
+    fn spawn(
+        &self,
+        id: String,
+        owner: &web::Caller,
+        sender: mpsc::Sender<Item>,
+        query: super::BoxFuture<'static, ()>,
+    ) {
         let (selects, own) = (self.clone(), id.clone());
         // Registered before it runs, so that it cannot end before it is known.
         let mut known = self.lock();
@@ -89,18 +107,19 @@ impl Selects {
             }
             selects.lock().remove(&own);
         });
-        known.insert(id, task.abort_handle());
+        known.insert(id, RunningSelect { task: task.abort_handle(), owner: owner.to_string() });
     }
 
     /// The same for a query that may be complete at once. Then it needs no task, and its response is one piece.
     fn finish_or_spawn(
         &self,
         id: String,
+        owner: &web::Caller,
         sender: mpsc::Sender<Item>,
         mut query: super::BoxFuture<'static, ()>,
     ) {
         if (&mut query).now_or_never().is_none() {
-            self.spawn(id, sender, query);
+            self.spawn(id, owner, sender, query);
         }
     }
 }
@@ -156,14 +175,14 @@ impl Server {
         let reader = ordered::read(cluster, vec![Input::stream(&print.topic, from)], false).await?;
         let (id, (sender, items)) = (self.new_id("print", &print.topic), mpsc::channel(MAX_BUFFERED_ROWS));
         let printing = print::run(reader, print, self.0.parts.host.registry.clone(), sender.clone());
-        self.0.selects.spawn(id.clone(), sender, Box::pin(printing.map(move |()| drop(permit))));
+        self.0.selects.spawn(id.clone(), &self.1, sender, Box::pin(printing.map(move |()| drop(permit))));
         Ok(Rows { id, schema: None, items })
     }
 
     fn new_id(&self, kind: &str, of: &str) -> String {
         let mut number = self.0.next_select.fetch_add(1, Ordering::Relaxed);
         if !self.1.is_unrestricted() {
-            // Whoever knows the id can close the query.
+            // Callers with JWTs are not told apart, so one who knows the id can close the query of another.
             number = RandomState::new().hash_one(number);
         }
         format!("{kind}_{of}_{:x}_{number}", self.now())
@@ -172,13 +191,13 @@ impl Server {
     /// Ends a SELECT. Returns false if there is none with this id.
     pub fn close(&self, id: &str) -> bool {
         let found = self.0.selects.lock().remove(id);
-        found.inspect(AbortHandle::abort).is_some()
+        found.inspect(|select| select.task.abort()).is_some()
     }
 
     /// Ends all SELECTs. Persistent queries go on.
     pub fn close_all(&self) {
         let selects = std::mem::take(&mut *self.0.selects.lock());
-        selects.into_values().for_each(|select| select.abort());
+        selects.into_values().for_each(|select| select.task.abort());
     }
 }
 

@@ -55,7 +55,6 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         "POST /inserts-stream",
         "POST /close-query",
         "GET /ws/query",
-        "GET /status/{*id}",
         "GET /is_valid_property/{name}",
         "GET /console/{*path}",
         "POST /console/check",
@@ -130,10 +129,43 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
             "{statement} {status} {text}"
         );
     }
+    // The reader may see the source of the first query and the sink of the second.
+    let hidden = "CREATE STREAM copied AS SELECT * FROM shop WHERE CAST(n AS STRING) <> 'SALT';
+        CREATE STREAM own_pay AS SELECT * FROM wages WHERE CAST(n AS STRING) <> 'SALT';";
+    assert_eq!(run("admin", hidden).await.0, 200);
+    for statement in ["SHOW QUERIES;", "DESCRIBE shop;", "DESCRIBE own_pay;", "DESCRIBE STREAMS;"] {
+        for caller in ["admin", "reader"] {
+            let (status, text) = run(caller, statement).await;
+            assert!(
+                status == 200 && text.contains("SALT") == (caller == "admin"),
+                "{caller} {statement} {text}"
+            );
+        }
+    }
+    let (_, text) = run("reader", "DESCRIBE shop;").await;
+    assert!(text.contains("OWN_COPY") && !text.contains("[hidden]"), "{text}");
+    for (id, expected) in [("stream/%60SHOP%60/create", 200), ("table/%60TOTALS%60/create", 403)] {
+        assert_eq!(fixture.status(server, "reader", &format!("GET /status/{id}")).await, expected, "{id}");
+    }
+    Box::pin(check_closing(fixture, server)).await;
     let words = fixture
         .send(server, "reader", "POST /console/complete", &json!({ "ksql": "SELECT * FROM " }))
         .await
         .1;
     assert!(words.to_uppercase().contains("SHOP") && !words.to_uppercase().contains("WAGES"), "{words}");
     server
+}
+
+/// A push query is closed by its user or by an administrator, and by nobody else.
+async fn check_closing(fixture: &Fixture, server: SocketAddr) {
+    let push = json!({ "sql": "SELECT * FROM shop EMIT CHANGES;" });
+    for allowed in ["reader", "admin"] {
+        let mut rows = fixture.request(server, "reader", "POST /query-stream", &push).stream().await.unwrap();
+        let header: Value = serde_json::from_str(&rows.line().await.unwrap().unwrap()).unwrap();
+        let body = json!({ "queryId": header["queryId"] });
+        for (caller, expected) in [("nobody", 403), (allowed, 200)] {
+            let (status, text) = fixture.send(server, caller, "POST /close-query", &body).await;
+            assert_eq!(status, expected, "{caller}: {text}");
+        }
+    }
 }

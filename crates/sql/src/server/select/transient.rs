@@ -102,9 +102,9 @@ impl Server {
             let _ = last.send(item).await;
         });
         if scope == Scope::Latest {
-            self.0.selects.finish_or_spawn(id.clone(), sender, running);
+            self.0.selects.finish_or_spawn(id.clone(), &self.1, sender, running);
         } else {
-            self.0.selects.spawn(id.clone(), sender, running);
+            self.0.selects.spawn(id.clone(), &self.1, sender, running);
         }
         Ok(Rows { id, schema: Some(schema), items })
     }
