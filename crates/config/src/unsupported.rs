@@ -123,7 +123,7 @@ impl ServerConfig {
     /// Whether an unknown key is the `security.protocol` of a client, such as a metrics reporter, and a listener has that protocol.
     /// Kafka ignores it. Without such a listener, its author may believe that it protects the broker.
     fn is_setting_of_clients(&self, key: &str, value: &str) -> bool {
-        let protocol = SecurityProtocol::parse(&value.trim().to_ascii_uppercase()).ok();
+        let protocol = SecurityProtocol::parse(&value.trim().to_ascii_uppercase());
         key.ends_with("security.protocol")
             && self.listeners.iter().any(|listener| Some(listener.protocol) == protocol)
     }
