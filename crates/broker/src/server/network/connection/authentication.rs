@@ -204,6 +204,14 @@ fn explain(error: &io::Error) -> String {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
             "the issuer of the client's certificate is not in the trust store".to_owned()
         }
+        // rustls passes these causes on from its verifier, which has only names for them.
+        Some(Error::InvalidCertificate(CertificateError::Other(cause))) => match cause.to_string().as_str() {
+            "CaUsedAsEndEntity" => {
+                "the client's certificate is that of an issuer (CA:TRUE), and is not in the trust store"
+                    .to_owned()
+            }
+            name => format!("the client's certificate cannot be accepted ({name})"),
+        },
         Some(Error::AlertReceived(alert)) => {
             format!("the client ended the handshake ({alert:?}); does it trust this broker's certificate?")
         }
