@@ -166,7 +166,12 @@ fn escaped(text: &str, is_key: bool) -> String {
             ' ' if is_key || at == 0 => out += "\\ ",
             '=' | ':' if is_key => out.extend(['\\', c]),
             '#' | '!' if at == 0 => out.extend(['\\', c]),
-            c => out.push(c),
+            c if c.is_ascii() => out.push(c),
+            // Java reads the file as Latin-1.
+            c => {
+                let mut units = [0; 2];
+                out.extend(c.encode_utf16(&mut units).iter().map(|unit| format!("\\u{unit:04x}")));
+            }
         }
     }
     out
@@ -205,6 +210,13 @@ mod tests {
         {
             assert_eq!(failed.unwrap_err().exit(), Exit::NotFound);
         }
+    }
+
+    #[test]
+    fn a_file_has_only_ascii_so_that_java_reads_it() {
+        let password = properties(&[("p", "ä€😀")]);
+        assert_eq!(to_text(&password), "p=\\u00e4\\u20ac\\ud83d\\ude00\n");
+        assert_eq!(config::parse_properties(&to_text(&password)).unwrap(), password);
     }
 
     #[test]
