@@ -209,10 +209,12 @@ impl Server {
             return Err(Failure::new(FailureKind::BadRequest, message));
         };
         let cluster = &self.0.parts.cluster;
+        let may_register = !self.1.has(&rights::of_schemas(&write)).await?.contains(&false);
         if let Some(topic) = &write.creates {
             cluster.create_topic(topic).await?;
         }
         if let (Some(registry), Some(plan)) = (self.0.parts.host.registry.clone(), write.command.plan.clone())
+            && may_register
         {
             let registered = self.with_registry(move || register(&plan, &registry)).await?;
             registered.map_err(|error| Failure::statement(piece, &error))?;
