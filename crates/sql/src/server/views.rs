@@ -231,7 +231,8 @@ impl ViewRead {
         for row in rows {
             let (partition, record) =
                 layout::read_row(row).ok_or("a row in the state of the server is damaged")?;
-            records.extend(self.view.has(partition, record.offset).then_some(record));
+            let is_row = record.value.is_some() && self.view.has(partition, record.offset);
+            records.extend(is_row.then_some(record));
         }
         Ok(had_more.then_some(records))
     }

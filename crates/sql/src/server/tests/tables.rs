@@ -141,3 +141,20 @@ fn servers_that_cannot_reach_each_other_read_the_topic() {
     fill(&first, "sales");
     first.await_pull("SELECT SUM(total) FROM totals;", &["183"]);
 }
+
+#[test]
+fn a_deletion_hides_an_older_row_in_another_partition() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 3));
+    // The view reads the tombstones first.
+    node.must("DELETE FROM plain WHERE k IN ('k00', 'k01', 'k02', 'k03', 'k04', 'k05');");
+    assert_eq!(node.pull("SELECT COUNT(*) FROM plain;"), ["0"]);
+    let rows = (0..3).map(|partition| (Some(partition), 1, "k00".to_owned(), r#"{"n":1}"#.to_owned()));
+    let usual = i32::try_from(client::partition_for_key(b"k00", 3)).ok();
+    node.write("plain", rows.filter(|record| record.0 != usual));
+    assert_eq!(node.pull("SELECT n FROM plain;"), [""; 0]);
+    assert_eq!(node.pull("SELECT n FROM plain WHERE k = 'k00';"), [""; 0]);
+    node.must("INSERT INTO plain VALUES ('k00', 2);");
+    assert_eq!(node.pull("SELECT n FROM plain;"), ["2"]);
+}

@@ -29,7 +29,7 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 use streams::{
-    ChangeBudget, ErrorKind, FailedRecord, State,
+    ChangeBudget, ErrorKind, FailedRecord, InputRecord, State,
     backend::{Order, WriteBatch},
 };
 
@@ -261,10 +261,13 @@ impl Follower {
             rows.checkpoint.complete_ms = began_ms;
             rows.save()?;
         }
-        if swept.0.elapsed() >= SWEEP_INTERVAL && swept.1 != rows.view.starts {
+        // All partitions are read now. If no key is in two of them, tombstones hide nothing.
+        let drops_tombstones = rows.has_tombstones && !rows.checkpoint.has_strays;
+        if swept.0.elapsed() >= SWEEP_INTERVAL && (drops_tombstones || swept.1 != rows.view.starts) {
             *swept = (Instant::now(), Arc::clone(&rows.view.starts));
-            if swept.1.iter().any(|start| *start > 0) {
-                blocking(|| sweep(&rows.view))?;
+            if drops_tombstones || swept.1.iter().any(|start| *start > 0) {
+                blocking(|| sweep(&rows.view, drops_tombstones))?;
+                rows.has_tombstones = false;
             }
         }
         Ok(())
@@ -280,6 +283,8 @@ struct Rows {
     changes: BTreeMap<Bytes, Option<Bytes>>,
     changed_bytes: usize,
     budget: ChangeBudget,
+    /// Whether a tombstone was stored since the last sweep.
+    has_tombstones: bool,
 }
 
 impl Rows {
@@ -288,7 +293,16 @@ impl Rows {
         let reader = SourceReader::new(&table.source, &table.observer.host(&wait));
         let reader = reader.map_err(|error| Stop::Failed(error.to_string()))?;
         let budget = view.state.change_budget();
-        Ok(Self { view, checkpoint, reader, wait, changes: BTreeMap::new(), changed_bytes: 0, budget })
+        Ok(Self {
+            view,
+            checkpoint,
+            reader,
+            wait,
+            changes: BTreeMap::new(),
+            changed_bytes: 0,
+            budget,
+            has_tombstones: false,
+        })
     }
 
     fn apply(&mut self, table: &Table, received: &TopicRecord) -> Result<(), Stop> {
@@ -327,9 +341,17 @@ impl Rows {
                 return Ok(());
             }
         }
-        let row = (!change.is_deletion).then(|| layout::write_row(*partition, record));
-        self.changed_bytes += CHANGE_OVERHEAD + key.len() + row.as_ref().map_or(0, Bytes::len);
-        self.changes.insert(key, row);
+        let row = if change.is_deletion {
+            // An older row of the key may yet be read from another partition, so the time of the deletion stays.
+            let tombstone =
+                InputRecord { offset: record.offset, timestamp: record.timestamp, ..InputRecord::default() };
+            self.has_tombstones = true;
+            layout::write_row(*partition, &tombstone)
+        } else {
+            layout::write_row(*partition, record)
+        };
+        self.changed_bytes += CHANGE_OVERHEAD + key.len() + row.len();
+        self.changes.insert(key, Some(row));
         Ok(())
     }
 
@@ -358,16 +380,18 @@ fn report(table: &Table, received: &TopicRecord, error: RecordError) {
     table.observer.report_record(problem, &failed);
 }
 
-/// Deletes the rows whose records the topic no longer has.
-fn sweep(view: &Snapshot) -> Result<(), streams::BoxError> {
+/// Deletes the rows whose records the topic no longer has, and tombstones if they are not needed.
+fn sweep(view: &Snapshot, drops_tombstones: bool) -> Result<(), streams::BoxError> {
     let backend = view.state.backend();
     let mut from = layout::row_key(&[], &[]);
     loop {
         let rows = backend.scan(from, layout::after(None), Order::Ascending).take(SWEEP_BATCH);
         let mut rows = rows.collect::<Result<Vec<_>, _>>()?;
         let next = if rows.len() == SWEEP_BATCH { rows.pop() } else { None };
-        let is_gone =
-            |row: &Bytes| layout::read_row(row.clone()).is_some_and(|(at, it)| !view.has(at, it.offset));
+        let is_gone = |row: &Bytes| {
+            layout::read_row(row.clone())
+                .is_some_and(|(at, it)| !view.has(at, it.offset) || (drops_tombstones && it.value.is_none()))
+        };
         let entries = rows.into_iter().filter(|(_, row)| is_gone(row)).map(|(key, _)| (key, None)).collect();
         backend.write(WriteBatch { cleared: Vec::new(), entries })?;
         let Some((key, _)) = next else { return Ok(()) };

@@ -1,7 +1,8 @@
 //! Pure: how a view keeps its rows in the state.
 //!
 //! The key of a row is `1`, the table's key with each `0` as `0 255`, then `0 0`, and then the window. That keeps the order
-//! of keys, and the windows of a key together. Its value is the record, with its partition.
+//! of keys, and the windows of a key together. Its value is the record, with its partition. A deleted row has a
+//! record without a value.
 use bytes::{Buf as _, BufMut as _, Bytes};
 use streams::InputRecord;
 
