@@ -7,7 +7,7 @@ use super::{
 use crate::{
     catalogue::Format,
     engine::{
-        Engine, KeyFilter, Refusal, Scope, Selection, Session, find_setting, row_of_no_input,
+        Engine, KeyFilter, Refusal, Scope, Selection, Session, find_setting, nested_totals, row_of_no_input,
         starts_at_latest,
     },
     functions::Functions,
@@ -41,6 +41,35 @@ type Settings = BTreeMap<String, String>;
 
 impl Server {
     pub(super) async fn start_query(
+        &self,
+        piece: &str,
+        query: &Query,
+        session: &Session,
+        caller: &Caller,
+    ) -> Result<Rows, Failure> {
+        let totals = if query.emit.is_none() { nested_totals(query) } else { Vec::new() };
+        for total in &totals {
+            let mut rows = Box::pin(self.open_query(piece, total, session, caller)).await?;
+            let mut is_empty = true;
+            while let Some(item) = rows.items.recv().await {
+                if let Item::Failed(reason) = item {
+                    return Err(Failure::new(FailureKind::ServerError, reason));
+                }
+                is_empty &= !matches!(item, Item::Row(_));
+            }
+            if is_empty {
+                let message = format!(
+                    "An aggregate without GROUP BY finds no rows in {}. That is not supported in a subquery or in UNION ALL. \
+                     Run it as a query of its own.",
+                    total.sources().join(", ")
+                );
+                return Err(Failure::statement(piece, &Error::new(message)));
+            }
+        }
+        Box::pin(self.open_query(piece, query, session, caller)).await
+    }
+
+    async fn open_query(
         &self,
         piece: &str,
         query: &Query,

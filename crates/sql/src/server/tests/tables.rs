@@ -158,3 +158,21 @@ fn a_deletion_hides_an_older_row_in_another_partition() {
     node.must("INSERT INTO plain VALUES ('k00', 2);");
     assert_eq!(node.pull("SELECT n FROM plain;"), ["2"]);
 }
+
+#[test]
+fn a_nested_aggregate_without_input_is_refused() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 1));
+    node.must(&create("TABLE other", "k STRING PRIMARY KEY, n INT", 1));
+    node.must("INSERT INTO plain VALUES ('a', 1), ('b', 2);");
+    let union = "SELECT COUNT(*) FROM plain UNION ALL SELECT COUNT(*) FROM other;";
+    let nested = "SELECT c + 1 FROM (SELECT COUNT(*) AS c FROM other) q;";
+    for query in [union, nested] {
+        let failure = node.block_on(node.server.select(query, &Session::default())).unwrap_err();
+        assert!(failure.message.contains("finds no rows in OTHER"), "{}", failure.message);
+    }
+    node.must("INSERT INTO other VALUES ('a', 1);");
+    node.await_pull(union, &["1", "2"]);
+    assert_eq!(node.pull(nested), ["2"]);
+}
