@@ -176,3 +176,20 @@ fn a_nested_aggregate_without_input_is_refused() {
     node.await_pull(union, &["1", "2"]);
     assert_eq!(node.pull(nested), ["2"]);
 }
+
+#[test]
+fn a_replaced_table_has_the_rows_of_its_topic() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 1));
+    node.must("INSERT INTO plain VALUES ('a', 5), ('b', 30);");
+    node.must("CREATE TABLE copy AS SELECT k, n FROM plain WHERE n > 10;");
+    node.await_pull("SELECT k, n FROM copy;", &["b 30"]);
+    node.must("CREATE OR REPLACE TABLE copy AS SELECT k, n FROM plain;");
+    node.must("INSERT INTO plain VALUES ('c', 40);");
+    node.await_pull("SELECT n FROM copy WHERE k = 'c';", &["40"]);
+    // Whether the new query reads the first rows again depends on the last commit of the old one.
+    let pulled = node.pull("SELECT k, n FROM copy;");
+    node.must("TERMINATE ALL;");
+    assert_eq!(node.pull("SELECT k, n FROM copy;"), pulled);
+}
