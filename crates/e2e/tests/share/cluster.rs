@@ -10,7 +10,12 @@ use testkit::{batch, commit_request, fetch_request};
 /// Sessions outlast a busy machine, but end in time if the controller misses that a node went.
 fn nodes(count: usize) -> Cluster {
     let own = |_| {
-        let more = [("broker.session.timeout.ms", "10000"), ("log.cleaner.backoff.ms", "20")];
+        let more = [
+            ("broker.session.timeout.ms", "10000"),
+            ("log.cleaner.backoff.ms", "20"),
+            // With a second replica, a restart would move the group coordinator.
+            ("offsets.topic.replication.factor", "1"),
+        ];
         SETTINGS.iter().chain(&more).map(|(key, value)| (*key, (*value).to_owned())).collect()
     };
     let cluster = Cluster::with(count, own);
