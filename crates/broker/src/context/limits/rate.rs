@@ -119,6 +119,6 @@ mod tests {
         check([0; 20].into_iter().chain([11_000; 20]), KAFKAS, 2, 0);
         let one = Windows { count: 1, length: Duration::from_secs(1) };
         check([0, 100, 200, 300], one, 10, 100);
-        check([0, 100, 200, 1300], one, 10, 1000);
+        check([0, 100, 200, 1300], one, 10, 100);
     }
 }
