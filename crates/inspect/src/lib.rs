@@ -15,6 +15,7 @@ pub mod moves;
 pub mod offset_reset;
 pub mod streams;
 pub mod top;
+mod topic_role;
 pub mod transactions;
 
 pub use cluster::{PartitionSelection, all_brokers, is_internal};

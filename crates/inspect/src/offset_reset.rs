@@ -4,6 +4,7 @@
 use crate::{
     PartitionSelection,
     groups::{self, Position},
+    topic_role::{Role, role_of},
 };
 use client::{
     Admin, ErrorCode, TopicPartition,
@@ -137,11 +138,15 @@ impl Plan {
         selections: &[PartitionSelection],
         target: &Target,
     ) -> Result<Self, Error> {
-        let current = match groups::positions(admin, group, is_share_group.then_some(GroupType::Share)).await
-        {
-            Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
-            positions => positions?,
-        };
+        let mut current =
+            match groups::positions(admin, group, is_share_group.then_some(GroupType::Share)).await {
+                Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
+                positions => positions?,
+            };
+        // An application of Streams would process the records in its repartition topics twice, or skip them.
+        if selections.is_empty() && !matches!(target, Target::Each(_)) {
+            current.retain(|at, _| role_of(group, &at.topic, true) != Some(Role::Repartition));
+        }
         let offsets = new_offsets(&fetch_offsets(admin, &current, selections, target).await?, target);
         if offsets.is_empty() {
             return Err(Error::NoOffsets(group.to_owned()));

@@ -3,10 +3,12 @@
 //! A cluster does not record who owns a topic, so internal topics are found by their names, and in the topology of a
 //! streams group. Where only the name tells, and it also fits another application, such as `shop-eu-counts-changelog` for
 //! `shop` and `shop-eu`, the topic is never deleted unless it is named.
+pub use crate::topic_role::Role;
 use crate::{
     PartitionSelection,
     cluster::committed_offsets,
     offset_reset::{self, NewOffset, Plan, Target},
+    topic_role::role_of,
 };
 use client::{
     Admin, ErrorCode, Topic, TopicPartition,
@@ -97,29 +99,6 @@ pub struct ApplicationTopic {
     pub lag: Option<i64>,
     /// Another group whose id also fits the name of this internal topic.
     pub other_owner: Option<String>,
-}
-
-/// What an application uses a topic for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// It reads the topic.
-    Input,
-    /// It moves records between partitions through the topic.
-    Repartition,
-    /// It logs the changes of a state store there.
-    Changelog,
-}
-
-impl Role {
-    /// Returns the name of the role in lower case.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Input => "input",
-            Self::Repartition => "repartition",
-            Self::Changelog => "changelog",
-        }
-    }
 }
 
 impl Application {
@@ -231,23 +210,6 @@ impl Application {
         roles.extend(parts.into_iter().flat_map(|part| part.source_topics).map(|topic| (topic, Role::Input)));
         roles
     }
-}
-
-/// Returns what an application uses a topic for. It never reads a changelog of its own through its group.
-fn role_of(application: &str, topic: &str, is_read: bool) -> Option<Role> {
-    let input = is_read.then_some(Role::Input);
-    let Some(name) = topic.strip_prefix(application).and_then(|rest| rest.strip_prefix('-')) else {
-        return input;
-    };
-    let is_of_foreign_key_join = name.strip_suffix("-topic").is_some_and(|name| {
-        let name =
-            name.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('-').to_ascii_lowercase();
-        name.ends_with("-subscription-registration") || name.ends_with("-subscription-response")
-    });
-    if name.ends_with("-repartition") || is_of_foreign_key_join {
-        return Some(Role::Repartition);
-    }
-    input.or(name.ends_with("-changelog").then_some(Role::Changelog))
 }
 
 /// Returns a group with a longer id for which the topic would be internal, too.

@@ -61,3 +61,15 @@ fn a_reset_that_cannot_ask_warns_that_it_did_nothing() {
         dev.run("group offsets g").failed(5, &["`g` does not exist"]);
     }
 }
+
+#[test]
+fn a_reset_leaves_the_repartition_topics_of_an_application_alone() {
+    let dev = Dev::ephemeral();
+    for topic in ["orders", "shop-by-city-repartition"] {
+        dev.run(&format!("topic create {topic}")).ok();
+        dev.run(&format!("produce {topic} a")).ok();
+        dev.run(&format!("group reset shop --topic {topic} --to-latest --execute")).ok();
+    }
+    let plan = dev.run("group reset shop --to-earliest --dry-run").text();
+    assert!(plan.contains("orders") && !plan.contains("repartition"), "{plan}");
+}
