@@ -175,7 +175,7 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
             rights.extend(changed(source_name));
         }
         Some(DdlCommand::RegisterType { .. } | DdlCommand::DropType { .. }) => {
-            rights.push(Alter.on_cluster())
+            rights.push(Alter.on_cluster());
         }
         None => {}
     }

@@ -132,6 +132,7 @@ impl Runner {
     }
 
     /// Processes one record of a partition, up to the caches.
+    #[expect(clippy::needless_pass_by_value, reason = "as the public `process` takes it")]
     pub(super) fn process_from(
         &mut self,
         at: &TopicPartition,
