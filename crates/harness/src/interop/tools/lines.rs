@@ -164,8 +164,9 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
         let is_id = found[2].contains(char::is_uppercase) && found[2].contains(char::is_lowercase);
         format!("{}{}{}", &found[1], if is_id { "ID" } else { &found[2] }, &found[3])
     };
-    // First, because a part of a token's secret can look like an id.
-    let line = SECRET.replace_all(&line, "SECRET");
+    // First, because a part of a token's secret can look like an id. The keys of SCRAM are as long, and are the same in each run.
+    let secret = if line.contains("storedKey") { "$0" } else { "SECRET" };
+    let line = SECRET.replace_all(&line, secret);
     let line = ID.replace_all(&line, id).into_owned();
     NUMBERS.iter().fold(line, |line, (pattern, name)| pattern.replace_all(&line, *name).into_owned())
 }
