@@ -96,7 +96,9 @@ test("words are completed from the catalogue", async () => {
 
 test("the catalogue describes a stream, and offers a statement", async () => {
   await run("CREATE STREAM copied AS SELECT * FROM orders;");
-  const copied = catalogue().locator("summary", { hasText: "COPIED" }).first();
+  // Its topic has the same name, and can appear first.
+  const streams = catalogue().locator("section", { has: page.getByRole("heading", { name: /^Streams/ }) });
+  const copied = streams.locator("summary", { hasText: "COPIED" });
   await copied.press("Enter");
   await catalogue().getByRole("rowheader", { name: "ITEM" }).waitFor();
   await catalogue().getByRole("button", { name: "SELECT * FROM COPIED EMIT CHANGES;" }).press("Enter");
