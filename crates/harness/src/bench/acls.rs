@@ -34,7 +34,9 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let tools = provision::provision(&[])?;
     broker::build()?;
     let start = |name: &str, own: &[(&str, &str)]| {
-        let settings = [options.durability.settings(Kind::Mainstem), own].concat();
+        // The fetch needs the first record to the end.
+        let keep: &[(&str, &str)] = &[("log.retention.ms", "-1")];
+        let settings = [options.durability.settings(Kind::Mainstem), keep, own].concat();
         let broker =
             Broker::start(&tools, Kind::Mainstem, &tools.run_folder("bench-acls").join(name), &settings)?;
         probe::first_acknowledged(Instant::now(), &broker.address)?;
