@@ -62,6 +62,7 @@ const PLACES: &[Place] = &[
     place("connect", 10, Kind::Part),
     place("sql_plan", 10, Kind::Part),
     place("connectors", 10, Kind::Part),
+    place("files", 10, Kind::Part),
     place("sql", 11, Kind::Part),
     place("inspect", 11, Kind::Part),
     place("console", 12, Kind::Part),
