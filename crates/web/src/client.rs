@@ -3,7 +3,7 @@
 //! Its users send few requests, to servers that an operator has named. So it makes these choices:
 //!
 //! - Each request has its own HTTP/1.1 connection. A client therefore belongs to no runtime, and a request never fails
-//!   because a pooled connection was closed.
+//!   because a pooled connection was closed. [`Client::with_pool`] is for those who send many.
 //! - Certificates are read for each `https` request, so renewed files take effect. Plain HTTP reads none.
 //! - Proxy variables such as `http_proxy` are ignored, as in Kafka's Java programs. They would send the requests between
 //!   the nodes of a cluster, with their credentials, to a proxy that is meant for the internet.
@@ -20,7 +20,14 @@ use crate::{Url, percent_decode, without_credentials};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
-use std::{fmt, pin::Pin, sync::Arc, thread, time::Duration};
+use parking_lot::Mutex;
+use std::{
+    fmt,
+    pin::Pin,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
 use transport::Tls;
 
 /// The timeouts, limits and certificates for HTTP requests.
@@ -35,7 +42,21 @@ pub struct Client {
     pub max_response_bytes: usize,
     /// The certificates for `https`. Default: the issuers that the operating system trusts.
     pub tls: Tls,
+    pool: Option<Arc<Mutex<Option<Pool>>>>,
 }
+
+/// Open connections, with the certificates that were read at `created`.
+#[derive(Debug)]
+struct Pool {
+    connector: reqwest::Client,
+    is_https: bool,
+    created: Instant,
+}
+
+/// After this time, a pool is replaced, so that renewed certificates and changed addresses take effect.
+const POOL_LIFETIME: Duration = Duration::from_secs(60);
+/// Shorter than the time after which common servers close an idle connection.
+const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Default for Client {
     fn default() -> Self {
@@ -44,6 +65,7 @@ impl Default for Client {
             timeout: Some(Duration::from_secs(30)),
             max_response_bytes: 64 << 20,
             tls: Tls::default(),
+            pool: None,
         }
     }
 }
@@ -52,6 +74,14 @@ impl Client {
     /// Returns a client with the defaults. It opens no file and no socket.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Keeps connections open between requests. The client must then stay on one runtime, and keep its settings.
+    ///
+    /// A request can fail with [`ErrorKind::NoResponse`] because the server has just closed its connection.
+    #[must_use]
+    pub fn with_pool(self) -> Self {
+        Self { pool: Some(Arc::default()), ..self }
     }
 
     /// Begins a request. `path_and_query` is percent-encoded, begins with a slash, and follows the path of `url`.
@@ -211,6 +241,20 @@ impl Parts {
     }
 
     fn connector(&self) -> Result<reqwest::Client, Error> {
+        let Some(pool) = &self.client.pool else { return self.new_connector(0) };
+        let (mut pool, is_https) = (pool.lock(), self.url.is_https());
+        if let Some(pool) = pool.as_ref()
+            && pool.is_https == is_https
+            && pool.created.elapsed() < POOL_LIFETIME
+        {
+            return Ok(pool.connector.clone());
+        }
+        let connector = self.new_connector(usize::MAX)?;
+        *pool = Some(Pool { connector: connector.clone(), is_https, created: Instant::now() });
+        Ok(connector)
+    }
+
+    fn new_connector(&self, max_idle: usize) -> Result<reqwest::Client, Error> {
         let tls = if self.url.is_https() {
             self.client.tls.client_config().map_err(|error| Error::from_tls(&self.url, &error))?
         } else {
@@ -220,7 +264,8 @@ impl Parts {
             .tls_backend_preconfigured(tls)
             .connect_timeout(self.client.connect_timeout.min(transport::FOREVER))
             .http1_title_case_headers()
-            .pool_max_idle_per_host(0)
+            .pool_max_idle_per_host(max_idle)
+            .pool_idle_timeout(POOL_IDLE_TIMEOUT)
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .retry(reqwest::retry::never())
