@@ -4,16 +4,18 @@
 //! So bytes become a [`Value`] in one pass. [`from_connect`] makes an Avro schema for values that have none yet.
 //!
 //! - A union with null is an optional value. Other unions are structs with a field for each member.
-//! - Types that contain themselves are refused: Connect's schemas cannot express them.
+//! - Where a record contains itself, the inner one is a [string of JSON](Schema::json).
 //! - What a schema or a value may cost is limited, whatever the bytes claim.
 //!
 //! Sources: the specification of Avro 1.12; `AvroData` of Confluent Platform 8.
 
-mod parse;
+mod binary;
 mod read;
 #[cfg(test)]
 mod tests;
 mod to_avro;
+mod to_connect;
+pub(crate) mod tree;
 mod write;
 
 pub(crate) use to_avro::generate;
@@ -45,7 +47,10 @@ const DEFAULT_PRECISION: i64 = 64;
 
 /// An Avro schema that values can be read and written with.
 #[derive(Clone, Debug)]
-pub struct Avro(Node);
+pub struct Avro {
+    root: Node,
+    tree: Arc<tree::Tree>,
+}
 
 impl Avro {
     /// Reads a schema. `used` has the schemas that it uses, each behind those that it uses itself.
@@ -54,31 +59,62 @@ impl Avro {
         used: impl IntoIterator<Item = &'a str>,
         style: Style,
     ) -> Result<Self, Error> {
-        parse::parse(text, used, style).map(Self)
+        let used: Vec<(&str, &str)> = used.into_iter().map(|text| ("a type", text)).collect();
+        Self::new(tree::Tree::parse(text, &used)?.into(), style)
+    }
+
+    pub(crate) fn new(tree: Arc<tree::Tree>, style: Style) -> Result<Self, Error> {
+        Ok(Self { root: to_connect::convert(&tree, style)?, tree })
     }
 
     /// Kafka Connect's schema of the values.
     pub fn schema(&self) -> &Arc<Schema> {
-        &self.0.schema
+        &self.root.schema
     }
 
     /// Reads the value that begins at `start`. Its strings share the buffer.
     pub fn read(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
-        read::read(&self.0, buffer, start)
+        read::read(&self.root, buffer, start)
     }
 
     /// Appends a value of [`Avro::schema`].
     pub fn write(&self, value: &Value, bytes: &mut Vec<u8>) -> Result<(), Error> {
-        self.write_with(value, Defaults::Always, bytes)
+        write::write(&self.root, value, Defaults::Always, bytes)
     }
 
-    pub(crate) fn write_with(
+    /// Reads a key or a value as Confluent's serializers write it: a whole value of the type `bytes` has no length.
+    pub(crate) fn read_payload(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
+        if self.tree.is_bare_bytes() {
+            return self.read(&Arc::new(binary::with_length(&buffer[start..]).into()), 0);
+        }
+        self.read(buffer, start)
+    }
+
+    /// Appends what [`Avro::read_payload`] reads.
+    pub(crate) fn write_payload(
         &self,
         value: &Value,
         defaults: Defaults,
         bytes: &mut Vec<u8>,
     ) -> Result<(), Error> {
-        write::write(&self.0, value, defaults, bytes)
+        let start = bytes.len();
+        write::write(&self.root, value, defaults, bytes)?;
+        if self.tree.is_bare_bytes() {
+            binary::remove_length(bytes, start);
+        }
+        Ok(())
+    }
+
+    /// Prepares for reading the records of another version of this schema.
+    pub(crate) fn resolver(&self, writer: Arc<tree::Tree>) -> Result<tree::Resolver, Error> {
+        tree::Resolver::new(&self.tree, writer)
+    }
+
+    /// Reads a key or a value of the version that the resolver was made for.
+    pub(crate) fn read_resolved(&self, resolver: &tree::Resolver, payload: &[u8]) -> Result<Value, Error> {
+        let mut bytes = Vec::with_capacity(2 * payload.len());
+        resolver.translate(payload, &mut bytes)?;
+        self.read(&Arc::new(bytes.into()), 0)
     }
 }
 
@@ -116,9 +152,11 @@ enum Shape {
     Record(Box<[Node]>),
     /// A value that can be null, and the index of null in the union.
     Optional {
-        null: i64,
+        null: usize,
         value: Node,
     },
     /// With the fields of a struct in the order of the members. Null has none.
     Union(Box<[Node]>),
+    /// A record inside itself.
+    Json(Arc<tree::Tree>, tree::NodeId),
 }

@@ -1,17 +1,17 @@
 //! Keys and values in topics whose schemas are in a registry.
 //!
-//! A record begins with a zero and the id of its schema, in four bytes. With Protobuf, the indexes of the message in its
-//! file come next. What follows is in the format of that schema.
+//! A record begins with the [id of its schema](SchemaId). With Protobuf, the indexes of the message in its file come next.
+//! What follows is in the format of that schema. Id and indexes may also be in a header.
 
 use crate::{
-    Error,
+    Error, SchemaId,
     avro::{self, Avro},
     data::{Data, Schema, Value},
     fit::{fit, fits},
     json_schema::{self, Decimals, Encoder, JsonSchema},
     mapping::{Defaults, Mapping, scrub_full_name, scrub_schema},
     protobuf::{self, MessageSelector, Nulls, Protobuf},
-    registry::{Definition, Format, Registry, references},
+    registry::{Definition, Format, Registry, definition, references},
 };
 use bytes::Bytes;
 use std::{
@@ -71,7 +71,9 @@ pub struct Codec {
     options: Options,
     mapping: Mapping,
     unwraps_primitives: bool,
-    parsed: Mutex<HashMap<CacheKey, Arc<ParsedSchema>>>,
+    /// The schema as which records of Avro are read, if it is not the one that wrote them.
+    reader: Option<Arc<Avro>>,
+    parsed: Mutex<HashMap<CacheKey, Arc<Form>>>,
     /// The latest ones are at the end.
     writers: Mutex<Vec<Arc<Writer>>>,
 }
@@ -79,7 +81,7 @@ pub struct Codec {
 /// What a parsed schema depends on.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct CacheKey {
-    id: i32,
+    id: SchemaId,
     /// The message indexes of a Protobuf record. If there are none, the options name the message.
     path: Vec<usize>,
     /// Only for reading: a property that is not required may be absent, but must not be written as null.
@@ -94,9 +96,12 @@ const MAX_WRITERS: usize = 50;
 
 /// A schema of a registry, ready for values.
 #[derive(Debug)]
-enum ParsedSchema {
+enum Form {
     Avro(Avro),
-    Json(JsonSchema, Decimals),
+    /// A schema of Avro whose records are read as those of another one.
+    Resolved(Arc<Avro>, avro::tree::Resolver),
+    /// It has a tree if records are validated.
+    Json(JsonSchema, Decimals, Option<json_schema::tree::Tree>),
     Protobuf(Protobuf),
 }
 
@@ -108,7 +113,7 @@ struct Writer {
     /// `schema` with the names under which its fields are written.
     renamed: Arc<Schema>,
     id: i32,
-    parsed: Arc<ParsedSchema>,
+    parsed: Arc<Form>,
     /// Whether the two schemas have the same types, so that values need no change.
     fits: bool,
 }
@@ -124,6 +129,7 @@ impl Codec {
             options,
             mapping,
             unwraps_primitives: false,
+            reader: None,
             parsed: Mutex::default(),
             writers: Mutex::default(),
         }
@@ -143,21 +149,42 @@ impl Codec {
         Self { unwraps_primitives, parsed: Mutex::default(), writers: Mutex::default(), ..self }
     }
 
+    /// Reads records of Avro as values of `reader`, by the rules of Avro's schema resolution.
+    #[must_use]
+    pub fn with_reader(self, reader: Avro) -> Self {
+        Self { reader: Some(reader.into()), parsed: Mutex::default(), ..self }
+    }
+
     /// Reads a key or a value.
     pub fn decode(&self, bytes: &Bytes) -> Result<Data, Error> {
-        let (0, Some(id)) = (bytes.first().copied().unwrap_or(1), bytes.get(1..5)) else {
-            return Err(Error::data(
-                "the record does not begin with the id of a schema (Unknown magic byte!)",
-            ));
-        };
-        let id = i32::from_be_bytes(id.try_into().expect("there are four bytes"));
-        let (path, start) = match self.format {
-            Format::Protobuf => path(bytes)?,
-            _ => (Vec::new(), 5),
-        };
+        self.decode_with_header(bytes, None)
+    }
+
+    /// Reads a key or a value whose schema id may be in a header. If there is such a header, it counts.
+    pub fn decode_with_header(&self, bytes: &Bytes, id_header: Option<&[u8]>) -> Result<Data, Error> {
+        let (id, rest) = id_header.map_or_else(|| split_prefix(bytes), SchemaId::split_header)?;
+        let (path, rest) = self.split_indexes(rest)?;
+        let start = if id_header.is_some() { 0 } else { bytes.len() - rest.len() };
         let parsed = self.parsed_for_reading(id, path)?;
         let value = parsed.read(&Arc::new(bytes.clone()), start)?;
         Ok(Data { schema: Some(Arc::clone(parsed.schema())), value })
+    }
+
+    /// Takes the id off what this codec has encoded. Returns a header with the schema's GUID, and the rest.
+    pub fn move_id_to_header(&self, encoded: &Bytes) -> Result<(Bytes, Bytes), Error> {
+        let (id, indexes) = split_prefix(encoded)?;
+        let (_, payload) = self.split_indexes(indexes)?;
+        let mut header = Vec::with_capacity(18);
+        id.number().map_or(Ok(id), |id| self.registry.guid(id).map(SchemaId::Guid))?.write(&mut header);
+        header.extend(&indexes[..indexes.len() - payload.len()]);
+        Ok((header.into(), encoded.slice(encoded.len() - payload.len()..)))
+    }
+
+    fn split_indexes<'a>(&self, bytes: &'a [u8]) -> Result<(Vec<usize>, &'a [u8]), Error> {
+        match self.format {
+            Format::Protobuf => path(bytes).map(|(path, length)| (path, &bytes[length..])),
+            _ => Ok((Vec::new(), bytes)),
+        }
     }
 
     /// Writes a key or a value for a topic.
@@ -185,29 +212,39 @@ impl Codec {
         self.writer(topic, schema).map(|writer| writer.id)
     }
 
-    /// The schema of Kafka Connect for one in the registry.
-    pub fn schema(&self, id: i32) -> Result<Arc<Schema>, Error> {
-        self.parsed_for_reading(id, Vec::new()).map(|parsed| Arc::clone(parsed.schema()))
+    /// Returns the schema of the values that [`Codec::encode_with`] takes for this id.
+    pub fn schema_for_writing(&self, id: i32) -> Result<Arc<Schema>, Error> {
+        self.parsed_for_writing(id).map(|parsed| Arc::clone(parsed.schema()))
     }
 
-    fn parsed_for_reading(&self, id: i32, path: Vec<usize>) -> Result<Arc<ParsedSchema>, Error> {
+    /// The schema of Kafka Connect for one in the registry.
+    pub fn schema(&self, id: i32) -> Result<Arc<Schema>, Error> {
+        self.parsed_for_reading(SchemaId::Id(id), Vec::new()).map(|parsed| Arc::clone(parsed.schema()))
+    }
+
+    fn parsed_for_reading(&self, id: SchemaId, path: Vec<usize>) -> Result<Arc<Form>, Error> {
         let optional_for_nonrequired = self.mapping.optional_for_nonrequired;
         self.parsed(CacheKey { id, path, optional_for_nonrequired, is_for_writing: false })
     }
 
-    fn parsed_for_writing(&self, id: i32) -> Result<Arc<ParsedSchema>, Error> {
-        self.parsed(CacheKey { id, path: Vec::new(), optional_for_nonrequired: false, is_for_writing: true })
+    fn parsed_for_writing(&self, id: i32) -> Result<Arc<Form>, Error> {
+        self.parsed(CacheKey {
+            id: SchemaId::Id(id),
+            path: Vec::new(),
+            optional_for_nonrequired: false,
+            is_for_writing: true,
+        })
     }
 
-    fn parsed(&self, key: CacheKey) -> Result<Arc<ParsedSchema>, Error> {
+    fn parsed(&self, key: CacheKey) -> Result<Arc<Form>, Error> {
         let id = key.id;
         if let Some(known) = self.parsed.lock().unwrap_or_else(PoisonError::into_inner).get(&key) {
             return Ok(Arc::clone(known));
         }
-        if key.is_for_writing {
+        if let (true, SchemaId::Id(id)) = (key.is_for_writing, id) {
             self.registry.check_writable(id)?;
         }
-        let definition = self.registry.schema(id)?;
+        let definition = definition(&*self.registry, id)?;
         if definition.format != self.format {
             let (found, wanted) = (definition.format, self.format);
             return Err(Error::data(format!("the schema {id} of the record is {found} and not {wanted}")));
@@ -221,16 +258,21 @@ impl Codec {
         Ok(parsed)
     }
 
-    fn parse(&self, definition: &Definition, key: &CacheKey) -> Result<ParsedSchema, Error> {
+    fn parse(&self, definition: &Definition, key: &CacheKey) -> Result<Form, Error> {
         let used = references(&*self.registry, definition)?;
-        let used = used.iter().map(|(name, used)| (name.as_str(), used.text.as_str()));
+        let used: Vec<_> = used.iter().map(|(name, used)| (name.as_str(), used.text.as_str())).collect();
         match definition.format {
-            Format::Avro => Avro::parse(&definition.text, used.map(|(_, text)| text), self.options.avro)
-                .map(ParsedSchema::Avro),
+            Format::Avro => {
+                let tree = Arc::new(avro::tree::Tree::parse(&definition.text, &used)?);
+                match self.reader.as_ref().filter(|_| !key.is_for_writing) {
+                    Some(reader) => Ok(Form::Resolved(Arc::clone(reader), reader.resolver(tree)?)),
+                    None => Avro::new(tree, self.options.avro).map(Form::Avro),
+                }
+            }
             Format::Json => {
-                let decimals = self.options.decimals;
-                JsonSchema::parse_with(&definition.text, used, key.optional_for_nonrequired)
-                    .map(|schema| ParsedSchema::Json(schema, decimals))
+                let tree = json_schema::tree::Tree::parse(&definition.text, &used)?;
+                let schema = JsonSchema::new(&tree, key.optional_for_nonrequired)?;
+                Ok(Form::Json(schema, self.options.decimals, self.mapping.validate_json.then_some(tree)))
             }
             Format::Protobuf => {
                 let message = match (&self.options.message, &key.path[..]) {
@@ -239,7 +281,7 @@ impl Codec {
                     (_, path) => MessageSelector::At(path),
                 };
                 let nulls = if self.unwraps_primitives { Nulls::Wrapper } else { self.options.nulls };
-                Protobuf::parse(&definition.text, used, message, nulls).map(ParsedSchema::Protobuf)
+                Protobuf::parse(&definition.text, used, message, nulls).map(Form::Protobuf)
             }
         }
     }
@@ -305,31 +347,38 @@ impl Codec {
     }
 }
 
-impl ParsedSchema {
+impl Form {
     fn schema(&self) -> &Arc<Schema> {
         match self {
             Self::Avro(avro) => avro.schema(),
-            Self::Json(json, _) => json.schema(),
+            Self::Resolved(reader, _) => reader.schema(),
+            Self::Json(json, ..) => json.schema(),
             Self::Protobuf(message) => message.schema(),
         }
     }
 
     fn read(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
         match self {
-            Self::Avro(avro) => avro.read(buffer, start),
-            Self::Json(json, _) => json.read(&buffer[start..]),
+            Self::Avro(avro) => avro.read_payload(buffer, start),
+            Self::Resolved(reader, resolver) => reader.read_resolved(resolver, &buffer[start..]),
+            Self::Json(json, _, tree) => {
+                tree.iter().try_for_each(|tree| tree.check(&buffer[start..]))?;
+                json.read(&buffer[start..])
+            }
             Self::Protobuf(message) => message.read(buffer, start),
         }
     }
 
     fn encode(&self, id: i32, value: &Value, defaults: Defaults) -> Result<Vec<u8>, Error> {
         let mut bytes = Vec::with_capacity(64);
-        bytes.push(0);
-        bytes.extend(id.to_be_bytes());
+        SchemaId::Id(id).write(&mut bytes);
+        let start = bytes.len();
         match self {
-            Self::Avro(avro) => avro.write_with(value, defaults, &mut bytes)?,
-            Self::Json(json, decimals) => {
+            Self::Avro(avro) => avro.write_payload(value, defaults, &mut bytes)?,
+            Self::Resolved(..) => unreachable!("a schema for writing is not resolved"),
+            Self::Json(json, decimals, tree) => {
                 Encoder { decimals: *decimals, defaults }.encode(json.schema(), value, &mut bytes)?;
+                tree.iter().try_for_each(|tree| tree.check(&bytes[start..]))?;
             }
             Self::Protobuf(message) => {
                 write_path(message.path(), &mut bytes);
@@ -340,12 +389,17 @@ impl ParsedSchema {
     }
 }
 
+fn split_prefix(bytes: &[u8]) -> Result<(SchemaId, &[u8]), Error> {
+    let missing = || Error::data("the record does not begin with the id of a schema (Unknown magic byte!)");
+    SchemaId::split(bytes).ok_or_else(missing)
+}
+
 /// Maximum number of message indexes in a record.
 const MAX_MESSAGE_DEPTH: i64 = 100;
 
 /// Reads the message indexes of a Protobuf record. Returns them and the offset of the message.
 fn path(bytes: &[u8]) -> Result<(Vec<usize>, usize), Error> {
-    let mut at = 5;
+    let mut at = 0;
     let mut next = || {
         let mut number = 0_u64;
         for shift in (0..35).step_by(7) {
@@ -427,13 +481,13 @@ mod tests {
     #[test]
     fn messages_of_protobuf_have_indexes() {
         for (path, bytes) in [(vec![0], vec![0]), (vec![1], vec![2, 2]), (vec![0, 70], vec![4, 0, 0x8c, 1])] {
-            let mut written = vec![0; 5];
+            let mut written = Vec::new();
             write_path(&path, &mut written);
-            assert_eq!(written[5..], bytes);
+            assert_eq!(written, bytes);
             assert_eq!(super::path(&written), Ok((path, written.len())));
         }
         for bytes in [&[1][..], &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff], &[2], &[2, 1]] {
-            assert!(super::path(&[&[0; 5], bytes].concat()).is_err(), "{bytes:?}");
+            assert!(super::path(bytes).is_err(), "{bytes:?}");
         }
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
         let file =

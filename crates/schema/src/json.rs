@@ -22,7 +22,7 @@
 //! # Ok::<(), mainstem_schema::json::Error>(())
 //! ```
 //!
-//! Not here: JSON that is no record, such as schemas and REST bodies. That is read with `serde_json`.
+//! Not here: JSON that is neither a record nor a schema, such as REST bodies. That is read with `serde_json`.
 
 mod reader;
 #[cfg(test)]
@@ -76,6 +76,16 @@ impl Dialect {
         lone_surrogates: true,
         upper_case_escapes: true,
         plain_decimals: true,
+        ..Self::STANDARD
+    };
+
+    /// The texts of schemas, which are printed as Jackson prints them.
+    pub(crate) const SCHEMA: Self = Self {
+        max_depth: 500,
+        max_number_length: 1000,
+        lone_surrogates: true,
+        byte_order_mark: true,
+        upper_case_escapes: true,
         ..Self::STANDARD
     };
 

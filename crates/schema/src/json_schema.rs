@@ -4,19 +4,24 @@
 //! properties `connect.type`, `connect.parameters` and others exactly, if Kafka Connect has written the schema.
 //!
 //! - `oneOf` and `anyOf` with null are optional values. Others are structs with a field for each choice.
-//! - References into the same document and into schemas that the registry names are followed. Schemas that contain themselves are refused.
-//! - Values are not validated. They need only have the right types.
+//! - References into the same document and into schemas that the registry names are followed.
+//! - Where a schema contains itself, or allows any value, the value is a [string of JSON](Schema::json).
+//! - Values need only have the right types, unless [`Mapping::validate_json`](crate::Mapping::validate_json) is set.
 
 mod from_connect;
-mod parse;
 mod read;
 #[cfg(test)]
 mod tests;
+mod to_connect;
+pub(crate) mod tree;
 mod write;
 
 pub use from_connect::from_connect;
 pub use write::to_json;
-pub(crate) use {from_connect::generate, write::Encoder};
+pub(crate) use {
+    from_connect::generate,
+    write::{Encoder, compact},
+};
 
 use crate::{
     Error,
@@ -46,15 +51,11 @@ pub struct JsonSchema(Arc<Schema>);
 impl JsonSchema {
     /// Reads a schema. `used` has the schemas that it refers to, by the names in its references.
     pub fn parse<'a>(text: &str, used: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self, Error> {
-        Self::parse_with(text, used, false)
+        Self::new(&tree::Tree::parse(text, &used.into_iter().collect::<Vec<_>>())?, false)
     }
 
-    pub(crate) fn parse_with<'a>(
-        text: &str,
-        used: impl IntoIterator<Item = (&'a str, &'a str)>,
-        optional_for_nonrequired: bool,
-    ) -> Result<Self, Error> {
-        parse::parse(text, used, optional_for_nonrequired).map(|schema| Self(schema.into()))
+    pub(crate) fn new(tree: &tree::Tree, optional_for_nonrequired: bool) -> Result<Self, Error> {
+        to_connect::convert(tree, optional_for_nonrequired).map(|schema| Self(schema.into()))
     }
 
     /// Kafka Connect's schema of the values.

@@ -9,13 +9,18 @@
 //! - [`typed`] maps values to Rust types that implement `serde`'s traits.
 //! - [`registry`] keeps schemas: in another server, or in memory.
 //! - [`Codec`] puts both together. It reads and writes keys and values with the id of their schema in front.
+//! - [`ParsedSchema`] is a whole schema of any format: its stored text, its compatibility, and its records as JSON.
+//! - [`RecordDecoder`] shows any record that names its schema as JSON.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod avro;
+mod cache;
 mod codec;
 pub mod data;
+mod decoder;
+mod document;
 mod error;
 mod fit;
 pub mod json;
@@ -23,13 +28,18 @@ pub mod json_schema;
 mod mapping;
 #[cfg(test)]
 mod old_paths;
+mod parsed;
 pub mod protobuf;
 pub mod registry;
+mod schema_id;
 pub mod typed;
 
 pub use codec::{Codec, Options, SchemaSource, SubjectNameStrategy};
+pub use decoder::{Decoded, RecordDecoder, resolve};
 pub use error::Error;
 pub use mapping::Mapping;
+pub use parsed::{Difference, MAX_SCHEMA_BYTES, ParseError, ParsedSchema, Policy, ResolvedReference};
+pub use schema_id::{Guid, KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
 
 /// Another name for [`SchemaSource`].
 pub use codec::SchemaSource as Writing;

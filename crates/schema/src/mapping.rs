@@ -22,6 +22,8 @@ pub struct Mapping {
     pub optional_for_nonrequired: bool,
     /// Whether a generated JSON Schema allows properties that it does not name (`object.additional.properties`).
     pub additional_properties: bool,
+    /// Whether JSON that is read or written must meet all constraints of its schema (`json.fail.invalid.schema`).
+    pub validate_json: bool,
 }
 
 impl Default for Mapping {
@@ -31,6 +33,7 @@ impl Default for Mapping {
             ignore_default_for_nullables: false,
             optional_for_nonrequired: false,
             additional_properties: true,
+            validate_json: false,
         }
     }
 }

@@ -13,7 +13,7 @@ pub use self::config::Config;
 pub use client::Client;
 pub use memory::Memory;
 
-use crate::Error;
+use crate::{Error, Guid, SchemaId};
 use std::{fmt, sync::Arc};
 
 /// The language of a schema.
@@ -99,6 +99,20 @@ pub trait Registry: fmt::Debug + Send + Sync {
     /// Returns the schema with this id.
     fn schema(&self, id: i32) -> Result<Arc<Definition>, Error>;
 
+    /// Returns the schema with this GUID.
+    ///
+    /// The default is for registries that have no GUIDs, and finds none.
+    fn schema_by_guid(&self, guid: Guid) -> Result<Arc<Definition>, Error> {
+        Err(Error::NotFound(format!("schema with the GUID {guid}")))
+    }
+
+    /// Returns the GUID of the schema with this id.
+    ///
+    /// The default is for registries that have no GUIDs, and fails.
+    fn guid(&self, id: i32) -> Result<Guid, Error> {
+        Err(no_guid(id))
+    }
+
     /// Fails if the schema with this id has a rule that a writer must execute, such as the encryption of a field.
     ///
     /// The default is for registries that have no rules.
@@ -124,6 +138,20 @@ pub trait Registry: fmt::Debug + Send + Sync {
     /// The default is for registries that cannot delete, and fails.
     fn delete_subject(&self, subject: &str) -> Result<(), Error> {
         Err(Error::Setting(format!("this registry cannot delete the subject `{subject}`")))
+    }
+}
+
+fn no_guid(id: i32) -> Error {
+    Error::Setting(format!(
+        "the registry has no GUID for the schema {id}; write the id in front of the data, not in a header"
+    ))
+}
+
+/// Returns the schema that a record names.
+pub(crate) fn definition(registry: &dyn Registry, id: SchemaId) -> Result<Arc<Definition>, Error> {
+    match id {
+        SchemaId::Id(id) => registry.schema(id),
+        SchemaId::Guid(guid) => registry.schema_by_guid(guid),
     }
 }
 
@@ -156,7 +184,16 @@ fn collect(
         if found.len() + open.len() >= MAX_REFERENCES {
             return Err(Error::schema(format!("it uses more than {MAX_REFERENCES} other schemas")));
         }
-        let used = registry.version(&reference.subject, reference.version)?.definition;
+        // A reference that is missing is a fault of the schema, not of a record that names it.
+        let used = match registry.version(&reference.subject, reference.version) {
+            Err(Error::NotFound(what)) => {
+                return Err(Error::schema(format!(
+                    "for its reference {}, the registry has no {what}",
+                    reference.name
+                )));
+            }
+            version => version?.definition,
+        };
         open.push(reference.name.clone());
         collect(registry, &used, open, found)?;
         open.pop();

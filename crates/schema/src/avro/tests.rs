@@ -149,18 +149,16 @@ fn enums_stay_enums_if_that_is_wanted() {
 
 #[test]
 fn schemas_that_connect_cannot_express_are_refused() {
-    let recursive = r#"{"type":"record","name":"Node","fields":[{"name":"next","type":["null","Node"]}]}"#;
     for (schema, expected) in [
-        (recursive, "field `next`: Node contains itself"),
         (r#""null""#, "null stands alone"),
         (
             r#"{"type":"record","name":"R","fields":[{"name":"a","type":"Missing"}]}"#,
             "Missing is not defined",
         ),
-        (r#"{"type":"array"}"#, "an array has no items"),
-        ("{", "it is not JSON"),
+        (r#"{"type":"array"}"#, "the array has no `items`"),
+        ("{", "line 1, column 2"),
         ("3", "3 is not a type"),
-        ("{}", "null is not a type"),
+        ("{}", "the schema has no `type`"),
     ] {
         let error = Avro::parse(schema, [], Style::default()).unwrap_err().to_string();
         assert!(error.contains(expected), "{schema}: {error}");

@@ -1,5 +1,9 @@
 //! From values to bytes.
-use super::{Node, Shape};
+use super::{
+    Node, Shape,
+    binary::{count, long, prefixed},
+    tree::BytesAs,
+};
 use crate::{
     Error,
     data::{Logical, Value},
@@ -62,12 +66,15 @@ pub(super) fn write(node: &Node, value: &Value, defaults: Defaults, bytes: &mut 
                 write(field, value, defaults, bytes).map_err(|error| in_field(node, index, error))?;
             }
         }
-        (Shape::Optional { null, .. }, Value::Null) => long(bytes, *null),
+        (Shape::Optional { null, .. }, Value::Null) => count(bytes, *null),
         (Shape::Optional { null, value: node }, value) => {
-            long(bytes, 1 - null);
+            count(bytes, 1 - null);
             write(node, value, defaults, bytes)?;
         }
         (Shape::Union(members), value) => union(members, value, defaults, bytes)?,
+        (Shape::Json(tree, id), Value::String(json)) => {
+            tree.value_from_json(*id, json, BytesAs::Base64, bytes)?;
+        }
         (_, Value::Null) => return Err(Error::data("a value is missing that is not optional")),
         (_, other) => {
             let (class, schema) = (other.java_class(), &node.schema);
@@ -115,24 +122,6 @@ fn digits(node: &Node, value: &Value) -> Result<Vec<u8>> {
         }
         _ => Err(Error::data("a decimal cannot be written as bytes")),
     }
-}
-
-fn long(bytes: &mut Vec<u8>, number: i64) {
-    let mut number = ((number << 1) ^ (number >> 63)).cast_unsigned();
-    while number >= 0x80 {
-        bytes.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    bytes.push(number.to_le_bytes()[0]);
-}
-
-fn count(bytes: &mut Vec<u8>, number: usize) {
-    long(bytes, i64::try_from(number).expect("nothing in memory is that long"));
-}
-
-fn prefixed(bytes: &mut Vec<u8>, content: &[u8]) {
-    count(bytes, content.len());
-    bytes.extend(content);
 }
 
 /// Writes all items as one block, and the end of the list.

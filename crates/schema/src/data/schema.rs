@@ -13,6 +13,8 @@ pub mod names {
     pub const TIME: &str = "org.apache.kafka.connect.data.Time";
     /// The name of the logical type Timestamp.
     pub const TIMESTAMP: &str = "org.apache.kafka.connect.data.Timestamp";
+    /// The name of strings that hold JSON; see [`Schema::json`](super::Schema::json).
+    pub const JSON: &str = "mainstem.Json";
     /// The parameter of a decimal's schema that holds its scale.
     pub const SCALE: &str = "scale";
 }
@@ -194,6 +196,18 @@ impl Schema {
     /// Returns the schema of a required [`Logical::Timestamp`].
     pub fn timestamp() -> Self {
         Self::int64().with_name(names::TIMESTAMP).with_version(1)
+    }
+
+    /// Returns the schema of an optional string that holds JSON, with bytes in Base64.
+    ///
+    /// It stands for what no other schema can describe: a type inside itself, or a value of any type.
+    pub fn json() -> Self {
+        Self::string().with_name(names::JSON).optional()
+    }
+
+    /// Returns whether the values are strings that hold JSON; see [`Schema::json`].
+    pub fn is_json(&self) -> bool {
+        matches!(self.kind, Kind::String) && self.name() == Some(names::JSON)
     }
 
     /// Another type with the name, version, doc and parameters of this schema. It is required and has no default.

@@ -29,7 +29,7 @@ impl Generator {
             let absent = schema.is_optional().then(|| json!({ "type": "null" }));
             let choices: Vec<Json> = absent.into_iter().chain(choices).collect();
             json!({ "oneOf": choices })
-        } else if schema.is_optional() {
+        } else if schema.is_optional() && !schema.is_json() {
             json!({ "oneOf": [{ "type": "null" }, self.required(schema)] })
         } else {
             self.required(schema)
@@ -42,6 +42,9 @@ impl Generator {
 
     /// The schema, as if it were not optional.
     fn required(&self, schema: &Schema) -> Json {
+        if schema.is_json() {
+            return json!({});
+        }
         let typed = |name: &str, connect: &str| json!({ "type": name, "connect.type": connect });
         let is_numeric =
             self.decimals == Decimals::Numeric && matches!(schema.logical(), Some(Logical::Decimal { .. }));

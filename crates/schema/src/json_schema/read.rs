@@ -1,9 +1,9 @@
 //! From JSON to values, without a tree of JSON between them.
-use super::{ONE_OF, from_connect::is_string_key};
+use super::{ONE_OF, from_connect::is_string_key, write::copy};
 use crate::{
     Error,
     data::{Decimal, Field, Fields, Kind, Logical, Schema, Value},
-    json::{Dialect, Reader, Token},
+    json::{Dialect, Reader, Token, Writer},
 };
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use std::collections::BTreeSet;
@@ -36,6 +36,11 @@ impl Decoder<'_> {
         self.count(1)?;
         if schema.name() == Some(ONE_OF) && self.reader.clone().token()? != Token::Null {
             return self.union(schema.fields().map_or(&[][..], |fields| fields));
+        }
+        if schema.is_json() && self.reader.clone().token()? != Token::Null {
+            let mut json = String::new();
+            copy(&mut self.reader, &mut Writer::new(&mut json, &Dialect::STANDARD))?;
+            return Ok(json.into());
         }
         let position = self.reader.position();
         let token = self.reader.token()?;
@@ -120,7 +125,8 @@ impl Decoder<'_> {
     fn union(&mut self, members: &[Field]) -> Result<Value> {
         let mut ahead = self.reader.clone();
         let token = ahead.token()?;
-        let mut member = members.iter().find(|member| has_type(&member.schema, &token));
+        let mut member =
+            members.iter().find(|member| !member.schema.is_json() && has_type(&member.schema, &token));
         if member.is_none() && token == Token::Object {
             let (mut names, mut first) = (BTreeSet::new(), true);
             while let Some(name) = ahead.key(&mut first)? {
@@ -133,6 +139,7 @@ impl Decoder<'_> {
             member =
                 members.iter().rev().max_by_key(|member| common(member)).filter(|member| common(member) > 0);
         }
+        let member = member.or_else(|| members.iter().find(|member| member.schema.is_json()));
         let member = member.ok_or_else(|| Error::data("no member of a union has the type of the value"))?;
         let mut row = vec![Value::Null; members.len()];
         row[member.index] = self.value(&member.schema)?;

@@ -145,15 +145,12 @@ fn schemas_that_people_write_are_understood() {
 }
 
 #[test]
-fn schemas_that_connect_cannot_express_are_refused() {
+fn damaged_schemas_are_refused() {
     for (text, expected) in [
-        (r##"{"type":"object","properties":{"next":{"$ref":"#"}}}"##, "contains itself"),
         (r##"{"$ref":"#/definitions/A"}"##, "is not defined"),
-        (r#"{"type":"null"}"#, "null stands alone"),
-        (r#"{"type":"array"}"#, "what its items are"),
-        ("{}", "no type"),
-        ("[]", "not a type"),
-        ("{", "it is not JSON"),
+        (r#"{"type":"text"}"#, "is not a type"),
+        ("[]", "not a schema"),
+        ("{", "line 1, column 2"),
     ] {
         let error = parse(text).unwrap_err().to_string();
         assert!(error.contains(expected), "{text}: {error}");

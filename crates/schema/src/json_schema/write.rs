@@ -3,7 +3,7 @@ use super::{Decimals, ONE_OF, from_connect::is_string_key};
 use crate::{
     Error,
     data::{Field, Kind, Schema, Value},
-    json::{Dialect, Writer},
+    json::{Dialect, Output, Reader, Token, Writer},
     mapping::Defaults,
 };
 
@@ -12,6 +12,49 @@ type Result<T> = std::result::Result<T, Error>;
 /// Appends a value of a schema as JSON.
 pub fn to_json(schema: &Schema, value: &Value, decimals: Decimals, bytes: &mut Vec<u8>) -> Result<()> {
     Encoder { decimals, defaults: Defaults::Always }.encode(schema, value, bytes)
+}
+
+/// Checks that a record is JSON, and appends it without white space.
+pub(crate) fn compact(json: &[u8], out: &mut String) -> Result<()> {
+    copy_all(json, &mut Writer::new(out, &Dialect::STANDARD))
+}
+
+fn copy_all(json: &[u8], out: &mut Writer<'_, impl Output>) -> Result<()> {
+    let mut reader = Reader::new(json, &Dialect::STANDARD);
+    copy(&mut reader, out)?;
+    Ok(reader.finish()?)
+}
+
+/// Copies the next value. It keeps the open arrays and objects in a list, so depth costs no stack.
+pub(super) fn copy(reader: &mut Reader<'_>, out: &mut Writer<'_, impl Output>) -> Result<()> {
+    // For each level, whether it is an object, and whether its first member is still to come.
+    let mut open = Vec::new();
+    loop {
+        match reader.token()? {
+            Token::Null => out.raw("null"),
+            Token::Boolean(value) => out.scalar(&value.into()),
+            Token::Number(digits) => out.raw(digits),
+            Token::String(text) => out.string(&text),
+            start => {
+                out.raw(if start == Token::Object { "{" } else { "[" });
+                open.push((start == Token::Object, true));
+            }
+        }
+        loop {
+            let Some((is_object, first)) = open.last_mut() else { return Ok(()) };
+            let separator = if *first { "" } else { "," };
+            if *is_object && let Some(name) = reader.key(first)? {
+                out.raw(separator);
+                out.key(&name);
+                break;
+            } else if !*is_object && reader.element(first)? {
+                out.raw(separator);
+                break;
+            }
+            out.raw(if *is_object { "}" } else { "]" });
+            open.pop();
+        }
+    }
 }
 
 /// The settings that decide how values are written.
@@ -32,6 +75,7 @@ impl Encoder {
             (_, Value::Null) if !schema.is_optional() => {
                 return Err(Error::data("a value is missing that is not optional"));
             }
+            (_, Value::String(text)) if schema.is_json() => copy_all(text.as_utf8(), json)?,
             (_, Value::Decimal(decimal)) if self.decimals == Decimals::Base64 => {
                 json.base64(&decimal.to_signed_bytes());
             }
@@ -74,9 +118,10 @@ impl Encoder {
             let (field, value) = member.ok_or_else(|| Error::data("no member of a union has a value"))?;
             return self.value(json, &field.schema, value);
         }
-        // A property that cannot be null is left out.
+        // A property that cannot be null is left out. So is one that is JSON, whose schema may not allow null.
         let is_present = |(field, value): &(&Field, &Value)| {
-            !value.is_null() || field.schema.is_optional() || field.schema.default().is_some()
+            let schema = &field.schema;
+            !value.is_null() || (schema.is_optional() && !schema.is_json()) || schema.default().is_some()
         };
         json.object(members.filter(is_present), |json, (field, value)| {
             json.key(&field.name);

@@ -1,16 +1,9 @@
 //! The client for a registry's REST API.
 
 use super::{Config, Definition, Format, Reference, Registry, Version};
-use crate::Error;
+use crate::{Error, Guid, SchemaId, cache::Cache};
 use serde_json::{Value as Json, json};
-use std::{
-    collections::HashMap,
-    fmt,
-    hash::Hash,
-    sync::{Arc, Mutex, PoisonError},
-    thread,
-    time::Instant,
-};
+use std::{fmt, sync::Arc, thread, time::Instant};
 use web::{ErrorKind, Method, Response, Url, percent_encode};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
@@ -25,9 +18,9 @@ const ACCEPT: &str = "application/vnd.schemaregistry.v1+json, application/json";
 /// writing, and rules for reading are logged as a warning.
 pub struct Client {
     config: Config,
-    schemas: Cache<i32, CachedSchema>,
+    schemas: Cache<SchemaId, CachedSchema>,
     /// When the registry said that an id does not exist.
-    missing_ids: Cache<i32, Instant>,
+    missing_ids: Cache<SchemaId, Instant>,
     versions: Cache<(String, i32), Version>,
     ids: Cache<(String, Definition), i32>,
 }
@@ -35,6 +28,7 @@ pub struct Client {
 #[derive(Clone)]
 struct CachedSchema {
     definition: Arc<Definition>,
+    guid: Option<Guid>,
     /// Describes a rule that a writer must execute.
     write_rule: Option<Arc<str>>,
 }
@@ -52,7 +46,7 @@ impl Client {
         Self { config, schemas, missing_ids, versions, ids }
     }
 
-    fn cached_schema(&self, id: i32) -> Result<CachedSchema, Error> {
+    fn cached_schema(&self, id: SchemaId) -> Result<CachedSchema, Error> {
         if let Some(schema) = self.schemas.get(&id) {
             return Ok(schema);
         }
@@ -60,7 +54,16 @@ impl Client {
         if self.missing_ids.get(&id).is_some_and(|since| since.elapsed() < self.config.missing_id_ttl) {
             return Err(Error::NotFound(what()));
         }
-        let response = self.request(&format!("/schemas/ids/{id}"), None, &what);
+        let response = match id {
+            SchemaId::Id(id) => self.request(&format!("/schemas/ids/{id}"), None, &what),
+            SchemaId::Guid(guid) => match self.request(&format!("/schemas/guids/{guid}"), None, &what) {
+                // A registry from before GUIDs lacks the path. So does a wrong URL, which another path shows.
+                Err(Error::Refused { code: 404, .. }) => {
+                    self.request("/schemas/types", None, &what).and_then(|_| Err(Error::NotFound(what())))
+                }
+                response => response,
+            },
+        };
         if let Err(Error::NotFound(_)) = response {
             self.missing_ids.put(id, Instant::now());
         }
@@ -68,7 +71,7 @@ impl Client {
         Ok(self.cache_schema(id, Arc::new(definition(&json)?), &json))
     }
 
-    fn cache_schema(&self, id: i32, definition: Arc<Definition>, json: &Json) -> CachedSchema {
+    fn cache_schema(&self, id: SchemaId, definition: Arc<Definition>, json: &Json) -> CachedSchema {
         if let Some(rule) = rule(json, &["READ", "WRITEREAD"])
             && self.schemas.get(&id).is_none()
         {
@@ -76,8 +79,11 @@ impl Client {
                 "the schema with the id {id} has {rule}, which is not executed when records are read"
             );
         }
-        let schema =
-            CachedSchema { definition, write_rule: rule(json, &["WRITE", "WRITEREAD"]).map(Arc::from) };
+        let schema = CachedSchema {
+            definition,
+            guid: json["guid"].as_str().and_then(|guid| guid.parse().ok()),
+            write_rule: rule(json, &["WRITE", "WRITEREAD"]).map(Arc::from),
+        };
         self.schemas.put(id, schema.clone());
         schema
     }
@@ -93,7 +99,7 @@ impl Client {
         let (id, definition) = (number(&json, "id")?, Arc::new(definition(&json)?));
         // Not every registry repeats the rules when it is asked for the id.
         if json["ruleSet"].is_object() {
-            self.cache_schema(id, definition.clone(), &json);
+            self.cache_schema(SchemaId::Id(id), definition.clone(), &json);
         }
         Ok(Version { id, version: number(&json, "version")?, definition })
     }
@@ -113,7 +119,8 @@ impl Client {
             body["references"] = definition.references.iter().map(reference).collect();
         }
         let what = || format!("such schema in the subject `{subject}`");
-        let id = number(&self.request(path, Some(&body), &what)?, "id")?;
+        let path = format!("{path}{}", if self.config.normalizes { "?normalize=true" } else { "" });
+        let id = number(&self.request(&path, Some(&body), &what)?, "id")?;
         self.ids.put(key, id);
         Ok(id)
     }
@@ -177,11 +184,19 @@ impl Client {
 
 impl Registry for Client {
     fn schema(&self, id: i32) -> Result<Arc<Definition>, Error> {
-        self.cached_schema(id).map(|schema| schema.definition)
+        self.cached_schema(SchemaId::Id(id)).map(|schema| schema.definition)
+    }
+
+    fn schema_by_guid(&self, guid: Guid) -> Result<Arc<Definition>, Error> {
+        self.cached_schema(SchemaId::Guid(guid)).map(|schema| schema.definition)
+    }
+
+    fn guid(&self, id: i32) -> Result<Guid, Error> {
+        self.cached_schema(SchemaId::Id(id))?.guid.ok_or_else(|| super::no_guid(id))
     }
 
     fn check_writable(&self, id: i32) -> Result<(), Error> {
-        let Some(rule) = self.cached_schema(id)?.write_rule else { return Ok(()) };
+        let Some(rule) = self.cached_schema(SchemaId::Id(id))?.write_rule else { return Ok(()) };
         Err(Error::schema(format!(
             "the schema with the id {id} has {rule}, and rules cannot be executed; write with a schema that has none"
         )))
@@ -293,33 +308,4 @@ fn rule(json: &Json, modes: &[&str]) -> Option<String> {
     let rule = rules.find(|rule| rule["disabled"] != true && has_mode(rule))?;
     let text = |field: &str| rule[field].as_str().unwrap_or("?");
     Some(format!("the rule `{}` of the type {}", text("name"), text("type")))
-}
-
-/// A cache that is emptied when it is full.
-struct Cache<K, V>(Mutex<HashMap<K, V>>);
-
-const MAX_CACHE_ENTRIES: usize = 10_000;
-
-impl<K, V> Default for Cache<K, V> {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
-}
-
-impl<K: Eq + Hash, V: Clone> Cache<K, V> {
-    fn get(&self, key: &K) -> Option<V> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
-    }
-
-    fn retain(&self, keeps: impl Fn(&K) -> bool) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|key, _| keeps(key));
-    }
-
-    fn put(&self, key: K, value: V) {
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if entries.len() >= MAX_CACHE_ENTRIES {
-            entries.clear();
-        }
-        entries.insert(key, value);
-    }
 }

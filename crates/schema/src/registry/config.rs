@@ -23,6 +23,8 @@ pub struct Config {
     pub(super) max_retry_backoff: Duration,
     /// How long the client remembers that an id does not exist.
     pub(super) missing_id_ttl: Duration,
+    /// Whether the registry is asked to normalise the schemas that are registered and looked up.
+    pub(super) normalizes: bool,
     notices: Vec<Notice>,
 }
 
@@ -51,6 +53,7 @@ fn common_policy() -> Policy {
             "retries.wait.ms",
             "retries.max.wait.ms",
             "missing.id.cache.ttl.sec",
+            "normalize.schemas",
         ])
         .refuse(["bearer.auth.*"], "tokens are not fetched from an issuer; set `bearer.auth.token` instead")
         .refuse(["proxy.host"], "the registry is contacted without a proxy; remove it")
@@ -152,6 +155,7 @@ impl<'a> Settings<'a> {
             retry_backoff: self.millis("retries.wait.ms", 400)?,
             max_retry_backoff: self.millis("retries.max.wait.ms", 20_000)?,
             missing_id_ttl: Duration::from_secs(self.number("missing.id.cache.ttl.sec", 0)?),
+            normalizes: self.flag("normalize.schemas")?,
             notices: self.unused_credentials().chain(tls_notices).collect(),
         }))
     }
@@ -227,6 +231,12 @@ impl<'a> Settings<'a> {
         let Some(text) = self.get(name) else { return Ok(default) };
         text.parse()
             .map_err(|_| Error::Setting(format!("`{name}` is `{text}`; expected an integer of at least 0")))
+    }
+
+    fn flag(&self, name: &str) -> Result<bool, Error> {
+        let text = self.get(name).unwrap_or("false");
+        let flag = text.to_ascii_lowercase().parse();
+        flag.map_err(|_| Error::Setting(format!("`{name}` is `{text}`; expected true or false")))
     }
 
     fn millis(&self, name: &str, default: u64) -> Result<Duration, Error> {

@@ -1,5 +1,5 @@
 use super::{Definition, Registry, Version};
-use crate::Error;
+use crate::{Error, Guid};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -54,6 +54,17 @@ impl Registry for Memory {
     fn schema(&self, id: i32) -> Result<Arc<Definition>, Error> {
         let found = self.content().schemas.get(&id).cloned();
         found.ok_or_else(|| Error::NotFound(format!("schema with the id {id}")))
+    }
+
+    fn schema_by_guid(&self, guid: Guid) -> Result<Arc<Definition>, Error> {
+        let id = u32::try_from(u128::from_be_bytes(guid.0)).ok();
+        let found = id.and_then(|id| self.schema(id.cast_signed()).ok());
+        found.ok_or_else(|| Error::NotFound(format!("schema with the GUID {guid}")))
+    }
+
+    /// These schemas never leave the process, so the id itself serves as the fingerprint.
+    fn guid(&self, id: i32) -> Result<Guid, Error> {
+        self.schema(id).map(|_| Guid(u128::from(id.cast_unsigned()).to_be_bytes()))
     }
 
     fn latest(&self, subject: &str) -> Result<Version, Error> {
