@@ -185,6 +185,8 @@ pub struct Engine {
     queries: BTreeMap<String, PersistentQuery>,
     /// The settings that each query has over those of the server.
     overrides: BTreeMap<String, BTreeMap<String, String>>,
+    /// What runs for the queries whose table has rows of another plan.
+    replacements: BTreeMap<String, Arc<QueryPlan>>,
     /// By the id under which they are shown and removed.
     broken: BTreeMap<String, FailedCommand>,
     /// The latest ones, oldest first.
@@ -237,6 +239,11 @@ impl Engine {
     /// Returns the persistent queries with their ids.
     pub fn queries(&self) -> impl Iterator<Item = (&str, &PersistentQuery)> {
         self.queries.iter().map(|(id, query)| (id.as_str(), query))
+    }
+
+    /// Returns the plan that runs for a query, if another plan has written rows of its table.
+    pub(crate) fn replacement(&self, id: &str) -> Option<&Arc<QueryPlan>> {
+        self.replacements.get(id)
     }
 
     /// Returns the commands that failed, with the ids under which SHOW QUERIES lists them.

@@ -34,7 +34,7 @@ use crate::{
     eval::{LogEntry, Scope, Scratch},
     format::{Codec, Topic},
     functions::Functions,
-    plan::{KeyPart, SinkStep, SourceStep, Step, TransientPlan},
+    plan::{EarlierRows, KeyPart, SinkStep, SourceStep, Step, TransientPlan},
     text::{Error, Expression, Field},
 };
 use edges::{EdgeKeys, Key, KeySerde, Read, Reader, RowSink, Write, Writer};
@@ -201,7 +201,10 @@ impl<'a> TopologyBuilder<'a> {
                 self.stream_source(step, source)
             }
             Step::TableSource(source) | Step::TableSourceV1(source) => self.table_source(step, source),
-            Step::StreamFilter(it) | Step::TableFilter(it) => self.filter(&it.source, &it.filter_expression),
+            Step::StreamFilter(it) | Step::TableFilter(it) => match step.earlier_rows() {
+                Some((it, earlier)) => self.filter(&it.source, &it.filter_expression, Some(earlier)),
+                None => self.filter(&it.source, &it.filter_expression, None),
+            },
             Step::StreamSelect(it) | Step::TableSelect(it) => {
                 let mut relation = self.build(&it.source)?;
                 let select =
@@ -279,15 +282,34 @@ impl<'a> TopologyBuilder<'a> {
         })
     }
 
-    fn filter(&mut self, source: &Step, condition: &Expression) -> Result<Relation> {
+    fn filter(
+        &mut self,
+        source: &Step,
+        condition: &Expression,
+        earlier: Option<EarlierRows<'_>>,
+    ) -> Result<Relation> {
         let relation = self.build(source)?;
-        let filter = Filter::new(condition, &Scope::new(&relation.columns, self.functions))?;
+        let scope = Scope::new(&relation.columns, self.functions);
+        let filter = Filter::new(condition, &scope)?;
         let host = Arc::clone(&self.host);
         let keeps = move |row: &Row| host.run(|scratch| filter.keeps(row, scratch));
+        let (is_replaced, host) = (earlier.is_some(), Arc::clone(&self.host));
+        let earlier = match earlier {
+            Some(EarlierRows::Matching(condition)) => Filter::new(condition, &scope).ok(),
+            _ => None,
+        };
+        let was_sent = move |row: Option<&Row>| match &earlier {
+            Some(earlier) => row.is_some_and(|row| host.run(|scratch| earlier.may_keep(row, scratch))),
+            None => is_replaced,
+        };
         let flow = match relation.flow {
             Flow::Stream(stream) => Flow::Stream(stream.filter(move |_, row| keeps(row))),
-            Flow::Table(table) => Flow::Table(table.filter(move |_, row| keeps(row))),
-            Flow::Windowed(table) => Flow::Windowed(table.filter(move |_, row| keeps(row))),
+            Flow::Table(table) => {
+                Flow::Table(table.filter_replacing(move |_, row| keeps(row), move |_, row| was_sent(row)))
+            }
+            Flow::Windowed(table) => {
+                Flow::Windowed(table.filter_replacing(move |_, row| keeps(row), move |_, row| was_sent(row)))
+            }
         };
         Ok(Relation { flow, ..relation })
     }

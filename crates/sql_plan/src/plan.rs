@@ -4,6 +4,7 @@
 //! as JSON into the command topic, where it is read for ever, so names of fields and kinds never change.
 mod build;
 mod ddl;
+mod history;
 mod insert;
 mod query;
 mod sorting;
@@ -13,6 +14,7 @@ mod upgrade;
 
 pub use build::{Planner, Settings};
 pub use ddl::{AddedColumns, CreateSourceCommand, DdlCommand, TypeText};
+pub use history::EarlierRows;
 pub use query::{key_name, window_info};
 pub(crate) use sorting::SORT_COLUMN_PREFIX;
 pub use sorting::Sorting;

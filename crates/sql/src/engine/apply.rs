@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     catalogue::QueryUsage,
-    plan::{DdlCommand, Plan},
+    plan::{DdlCommand, Plan, QueryPlan, Step},
     text::{self, Error, QuerySelection, SourceKind, Statement, quoted},
 };
 use serde_json::Value;
@@ -100,6 +100,7 @@ impl Engine {
                 return Err(Error::new(format!("Source {} does not exist.", quoted(&query.sink))));
             }
         }
+        let replacement = plan.query_plan.as_ref().and_then(|query| self.replacement_by(query));
         if let Some(ddl) = &plan.ddl_command {
             let mut ddl = ddl.clone();
             if let DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create) = &mut ddl {
@@ -138,11 +139,27 @@ impl Engine {
             self.queries.insert(id.clone(), running);
             self.overrides.insert(id.clone(), stored_settings::query_overrides(&id, command));
             self.broken.remove(&id);
+            self.replacements.extend(replacement.clone().map(|plan| (id.clone(), plan)));
             done.message = format!("Created query with ID {id}");
             done.query = Some(id);
-            done.actions.push(Action::Start(plan));
+            done.actions.push(Action::Start(replacement.unwrap_or(plan)));
         }
         Ok(done)
+    }
+
+    /// Returns the plan to run for a new query, if another plan has written rows of its table.
+    fn replacement_by(&self, query: &QueryPlan) -> Option<Arc<QueryPlan>> {
+        if !matches!(query.physical_plan, Step::TableSink(_)) || self.catalogue.source(&query.sink).is_none()
+        {
+            return None;
+        }
+        let (stored, running) = (self.queries.get(&query.query_id), self.replacements.get(&query.query_id));
+        if stored.is_some_and(|stored| stored.plan.physical_plan == query.physical_plan) {
+            return running.cloned();
+        }
+        let earlier = running.or(stored.map(|stored| &stored.plan));
+        let physical_plan = query.physical_plan.continuing(earlier.map(|plan| &plan.physical_plan));
+        Some(Arc::new(QueryPlan { physical_plan, ..query.clone() }))
     }
 
     /// What is said about a change of the catalogue that worked.
@@ -239,6 +256,7 @@ impl Engine {
     fn end(&mut self, id: &str) {
         self.queries.remove(id);
         self.overrides.remove(id);
+        self.replacements.remove(id);
         self.catalogue.end_query(id);
     }
 

@@ -167,12 +167,10 @@ impl Server {
             .services
             .storage
             .keep_only(engine.queries().map(|(id, _)| applications::namespace(id)).chain(tables));
-        let queries: Vec<_> =
-            self.engine().queries().map(|(_, query)| (Arc::clone(&query.plan), query.state)).collect();
-        for (plan, state) in queries {
-            self.act(Action::Start(Arc::clone(&plan)));
-            if state == QueryState::Paused {
-                self.act(Action::Pause(plan.query_id.clone()));
+        for (id, query) in engine.queries() {
+            self.act(Action::Start(Arc::clone(engine.replacement(id).unwrap_or(&query.plan))));
+            if query.state == QueryState::Paused {
+                self.act(Action::Pause(id.to_owned()));
             }
         }
     }

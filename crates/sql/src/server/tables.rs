@@ -110,23 +110,14 @@ impl Server {
     fn phase_of_writer(&self, engine: &Engine, source: &Source) -> Option<Phase> {
         let applications =
             self.0.parts.queries.applications().filter(|_| source.derived && source.window.is_none())?;
-        let (id, writer) = engine.queries().find(|(_, query)| query.plan.sink == source.name)?;
-        // Another plan may have written the old rows, so they cannot be computed from the state.
-        if is_replacement(&writer.statement) {
+        let (id, _) = engine.queries().find(|(_, query)| query.plan.sink == source.name)?;
+        // Another plan has written the old rows, so they cannot be computed from the state.
+        if engine.replacement(id).is_some() {
             return None;
         }
         // The engine knows a query a moment before it starts.
         Some(applications.phase(id).unwrap_or(Phase::Starting))
     }
-}
-
-/// Whether a statement has the words `OR REPLACE`.
-fn is_replacement(statement: &str) -> bool {
-    let words = statement.split_whitespace();
-    words
-        .clone()
-        .zip(words.skip(1))
-        .any(|(word, next)| word.eq_ignore_ascii_case("OR") && next.eq_ignore_ascii_case("REPLACE"))
 }
 
 type Store = QueryStore<Bytes, Bytes>;

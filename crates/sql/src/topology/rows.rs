@@ -33,6 +33,12 @@ impl Filter {
     pub(super) fn keeps(&self, row: &[Value], scratch: &mut Scratch) -> bool {
         self.condition.evaluate(row, scratch, &self.what) == Value::Boolean(true)
     }
+
+    /// Whether a row meets the condition, or that cannot be told. Nothing is logged.
+    pub(super) fn may_keep(&self, row: &[Value], scratch: &mut Scratch) -> bool {
+        let is_kept = self.keeps(row, scratch);
+        is_kept | (scratch.log.drain(..).count() > 0)
+    }
 }
 
 pub(super) struct Select {

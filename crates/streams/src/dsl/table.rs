@@ -12,7 +12,7 @@ use crate::{
         edges::{self, Placement, Target},
         foreign_join::{self, ResponseSerde, Subscription, SubscriptionResponse, SubscriptionSerde},
         stateless::stateless,
-        table::{self, DerivedTable, StoredTable, View},
+        table::{self, DerivedTable, StoredTable, Tombstones, View},
         table_join::{self, JoinedTable, Joiner, RequiredSides},
         table_lookup::GlobalView,
     },
@@ -113,7 +113,19 @@ impl<K: Datum, V: Datum> KTable<K, V> {
 
     /// Keeps the rows for which the function is true.
     pub fn filter(&self, keep: impl Fn(&K, &V) -> bool + Send + Sync + 'static) -> Self {
-        self.filter_with(keep, None)
+        self.filter_with(keep, None, None)
+    }
+
+    /// [`filter`](Self::filter) for an application that has sent rows under another condition before.
+    ///
+    /// `filter` sends a tombstone only if the old value of a key meets `keep`. This also sends one if `was_sent` is true for
+    /// the old value, which is `None` for a new key.
+    pub fn filter_replacing(
+        &self,
+        keep: impl Fn(&K, &V) -> bool + Send + Sync + 'static,
+        was_sent: impl Fn(&K, Option<&V>) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.filter_with(keep, None, Some(Arc::new(was_sent)))
     }
 
     /// [`filter`](Self::filter) with a store for the result.
@@ -122,27 +134,29 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         materialized: Materialized<K, V>,
         keep: impl Fn(&K, &V) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.filter_with(keep, Some(materialized))
+        self.filter_with(keep, Some(materialized), None)
     }
 
     fn filter_with(
         &self,
         keep: impl Fn(&K, &V) -> bool + Send + Sync + 'static,
         materialized: Option<Materialized<K, V>>,
+        was_sent: Option<table::WasSent<K, V>>,
     ) -> Self {
         let derive = move |key: &K, value: &V| keep(key, value).then(|| value.clone());
         let materialized = materialized.map(|mut materialized| {
             materialized.values = materialized.values.or_else(|| self.values.clone());
             materialized
         });
-        let filtered = self.derive("KTABLE-FILTER-", Arc::new(derive), materialized, true);
+        let filtered =
+            self.derive("KTABLE-FILTER-", Arc::new(derive), materialized, Tombstones::Needed(was_sent));
         Self { values: self.values.clone(), ..filtered }
     }
 
     /// Gives every row another value.
     pub fn map_values<V2: Datum>(&self, map: impl Fn(&K, &V) -> V2 + Send + Sync + 'static) -> KTable<K, V2> {
         let derive = move |key: &K, value: &V| Some(map(key, value));
-        self.derive("KTABLE-MAPVALUES-", Arc::new(derive), None, false)
+        self.derive("KTABLE-MAPVALUES-", Arc::new(derive), None, Tombstones::Always)
     }
 
     /// [`map_values`](Self::map_values) with a store for the result.
@@ -152,7 +166,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         map: impl Fn(&K, &V) -> V2 + Send + Sync + 'static,
     ) -> KTable<K, V2> {
         let derive = move |key: &K, value: &V| Some(map(key, value));
-        self.derive("KTABLE-MAPVALUES-", Arc::new(derive), Some(materialized), false)
+        self.derive("KTABLE-MAPVALUES-", Arc::new(derive), Some(materialized), Tombstones::Always)
     }
 
     fn derive<V2: Datum>(
@@ -160,7 +174,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         prefix: &str,
         derive: table::Derive<K, V, V2>,
         materialized: Option<Materialized<K, V2>>,
-        skips_nothing: bool,
+        tombstones: Tombstones<K, V>,
     ) -> KTable<K, V2> {
         let graph = &self.graph;
         let materialized = materialized.map(|mut materialized| {
@@ -171,7 +185,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         let store = materialized.as_ref().map(|materialized| {
             StoredTable::new(materialized.format(graph), materialized.spec(graph, StoreKind::KeyValue), true)
         });
-        let view = DerivedTable::new(Arc::clone(&self.view), derive, store, skips_nothing);
+        let view = DerivedTable::new(Arc::clone(&self.view), derive, store, tombstones);
         let node = graph.add(&name, &[self.node], {
             let (name, view) = (name.clone(), Arc::clone(&view));
             move |builder, site| {

@@ -239,13 +239,22 @@ impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
 /// Gives the value that a table makes of its parent's, or none.
 pub(crate) type Derive<K, V, V2> = Arc<dyn Fn(&K, &V) -> Option<V2> + Send + Sync>;
 
+/// Tells from the old value of a key whether the readers of a filtered table may have a row that the filter now rejects.
+pub(crate) type WasSent<K, V> = Arc<dyn Fn(&K, Option<&V>) -> bool + Send + Sync>;
+
+/// Whether a change from nothing to nothing is sent on.
+pub(crate) enum Tombstones<K, V> {
+    Always,
+    /// Only for a row that was there, as `filter` does it.
+    Needed(Option<WasSent<K, V>>),
+}
+
 /// A table whose values are made from those of another one: `filter` and `mapValues`.
 pub(crate) struct DerivedTable<K, V, V2> {
     parent: Arc<dyn View<K, V>>,
     derive: Derive<K, V, V2>,
     store: Option<Arc<StoredTable<K, V2>>>,
-    /// Whether a change from nothing to nothing is kept back, as `filter` does.
-    skips_nothing: bool,
+    tombstones: Tombstones<K, V>,
     old_values: AtomicBool,
 }
 
@@ -254,13 +263,13 @@ impl<K: Datum, V: Datum, V2: Datum> DerivedTable<K, V, V2> {
         parent: Arc<dyn View<K, V>>,
         derive: Derive<K, V, V2>,
         store: Option<Arc<StoredTable<K, V2>>>,
-        skips_nothing: bool,
+        tombstones: Tombstones<K, V>,
     ) -> Arc<Self> {
-        let old_values = skips_nothing && parent.send_old_values(false);
+        let old_values = matches!(tombstones, Tombstones::Needed(_)) && parent.send_old_values(false);
         if old_values && let Some(store) = &store {
             store.send_old_values(true);
         }
-        Arc::new(Self { parent, derive, store, skips_nothing, old_values: old_values.into() })
+        Arc::new(Self { parent, derive, store, tombstones, old_values: old_values.into() })
     }
 
     pub(crate) fn specs(&self) -> Vec<StoreSpec> {
@@ -368,12 +377,19 @@ impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
             None => Ok(None),
         };
         let new = derive(change.new)?;
+        let skips_nothing = match &self.table.tombstones {
+            Tombstones::Needed(Some(was_sent)) if new.is_none() => {
+                !call(|| was_sent(&key, change.old.as_ref()))?
+            }
+            Tombstones::Needed(_) => true,
+            Tombstones::Always => false,
+        };
         let old = match &self.store {
             _ if !self.old_values => None,
             Some(store) => store.get(context.run, &key)?.map(|old| old.value),
             None => derive(change.old)?,
         };
-        let skips_nothing = self.table.skips_nothing && !self.table.parent.is_versioned();
+        let skips_nothing = skips_nothing && !self.table.parent.is_versioned();
         if skips_nothing && self.old_values && old.is_none() && new.is_none() {
             return Ok(());
         }

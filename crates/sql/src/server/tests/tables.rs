@@ -193,3 +193,35 @@ fn a_replaced_table_has_the_rows_of_its_topic() {
     node.must("TERMINATE ALL;");
     assert_eq!(node.pull("SELECT k, n FROM copy;"), pulled);
 }
+
+#[test]
+fn a_stricter_filter_deletes_the_old_rows_that_change() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 1));
+    node.must(&create("STREAM sales", "k STRING KEY, n INT", 1));
+    let define = |start: &str, minimum: i32| {
+        format!(
+            "{start} TABLE copy AS SELECT k, n FROM plain WHERE n >= {minimum};
+            {start} TABLE totals AS SELECT k, SUM(n) AS n FROM sales GROUP BY k HAVING SUM(n) >= {minimum};"
+        )
+    };
+    let insert = |rows: &str| format!("INSERT INTO plain VALUES {rows}; INSERT INTO sales VALUES {rows};");
+    let check = |node: &Node, keys: &[&str]| {
+        for table in ["copy", "totals"] {
+            node.await_pull(&format!("SELECT k FROM {table};"), keys);
+        }
+    };
+    node.must(&(insert("('a', 1), ('b', 2), ('c', 30), ('d', 300)") + &define("CREATE", 0)));
+    check(&node, &["a", "b", "c", "d"]);
+    node.must(&(define("CREATE OR REPLACE", 10) + &insert("('a', 3)")));
+    check(&node, &["b", "c", "d"]);
+    // Another server finds the earlier conditions in the command topic.
+    node.block_on(node.server.stop_queries());
+    node.kill();
+    let node = Node::start(&broker);
+    node.must(&insert("('b', 4)"));
+    check(&node, &["c", "d"]);
+    node.must(&format!("TERMINATE ALL; {}", define("CREATE OR REPLACE", 100)));
+    check(&node, &["d"]);
+}
