@@ -17,6 +17,7 @@ mod assertions;
 mod cluster;
 mod commands;
 mod connect;
+mod deletion;
 mod dry_run;
 mod failure;
 mod guarantee;

@@ -145,6 +145,8 @@ impl Server {
             let outcome = outcome.map_err(|error| ExecutionError::rejected(piece, error))?;
             // Since the dry run, a name may have come to mean another topic.
             self.require(rights::of_outcome(&self.engine(), &parsed.statement, &outcome)).await?;
+            let warning = Box::pin(self.delete_stray_rows(&parsed.statement, &outcome)).await?;
+            let warning = warning.map(|warning| StatementResponse::new(&parsed.text, warning));
             let response = match outcome {
                 Outcome::Response(mut response) => {
                     self.hide_items(&mut response).await?;
@@ -154,11 +156,11 @@ impl Server {
                 Outcome::SessionChanged => None,
                 Outcome::Insert(record) => {
                     self.0.parts.cluster.write(record).await?;
-                    None
+                    warning
                 }
                 Outcome::InsertAll(records) => {
                     self.write_all(records).await?;
-                    None
+                    warning
                 }
                 Outcome::Write(mut write) => {
                     let mut warnings = with_clause_notices(&parsed.statement, &write);

@@ -8,11 +8,11 @@
 mod follower;
 mod layout;
 
-use super::{Cluster, observer::Observer, services::Services, storage::explain};
+use super::{Cluster, blocking, observer::Observer, services::Services, storage::explain};
 use crate::{
     catalogue::{Catalogue, Source},
     engine::{KeyFilter, KeySpan},
-    topology::{Host, SourceReader},
+    topology::{Host, SourceReader, TableChange},
 };
 use bytes::Bytes;
 use follower::{Follower, Snapshot};
@@ -86,13 +86,47 @@ impl Views {
         purpose: Purpose,
         keys: &KeyFilter,
     ) -> Result<ViewRead, String> {
+        let (view, snapshot) = self.catch_up(source, purpose).await?;
+        Ok(ViewRead::new(snapshot, &keys.spans(&|key| view.keys.key_bytes(key)), source))
+    }
+
+    /// Returns the partitions and the key bytes of the records with which a table's topic has rows for these keys.
+    pub(super) async fn places(
+        &self,
+        source: &Arc<Source>,
+        keys: &[Bytes],
+    ) -> Result<Vec<(i32, Bytes)>, String> {
+        let (view, snapshot) = self.catch_up(source, Purpose::OnlyCopy).await?;
+        let places = || -> Result<_, streams::BoxError> {
+            let (backend, mut places) = (snapshot.state.backend(), Vec::new());
+            for key in keys {
+                let tombstone = InputRecord { key: Some(key.clone()), ..InputRecord::default() };
+                let Some(TableChange { key, .. }) = view.keys.change(&tombstone)? else { continue };
+                let (from, to) = layout::hidden_range(&key);
+                let hidden = backend.scan(from, to, Order::Ascending).map(|entry| entry.map(|(_, row)| row));
+                for row in hidden.chain(backend.get(&layout::row_key(&key, &[])).transpose()) {
+                    let row = layout::read_row(row?).filter(|(at, record)| snapshot.has(*at, record.offset));
+                    // A tombstone is stored without its key.
+                    places.extend(row.and_then(|(partition, record)| Some((partition, record.key?))));
+                }
+            }
+            Ok(places)
+        };
+        blocking(places).map_err(|error| explain(&*error))
+    }
+
+    async fn catch_up(
+        &self,
+        source: &Arc<Source>,
+        purpose: Purpose,
+    ) -> Result<(Arc<View>, Snapshot), String> {
         loop {
             let view = self.view(source, purpose)?;
             let (request, response) = oneshot::channel();
             let _ = view.requests.send(request);
             // Without a response, the view has ended meanwhile.
             if let Ok(snapshot) = response.await {
-                return Ok(ViewRead::new(snapshot?, &keys.spans(&|key| view.keys.key_bytes(key)), source));
+                return Ok((view, snapshot?));
             }
             if self.views().get(&(source.name.clone(), purpose)).is_none_or(|it| !Arc::ptr_eq(it, &view)) {
                 return Err(format!("The table {} was dropped or changed.", source.name));

@@ -225,3 +225,30 @@ fn a_stricter_filter_deletes_the_old_rows_that_change() {
     node.must(&format!("TERMINATE ALL; {}", define("CREATE OR REPLACE", 100)));
     check(&node, &["d"]);
 }
+
+#[test]
+fn a_deletion_leaves_no_row_for_compaction_to_keep() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(
+        "CREATE TABLE plain (k STRING PRIMARY KEY, n INT) WITH (kafka_topic='plain', partitions=3, format='JSON');",
+    );
+    let record =
+        |partition, time, key: &str| (Some(partition), time, key.to_owned(), r#"{"n":1}"#.to_owned());
+    // A key in every partition, in either order of time, and one with other bytes than the server writes.
+    node.write("plain", (0..3).map(|at| record(at, at.into(), r#""a""#)));
+    node.write("plain", (0..3).map(|at| record(at, (9 - at).into(), r#""b""#)));
+    node.write("plain", [record(0, 1, r#" "c" "#), record(1, 1, r#""stays""#)]);
+    node.must("INSERT INTO plain VALUES ('a', 2); DELETE FROM plain WHERE k IN ('a', 'b', 'c', 'none');");
+    let mut compacted = BTreeMap::new();
+    node.block_on(async {
+        let mut reader = node.server.0.parts.cluster.read(vec!["plain".to_owned()], StartAt::Beginning);
+        while let Some(Ok(Read::Record(TopicRecord { partition, record, .. }))) = reader.recv().await {
+            compacted.insert((partition, record.key.unwrap()), record.value);
+        }
+    });
+    compacted.retain(|_, value| value.is_some());
+    assert_eq!(Vec::from_iter(compacted.into_keys()), [(1, r#""stays""#.into())]);
+    node.must("INSERT INTO plain VALUES ('b', 3);");
+    node.await_pull("SELECT k, n FROM plain;", &["b 3", "stays 1"]);
+}

@@ -81,6 +81,9 @@ struct Checkpoint {
     complete_ms: u64,
     /// Whether a key was in another partition than Java's producers choose, so that it can be in two.
     has_strays: bool,
+    /// Whether the view notes the records that later ones in other partitions hide. Those of earlier versions do not.
+    #[serde(default)]
+    notes_hidden: bool,
 }
 
 enum Input {
@@ -163,6 +166,7 @@ impl Follower {
         let checkpoint = stored.as_ref().and_then(|stored| serde_json::from_slice::<Checkpoint>(stored).ok());
         let mut checkpoint = checkpoint.filter(|it| {
             it.topic_id == topic_id
+                && (it.notes_hidden || !it.has_strays)
                 && it.positions.len() <= ends.len()
                 && it.positions.iter().zip(&ends).all(|(position, end)| position <= end)
         });
@@ -183,6 +187,9 @@ impl Follower {
             complete_ms: now_ms(),
             ..Checkpoint::default()
         });
+        // With more partitions, a key goes to another one than before.
+        checkpoint.has_strays |= (1..starts.len()).contains(&checkpoint.positions.len());
+        checkpoint.notes_hidden = true;
         checkpoint.positions.resize(starts.len(), 0);
         let mut assigned = Vec::new();
         for ((at, position), start) in partitions.iter().zip(&mut checkpoint.positions).zip(&starts) {
@@ -336,9 +343,17 @@ impl Rows {
                 Some(changed) => changed.clone(),
                 None => self.view.state.backend().get(&key)?,
             };
-            let known = known.and_then(layout::read_row);
-            if known.is_some_and(|(other, known)| other != *partition && known.timestamp > record.timestamp) {
-                return Ok(());
+            if let Some((other, known)) =
+                known.and_then(layout::read_row).filter(|(other, _)| other != partition)
+            {
+                let is_hidden = known.timestamp > record.timestamp;
+                if window.is_empty() {
+                    self.note_hidden(&change.key, *partition, is_hidden.then_some(record));
+                    self.note_hidden(&change.key, other, (!is_hidden).then_some(&known));
+                }
+                if is_hidden {
+                    return Ok(());
+                }
             }
         }
         let row = if change.is_deletion {
@@ -353,6 +368,17 @@ impl Rows {
         self.changed_bytes += CHANGE_OVERHEAD + key.len() + row.len();
         self.changes.insert(key, Some(row));
         Ok(())
+    }
+
+    /// Notes the last record of a key in a partition, if it is hidden and no tombstone.
+    fn note_hidden(&mut self, key: &[u8], partition: i32, record: Option<&InputRecord>) {
+        let key = layout::hidden_key(key, partition);
+        let row = record.filter(|record| record.value.is_some()).map(|record| {
+            let (offset, key) = (record.offset, record.key.clone());
+            layout::write_row(partition, &InputRecord { offset, key, ..InputRecord::default() })
+        });
+        self.changed_bytes += CHANGE_OVERHEAD + key.len() + row.as_ref().map_or(0, Bytes::len);
+        self.changes.insert(key, row);
     }
 
     fn save(&mut self) -> Result<(), Stop> {

@@ -3,25 +3,38 @@
 //! The key of a row is `1`, the table's key with each `0` as `0 255`, then `0 0`, and then the window. That keeps the order
 //! of keys, and the windows of a key together. Its value is the record, with its partition. A deleted row has a
 //! record without a value.
+//!
+//! A record of a key that a later one in another partition hides is noted under `2`, the table's key, and its partition.
+//! Compaction does not remove it, so DELETE must know it.
 use bytes::{Buf as _, BufMut as _, Bytes};
 use streams::InputRecord;
 
 /// The key of the checkpoint.
 pub(super) const CHECKPOINT: Bytes = Bytes::from_static(&[0]);
 const ROW: u8 = 1;
+const HIDDEN: u8 = 2;
 
 pub(super) fn row_key(key: &[u8], window: &[u8]) -> Bytes {
-    ended(key, 0, window)
+    ended(ROW, key, 0, window)
+}
+
+pub(super) fn hidden_key(key: &[u8], partition: i32) -> Bytes {
+    ended(HIDDEN, key, 0, &partition.to_be_bytes())
+}
+
+/// Returns from where to where the hidden records of a key are.
+pub(super) fn hidden_range(key: &[u8]) -> (Bytes, Bytes) {
+    (ended(HIDDEN, key, 0, &[]), ended(HIDDEN, key, 1, &[]))
 }
 
 /// Returns the first key after all rows of a key, or after all rows.
 pub(super) fn after(key: Option<&[u8]>) -> Bytes {
-    key.map_or(Bytes::from_static(&[ROW + 1]), |key| ended(key, 1, &[]))
+    key.map_or(Bytes::from_static(&[ROW + 1]), |key| ended(ROW, key, 1, &[]))
 }
 
-fn ended(key: &[u8], end: u8, window: &[u8]) -> Bytes {
+fn ended(kind: u8, key: &[u8], end: u8, window: &[u8]) -> Bytes {
     let mut bytes = Vec::with_capacity(key.len() + window.len() + 3);
-    bytes.push(ROW);
+    bytes.push(kind);
     for byte in key {
         bytes.push(*byte);
         if *byte == 0 {

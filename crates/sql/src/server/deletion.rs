@@ -1,0 +1,81 @@
+//! DELETE: writes tombstones where other producers have put the rows.
+//!
+//! Compaction removes a row only for a tombstone with the same key bytes in the same partition. Any other row would come
+//! back once the tombstone has expired.
+use super::{ClusterError, Failure, Server, kafka::partitions_of};
+use crate::{
+    catalogue::Format,
+    engine::{Insertion, Outcome, Response},
+    text::{InsertedRows, Statement, quoted},
+};
+use bytes::Bytes;
+use client::{Producer, partition_for_key, producer};
+use std::collections::BTreeSet;
+
+impl Server {
+    /// Deletes the rows that the tombstones of a statement would not reach. Returns a warning if they cannot be found.
+    pub(super) async fn delete_stray_rows(
+        &self,
+        statement: &Statement,
+        outcome: &Outcome,
+    ) -> Result<Option<Response>, Failure> {
+        let (Statement::InsertValues(insert), Some(client)) = (statement, self.0.parts.cluster.client())
+        else {
+            return Ok(None);
+        };
+        let records = match outcome {
+            Outcome::Insert(record) => std::slice::from_ref(record),
+            Outcome::InsertAll(records) => records,
+            _ => return Ok(None),
+        };
+        let is_delete = matches!(insert.rows(), InsertedRows::Tombstones(_));
+        let source = self.engine().catalogue().source(&insert.target).filter(|_| is_delete).cloned();
+        let Some((source, Insertion { topic, timestamp, .. })) = source.zip(records.first()) else {
+            return Ok(None);
+        };
+        let partitions = partitions_of(client, topic).await.map_err(ClusterError::from)?.1.len();
+        if partitions == 1 && source.formats.key_format.format == Format::Kafka {
+            return Ok(None);
+        }
+        let keys: Vec<Bytes> =
+            records.iter().filter_map(|record| record.key.clone().map(Bytes::from)).collect();
+        let mut places = match self.0.views.places(&source, &keys).await {
+            Ok(places) => places,
+            Err(reason) => {
+                return Ok(Some(Response::Warning(format!(
+                    "The tombstones were written, but {} cannot be read: {reason}. A row that a producer has put into \
+                     another partition stays in the topic. Repeat the statement later.",
+                    quoted(&source.name)
+                ))));
+            }
+        };
+        let keys = BTreeSet::from_iter(keys);
+        places.retain(|(at, key)| {
+            !keys.contains(key) || usize::try_from(*at) != Ok(partition_for_key(key, partitions))
+        });
+        // Times decide between partitions, and a row that is inserted in the same millisecond must win.
+        write_tombstones(client, topic, &places, (timestamp - 1).max(0)).await.map_err(ClusterError::from)?;
+        Ok(None)
+    }
+}
+
+async fn write_tombstones(
+    client: &client::Cluster,
+    topic: &str,
+    places: &[(i32, Bytes)],
+    timestamp: i64,
+) -> Result<(), client::Error> {
+    if places.is_empty() {
+        return Ok(());
+    }
+    let (producer, mut deliveries) = (Producer::new(client, producer::Config::default()), Vec::new());
+    for (partition, key) in places {
+        let (partition, timestamp, key) = (Some(*partition), Some(timestamp), Some(&**key));
+        let record = producer::Record { topic, partition, timestamp, key, value: None, headers: &[] };
+        deliveries.push(producer.send(record).await?);
+    }
+    for delivery in deliveries {
+        delivery.wait().await?;
+    }
+    Ok(())
+}
