@@ -5,7 +5,9 @@
 //! - Topics with the names or rows of an earlier release keep them. All others are ksqlDB's.
 //! - State that cannot be continued is built anew, under an application id that ends with `-rebuilt`. The old state stays.
 //! - A source whose keys are in other partitions than the query expects gets a repartition topic.
+//! - State keeps its number of partitions when a source gets more.
 mod samples;
+mod watch;
 
 use super::ClusterError;
 use crate::{
@@ -15,7 +17,8 @@ use crate::{
 };
 use client::{
     Admin, TopicPartition,
-    admin::{CommittedOffset, IsolationLevel, OffsetSpec},
+    admin::{CommittedOffset, IsolationLevel, OffsetSpec, TopicRef},
+    consumer::End,
 };
 use samples::{Finding, blocking};
 use std::{
@@ -23,6 +26,7 @@ use std::{
     sync::Arc,
 };
 use streams::Topology;
+use watch::KeyWatch;
 
 /// Ends the application id of a query whose state was built anew.
 const REBUILT: &str = "-rebuilt";
@@ -46,11 +50,35 @@ pub(super) struct Prepared {
 pub(super) struct Takeover {
     misplaced: BTreeSet<String>,
     checks: Vec<Arc<PartitionCheck>>,
+    keys: KeyWatch,
+    /// The repartition topics that the last start has done without.
+    unused_topics: Vec<String>,
+    /// The partition counts of the sources at the last start.
+    partitions: BTreeMap<String, i32>,
 }
 
 impl Takeover {
-    /// Returns whether the last run has stopped at a misplaced key. The next start deals with that.
-    pub(super) fn wants_restart(&mut self) -> bool {
+    /// Waits until the running query must start again with a repartition topic.
+    pub(super) async fn until_outdated(&mut self, admin: &Admin) {
+        let topics = self.unused_topics.iter().cloned().map(TopicRef::Name).collect();
+        tokio::select! {
+            () = self.keys.until_misplaced_key(admin) => {}
+            () = watch::until_created(admin, topics) => {}
+        }
+    }
+
+    /// Returns whether the last run has not fitted the partitions of its sources. The next start deals with that.
+    pub(super) async fn wants_restart(&mut self, admin: &Admin) -> bool {
+        let (unused, partitions) =
+            (std::mem::take(&mut self.unused_topics), std::mem::take(&mut self.partitions));
+        let is_new = |topic: &Arc<client::Topic>| {
+            unused.iter().any(|name| **name == *topic.name)
+                || partitions.get(&*topic.name).is_some_and(|known| *known < partition_count(topic))
+        };
+        self.note_misplaced_keys() || admin.list_topics().await.is_ok_and(|topics| topics.iter().any(is_new))
+    }
+
+    fn note_misplaced_keys(&mut self) -> bool {
         let checks = std::mem::take(&mut self.checks);
         let mut misplaced = checks.iter().filter(|check| check.has_misplaced_key()).peekable();
         let is_wanted = misplaced.peek().is_some();
@@ -66,12 +94,13 @@ impl Takeover {
         (host, counts): (&Arc<Host>, &Arc<RowCounts>),
     ) -> Result<Prepared> {
         let topics = admin.list_topics().await?;
-        let count = |topic: &client::Topic| i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        let partitions = topics.iter().map(|topic| (topic.name.to_string(), count(topic))).collect();
+        let partitions =
+            topics.iter().map(|topic| (topic.name.to_string(), partition_count(topic))).collect();
         let layout = Layout { application_id: application_id.to_owned(), partitions, ..Layout::default() };
         let mut start = Start { admin, query, host, layout, notices: Vec::new() };
         if query.physical_plan.has_state() {
             start.continue_or_rebuild().await?;
+            start.layout.group_partitions = start.build()?.1.group_partitions;
         }
         start.layout.counts = Arc::clone(counts);
         let (topology, table, repartitioned) = loop {
@@ -82,12 +111,20 @@ impl Takeover {
             self.checks = checks;
             let refusal = samples::check_sources(admin, &start.layout, &self.checks).await?;
             match refusal {
+                None if self.has_misplaced_row(&start).await? => _ = self.note_misplaced_keys(),
                 None => break (topology, table, repartitioned),
-                Some(_) if self.wants_restart() => {}
+                Some(_) if self.note_misplaced_keys() => {}
                 Some(reason) => return Err(ClusterError(reason)),
             }
         };
         let Start { layout, mut notices, .. } = start;
+        self.unused_topics =
+            self.checks.iter().map(|check| layout.topic(&check.name, "repartition")).collect();
+        let count = |topic: &str| layout.partitions.get(topic).copied();
+        let sources = query.physical_plan.topics().into_iter();
+        self.partitions = sources.filter_map(|topic| Some((topic.to_owned(), count(topic)?))).collect();
+        let topology = topology
+            .with_repartition_counts(&layout.application_id, &|topic| count(topic).map(i32::unsigned_abs));
         let notice = |topic| {
             format!(
                 "topic `{topic}` is repartitioned, because it has another partitioner or partition count than the query needs"
@@ -97,6 +134,19 @@ impl Takeover {
         let is_rebuilt = layout.application_id != application_id;
         Ok(Prepared { topology, table, application_id: layout.application_id, is_rebuilt, notices })
     }
+
+    /// Checks all keys that the query has yet to read of the tables in which it looks rows up.
+    async fn has_misplaced_row(&mut self, start: &Start<'_>) -> Result<bool> {
+        let has_lookup = self.checks.iter().any(|check| check.is_looked_up);
+        let committed =
+            if has_lookup { start.offsets(&start.layout.application_id).await? } else { Offsets::new() };
+        self.keys = KeyWatch::new(&self.checks, &committed);
+        self.keys.finds_misplaced_key(start.admin, End::Latest).await
+    }
+}
+
+fn partition_count(topic: &client::Topic) -> i32 {
+    i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
 }
 
 /// One start of a query.

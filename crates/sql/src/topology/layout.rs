@@ -40,6 +40,8 @@ pub(crate) struct Layout {
     pub partitions: BTreeMap<String, i32>,
     /// The sources that need a repartition topic, by [`PartitionCheck::name`].
     pub misplaced: BTreeSet<String>,
+    /// The partition counts of the existing state, by [`Inventory::group_partitions`]. Sources may have grown since.
+    pub group_partitions: BTreeMap<usize, i32>,
     /// Whether the state lies where another partitioner than Java's has put its keys. Then the sources must stay as they are.
     pub has_foreign_partitioning: bool,
     /// The ids that the keys in the state have for their schemas, by the ids that we would write.
@@ -87,6 +89,8 @@ pub(crate) struct Inventory {
     pub checks: Vec<Arc<PartitionCheck>>,
     /// The sources that have failed their check, or have another partition count than their join.
     pub repartitioned: Vec<String>,
+    /// For each key group that has an internal topic in the cluster, its number of partitions.
+    pub group_partitions: BTreeMap<usize, i32>,
     /// Set if the table that the query writes follows from one of its stores.
     pub table: Option<StoredTable>,
 }
@@ -128,7 +132,8 @@ impl TopologyBuilder<'_> {
         (fields, window): (&[Field], Option<WindowInfo>),
         topic: &str,
     ) -> DynSerde<Key> {
-        let StatePlan { layout, survey, keys, .. } = &mut self.state;
+        let StatePlan { layout, survey, keys, inventory } = &mut self.state;
+        inventory.group_partitions.extend(survey.group_of(step).zip(layout.partitions.get(topic).copied()));
         let group = survey.group_of(step).filter(|_| layout.naming == Naming::Ksqldb);
         let Some((index, group)) = group.map(|index| (index, &survey.groups[index])) else {
             return Arc::new(KeySerde::internal(fields, window));

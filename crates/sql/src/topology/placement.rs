@@ -6,6 +6,8 @@
 //!
 //! That is not true of state from ksqlDB or from an earlier release. If it was built from misplaced keys, the sources stay as
 //! they are, and only proof that a join misses rows stops the query.
+//!
+//! A source that has got more partitions than the state has is repartitioned to the count of the state.
 use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::{Key, KeySerde},
@@ -18,6 +20,7 @@ use crate::{
     catalogue::{Format, FormatInfo},
     format::Codec,
     plan::{SourceStep, Step},
+    text::Error,
 };
 use bytes::Bytes;
 use std::{
@@ -48,7 +51,9 @@ pub(crate) struct PartitionCheck {
     /// The name of the repartition topic that the source gets if it needs one.
     pub name: String,
     pub topic: String,
-    partitions: i32,
+    pub partitions: i32,
+    /// Whether a stream looks rows up in the topic, so that one misplaced key can make any task wrong.
+    pub is_looked_up: bool,
     group: usize,
     source_keys: KeySerde,
     group_keys: DynSerde<Key>,
@@ -171,11 +176,20 @@ impl TopologyBuilder<'_> {
         let topic = self.state.layout.topic(&name, "repartition");
         let group_keys = self.keys(step, (&relation.key, relation.window), &topic);
         let (layout, members) = (&self.state.layout, &self.state.survey.groups[group]);
-        let wanted = members
-            .topics
-            .first()
-            .and_then(|first| layout.partitions.get(first))
-            .map_or(partitions, |it| *it);
+        let first = || layout.partitions.get(members.topics.first()?);
+        let of_state = layout.group_partitions.get(&group);
+        let wanted = of_state.or_else(first).map_or(partitions, |it| *it);
+        if layout.has_foreign_partitioning
+            && of_state.is_some_and(|count| *count < partitions)
+            && !layout.partitions.contains_key(&topic)
+        {
+            return Err(Error::new(format!(
+                "topic `{}` has {partitions} partitions now, and the state of the query has {wanted}. ksqlDB or an earlier \
+                 version has built that state with another partitioner than Java's, so the topic cannot be repartitioned to \
+                 fit it. Drop the query and create it again",
+                source.topic_name
+            )));
+        }
         let existing = layout.partitions.get(&topic).copied();
         let records = stream(relation.flow)?;
         if existing.is_some() || partitions != wanted || layout.misplaced.contains(&name) {
@@ -200,6 +214,9 @@ impl TopologyBuilder<'_> {
             (true, false, false) => None,
         };
         let Some(rule) = rule else { return Ok(Relation { flow: Flow::Stream(records), ..relation }) };
+        let is_table = matches!(step, Step::TableSource(_) | Step::TableSourceV1(_));
+        let is_looked_up =
+            is_table && self.state.survey.groups[group].has_lookup && matches!(rule, Rule::Repartition);
         let (formats, topic) = (&source.formats, self.host.topic(&source.topic_name, true));
         let codec =
             Codec::for_topic(&formats.key_format, &formats.key_features, relation.key.clone(), topic)?;
@@ -207,6 +224,7 @@ impl TopologyBuilder<'_> {
             name,
             topic: source.topic_name.clone(),
             partitions,
+            is_looked_up,
             group,
             source_keys: KeySerde::new(codec, &relation.key, relation.window),
             group_keys,

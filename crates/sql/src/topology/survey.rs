@@ -23,6 +23,8 @@ pub(super) struct KeyGroup {
     /// The topics that are read with their own keys, from left to right.
     pub topics: Vec<String>,
     pub is_join: bool,
+    /// Whether a stream looks rows up in a table. A row that it misses is missed for good.
+    pub has_lookup: bool,
     /// Whether a member comes from a repartition topic, and so lies where Java's partitioner puts it.
     pub has_repartition: bool,
 }
@@ -140,6 +142,9 @@ impl Survey {
                 self.groups[group].is_join = true;
                 self.visit(plan, left, below, &side_name(step, "Left"));
                 self.visit(plan, right, below, &side_name(step, "Right"));
+                if matches!(step, Step::StreamTableJoin(_)) && step.union_inputs().is_none() {
+                    self.groups[group].has_lookup = true;
+                }
                 if matches!(step, Step::StreamTableJoin(_)) {
                     let mut selected = std::iter::successors(Some(*right), |step| match step {
                         Step::TableSelect(it) => Some(&*it.source),

@@ -78,6 +78,25 @@ impl Topology {
         groups.into_iter().map(|id| subtopology(plan, id, application_id)).collect()
     }
 
+    /// Returns this topology with fixed numbers of partitions for repartition topics. `partitions` gets their full names.
+    ///
+    /// Otherwise these topics follow the inputs, so an application with state stops when an input gets more partitions.
+    #[must_use]
+    pub fn with_repartition_counts(
+        &self,
+        application_id: &str,
+        partitions: &dyn Fn(&str) -> Option<u32>,
+    ) -> Self {
+        let mut plan = (*self.0).clone();
+        for node in &mut plan.nodes {
+            let PlanKind::Source { topics, .. } = &mut node.kind else { continue };
+            for topic in topics.iter_mut().filter(|topic| topic.internal && topic.partitions.is_none()) {
+                topic.partitions = partitions(&topic.full_name(application_id));
+            }
+        }
+        Self(Arc::new(plan))
+    }
+
     /// The full names of the topics that are written with a partitioner, which must know their numbers of partitions.
     pub fn partitioned_topics(&self, application_id: &str) -> Vec<Arc<str>> {
         let topics = self.0.nodes.iter().filter_map(|node| match (&node.kind, node.role) {

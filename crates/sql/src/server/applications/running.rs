@@ -25,6 +25,10 @@ use tokio::{sync::watch, task::JoinHandle};
 
 const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// After a query has got a repartition topic, it cannot run beside the servers that have not noticed yet. For so long, a
+/// failure is put down to that.
+const CHANGEOVER_TIME: Duration = Duration::from_secs(10);
+const CHANGEOVER_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The state that a query should reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +116,7 @@ impl RunningQuery {
             let _ = earlier.await;
         }
         let (mut backoff, mut takeover) = (INITIAL_BACKOFF, Takeover::default());
+        let (admin, mut changed) = (Admin::new(&self.shared.cluster), None);
         loop {
             let target = *targets.borrow_and_update();
             match target {
@@ -125,9 +130,17 @@ impl RunningQuery {
                 TargetState::Run => {}
             }
             let started = Instant::now();
-            let Err(error) = Box::pin(self.run(&mut targets, &mut takeover)).await else { continue };
-            if takeover.wants_restart() {
+            let outcome = Box::pin(self.run(&admin, &mut targets, &mut takeover)).await;
+            let is_wanted = targets.has_changed().is_ok() && *targets.borrow() != TargetState::Forget;
+            if is_wanted && takeover.wants_restart(&admin).await {
                 self.set_phase(Phase::Starting);
+                changed = Some(Instant::now());
+                continue;
+            }
+            let Err(error) = outcome else { continue };
+            if is_wanted && changed.is_some_and(|changed| changed.elapsed() < CHANGEOVER_TIME) {
+                tracing::info!("query {} starts again: {error}", self.plan.query_id);
+                tokio::time::sleep(CHANGEOVER_BACKOFF).await;
                 continue;
             }
             if targets.has_changed().is_err() {
@@ -147,9 +160,10 @@ impl RunningQuery {
         }
     }
 
-    /// Runs the application until it fails, or the query is to end. While it is paused, it serves pull queries.
+    /// Runs the application until it fails, needs a repartition topic, or is to end. While it is paused, it serves pull queries.
     async fn run(
         &self,
+        admin: &Admin,
         targets: &mut watch::Receiver<TargetState>,
         takeover: &mut Takeover,
     ) -> Result<(), String> {
@@ -177,6 +191,12 @@ impl RunningQuery {
                     TargetState::Pause => handle.pause(),
                     TargetState::Forget => break,
                 }
+            }
+        };
+        let end = async {
+            tokio::select! {
+                () = end => {}
+                () = takeover.until_outdated(admin) => {}
             }
         };
         application.run_until(end).await.map_err(|error| explain(&error))

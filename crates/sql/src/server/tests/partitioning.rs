@@ -122,3 +122,66 @@ fn keys_of_different_formats_are_joined() {
     let topics = ["RightSourceKeyed-Materialize-changelog", "RightSourceKeyed-SelectKey-repartition"];
     assert_eq!(node.internal_topics("CSAS_J_3"), topics);
 }
+
+#[test]
+fn queries_keep_their_state_when_a_source_gets_more_partitions() {
+    let broker = broker();
+    let node = Node::start(&broker);
+    create(&node, 2, 2);
+    node.fill("t", JAVA);
+    node.fill("s", JAVA);
+    node.must(&format!(
+        "{JOIN} CREATE TABLE by_key AS SELECT k, COUNT(*) AS c FROM s GROUP BY k;
+        CREATE TABLE by_value AS SELECT n, COUNT(*) AS c FROM s GROUP BY n;"
+    ));
+    let check = |times: i64| {
+        node.await_count(MATCHES, times * KEYS);
+        for table in ["by_key", "by_value"] {
+            node.await_count(&format!("SELECT * FROM {table} WHERE c = {times};"), KEYS);
+        }
+    };
+    check(1);
+    node.block_on(async {
+        let more = client::admin::NewPartitions { topic: "s".to_owned(), total: 5, assignment: None };
+        Admin::new(&node.cluster).create_partitions(&[more], false).await.only().unwrap();
+    });
+    let partitions = || node.block_on(kafka::partitions_of(&node.cluster, "s")).unwrap().1.len();
+    testkit::eventually("the new partitions", || (partitions() == 5).then_some(()));
+    node.fill("s", JAVA);
+    check(2);
+}
+
+#[test]
+fn a_join_finds_a_misplaced_row_far_back_in_a_table() {
+    let broker = broker();
+    let node = Node::start(&broker);
+    create(&node, 2, 2);
+    let other = 1 - i32::try_from(client::partition_for_key(b"stray", 2)).unwrap();
+    let record = |partition, time, key: String| (partition, time, key, r#"{"n":1}"#.to_owned());
+    node.write("t", [record(Some(other), 1, "stray".to_owned())]);
+    node.write("t", (0..200).map(|key| record(None, 2, format!("key-{key}"))));
+    node.write("s", [record(None, 3, "stray".to_owned())]);
+    node.must(JOIN);
+    node.await_count(MATCHES, 1);
+}
+
+#[test]
+fn all_servers_repartition_a_table_for_one_misplaced_row() {
+    let broker = broker();
+    let nodes = [(); 2].map(|()| Node::with(broker.address(), &["heartbeat.interval.ms=100"], None));
+    create(&nodes[0], 2, 2);
+    nodes[0].must(JOIN);
+    let await_both = |what: &str, is_ready: &dyn Fn(&applications::Instance) -> bool| {
+        let is_ready = |node: &Node| node.server.instances().iter().any(|instance| is_ready(instance));
+        testkit::eventually(what, || nodes.iter().all(is_ready).then_some(()));
+    };
+    await_both("a task on each server", &|instance| !instance.handle.active_tasks().is_empty());
+    let other = 1 - i32::try_from(client::partition_for_key(b"key-0", 2)).unwrap();
+    nodes[0].write("t", [(Some(other), 1, "key-0".to_owned(), r#"{"n":0}"#.to_owned())]);
+    await_both("the repartition topic", &|instance| {
+        instance.notices.iter().any(|it| it.contains("`t` is repartitioned"))
+    });
+    nodes[0].fill("s", JAVA);
+    nodes[1].await_count("SELECT * FROM j;", KEYS);
+    assert_eq!(nodes[1].rows(MATCHES).len(), 1);
+}
