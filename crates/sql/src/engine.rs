@@ -26,7 +26,7 @@ pub use command::{Command, CommandId, NewTopic, Progress, Status, TopicInfo, Top
 pub use error::StatementError;
 pub use insert::{Insertion, insertion, insertions, row_from_json};
 pub use pull::LookupKey;
-pub(crate) use pull::{KeyFilter, KeySpan, nested_totals, row_of_no_input};
+pub(crate) use pull::{KeyFilter, KeySpan, row_of_no_input};
 pub use response::{
     ConnectorPlugin, ConnectorSummary, Outcome, PartitionOffsets, PropertyValue, QueryDescription,
     QueryOffsets, QuerySummary, Response, SourceDescription, Statistic,

@@ -16,6 +16,7 @@ mod states;
 mod stored;
 mod survey;
 mod tables;
+mod totals;
 mod union;
 
 pub(crate) use edges::RowCallback;
@@ -25,6 +26,7 @@ pub(crate) use layout::{Inventory, Layout, Naming, StateTopic};
 pub(crate) use placement::{MisplacedKey, PartitionCheck};
 pub(crate) use projection::Projection;
 pub(crate) use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};
+pub(crate) use totals::{START_TOPIC, is_count};
 
 // Earlier names.
 pub use self::ResultRow as HandedRow;
@@ -125,7 +127,7 @@ pub fn transient(
     host: Arc<Host>,
     take: impl Fn(ResultRow) + Send + Sync + 'static,
 ) -> Result<Topology> {
-    keyed_transient(plan, functions, host, Arc::new(move |_, row| take(row)))
+    keyed_transient(plan, functions, host, Layout::transient(), Arc::new(move |_, row| take(row)))
 }
 
 /// The same for a function that also gets the keys of the rows.
@@ -133,10 +135,11 @@ pub(crate) fn keyed_transient(
     plan: &TransientPlan,
     functions: &Functions,
     host: Arc<Host>,
+    layout: Layout,
     take: RowCallback,
 ) -> Result<Topology> {
     let mut topology_builder =
-        TopologyBuilder::new(functions, host, StatePlan::new(&plan.physical_plan, Layout::transient()));
+        TopologyBuilder::new(functions, host, StatePlan::new(&plan.physical_plan, layout));
     let relation = topology_builder.build(&plan.physical_plan)?;
     let key_parts: Arc<[Option<KeyPart>]> = plan.key_parts.as_slice().into();
     let is_table = plan.is_table;
@@ -172,13 +175,15 @@ struct TopologyBuilder<'a> {
     topics: BTreeMap<String, KStream<Key, Row>>,
     /// Whether windows send one result, when they close.
     only_final: bool,
+    /// Whether the next aggregate must have a row without any input.
+    is_total: bool,
     state: StatePlan,
 }
 
 impl<'a> TopologyBuilder<'a> {
     fn new(functions: &'a Functions, host: Arc<Host>, state: StatePlan) -> Self {
         let (builder, names, topics) = (StreamsBuilder::new(), BTreeMap::new(), BTreeMap::new());
-        Self { builder, functions, host, names, topics, only_final: false, state }
+        Self { builder, functions, host, names, topics, only_final: false, is_total: false, state }
     }
 
     /// A name for a store, an internal topic or an operator of a step.
@@ -206,6 +211,7 @@ impl<'a> TopologyBuilder<'a> {
                 None => self.filter(&it.source, &it.filter_expression, None),
             },
             Step::StreamSelect(it) | Step::TableSelect(it) => {
+                self.is_total = step.is_total() && self.state.layout.is_pull_query;
                 let mut relation = self.build(&it.source)?;
                 let select =
                     Select::new(&it.select_expressions, &Scope::new(&relation.columns, self.functions))?;
@@ -238,7 +244,11 @@ impl<'a> TopologyBuilder<'a> {
             Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => self.select_key(step, it),
             Step::TableSelectKey(it) => self.select_table_key(step, it),
             Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => {
-                self.aggregate(step, it)
+                if std::mem::take(&mut self.is_total) {
+                    self.total(step, it)
+                } else {
+                    self.aggregate(step, it)
+                }
             }
             Step::StreamStreamJoin(it) => self.join_streams(step, it),
             Step::StreamTableJoin(it) | Step::TableTableJoin(it) => self.join_table(step, it),

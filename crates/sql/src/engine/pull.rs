@@ -9,8 +9,8 @@ use crate::{
     eval::{Scope, Scratch, compile},
     format::Codec,
     functions::Functions,
-    text::{Comparison, Error, Expression, Field, Query, Relation, SelectItem, SourceKind, SqlType, quoted},
-    topology::ResultRow,
+    text::{Comparison, Error, Expression, Field, Query, SelectItem, SourceKind, SqlType, quoted},
+    topology::{ResultRow, is_count},
 };
 use schema::data::Value;
 
@@ -81,8 +81,7 @@ pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Op
     let functions = Functions::built_in();
     let aggregate = |part: &Expression| match part {
         Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()) => {
-            let is_count = call.name.to_ascii_uppercase().starts_with("COUNT");
-            Some(if is_count { Expression::Bigint(0) } else { Expression::Null })
+            Some(if is_count(&call.name) { Expression::Bigint(0) } else { Expression::Null })
         }
         _ => None,
     };
@@ -103,39 +102,6 @@ pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Op
     let columns =
         selected.zip(&schema.0).map(|(value, column)| compute(value, &column.kind).unwrap_or(Value::Null));
     Some(ResultRow { columns: columns.collect(), is_tombstone: false })
-}
-
-/// Returns `SELECT * FROM (subquery)` for each subquery with aggregates and without GROUP BY, the inner ones first.
-///
-/// Each must have one row. It has none if it has no input, and the query around it would then be wrong.
-pub(crate) fn nested_totals(query: &Query) -> Vec<Query> {
-    let functions = Functions::built_in();
-    let is_aggregate = |part: &Expression| matches!(part, Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()));
-    let mut totals = Vec::new();
-    for inner in query.relations().filter_map(Relation::subquery).flatten() {
-        totals.extend(nested_totals(&inner));
-        let has_aggregate = inner
-            .select
-            .iter()
-            .any(|item| matches!(item, SelectItem::Expression { value, .. } if value.any(&is_aggregate)));
-        if has_aggregate && inner.group_by.is_none() && inner.window.is_none() {
-            let at = inner.at;
-            totals.push(Query {
-                select: vec![SelectItem::All { source: None, at }],
-                from: Relation::of_queries(&[Query { having: None, ..inner }], "TOTAL".to_owned(), at),
-                joins: Vec::new(),
-                window: None,
-                filter: None,
-                group_by: None,
-                partition_by: None,
-                having: None,
-                emit: None,
-                limit: None,
-                at,
-            });
-        }
-    }
-    totals
 }
 
 /// A row of a table stands for many records, so it has no partition and offset.

@@ -46,6 +46,8 @@ pub(crate) struct Layout {
     pub has_foreign_partitioning: bool,
     /// The ids that the keys in the state have for their schemas, by the ids that we would write.
     pub key_schema_ids: BTreeMap<SchemaId, SchemaId>,
+    /// Whether the query gets a record of [`START_TOPIC`](super::START_TOPIC).
+    pub is_pull_query: bool,
     /// Where the topology counts its rows.
     pub counts: Arc<RowCounts>,
 }

@@ -4,7 +4,15 @@
 //! outer join of a stream with a table, without a key column.
 use super::{JoinType, Step, StepProperties, TableJoinStep};
 
+/// Ends the name of the projection of a subquery that has aggregates and no GROUP BY.
+pub(super) const TOTAL: &str = "/Total";
+
 impl Step {
+    /// Whether this is the projection of a subquery with aggregates and without GROUP BY, which has one row.
+    pub fn is_total(&self) -> bool {
+        matches!(self, Self::TableSelect(it) if it.properties.query_context.ends_with(TOTAL))
+    }
+
     /// Returns the step with the rows of both inputs, which have the same columns and key columns.
     pub(super) fn union(context: String, left: Self, right: Self) -> Self {
         Self::StreamTableJoin(TableJoinStep {

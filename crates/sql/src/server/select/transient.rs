@@ -7,7 +7,7 @@ use super::{
 use crate::{
     catalogue::Format,
     engine::{
-        Engine, KeyFilter, Refusal, Scope, Selection, Session, find_setting, nested_totals, row_of_no_input,
+        Engine, KeyFilter, Refusal, Scope, Selection, Session, find_setting, row_of_no_input,
         starts_at_latest,
     },
     functions::Functions,
@@ -22,14 +22,14 @@ use crate::{
         storage::explain,
     },
     text::{Error, Query, SourceKind},
-    topology::{Host, Projection, SourceReader, keyed_transient},
+    topology::{Host, Layout, Projection, START_TOPIC, SourceReader, keyed_transient},
 };
 use std::{
     collections::BTreeMap,
     sync::{Arc, PoisonError},
     time::Duration,
 };
-use streams::{ErrorPolicy, TaskOptions, TopicPartition};
+use streams::{ErrorPolicy, InputRecord, TaskOptions, TopicPartition};
 use tokio::sync::mpsc;
 
 /// How often a push query sends what its caches hold, unless `commit.interval.ms` is set.
@@ -41,35 +41,6 @@ type Settings = BTreeMap<String, String>;
 
 impl Server {
     pub(super) async fn start_query(
-        &self,
-        piece: &str,
-        query: &Query,
-        session: &Session,
-        caller: &Caller,
-    ) -> Result<Rows, Failure> {
-        let totals = if query.emit.is_none() { nested_totals(query) } else { Vec::new() };
-        for total in &totals {
-            let mut rows = Box::pin(self.open_query(piece, total, session, caller)).await?;
-            let mut is_empty = true;
-            while let Some(item) = rows.items.recv().await {
-                if let Item::Failed(reason) = item {
-                    return Err(Failure::new(FailureKind::ServerError, reason));
-                }
-                is_empty &= !matches!(item, Item::Row(_));
-            }
-            if is_empty {
-                let message = format!(
-                    "An aggregate without GROUP BY finds no rows in {}. That is not supported in a subquery or in UNION ALL. \
-                     Run it as a query of its own.",
-                    total.sources().join(", ")
-                );
-                return Err(Failure::statement(piece, &Error::new(message)));
-            }
-        }
-        Box::pin(self.open_query(piece, query, session, caller)).await
-    }
-
-    async fn open_query(
         &self,
         piece: &str,
         query: &Query,
@@ -187,8 +158,10 @@ impl Server {
                 produced.lock().unwrap_or_else(PoisonError::into_inner).push((key, row));
             }
         };
-        let topology = keyed_transient(plan, Functions::built_in(), Arc::clone(&host), Arc::new(take))
-            .map_err(invalid)?;
+        let layout = Layout { is_pull_query: selection.scope != Scope::Changes, ..Layout::transient() };
+        let topology =
+            keyed_transient(plan, Functions::built_in(), Arc::clone(&host), layout, Arc::new(take))
+                .map_err(invalid)?;
         let (mut inputs, mut state) = (Inputs { partitions: 1, have_plain_keys: true }, None);
         if has_state {
             let topics = self.0.parts.cluster.topics().await?;
@@ -208,8 +181,10 @@ impl Server {
         }
         let interval = find_setting(settings, "commit.interval.ms").and_then(|it| it.parse().ok());
         let commit_interval = options.caches.then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
-        let runner =
+        let mut runner =
             Runner::partitioned(&topology, &options, inputs).map_err(|error| failed(explain(&error)))?;
+        let start = InputRecord { value: Some(bytes::Bytes::new()), ..InputRecord::default() };
+        runner.process(START_TOPIC, start, self.now()).map_err(|error| failed(explain(&error)))?;
         Ok(Run { steps: Steps::Topology(runner), host, produced, results, commit_interval, state })
     }
 

@@ -160,7 +160,7 @@ fn a_deletion_hides_an_older_row_in_another_partition() {
 }
 
 #[test]
-fn a_nested_aggregate_without_input_is_refused() {
+fn a_nested_aggregate_without_input_has_a_row() {
     let broker = quick_broker();
     let node = Node::start(&broker);
     node.must(&create("TABLE plain", "k STRING PRIMARY KEY, n INT", 1));
@@ -168,9 +168,23 @@ fn a_nested_aggregate_without_input_is_refused() {
     node.must("INSERT INTO plain VALUES ('a', 1), ('b', 2);");
     let union = "SELECT COUNT(*) FROM plain UNION ALL SELECT COUNT(*) FROM other;";
     let nested = "SELECT c + 1 FROM (SELECT COUNT(*) AS c FROM other) q;";
-    for query in [union, nested] {
-        let failure = node.block_on(node.server.select(query, &Session::default())).unwrap_err();
-        assert!(failure.message.contains("finds no rows in OTHER"), "{}", failure.message);
+    node.must(&create("STREAM events", "k STRING KEY, n INT", 1));
+    for (query, expected) in [
+        (union, &["0", "2"][..]),
+        (nested, &["1"]),
+        ("SELECT c, COALESCE(s, -1) FROM (SELECT COUNT(*) AS c, SUM(n) AS s FROM events);", &["0 -1"]),
+        ("SELECT c FROM (SELECT COUNT(*) AS c FROM plain WHERE n > 5);", &["0"]),
+        ("SELECT c FROM (SELECT COUNT(*) AS c FROM other HAVING COUNT(*) > 0);", &[]),
+        ("SELECT c FROM (SELECT COUNT(*) AS c FROM plain HAVING COUNT(*) = 0);", &[]),
+        ("SELECT c FROM (SELECT COUNT(*) AS c FROM other GROUP BY n);", &[]),
+        (
+            "SELECT COUNT(*), SUM(c) FROM (SELECT COUNT(*) AS c FROM other UNION ALL SELECT COUNT(*) FROM plain);",
+            &["2 2"],
+        ),
+    ] {
+        let mut rows = node.pull(query);
+        rows.sort();
+        assert_eq!(rows, expected, "{query}");
     }
     node.must("INSERT INTO other VALUES ('a', 1);");
     node.await_pull(union, &["1", "2"]);

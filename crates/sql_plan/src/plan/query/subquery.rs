@@ -6,7 +6,7 @@ use super::{Result, Stage, result, union::united, with_one_group};
 use crate::{
     analyse::{Alias, Subquery},
     catalogue::{Schema, Source},
-    plan::{KeyPart, Planner, SelectKeyStep, SelectStep, Step, StepProperties},
+    plan::{KeyPart, Planner, SelectKeyStep, SelectStep, Step, StepProperties, tree::TOTAL},
     text::{ColumnRole, Error, Expression, Query, SourceKind, SqlType},
 };
 use std::sync::Arc;
@@ -75,7 +75,12 @@ fn rows(planner: &Planner<'_>, query: &Query, depth: usize) -> Result<Rows> {
             Error::new("LIMIT is not supported in a subquery or in a part of UNION ALL.").hint(Some(hint))
         );
     }
-    let mut outcome = result(planner, &with_one_group(query, planner.functions), None, depth)?;
+    let grouped = with_one_group(query, planner.functions);
+    let mut outcome = result(planner, &grouped, None, depth)?;
+    let is_total = query.group_by.is_none() && grouped.group_by.is_some() && query.window.is_none();
+    if let Some(select) = projection(&mut outcome.stage.step).filter(|_| is_total) {
+        select.properties.query_context.push_str(TOTAL);
+    }
     let key = projection(&mut outcome.stage.step).map(|select| select.key_column_names.clone());
     Ok(Rows { stage: outcome.stage, key: key.unwrap_or_default(), key_parts: outcome.key_parts })
 }
