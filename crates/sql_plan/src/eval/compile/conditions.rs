@@ -1,0 +1,237 @@
+//! Comparisons, AND, OR, IN, LIKE and CASE.
+use super::{Program, Result, Scope, alike, compile, folded, literal, runs};
+use crate::{
+    eval::{RowError, Scratch, operators},
+    text::{Comparison, Error, Expression, Location, SqlType},
+};
+use schema::data::Value;
+
+/// A part of AND, OR, NOT or CASE: a boolean.
+pub(super) fn condition(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
+    let program = compile(expression, scope)?;
+    match &program.kind {
+        None | Some(SqlType::Boolean) => Ok(program),
+        Some(kind) => Err(Error::new(format!("Expected a BOOLEAN, but {expression} is of type {kind}."))),
+    }
+}
+
+pub(super) fn logical(or: bool, left: &Expression, right: &Expression, scope: &Scope<'_>) -> Result<Program> {
+    let (left, right) = (condition(left, scope)?, condition(right, scope)?);
+    let constant = left.constant && right.constant;
+    both(left, right, or, constant)
+}
+
+/// AND and OR. The right side is only looked at if the left does not decide.
+pub(super) fn both(left: Program, right: Program, or: bool, constant: bool) -> Result<Program> {
+    let (left, right) = (left.run, right.run);
+    let run = move |row: &[Value], scratch: &mut Scratch| {
+        let first = left(row, scratch)?;
+        if first == Value::Boolean(or) {
+            return Ok(first);
+        }
+        let second = right(row, scratch)?;
+        Ok(if first.is_null() && second != Value::Boolean(or) { Value::Null } else { second })
+    };
+    folded(Some(SqlType::Boolean), constant, Box::new(run))
+}
+
+pub(super) fn comparison(
+    operator: Comparison,
+    left: &Expression,
+    right: &Expression,
+    at: Location,
+    scope: &Scope<'_>,
+) -> Result<Program> {
+    let (mut left_program, mut right_program) = (compile(left, scope)?, compile(right, scope)?);
+    let (Some(left_kind), Some(right_kind)) = (left_program.kind.clone(), right_program.kind.clone()) else {
+        if operator == Comparison::DistinctFrom {
+            return compared(operator, left_program, right_program);
+        }
+        let name = |kind: &Option<SqlType>| kind.as_ref().map_or("NULL".to_owned(), SqlType::to_string);
+        let (left, right) = (name(&left_program.kind), name(&right_program.kind));
+        let message = format!(
+            "Comparison with NULL not supported: {left} {} {right}\nUse 'IS NULL' or 'IS NOT NULL' instead.",
+            operator.symbol()
+        );
+        return Err(Error::new(message).at(at));
+    };
+    if !operators::comparable(operator, &left_kind, &right_kind) {
+        let name = operators::name(operator);
+        let message = format!("Cannot compare {left} ({left_kind}) to {right} ({right_kind}) with {name}.");
+        return Err(Error::new(message).at(at));
+    }
+    // Text and dates are compared as moments.
+    match (&left_kind, &right_kind) {
+        (SqlType::String, kind) if kind.is_time() => left_program = left_program.cast_to(kind)?,
+        (kind, SqlType::String) if kind.is_time() => right_program = right_program.cast_to(kind)?,
+        (SqlType::Date, SqlType::Timestamp) => left_program = left_program.cast_to(&SqlType::Timestamp)?,
+        (SqlType::Timestamp, SqlType::Date) => right_program = right_program.cast_to(&SqlType::Timestamp)?,
+        _ => {}
+    }
+    compared(operator, left_program, right_program)
+}
+
+fn compared(operator: Comparison, left: Program, right: Program) -> Result<Program> {
+    let constant = left.constant && right.constant;
+    let (left, right) = (left.run, right.run);
+    let run = move |row: &[Value], scratch: &mut Scratch| {
+        Ok(Value::Boolean(operators::compare(operator, &left(row, scratch)?, &right(row, scratch)?)))
+    };
+    folded(Some(SqlType::Boolean), constant, Box::new(run))
+}
+
+pub(super) fn is_in(value: &Expression, list: &[Expression], scope: &Scope<'_>) -> Result<Program> {
+    let all = std::iter::once(value).chain(list);
+    let programs = alike(all, scope).map_err(|error| {
+        let message = format!("Invalid Predicate: {}", error.message);
+        Error { message, ..error }
+    })?;
+    let Some((_, mut programs)) = programs else {
+        return Ok(literal(Some(SqlType::Boolean), Value::Boolean(false)));
+    };
+    let value = programs.remove(0);
+    let ((constant_list, list), constant) = (runs(programs), value.constant);
+    let value = value.run;
+    let run = move |row: &[Value], scratch: &mut Scratch| {
+        let value = value(row, scratch)?;
+        for item in &list {
+            if operators::compare(Comparison::Equal, &value, &item(row, scratch)?) {
+                return Ok(Value::Boolean(true));
+            }
+        }
+        Ok(Value::Boolean(false))
+    };
+    folded(Some(SqlType::Boolean), constant && constant_list, Box::new(run))
+}
+
+pub(super) fn like(
+    value: &Expression,
+    pattern: &Expression,
+    escape: Option<char>,
+    scope: &Scope<'_>,
+) -> Result<Program> {
+    let (value, pattern) = (compile(value, scope)?, compile(pattern, scope)?);
+    let text = |program: &Program| matches!(program.kind, None | Some(SqlType::String));
+    if !text(&value) || !text(&pattern) {
+        return Err(Error::new("Like condition must be between strings"));
+    }
+    let constant = value.constant && pattern.constant;
+    let (value, pattern) = (value.run, pattern.run);
+    let run = move |row: &[Value], scratch: &mut Scratch| {
+        let (value, pattern) = (value(row, scratch)?, pattern(row, scratch)?);
+        match (value.as_str(), pattern.as_str()) {
+            (Some(value), Some(pattern)) => Ok(Value::Boolean(matches_like(value, pattern, escape)?)),
+            _ => Ok(Value::Boolean(false)),
+        }
+    };
+    folded(Some(SqlType::Boolean), constant, Box::new(run))
+}
+
+/// Whether text fits a pattern of LIKE, in time that is at most the product of their lengths.
+fn matches_like(text: &str, pattern: &str, escape: Option<char>) -> std::result::Result<bool, RowError> {
+    #[derive(PartialEq)]
+    enum Part {
+        Any,
+        One,
+        Literal(char),
+    }
+    let mut parts = Vec::new();
+    let mut characters = pattern.chars();
+    while let Some(character) = characters.next() {
+        parts.push(match character {
+            _ if Some(character) == escape => {
+                Part::Literal(characters.next().ok_or("LIKE pattern must not end with escape character")?)
+            }
+            '%' => Part::Any,
+            '_' => Part::One,
+            _ => Part::Literal(character),
+        });
+    }
+    let text: Vec<char> = text.chars().collect();
+    // The place behind the last `%`, and where in the text it stopped.
+    let (mut place, mut at, mut retry) = (0, 0, None);
+    while at < text.len() {
+        match parts.get(place) {
+            Some(Part::Any) => {
+                retry = Some((place + 1, at));
+                place += 1;
+            }
+            Some(Part::One) => (place, at) = (place + 1, at + 1),
+            Some(Part::Literal(character)) if *character == text[at] => (place, at) = (place + 1, at + 1),
+            _ => match retry {
+                Some((behind, stopped)) => {
+                    (place, at) = (behind, stopped + 1);
+                    retry = Some((behind, stopped + 1));
+                }
+                None => return Ok(false),
+            },
+        }
+    }
+    Ok(parts[place..].iter().all(|part| *part == Part::Any))
+}
+
+pub(super) fn case(
+    operand: Option<&Expression>,
+    branches: &[crate::text::Branch],
+    otherwise: Option<&Expression>,
+    scope: &Scope<'_>,
+) -> Result<Program> {
+    let mut kind: Option<SqlType> = None;
+    let mut compiled = Vec::with_capacity(branches.len());
+    for branch in branches {
+        let condition = match operand {
+            Some(operand) => {
+                comparison(Comparison::Equal, operand, &branch.condition, Location::default(), scope)?
+            }
+            None => {
+                let program = compile(&branch.condition, scope)?;
+                if let Some(kind) = program.kind.as_ref().filter(|kind| **kind != SqlType::Boolean) {
+                    let message = format!(
+                        "WHEN operand type should be boolean.\nType for '{}' is {kind}",
+                        branch.condition
+                    );
+                    return Err(Error::new(message));
+                }
+                program
+            }
+        };
+        let result = compile(&branch.result, scope)?;
+        match (&kind, &result.kind) {
+            (Some(known), Some(other)) if known != other => {
+                let message = format!(
+                    "Invalid Case expression. Type for all 'THEN' clauses should be the same.\nTHEN expression '{}' has \
+                     type: {other}.\nPrevious THEN expression(s) type: {known}.",
+                    branch.result
+                );
+                return Err(Error::new(message));
+            }
+            (None, Some(other)) => kind = Some(other.clone()),
+            _ => {}
+        }
+        compiled.push((condition.run, result.run));
+    }
+    let otherwise = otherwise.map(|otherwise| compile(otherwise, scope)).transpose()?;
+    if let Some(other) = otherwise.as_ref().and_then(|program| program.kind.as_ref()) {
+        if let Some(known) = kind.as_ref().filter(|known| *known != other) {
+            let message = format!(
+                "Invalid Case expression. Type for the default clause should be the same as for 'THEN' clauses.\nTHEN \
+                 type: {known}.\nDEFAULT type: {other}."
+            );
+            return Err(Error::new(message));
+        }
+        kind = Some(other.clone());
+    }
+    if kind.is_none() {
+        return Err(Error::new("Invalid Case expression. All case branches have NULL type"));
+    }
+    let otherwise = otherwise.map(|program| program.run);
+    let run = move |row: &[Value], scratch: &mut Scratch| {
+        for (condition, result) in &compiled {
+            if condition(row, scratch)? == Value::Boolean(true) {
+                return result(row, scratch);
+            }
+        }
+        otherwise.as_ref().map_or(Ok(Value::Null), |otherwise| otherwise(row, scratch))
+    };
+    Ok(Program { kind, constant: false, run: Box::new(run) })
+}
