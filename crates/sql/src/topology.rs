@@ -22,7 +22,7 @@ mod union;
 pub(crate) use edges::RowCallback;
 pub(crate) use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
 pub(crate) use internal::{ForeignState, SchemaId};
-pub(crate) use layout::{Inventory, Layout, Naming, StateTopic};
+pub(crate) use layout::{CollectLimits, Inventory, Layout, Naming, StateTopic};
 pub(crate) use placement::{MisplacedKey, PartitionCheck};
 pub(crate) use projection::Projection;
 pub(crate) use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};

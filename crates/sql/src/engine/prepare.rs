@@ -124,7 +124,8 @@ impl Engine {
         // Everybody who reads the topic sees this, so the server's passwords are no part of it.
         let mut original_properties = to_json_map(&self.settings.0);
         original_properties.retain(|name, _| settings::is_public(name));
-        original_properties.insert(stored_settings::REVIEWED.to_owned(), "true".into());
+        let marks = [stored_settings::REVIEWED, stored_settings::HAS_COLLECT_LIMITS];
+        original_properties.extend(marks.map(|mark| (mark.to_owned(), "true".into())));
         Command {
             statement: statement.to_owned(),
             streams_properties: to_json_map(&session.properties),

@@ -13,6 +13,7 @@ mod tests;
 use crate::{
     catalogue::Format,
     text::{Error, nearest},
+    topology::CollectLimits,
 };
 use client::properties::admin_policy;
 use config::policy::{Notice, Refusal, Refusals, Verdict, is_protective};
@@ -48,6 +49,8 @@ enum Type {
     Boolean,
     /// An integer from `.0` to `.1`.
     Integer(u64, u64),
+    /// Any integer. A negative one means no limit.
+    Limit,
     Format,
     OffsetReset,
     Url,
@@ -86,6 +89,9 @@ settings! {
         "URL of the Connect worker that runs the connectors of statements.";
     Session "ksql.fail.on.production.error": Type::Boolean, "true",
         "Whether a query stops when it cannot write a result. With `false`, it logs the result and goes on.";
+    Session "ksql.functions.collect_list.limit": Type::Limit, "-1",
+        "Number of values after which COLLECT_LIST ignores further ones; none if negative.";
+    Session "ksql.functions.collect_set.limit": Type::Limit, "-1", "The same for COLLECT_SET.";
     File "ksql.insert.into.values.enabled": Type::Boolean, "true",
         "Whether INSERT INTO ... VALUES and `/inserts-stream` are allowed.";
     Session "ksql.internal.topic.min.insync.replicas": REPLICAS, "",
@@ -192,6 +198,14 @@ pub(super) fn is_public(key: &str) -> bool {
 /// Whether settings say that new queries start at the log end offset. `None` if they do not say where.
 pub(crate) fn starts_at_latest(settings: &Settings) -> Option<bool> {
     find(settings, "auto.offset.reset").map(|reset| reset.eq_ignore_ascii_case("latest"))
+}
+
+pub(super) const COLLECT_LIMITS: [&str; 2] =
+    ["ksql.functions.collect_list.limit", "ksql.functions.collect_set.limit"];
+
+pub(crate) fn collect_limits(settings: &Settings) -> CollectLimits {
+    let [list, set] = COLLECT_LIMITS.map(|name| find(settings, name)?.parse().ok());
+    CollectLimits { list, set }
 }
 
 /// Whether a query with these settings counts each record once.
@@ -368,6 +382,7 @@ impl Type {
                 let is_valid = value.parse().is_ok_and(|number| (min..=max).contains(&number));
                 (is_valid, format!("an integer from {min} to {max}"))
             }
+            Self::Limit => (value.parse::<i32>().is_ok(), "an integer, or -1 for no limit".to_owned()),
             Self::Format => (Format::named(value).is_ok(), "a format such as JSON or AVRO".to_owned()),
             Self::OffsetReset => (is_one_of(["earliest", "latest"]), "earliest or latest".to_owned()),
             Self::Listener => {

@@ -5,7 +5,7 @@
 //! settings were reviewed.
 use super::{
     Command,
-    settings::{Origin, SETTINGS, canonical, is_query_setting, review_overrides},
+    settings::{COLLECT_LIMITS, Origin, SETTINGS, canonical, is_query_setting, review_overrides},
 };
 use config::policy::Notice;
 use serde_json::{Map, Value};
@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 
 /// An entry among the server's settings in a command whose settings were reviewed.
 pub(super) const REVIEWED: &str = "mainstem.settings.reviewed";
+
+/// An entry among them in a command of a version that obeys [`COLLECT_LIMITS`]. Earlier ones kept 1,000 values.
+pub(super) const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
 
 /// An entry among them with the offsets at which the query starts.
 pub(crate) const START_OFFSETS: &str = "mainstem.start.offsets";
@@ -55,6 +58,9 @@ pub(super) fn query_overrides(id: &str, command: &Command) -> BTreeMap<String, S
             let reason = "the query was created by a version that ignored it; create the query again";
             tracing::warn!("query {id}: {}", Notice::new(&key, reason));
         }
+    }
+    if !command.original_properties.contains_key(HAS_COLLECT_LIMITS) && !command.is_from_ksqldb() {
+        overrides.extend(COLLECT_LIMITS.map(|name| (name.to_owned(), "1000".to_owned())));
     }
     if let Some(Value::String(offsets)) = command.original_properties.get(START_OFFSETS) {
         overrides.insert(START_OFFSETS.to_owned(), offsets.clone());

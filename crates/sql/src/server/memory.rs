@@ -12,10 +12,10 @@ use super::{
     runner::Runner,
 };
 use crate::{
-    engine::{Insertion, NewTopic, TopicInfo, Topics, starts_at_latest},
+    engine::{Insertion, NewTopic, TopicInfo, Topics, collect_limits, starts_at_latest},
     functions::Functions,
     plan::QueryPlan,
-    topology::{Host, topology},
+    topology::{Host, Layout, laid_out},
 };
 use std::{
     collections::BTreeMap,
@@ -163,9 +163,11 @@ impl Queries for MemoryCluster {
         // The caller of a write runs the queries, so they cannot wait.
         let (observer, wait) =
             (Observer::new(&query.query_id, &self.0.host, None), RegistryWait::new(|_| false, drop));
-        let topology = topology(&query.physical_plan, Functions::built_in(), observer.host(&wait));
+        let (application_id, collect_limits) = (query.query_id.clone(), collect_limits(&settings));
+        let layout = Layout { application_id, collect_limits, ..Layout::default() };
+        let topology = laid_out(&query.physical_plan, Functions::built_in(), observer.host(&wait), layout);
         let errors = observer.policy(&wait, skips_unwritable(&settings));
-        let runner = topology.map_err(|error| error.to_string()).and_then(|topology| {
+        let runner = topology.map_err(|error| error.to_string()).and_then(|(topology, _)| {
             Runner::new(&topology, &query.query_id, errors).map_err(|error| error.to_string())
         });
         match runner {

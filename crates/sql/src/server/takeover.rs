@@ -13,7 +13,9 @@ use super::ClusterError;
 use crate::{
     functions::Functions,
     plan::{QueryPlan, Step},
-    topology::{Host, Inventory, Layout, Naming, PartitionCheck, RowCounts, StoredTable, laid_out},
+    topology::{
+        CollectLimits, Host, Inventory, Layout, Naming, PartitionCheck, RowCounts, StoredTable, laid_out,
+    },
 };
 use client::{
     Admin, TopicPartition,
@@ -91,7 +93,7 @@ impl Takeover {
         admin: &Admin,
         query: &QueryPlan,
         application_id: &str,
-        (host, counts): (&Arc<Host>, &Arc<RowCounts>),
+        (host, counts, collect_limits): (&Arc<Host>, &Arc<RowCounts>, CollectLimits),
     ) -> Result<Prepared> {
         let topics = admin.list_topics().await?;
         let partitions =
@@ -102,7 +104,7 @@ impl Takeover {
             start.continue_or_rebuild().await?;
             start.layout.group_partitions = start.build()?.1.group_partitions;
         }
-        start.layout.counts = Arc::clone(counts);
+        (start.layout.counts, start.layout.collect_limits) = (Arc::clone(counts), collect_limits);
         let (topology, table, repartitioned) = loop {
             if !start.layout.has_foreign_partitioning {
                 start.layout.misplaced.clone_from(&self.misplaced);

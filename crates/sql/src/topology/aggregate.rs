@@ -2,7 +2,7 @@
 use super::{
     Flow, Host, Relation, Result, TopologyBuilder,
     edges::Key,
-    layout::{SESSION_SUFFIX, WINDOW_SUFFIX},
+    layout::{CollectLimits, SESSION_SUFFIX, WINDOW_SUFFIX},
     rows::Row,
     states::StoredColumn,
 };
@@ -350,6 +350,17 @@ impl TopologyBuilder<'_> {
             let programs = call.arguments[..varying].iter().map(|argument| compile(argument, scope));
             let programs: Vec<Program> = programs.collect::<Result<_>>()?;
             let argument = programs.first().and_then(|first| first.kind.clone()).unwrap_or(SqlType::String);
+            let CollectLimits { list, set } = self.state.layout.collect_limits;
+            let aggregation = match (&aggregation.result, call.name.to_ascii_uppercase().as_str(), list, set)
+            {
+                (SqlType::Array(kind), "COLLECT_LIST", Some(limit), _) => {
+                    Aggregation::collecting(kind, false, limit)
+                }
+                (SqlType::Array(kind), "COLLECT_SET", _, Some(limit)) => {
+                    Aggregation::collecting(kind, true, limit)
+                }
+                _ => aggregation,
+            };
             let name = format!("KSQL_AGG_VARIABLE_{index}");
             columns.states.push(Field { name: format!("STATE_{index}"), kind: aggregation.state.clone() });
             columns.stored.push(StoredColumn::state(name.clone(), call, &argument, &aggregation));

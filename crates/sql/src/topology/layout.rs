@@ -48,8 +48,16 @@ pub(crate) struct Layout {
     pub key_schema_ids: BTreeMap<SchemaId, SchemaId>,
     /// Whether the query gets a record of [`START_TOPIC`](super::START_TOPIC).
     pub is_pull_query: bool,
+    pub collect_limits: CollectLimits,
     /// Where the topology counts its rows.
     pub counts: Arc<RowCounts>,
+}
+
+/// How many values COLLECT_LIST and COLLECT_SET keep. `None` keeps all.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CollectLimits {
+    pub list: Option<usize>,
+    pub set: Option<usize>,
 }
 
 impl Layout {

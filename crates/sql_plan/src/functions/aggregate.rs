@@ -48,6 +48,11 @@ impl fmt::Debug for Aggregation {
 }
 
 impl Aggregation {
+    /// Returns COLLECT_LIST, or with `distinct` COLLECT_SET, for values of this type. It keeps the first `limit` values.
+    pub fn collecting(kind: &SqlType, distinct: bool, limit: usize) -> Self {
+        collect(kind, distinct, limit)
+    }
+
     /// The state before the first row.
     pub fn start(&self) -> Value {
         self.start.clone()
@@ -105,13 +110,13 @@ pub(super) fn functions() -> Vec<Function> {
         define("AVG", "The mean of the values.", vec![each(NUMBERS, "(value #) -> DOUBLE", average)]),
         define(
             "COLLECT_LIST",
-            "The values as an array, up to 1,000.",
-            vec![form("(value T) -> ARRAY<T>", |kinds, _| Ok(collect(&kinds[0], false)))],
+            "The values as an array, up to `ksql.functions.collect_list.limit`.",
+            vec![form("(value T) -> ARRAY<T>", |kinds, _| Ok(collect(&kinds[0], false, usize::MAX)))],
         ),
         define(
             "COLLECT_SET",
-            "The distinct values as an array, up to 1,000.",
-            vec![form("(value T) -> ARRAY<T>", |kinds, _| Ok(collect(&kinds[0], true)))],
+            "The distinct values as an array, up to `ksql.functions.collect_set.limit`.",
+            vec![form("(value T) -> ARRAY<T>", |kinds, _| Ok(collect(&kinds[0], true, usize::MAX)))],
         ),
         define(
             "CORRELATION",

@@ -132,7 +132,6 @@ fn semantics() -> Policy {
         "ksql.source.table.materialization.enabled",
         "ksql.suppress.enabled",
     ];
-    let collects = "COLLECT_LIST and COLLECT_SET keep 1000 values; remove it";
     always_on
         .into_iter()
         .fold(Policy::new(), |policy, key| {
@@ -144,8 +143,6 @@ fn semantics() -> Policy {
             ["ksql.functions.*"],
             "no built-in function reads it, and Java functions cannot be loaded",
         )
-        .refuse_unless("ksql.functions.collect_list.limit", &["1000"], collects)
-        .refuse_unless("ksql.functions.collect_set.limit", &["1000"], collects)
         .refuse_unless(
             "ksql.functions.substring.legacy.args",
             &["false"],

@@ -1,6 +1,7 @@
 //! Keeps one persistent query running. One that fails starts again after a backoff, which doubles up to five minutes.
 use super::{Settings, Shared, configured, namespace};
 use crate::{
+    engine::collect_limits,
     plan::QueryPlan,
     server::{
         QueryChange,
@@ -209,8 +210,14 @@ impl RunningQuery {
     ) -> Result<(Application, Instance), String> {
         let (shared, plan, query_id) = (&self.shared, &self.plan.physical_plan, self.plan.query_id.clone());
         let (admin, id) = (Admin::new(&shared.cluster), format!("{}{query_id}", shared.prefix));
-        let prepared =
-            takeover.prepare(&admin, &self.plan, &id, (&self.observer.host(wait), &self.observer.rows)).await;
+        let prepared = takeover
+            .prepare(
+                &admin,
+                &self.plan,
+                &id,
+                (&self.observer.host(wait), &self.observer.rows, collect_limits(&self.settings)),
+            )
+            .await;
         let Prepared { topology, table, application_id, is_rebuilt, notices } =
             prepared.map_err(|error| error.0)?;
         for notice in &notices {

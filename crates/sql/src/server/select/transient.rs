@@ -7,7 +7,7 @@ use super::{
 use crate::{
     catalogue::Format,
     engine::{
-        Engine, KeyFilter, Refusal, Scope, Selection, Session, find_setting, row_of_no_input,
+        Engine, KeyFilter, Refusal, Scope, Selection, Session, collect_limits, find_setting, row_of_no_input,
         starts_at_latest,
     },
     functions::Functions,
@@ -158,7 +158,11 @@ impl Server {
                 produced.lock().unwrap_or_else(PoisonError::into_inner).push((key, row));
             }
         };
-        let layout = Layout { is_pull_query: selection.scope != Scope::Changes, ..Layout::transient() };
+        let layout = Layout {
+            is_pull_query: selection.scope != Scope::Changes,
+            collect_limits: collect_limits(settings),
+            ..Layout::transient()
+        };
         let topology =
             keyed_transient(plan, Functions::built_in(), Arc::clone(&host), layout, Arc::new(take))
                 .map_err(invalid)?;

@@ -266,3 +266,21 @@ fn a_deletion_leaves_no_row_for_compaction_to_keep() {
     node.must("INSERT INTO plain VALUES ('b', 3);");
     node.await_pull("SELECT k, n FROM plain;", &["b 3", "stays 1"]);
 }
+
+#[test]
+fn lists_are_as_long_as_the_settings_of_their_query_allow() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("STREAM sales", "k STRING KEY, n INT", 1));
+    node.write("sales", (0..1001).map(|n| (None, 1, "a".to_owned(), format!(r#"{{"n":{}}}"#, n % 9))));
+    let select = "SELECT k, ARRAY_LENGTH(COLLECT_LIST(n)) AS l, ARRAY_LENGTH(COLLECT_SET(n)) AS s FROM sales GROUP BY k";
+    let limits = [("ksql.functions.collect_list.limit", "3"), ("ksql.functions.collect_set.limit", "2")];
+    let set: String = limits.iter().map(|(name, value)| format!("SET '{name}'='{value}';")).collect();
+    node.must(&format!("CREATE TABLE whole AS {select}; {set} CREATE TABLE cut AS {select};"));
+    node.await_pull("SELECT l, s FROM cut;", &["3 2"]);
+    node.await_pull("SELECT l, s FROM whole;", &["1001 9"]);
+    assert_eq!(
+        node.push(select, &[limits[0], limits[1], ("auto.offset.reset", "earliest")]).take(1),
+        ["a 3 2"]
+    );
+}

@@ -15,9 +15,9 @@ fn items(state: Value) -> Vec<Value> {
     }
 }
 
-pub(super) fn collect(kind: &SqlType, distinct: bool) -> Aggregation {
+pub(super) fn collect(kind: &SqlType, distinct: bool, limit: usize) -> Aggregation {
     let push = move |items: &mut Vec<Value>, value: Value| {
-        if items.len() < MAX_COLLECTED && !(distinct && items.iter().any(|item| is_same(item, &value))) {
+        if items.len() < limit && !(distinct && items.iter().any(|item| is_same(item, &value))) {
             items.push(value);
         }
     };
