@@ -245,6 +245,9 @@ impl<'a> Parser<'a> {
         if token.kind != Kind::Word || !Self::is_name(self.peek_at(1)) {
             return Err(self.unexpected());
         }
+        if let Some(error) = self.unsupported_feature() {
+            return Err(error);
+        }
         let mut error = self.error(
             token.at,
             format!(
@@ -253,8 +256,7 @@ impl<'a> Parser<'a> {
                 token.at.line, token.at.column
             ),
         );
-        let in_backticks = || format!("Write `{}` in backticks.", word.to_ascii_uppercase());
-        error.hint = Some(self.unsupported_feature().unwrap_or_else(in_backticks));
+        error.hint = Some(format!("Write `{}` in backticks.", word.to_ascii_uppercase()));
         Err(error)
     }
 
@@ -322,6 +324,9 @@ impl<'a> Parser<'a> {
             [_, _] => format!("Expecting {{{}}}", names.join(", ")),
             _ => String::new(),
         };
+        if let Some(error) = self.unsupported_feature().filter(|_| expecting.is_empty()) {
+            return error;
+        }
         let Position { line, column } = token.at;
         let mut error = self.error(token.at, format!("line {line}:{column}: Syntax Error\n{expecting}"));
         error.hint = self.hint(token, expected);
@@ -338,12 +343,18 @@ impl<'a> Parser<'a> {
         error
     }
 
-    fn unsupported_feature(&self) -> Option<String> {
+    /// Returns the error for a feature of other dialects that the next token belongs to.
+    fn unsupported_feature(&self) -> Option<Error> {
+        let (advice, at) = (self.advice()?, self.peek().at);
+        Some(self.error(at, format!("line {}:{}: Syntax Error\n{advice}", at.line, at.column)))
+    }
+
+    fn advice(&self) -> Option<String> {
         unsupported::advice(&self.tokens[self.start..], self.cursor - self.start)
     }
 
     fn hint(&self, token: Token<'_>, expected: &[&'static str]) -> Option<String> {
-        if let Some(advice) = self.unsupported_feature() {
+        if let Some(advice) = self.advice() {
             return Some(advice);
         }
         let keywords = || {

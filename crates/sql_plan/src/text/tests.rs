@@ -130,6 +130,16 @@ fn errors_have_a_place_and_advice() {
         "CREATE STREAM s (a INTEGER (KEY));",
         "line 1:29: Syntax Error\nExpecting {'STRING', INTEGER_VALUE}",
     );
+    refuses("SELECT DISTINCT a FROM b;", "line 1:8: Syntax Error\nSELECT DISTINCT is not supported.");
+    refuses("SELECT SUM(DISTINCT a) FROM b;", "Syntax Error\nDISTINCT in this function is not supported.");
+    refuses(
+        "SELECT a FROM b WHERE a IN (SELECT a FROM c);",
+        "Syntax Error\nA subquery in an expression is not",
+    );
+    refuses(
+        "SELECT a FROM b WHERE a UNION SELECT a FROM c;",
+        "Syntax Error\nUNION without ALL is not supported.",
+    );
     refuses("SELECT a = b = c FROM d;", "line 1:14: Syntax Error");
 }
 
