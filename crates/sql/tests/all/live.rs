@@ -1,12 +1,12 @@
 //! A server with a real broker, for tests that use only the public interface.
 use client::{
     Admin, Consumer, Partitioner, Producer, TopicPartition,
-    admin::{IsolationLevel, TransactionFilter},
+    admin::{IsolationLevel, NewPartitions, OffsetSpec, TransactionFilter},
     consumer::{self, End, Start},
     producer,
 };
 use mainstem_sql::{
-    engine::{NewTopic, Session},
+    engine::{Engine, NewTopic, Session},
     server::{Applications, Cluster, KafkaCluster, Parts, Rows, Server},
     topology::Host,
 };
@@ -26,6 +26,9 @@ use tokio::runtime::{Builder, Runtime};
 /// The id under which ksqlDB's cases name internal topics.
 pub(crate) const SERVICE: &str = "some.ksql.service.id";
 
+/// The source topics of each query, by its application id.
+pub(crate) type Queries = BTreeMap<String, Vec<String>>;
+
 /// Returns a broker whose groups form at once, and which keeps records of any age.
 pub(crate) fn broker() -> TestBroker {
     TestBroker::with(&[
@@ -44,7 +47,7 @@ pub(crate) struct LiveServer {
 }
 
 impl LiveServer {
-    /// Starts a server with an empty state folder.
+    /// Starts a server. Its state folder is empty unless the settings name one.
     pub(crate) fn start(
         broker: &TestBroker,
         registry: Option<Arc<dyn Registry>>,
@@ -52,7 +55,7 @@ impl LiveServer {
     ) -> Result<Self, String> {
         static STARTS: AtomicU32 = AtomicU32::new(0);
         let state = broker.folder().path().join(format!("sql-{}", STARTS.fetch_add(1, Ordering::Relaxed)));
-        settings.insert("ksql.streams.state.dir".to_owned(), state.display().to_string());
+        settings.entry("ksql.streams.state.dir".to_owned()).or_insert_with(|| state.display().to_string());
         settings.insert("ksql.service.id".to_owned(), SERVICE.to_owned());
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let server = runtime.block_on(async {
@@ -123,6 +126,58 @@ impl Client {
     pub(crate) fn create_topic(&self, name: &str, partitions: i32) {
         let topic = NewTopic { name: name.to_owned(), partitions, replicas: None, configs: BTreeMap::new() };
         self.block_on(async { KafkaCluster::new(self.cluster.clone()).create_topic(&topic).await }).unwrap();
+    }
+
+    /// Adds partitions to a topic, and waits until this client knows them.
+    pub(crate) fn grow(&self, topic: &str, total: usize) {
+        let more =
+            NewPartitions { topic: topic.to_owned(), total: total.try_into().unwrap(), assignment: None };
+        self.block_on(self.admin().create_partitions(&[more], false)).only().unwrap();
+        testkit::eventually("the new partitions", || {
+            let found = self.block_on(self.cluster.fresh_topic(topic, client::OnUnknownTopic::Fail)).ok()?;
+            (found.partitions.len() == total).then_some(())
+        });
+    }
+
+    pub(crate) fn running_queries(&self) -> Queries {
+        let mut engine = Engine::default();
+        for command in self.records(&format!("_confluent-ksql-{SERVICE}_command_topic")) {
+            engine.apply(command.offset, command.key.as_deref(), command.value.as_deref());
+        }
+        let queries = engine.queries().map(|(id, query)| {
+            let topics = query.plan.physical_plan.topics().into_iter().map(str::to_owned).collect();
+            (format!("_confluent-ksql-{SERVICE}query_{id}"), topics)
+        });
+        queries.collect()
+    }
+
+    /// Returns a query that has not committed all records of its sources.
+    pub(crate) fn lagging_query(&self, queries: &Queries) -> Result<Option<String>, client::Error> {
+        let admin = self.admin();
+        self.block_on(async {
+            for (id, sources) in queries {
+                let mut wanted = BTreeMap::new();
+                for topic in sources {
+                    let partitions = &admin.describe_topic(topic).await?.partitions;
+                    wanted.extend(
+                        partitions
+                            .iter()
+                            .map(|it| (TopicPartition::new(&**topic, it.index), OffsetSpec::Latest)),
+                    );
+                }
+                let ends =
+                    admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await.all::<Vec<_>>()?;
+                let committed =
+                    admin.list_group_offsets(&[id.as_str().into()], false).await.only()?.committed;
+                if ends
+                    .iter()
+                    .any(|(at, end)| committed.get(at).map_or(0, |it| it.offset) < end.offset.unwrap_or(0))
+                {
+                    return Ok(Some(id.clone()));
+                }
+            }
+            Ok(None)
+        })
     }
 
     /// Writes records, each after the broker has the one before.

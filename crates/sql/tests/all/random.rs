@@ -1,15 +1,16 @@
 //! Random queries on a real broker, whose results must equal SQLite's.
 //!
 //! A round writes random records into two streams and two tables, with several partitions and partitioners. It starts
-//! persistent queries on that history, writes more, kills the server, writes more, and starts it again. Then the same
-//! statements run as push queries, and more records come. At the end, the push queries and pull queries on the results
+//! persistent queries on that history, writes more, kills the server, writes more, and starts it again, mostly with the state
+//! on its disk. A stream may get more partitions. Then the same statements run as push queries, and more records come, of
+//! which the last close the windows of outer joins and of EMIT FINAL. At the end, the push queries and pull queries on the results
 //! of the persistent ones must have the rows that SQLite computes from all records.
 //!
 //! `MAINSTEM_TEST_SEED` repeats a round. With `MAINSTEM_TEST_MINUTES`, rounds follow each other for so long, with pauses.
 mod data;
 mod queries;
 
-use crate::live::{Client, LiveServer, broker};
+use crate::live::{Client, LiveServer, Queries, SERVICE, broker};
 use data::{Data, Random};
 use mainstem_sql::{
     engine::Session,
@@ -19,6 +20,7 @@ use queries::Query;
 use schema::data::Value;
 use std::{
     collections::BTreeMap,
+    path::Path,
     thread,
     time::{Duration, Instant},
 };
@@ -59,11 +61,12 @@ fn results_equal_those_of_sqlite() {
     assert!(failures.is_empty(), "the seeds {failures:?} fail; set MAINSTEM_TEST_SEED to repeat one");
 }
 
-fn start(broker: &TestBroker) -> Result<LiveServer, String> {
+fn start(broker: &TestBroker, state: &Path) -> Result<LiveServer, String> {
     let settings = [
         ("ksql.streams.commit.interval.ms", "100"),
         ("ksql.streams.processing.guarantee", "exactly_once_v2"),
         ("ksql.streams.session.timeout.ms", "3000"),
+        ("ksql.streams.state.dir", state.to_str().unwrap()),
     ];
     LiveServer::start(broker, None, settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
 }
@@ -73,7 +76,8 @@ fn round(seed: u64) -> Result<usize, String> {
     let (mut random, broker) = (Random(seed), broker());
     let mut data = Data::new(&mut random);
     let queries: Vec<Query> = (0..QUERIES).map(|_| Query::new(&mut random, data.is_json)).collect();
-    let (writer, server) = (Client::connect(&broker), start(&broker)?);
+    let state = broker.folder().path().join("sql");
+    let (writer, server) = (Client::connect(&broker), start(&broker, &state)?);
     let execute = |server: &LiveServer, statement: &str| {
         server.execute(statement, &mut Session::default()).map_err(|error| format!("{statement}\n{error}"))
     };
@@ -85,19 +89,36 @@ fn round(seed: u64) -> Result<usize, String> {
     }
     // Streams look rows up in t. A running query may see a stream's record before an older one of the table.
     writer.produce(data.write(&mut random, RECORDS, "abu"));
+    let running = writer.running_queries();
+    if random.one_in(2) {
+        // So the disk has state. Otherwise the kill meets the queries at their start or at work.
+        await_commits(&writer, &server, &running)?;
+        if random.one_in(2) {
+            let (topic, partitions) = data.grow(&mut random);
+            writer.grow(topic, partitions);
+        }
+        writer.produce(data.write(&mut random, RECORDS, "abu"));
+    }
     let transactions = writer.transactional_ids();
     drop(server);
 
     // That is what the timeout of the transactions would do.
     writer.block_on(writer.admin().fence_producers(&transactions));
     writer.produce(data.write(&mut random, RECORDS, "abtu"));
-    let server = start(&broker)?;
+    let folder = state.join(format!("_confluent-ksql-{SERVICE}/0"));
+    testkit::eventually("the end of the server", || streams::State::on_disk(&folder, 1 << 20).ok().map(drop));
+    let server = start(&broker, &if random.one_in(4) { state.with_file_name("empty") } else { state })?;
     let mut pushed = Vec::new();
     for query in &queries {
         let rows = server.select(&query.push()).map_err(|error| format!("{}\n{error}", query.push()))?;
         pushed.push(Pushed { rows, table: BTreeMap::new(), stream: Vec::new() });
     }
     writer.produce(data.write(&mut random, RECORDS, "abu"));
+    if queries.iter().any(|query| query.is_delayed) {
+        // A record that they overtake on another partition would be late.
+        await_commits(&writer, &server, &running)?;
+        writer.produce(data.close_windows());
+    }
 
     let expected: Vec<Table> = queries.iter().map(|query| data.rows(&query.sqlite)).collect();
     let (mut differences, mut changed, mut agreements) = (Vec::new(), Instant::now(), 0);
@@ -119,6 +140,18 @@ fn round(seed: u64) -> Result<usize, String> {
         thread::sleep(Duration::from_millis(200) + changed.elapsed() / 5);
     }
     Ok(expected.iter().map(Vec::len).sum())
+}
+
+/// Waits until the persistent queries have committed all records of their sources.
+fn await_commits(client: &Client, server: &LiveServer, queries: &Queries) -> Result<(), String> {
+    let began = Instant::now();
+    while let Some(query) = client.lagging_query(queries).map_err(|error| error.to_string())? {
+        if began.elapsed() > 2 * TIMEOUT {
+            return Err(format!("{query} does not read its sources to their end: {:?}", server.errors()));
+        }
+        thread::sleep(Duration::from_millis(100) + began.elapsed() / 5);
+    }
+    Ok(())
 }
 
 fn check(

@@ -3,14 +3,14 @@
 //! Each input is written after the queries have committed the one before, because the cases expect that order. The same
 //! statements run on a [`Bench`], which knows how the records of a case are serialized and compared.
 use super::cases::{Case, cases, report};
-use crate::live::{Client, LiveServer, SERVICE, broker};
+use crate::live::{Client, LiveServer, Queries, broker};
 use client::{
     Partitioner, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
 };
 use java::regex::AnchoredPattern;
 use mainstem_sql::{
-    engine::{Engine, Session},
+    engine::Session,
     tester::{self, Bench},
     text::{self, Statement},
 };
@@ -114,7 +114,7 @@ fn run(case: &Case) -> Result<(), String> {
             client.create_topic(&source.topic, partitions(&source.topic));
         }
         server.execute(&parsed.text, &mut session)?;
-        queries = running_queries(&client);
+        queries = client.running_queries();
         settle(&client, &queries)?;
     }
     for input in list(&case.json["inputs"]) {
@@ -142,21 +142,6 @@ fn wait(mut check: impl FnMut() -> Result<(), String>) -> Result<(), String> {
             result => return result,
         }
     }
-}
-
-/// The source topics of each query, by its application id.
-type Queries = BTreeMap<String, Vec<String>>;
-
-fn running_queries(client: &Client) -> Queries {
-    let mut engine = Engine::default();
-    for command in client.records(&format!("_confluent-ksql-{SERVICE}_command_topic")) {
-        engine.apply(command.offset, command.key.as_deref(), command.value.as_deref());
-    }
-    let queries = engine.queries().map(|(id, query)| {
-        let topics = query.plan.physical_plan.topics().into_iter().map(str::to_owned).collect();
-        (format!("_confluent-ksql-{SERVICE}query_{id}"), topics)
-    });
-    queries.collect()
 }
 
 /// Waits until each query has committed all records of its sources and repartition topics.

@@ -28,6 +28,16 @@ impl Random {
 /// The streams `a` and `b`, and the tables `t` and `u`. Each has a key `k`, a text `g`, a number `x` and a foreign key `f`.
 const TOPICS: [&str; 4] = ["a", "b", "t", "u"];
 const KEYS: usize = 9;
+const COLOURS: [&str; 3] = ["red", "green", "blue"];
+/// The `x` of the records that close windows, and of no others.
+pub(super) const CLOSING: i64 = 1000;
+/// The grace period of windows that must close. All other records come within it.
+pub(super) const GRACE: &str = "GRACE PERIOD 10 MINUTES";
+
+type Record = (&'static str, Partitioner, InputRecord);
+
+/// The columns `k`, `g`, `x` and `f`.
+type Row = (Option<String>, Option<&'static str>, Option<i64>, Option<String>);
 
 /// `t_rows` has each version of a row, with the time until which it was valid.
 const SCHEMA: &str = "
@@ -75,37 +85,55 @@ impl Data {
         TOPICS.iter().zip(&self.layouts).map(create).collect()
     }
 
+    /// Chooses a stream, and a larger number of partitions for it.
+    pub(super) fn grow(&mut self, random: &mut Random) -> (&'static str, usize) {
+        let index = random.below(2);
+        self.layouts[index].0 += 1 + random.below(2);
+        (TOPICS[index], self.layouts[index].0)
+    }
+
     /// Returns new records for the topics whose names are in `topics`.
-    pub(super) fn write(
-        &mut self,
-        random: &mut Random,
-        count: usize,
-        topics: &str,
-    ) -> Vec<(&'static str, Partitioner, InputRecord)> {
+    pub(super) fn write(&mut self, random: &mut Random, count: usize, topics: &str) -> Vec<Record> {
         let indexes: Vec<usize> = (0..TOPICS.len()).filter(|index| topics.contains(TOPICS[*index])).collect();
         let mut records = Vec::new();
         for _ in 0..count {
             let index = random.pick(&indexes);
-            let (topic, is_table) = (TOPICS[index], index >= 2);
+            let is_table = index >= 2;
             self.time += 1 + random.below(600) as i64;
             let k = (is_table || !random.one_in(12)).then(|| format!("key{}", random.below(KEYS)));
-            let g = (!random.one_in(6)).then(|| random.pick(&["red", "green", "blue"]));
+            let g = (!random.one_in(6)).then(|| random.pick(&COLOURS));
             let x = (!random.one_in(6)).then(|| random.below(12) as i64 - 3);
             let f = (!random.one_in(6)).then(|| format!("key{}", random.below(KEYS)));
             let is_tombstone = random.one_in(if is_table { 5 } else { 20 });
-            let row = (topic, &k, g, x, &f, self.time, is_tombstone);
-            self.sqlite.execute("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?)", row).unwrap();
-            let value = if self.is_json {
-                json!({ "g": g, "x": x, "f": f }).to_string()
-            } else {
-                let x = x.map(|x| x.to_string());
-                format!("{},{},{}", g.unwrap_or_default(), x.unwrap_or_default(), f.unwrap_or_default())
-            };
-            let (key, value) = (k.map(Into::into), (!is_tombstone).then(|| value.into()));
-            let record = InputRecord { timestamp: self.time, key, value, ..InputRecord::default() };
-            records.push((topic, self.layouts[index].1.clone(), record));
+            records.push(self.record(index, (k, g, x, f), is_tombstone));
         }
         records
+    }
+
+    /// Returns records of the stream `a` that close all windows so far. They reach every task that has a key.
+    pub(super) fn close_windows(&mut self) -> Vec<Record> {
+        self.time += 3_600_000;
+        let mut records = Vec::new();
+        for (key, colour) in (0..KEYS).flat_map(|key| COLOURS.map(|colour| (key, colour))) {
+            self.time += 1;
+            let key = Some(format!("key{key}"));
+            records.push(self.record(0, (key.clone(), Some(colour), Some(CLOSING), key), false));
+        }
+        records
+    }
+
+    fn record(&self, index: usize, (k, g, x, f): Row, is_tombstone: bool) -> Record {
+        let row = (TOPICS[index], &k, g, x, &f, self.time, is_tombstone);
+        self.sqlite.execute("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?)", row).unwrap();
+        let value = if self.is_json {
+            json!({ "g": g, "x": x, "f": f }).to_string()
+        } else {
+            let x = x.map(|x| x.to_string());
+            format!("{},{},{}", g.unwrap_or_default(), x.unwrap_or_default(), f.unwrap_or_default())
+        };
+        let (key, value) = (k.map(Into::into), (!is_tombstone).then(|| value.into()));
+        let record = InputRecord { timestamp: self.time, key, value, ..InputRecord::default() };
+        (TOPICS[index], self.layouts[index].1.clone(), record)
     }
 
     pub(super) fn rows(&self, query: &str) -> Table {

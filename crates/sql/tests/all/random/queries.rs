@@ -2,7 +2,7 @@
 //!
 //! The statement for SQLite spells out where a stream processor means something else than a database: a stream meets the
 //! row that a table had at its time, a sum of no values is 0, and rows whose group is NULL are left out.
-use super::data::Random;
+use super::data::{CLOSING, GRACE, Random};
 
 /// What follows FROM.
 struct Relation {
@@ -15,6 +15,8 @@ struct Relation {
     is_join: bool,
     /// The time of a row in SQLite, if windows can be computed over it.
     time: Option<&'static str>,
+    /// Whether it has rows that come when a window closes.
+    is_delayed: bool,
 }
 
 impl Relation {
@@ -27,9 +29,10 @@ impl Relation {
             ours: from,
             keys: vec![key("l.k")],
             time: None,
+            is_delayed: false,
         };
         let (kind, column) = (random.pick(&["", "LEFT"]), random.pick(&["l.k", "l.f"]));
-        match random.below(11) {
+        match random.below(13) {
             0 | 1 => Self { time: Some("l.ts"), ..same(false, "a l".to_owned()) },
             2 => same(true, "t l".to_owned()),
             3 | 4 => Self {
@@ -69,6 +72,25 @@ impl Relation {
                     "(SELECT k, g, x, f FROM a UNION ALL SELECT k, g, x + 1 AS x, f FROM b WHERE x > 0) l";
                 same(false, from.to_owned())
             }
+            10 | 11 => {
+                let (kind, seconds) = (random.pick(&["LEFT", "RIGHT", "FULL OUTER"]), random.pick(&[1, 5]));
+                let other = random.pick(&["r.k", "r.f"]);
+                let key = match kind {
+                    "LEFT" => key(column),
+                    "RIGHT" => key(other),
+                    _ => ("ROWKEY".to_owned(), format!("COALESCE({column}, {other})")),
+                };
+                let ours =
+                    format!("a l {kind} JOIN b r WITHIN {seconds} SECONDS {GRACE} ON {column} = {other}");
+                Self {
+                    sqlite: format!(
+                        "a l {kind} JOIN b r ON {column} = {other} AND ABS(l.ts - r.ts) <= {seconds} * 1000"
+                    ),
+                    keys: vec![key],
+                    is_delayed: true,
+                    ..same(false, ours)
+                }
+            }
             _ => {
                 let totals =
                     "SELECT k, MAX(g) AS g, MIN(x) AS x, MIN(f) AS f FROM a WHERE k IS NOT NULL GROUP BY k";
@@ -105,6 +127,9 @@ impl Relation {
 
 pub(super) struct Query {
     pub is_table: bool,
+    /// Whether it has rows that come when a window closes.
+    pub is_delayed: bool,
+    emit: &'static str,
     /// The SELECT without EMIT. Its columns are the keys `k0`..., the bounds of a window, and the values `v0`...
     ours: String,
     pub sqlite: String,
@@ -119,6 +144,10 @@ fn numbered<'a>(prefix: &str, expressions: impl IntoIterator<Item = &'a String>)
     named.collect::<Vec<_>>().join(", ")
 }
 
+fn where_clause(condition: Option<String>) -> String {
+    condition.map_or_else(String::new, |condition| format!("WHERE {condition}"))
+}
+
 fn names(prefix: &str, count: usize) -> String {
     (0..count).map(|index| format!("{prefix}{index}")).collect::<Vec<_>>().join(", ")
 }
@@ -127,11 +156,14 @@ impl Query {
     /// Some aggregates need a format with nested types.
     pub(super) fn new(random: &mut Random, has_nested_types: bool) -> Self {
         let from = Relation::new(random);
-        let filter =
-            if random.one_in(2) { format!("WHERE {}", from.condition(random)) } else { String::new() };
+        let mut conditions = Vec::from_iter(random.one_in(2).then(|| from.condition(random)));
+        // The windows of the closing records stay open.
+        conditions.extend(from.is_delayed.then(|| format!("COALESCE(l.x, 0) <> {CLOSING}")));
+        let condition = (!conditions.is_empty()).then(|| conditions.join(" AND "));
         if !random.one_in(3) {
-            return Self::grouped(random, &from, &filter, has_nested_types);
+            return Self::grouped(random, &from, condition, has_nested_types);
         }
+        let filter = where_clause(condition);
         let values = [
             from.number(random),
             from.column(random, "x"),
@@ -142,6 +174,8 @@ impl Query {
         };
         Self {
             is_table: from.is_table,
+            is_delayed: from.is_delayed,
+            emit: "CHANGES",
             ours: select(numbered("k", from.keys.iter().map(|key| &key.0)), &from.ours),
             sqlite: select(numbered("k", from.keys.iter().map(|key| &key.1)), &from.sqlite),
             keys: from.keys.len(),
@@ -150,7 +184,12 @@ impl Query {
         }
     }
 
-    fn grouped(random: &mut Random, from: &Relation, filter: &str, has_nested_types: bool) -> Self {
+    fn grouped(
+        random: &mut Random,
+        from: &Relation,
+        condition: Option<String>,
+        has_nested_types: bool,
+    ) -> Self {
         let name = random.pick(&["k", "g", "f"]);
         let mut keys = vec![from.column(random, name)];
         if name != "g" && random.one_in(3) {
@@ -175,14 +214,23 @@ impl Query {
             _ => String::new(),
         };
         let key_names = names("k", keys.len());
-        let window = from.time.filter(|_| random.one_in(2)).map(|_| window(random, &key_names));
-        let is_windowed = window.is_some();
+        let is_final = from.time.is_some() && !from.is_join && random.one_in(2);
+        let is_windowed = is_final || (from.time.is_some() && random.one_in(2));
+        let window = is_windowed.then(|| window(random, &key_names, is_final));
+        // The closing records must reach the windows, and their own stay open.
+        let (our_filter, filter) = if is_final {
+            let others = condition.as_deref().unwrap_or("1");
+            let filter = format!("WHERE {others} AND l.x IS NOT {CLOSING}");
+            (where_clause(condition.map(|condition| format!("{condition} OR l.x = {CLOSING}"))), filter)
+        } else {
+            (where_clause(condition.clone()), where_clause(condition))
+        };
         let (clause, windowed) = window.unwrap_or_else(|| (String::new(), "SELECT * FROM input".to_owned()));
         let (our_bounds, bounds) =
             if is_windowed { (", WINDOWSTART AS ws, WINDOWEND AS we", ", ws, we") } else { ("", "") };
         let (selected, group) = (numbered("k", &keys), keys.join(", "));
         let ours = format!(
-            "SELECT {selected}{our_bounds}, {} FROM {} {clause} {filter} GROUP BY {group} {having}",
+            "SELECT {selected}{our_bounds}, {} FROM {} {clause} {our_filter} GROUP BY {group} {having}",
             calls(&arguments, "SUM(#)"),
             from.ours
         );
@@ -196,17 +244,18 @@ impl Query {
             key_names.replace(',', " IS NOT NULL AND"),
             calls(&["a0".to_owned(), "a1".to_owned()], "COALESCE(SUM(#), 0)"),
         );
-        Self { is_table: true, ours, sqlite, keys: keys.len(), values: 3, is_windowed }
+        let (is_delayed, emit) = (is_final || from.is_delayed, if is_final { "FINAL" } else { "CHANGES" });
+        Self { is_table: true, is_delayed, emit, ours, sqlite, keys: keys.len(), values: 3, is_windowed }
     }
 
     pub(super) fn persistent(&self, name: &str) -> String {
         let kind = if self.is_table { "TABLE" } else { "STREAM" };
         let format = if self.keys > 1 { "FORMAT" } else { "VALUE_FORMAT" };
-        format!("CREATE {kind} {name} WITH ({format}='JSON') AS {};", self.ours)
+        format!("CREATE {kind} {name} WITH ({format}='JSON') AS {}", self.push())
     }
 
     pub(super) fn push(&self) -> String {
-        format!("{} EMIT CHANGES;", self.ours)
+        format!("{} EMIT {};", self.ours, self.emit)
     }
 
     pub(super) fn pulled_columns(&self) -> String {
@@ -221,22 +270,23 @@ impl Query {
 }
 
 /// Returns a WINDOW clause, and a query for SQLite that gives each row of `input` the bounds `ws` and `we` of its windows.
-fn window(random: &mut Random, keys: &str) -> (String, String) {
+fn window(random: &mut Random, keys: &str, must_close: bool) -> (String, String) {
+    let grace = if must_close { format!(", {GRACE}") } else { String::new() };
     let ms = random.pick(&[700, 2000, 9000]);
     match random.below(3) {
         0 => (
-            format!("WINDOW TUMBLING (SIZE {ms} MILLISECONDS)"),
+            format!("WINDOW TUMBLING (SIZE {ms} MILLISECONDS{grace})"),
             format!("SELECT *, ts / {ms} * {ms} AS ws, (ts / {ms} + 1) * {ms} AS we FROM input"),
         ),
         1 => (
-            format!("WINDOW HOPPING (SIZE {} MILLISECONDS, ADVANCE BY {ms} MILLISECONDS)", 2 * ms),
+            format!("WINDOW HOPPING (SIZE {} MILLISECONDS, ADVANCE BY {ms} MILLISECONDS{grace})", 2 * ms),
             format!(
                 "SELECT *, (ts / {ms} - back) * {ms} AS ws, (ts / {ms} - back + 2) * {ms} AS we
                  FROM input, (SELECT 0 AS back UNION SELECT 1)"
             ),
         ),
         _ => (
-            format!("WINDOW SESSION ({ms} MILLISECONDS)"),
+            format!("WINDOW SESSION ({ms} MILLISECONDS{grace})"),
             format!(
                 "SELECT *, MIN(ts) OVER same AS ws, MAX(ts) OVER same AS we FROM (
                    SELECT *, SUM(is_first) OVER (PARTITION BY {keys} ORDER BY ts) AS session FROM (
