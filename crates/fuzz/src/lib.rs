@@ -14,6 +14,7 @@ mod input;
 mod messages;
 mod recovery;
 pub mod seeds;
+mod statements;
 
 pub use batches::{builder, produce, record_batch, record_reader};
 pub use codecs::{gzip, lz4, snappy, zstd};
@@ -21,6 +22,7 @@ pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
 };
 pub use recovery::log_recovery;
+pub use statements::{sql_record, sql_statement};
 
 /// A decoder under test.
 #[derive(Clone, Copy, Debug)]
@@ -47,5 +49,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "record_batch", run: record_batch, seeds: seeds::batches },
     Target { name: "record_reader", run: record_reader, seeds: seeds::batches },
     Target { name: "snappy", run: snappy, seeds: || seeds::frames("snappy") },
+    Target { name: "sql_record", run: sql_record, seeds: statements::record_seeds },
+    Target { name: "sql_statement", run: sql_statement, seeds: statements::statement_seeds },
     Target { name: "zstd", run: zstd, seeds: || seeds::frames("zstd") },
 ];
