@@ -1,9 +1,20 @@
 //! Functions between bytes, numbers and text.
 use super::{Call, Function, form, function};
 use crate::eval::RowError;
-use base64::{Engine, engine::general_purpose::STANDARD};
+use base64::{
+    Engine, alphabet,
+    engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
+};
 use md5::{Digest, Md5};
 use schema::data::Value;
+
+/// Reads text with or without padding, as Java does.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::STANDARD,
+    GeneralPurposeConfig::new()
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+        .with_decode_allow_trailing_bits(true),
+);
 
 pub(super) fn functions() -> Vec<Function> {
     let number = |name, kind: &str, about, body: super::Scalar| {
@@ -69,7 +80,8 @@ fn ordered<const N: usize>(call: &Call<'_>) -> std::result::Result<[u8; N], RowE
     let bytes = call.bytes(0)?;
     let wrong = || RowError::from(format!("Number of bytes must be equal to {N}, but found {}", bytes.len()));
     let mut bytes = <[u8; N]>::try_from(bytes).map_err(|_| wrong())?;
-    match if call.values.len() > 1 { call.text(1)? } else { "BIG_ENDIAN" } {
+    let order = if call.values.len() > 1 { call.text(1)? } else { "BIG_ENDIAN" };
+    match order.to_ascii_uppercase().as_str() {
         "BIG_ENDIAN" => {}
         "LITTLE_ENDIAN" => bytes.reverse(),
         _ => return Err("Byte order must be BIG_ENDIAN or LITTLE_ENDIAN".into()),
@@ -88,7 +100,7 @@ fn decoded(text: &str, encoding: &str) -> std::result::Result<Vec<u8>, RowError>
             .chars()
             .map(|character| u8::try_from(character).ok().filter(u8::is_ascii).unwrap_or(b'?'))
             .collect()),
-        "base64" => STANDARD.decode(text).map_err(|error| format!("{text} is not base64: {error}").into()),
+        "base64" => BASE64.decode(text).map_err(|error| format!("{text} is not base64: {error}").into()),
         "hex" => from_hexadecimal(text),
         _ => Err(unknown(encoding)),
     }
@@ -116,7 +128,7 @@ fn encoded(bytes: &[u8], encoding: &str) -> std::result::Result<String, RowError
             .iter()
             .map(|byte| if byte.is_ascii() { char::from(*byte) } else { '\u{fffd}' })
             .collect()),
-        "base64" => Ok(STANDARD.encode(bytes)),
+        "base64" => Ok(BASE64.encode(bytes)),
         "hex" => Ok(hexadecimal(bytes)),
         _ => Err(unknown(encoding)),
     }

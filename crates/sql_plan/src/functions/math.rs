@@ -242,8 +242,8 @@ fn decimal(call: &Call<'_>, places: i64, rounding: Rounding) -> Result {
 
 /// The haversine formula on a sphere.
 fn distance(call: &Call<'_>, unit: &str) -> Result {
-    let radius = match unit.to_ascii_uppercase().as_str() {
-        "KM" | "KILOMETER" | "KILOMETERS" | "KILOMETRE" | "KILOMETRES" => 6371.0,
+    let radius = match unit.trim().to_ascii_uppercase().as_str() {
+        "" | "KM" | "KILOMETER" | "KILOMETERS" | "KILOMETRE" | "KILOMETRES" => 6371.0,
         "MI" | "MILE" | "MILES" => 3959.0,
         _ => return Err(format!("GEO_DISTANCE knows KM and MI, and not {unit}").into()),
     };

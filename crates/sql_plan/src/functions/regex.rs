@@ -71,9 +71,19 @@ fn replace(call: &mut Call<'_>) -> Result {
 
 fn split(call: &mut Call<'_>) -> Result {
     let (text, pattern) = (call.text(0)?, call.text(1)?);
-    if pattern.is_empty() {
+    if pattern.is_empty() && !text.is_empty() {
         return Ok(Value::array(text.chars().map(|character| character.to_string().into())));
     }
-    let parts = call.scratch.regex(pattern)?.split(text)?;
+    let pattern = call.scratch.regex(pattern)?;
+    let mut parts = pattern.split(text)?;
+    if pattern.find("")?.is_some() {
+        // ksqlDB uses `Pattern.split` then: an empty match at the start and all at the end give no parts.
+        if pattern.find(text)?.is_some_and(|first| first.group(0) == Some("")) && parts[0].is_empty() {
+            parts.remove(0);
+        }
+        while parts.len() > usize::from(text.is_empty()) && parts.last() == Some(&"") {
+            parts.pop();
+        }
+    }
     Ok(Value::array(parts.into_iter().map(Value::from)))
 }

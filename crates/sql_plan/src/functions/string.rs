@@ -263,7 +263,8 @@ fn escaped(text: &str) -> Value {
 fn capitals(text: &str) -> String {
     let mut inside = false;
     let mut result = String::with_capacity(text.len());
-    for character in text.chars() {
+    // As in ksqlDB, the result begins with the first word.
+    for character in text.trim_start().chars() {
         if character.is_whitespace() {
             result.push(character);
         } else if inside {
@@ -292,8 +293,9 @@ fn instr(call: &mut Call<'_>) -> Result {
         Box::new(usize::try_from(from - 1).unwrap_or(usize::MAX)..=last)
     } else {
         let back = usize::try_from(from.unsigned_abs()).unwrap_or(usize::MAX);
-        let Some(start) = text.len().checked_sub(back) else { return Ok(Value::Int32(0)) };
-        Box::new((0..=start.min(last)).rev())
+        // The whole part must lie at or before that position.
+        let Some(start) = (last + 1).checked_sub(back) else { return Ok(Value::Int32(0)) };
+        Box::new((0..=start).rev())
     };
     for index in indexes {
         if text[index..].starts_with(&part) {
@@ -339,7 +341,7 @@ fn count(call: &Call<'_>) -> std::result::Result<usize, RowError> {
     match call.values[1].as_i64().map(usize::try_from) {
         Some(Ok(count)) => Ok(count),
         Some(Err(_)) => Err("the number of characters must not be negative".into()),
-        None => Ok(0),
+        None => Err("the number of characters is NULL".into()),
     }
 }
 
@@ -347,10 +349,13 @@ fn count(call: &Call<'_>) -> std::result::Result<usize, RowError> {
 fn mask(call: &Call<'_>, first_mask: usize, hides: impl Fn(usize, usize) -> bool) -> Result {
     let Some(text) = call.values[0].as_str() else { return Ok(Value::Null) };
     let masks: Vec<Option<char>> = if call.values.len() > first_mask {
-        call.values[first_mask..]
-            .iter()
-            .map(|mask| mask.as_str().and_then(|mask| mask.chars().next()))
-            .collect()
+        let character = |mask: &str| {
+            mask.parse().map_err(|_| {
+                format!("Invalid mask character. Must be only single character, but was '{mask}'")
+            })
+        };
+        let masks = call.values[first_mask..].iter().map(|mask| mask.as_str().map(character).transpose());
+        masks.collect::<std::result::Result<_, _>>()?
     } else {
         vec![Some('X'), Some('x'), Some('n'), Some('-')]
     };

@@ -31,6 +31,16 @@ fn text() {
     gives("MASK('My Test $123')", "\"Xx-Xxxx--nnn\"");
     gives("MASK_KEEP_LEFT('My Test $123', 4)", "\"My Txxx--nnn\"");
     gives("INSTR('CORPORATE FLOOR', 'OR', -3, 2)", "2");
+    gives("INSTR('CORPORATE FLOOR', 'OR', -2)", "5");
+    gives("INSTR('CORPORATE FLOOR', 'OR', -1)", "14");
+    gives("INITCAP('  two  WORDS ')", "\"Two  Words \"");
+    gives("MASK('Ab1', 'QQ', 'q', '9', '-')", "null");
+    gives("MASK_LEFT('Ab1', CAST(null AS INT))", "null");
+    gives("ENCODE('RXg', 'base64', 'utf8')", "\"Ex\"");
+    gives("INT_FROM_BYTES(TO_BYTES('01000000', 'hex'), 'little_endian')", "1");
+    gives("REGEXP_SPLIT_TO_ARRAY('ab', 'x*')", r#"["a","b"]"#);
+    gives("REGEXP_SPLIT_TO_ARRAY('', '')", r#"[""]"#);
+    gives("REGEXP_SPLIT_TO_ARRAY('-a-', '-')", r#"["","a",""]"#);
     gives("CONCAT_WS(', ', 'a', null, 'b')", "\"a, b\"");
     gives("SPLIT_TO_MAP('a:1/b:2', '/', ':')", r#"{"a":"1","b":"2"}"#);
     gives("MD5('abc')", "\"900150983cd24fb0d6963f7d28e17f72\"");

@@ -4,8 +4,8 @@ use crate::text::SqlType;
 use schema::data::Value;
 use std::cmp::Ordering;
 
-/// Maximum number of entries of HISTOGRAM, and of the values that an argument can ask for.
-const MAX_COLLECTED: usize = 1000;
+/// Maximum number of entries of HISTOGRAM.
+const MAX_HISTOGRAM_ENTRIES: usize = 1000;
 
 /// The elements of a state that is an array.
 fn items(state: Value) -> Vec<Value> {
@@ -59,7 +59,9 @@ pub(super) fn histogram() -> Aggregation {
                 let count = entries[index].1.as_i64().unwrap_or_default() + by;
                 if count > 0 { entries[index].1 = Value::Int64(count) } else { drop(entries.remove(index)) }
             }
-            None if by > 0 && entries.len() < MAX_COLLECTED => entries.push((key.clone(), Value::Int64(by))),
+            None if by > 0 && entries.len() < MAX_HISTOGRAM_ENTRIES => {
+                entries.push((key.clone(), Value::Int64(by)));
+            }
             None => {}
         }
         Value::Map(entries.into())
@@ -157,10 +159,10 @@ pub(super) fn by_order(
     let many = constants.first().and_then(Value::as_i64);
     let count = match many.map(usize::try_from) {
         None => 1,
-        Some(Ok(count)) if (1..=MAX_COLLECTED).contains(&count) => count,
+        Some(Ok(count @ 1..)) => count,
         Some(_) => {
             let name = if earliest { "earliestN" } else { "latestN" };
-            return Err(format!("{name} must be 1 or greater, and at most {MAX_COLLECTED}"));
+            return Err(format!("{name} must be 1 or greater"));
         }
     };
     let ignore_nulls = constants.last().and_then(Value::as_bool).unwrap_or(true);
@@ -208,8 +210,7 @@ pub(super) fn top(
     distinct: bool,
 ) -> std::result::Result<Aggregation, String> {
     let count = constants.last().and_then(Value::as_i64).and_then(|count| usize::try_from(count).ok());
-    let count = count.filter(|count| (1..=MAX_COLLECTED).contains(count));
-    let count = count.ok_or_else(|| format!("the number of values must be between 1 and {MAX_COLLECTED}"))?;
+    let count = count.filter(|count| *count > 0).ok_or("the number of values must be 1 or greater")?;
     let alone = kinds.len() == 1;
     let item = if alone {
         kinds[0].clone()
