@@ -152,9 +152,9 @@ impl Catalogue {
             }
             DdlCommand::DropSource { source_name } => self.drop_source(source_name),
             DdlCommand::RegisterType { type_name, kind } => {
-                if self.types.contains_key(type_name) {
+                if let Some(known) = self.types.get(type_name) {
                     return Err(Error::new(format!(
-                        "Cannot register custom type '{type_name}' since it is already registered with type: {kind}"
+                        "Cannot register custom type '{type_name}' since it is already registered with type: {known}"
                     )));
                 }
                 self.types.insert(type_name.clone(), kind.0.clone());
@@ -200,6 +200,17 @@ impl Catalogue {
             list(&|it| it.reads.iter().any(|read| read == name)),
             list(&|it| it.writes.as_deref() == Some(name)),
         );
+        let mut users = self.queries.values().filter(|it| it.reads.iter().any(|read| read == name));
+        if !readers.is_empty() && writers.is_empty() && users.all(|it| it.writes.is_none()) {
+            // The id of such a query is `CSAS_NAME_NUMBER`.
+            let sinks = readers.split(", ").filter_map(|id| Some(id.split_once('_')?.1.rsplit_once('_')?.0));
+            return Err(Error::new(format!(
+                "Cannot drop {name}.\nThe following streams and/or tables read from this source: [{}].\nYou need to drop \
+                 them before dropping {name}.",
+                sinks.collect::<Vec<_>>().join(", ")
+            ))
+            .hint(Some(format!("Or terminate their queries: [{readers}]."))));
+        }
         if !(readers.is_empty() && writers.is_empty()) {
             return Err(Error::new(format!(
                 "Cannot drop {name}.\nThe following queries read from this source: [{readers}].\nThe following queries \

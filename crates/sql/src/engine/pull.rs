@@ -220,6 +220,7 @@ enum Limit {
     Equal,
     OneOf,
     Range,
+    Unequal,
 }
 
 /// Checks that a condition names the keys, so that no row is read in vain.
@@ -238,6 +239,19 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
         for condition in disjunct {
             limits.extend(limit(condition, source)?);
         }
+        let is_computed = |condition: &&Expression| {
+            let is_plain = |side: &Expression| matches!(side, Expression::Column { .. });
+            matches!(condition, Expression::Comparison { left, right, .. } if !is_plain(left) && !is_plain(right))
+        };
+        if limits.is_empty() && disjunct.iter().any(is_computed) {
+            return Err(Error::new(format!("A comparison must directly reference a key column. {advice}")));
+        }
+        if !limits.is_empty() && limits.iter().all(|(_, limit)| *limit == Limit::Unequal) {
+            let keys = key_columns(source);
+            return Err(Error::new(format!(
+                "Bound on key columns '[{keys}]' must currently be '='. {advice}"
+            )));
+        }
         if limits.is_empty() {
             let shown: Vec<String> = disjunct.iter().map(ToString::to_string).collect();
             let shown = shown.join(" AND ");
@@ -253,22 +267,30 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
         }
         let keys: Vec<&str> = source.schema.key().map(|key| key.name.as_str()).collect();
         if keys.iter().any(|key| limits.iter().all(|(name, _)| name != key)) {
-            let given: Vec<&str> = limits.iter().map(|(name, _)| *name).collect();
+            let given = keys.iter().filter(|key| limits.iter().any(|(name, _)| name == *key));
+            let (given, keys) =
+                (given.map(|key| quoted(key)).collect::<Vec<_>>().join(", "), key_columns(source));
             return Err(Error::new(format!(
-                "Multi-column sources must specify every key in the WHERE clause. Specified: {given:?} Expected: {keys:?}. \
+                "Multi-column sources must specify every key in the WHERE clause. Specified: [{given}] Expected: [{keys}]. \
                  {advice}"
             )));
         }
         let is_text = source.schema.key().all(|key| key.kind == SqlType::String);
         let can_range =
             has_ranges && is_text && keys.len() == 1 && disjuncts.len() == 1 && source.window.is_none();
-        let is_exact =
-            keys.iter().all(|key| limits.iter().any(|(name, limit)| name == key && *limit != Limit::Range));
+        let is_exact = keys.iter().all(|key| {
+            limits.iter().any(|(name, limit)| name == key && matches!(limit, Limit::Equal | Limit::OneOf))
+        });
         if !is_exact && !can_range {
             return Err(scan());
         }
     }
     Ok(())
+}
+
+fn key_columns(source: &Source) -> String {
+    let keys = source.schema.key().map(|key| format!("{} {} KEY", quoted(&key.name), key.kind));
+    keys.collect::<Vec<_>>().join(", ")
 }
 
 /// How one condition limits a key column, if it does.
@@ -287,6 +309,9 @@ fn limit<'a>(condition: &Expression, source: &'a Source) -> Result<Option<(&'a s
             if has_column(other) {
                 let message = "A comparison must be between a key column and a resolvable expression.";
                 return Err(Error::new(format!("{message} {PULL_QUERY_HINT}")));
+            }
+            if matches!(operator, Comparison::NotEqual | Comparison::DistinctFrom) {
+                return Ok(Some((name, Limit::Unequal)));
             }
             Some((name, if *operator == Comparison::Equal { Limit::Equal } else { Limit::Range }))
         }

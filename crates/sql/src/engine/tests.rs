@@ -84,7 +84,7 @@ fn a_query_starts_and_ends_with_its_source() {
     let status = server.ok("CREATE STREAM big AS SELECT * FROM orders WHERE price > 10;");
     assert_eq!(status["queryId"], "CSAS_BIG_1");
     assert!(matches!(server.actions.as_slice(), [Action::Start(query)] if query.sink == "BIG"));
-    server.fails("DROP STREAM orders;", "The following queries read from this source: [CSAS_BIG_1]");
+    server.fails("DROP STREAM orders;", "The following streams and/or tables read from this source: [BIG]");
     server.ok("DROP STREAM big; DROP STREAM orders;");
     assert_eq!(server.actions.last(), Some(&Action::Stop("CSAS_BIG_1".to_owned())));
     assert_eq!(server.engine.catalogue().sources().count(), 0);

@@ -63,6 +63,13 @@ pub(super) fn needed(
     }
     let mut configs = BTreeMap::new();
     let retention = properties.retention_ms;
+    let is_only_compacted =
+        kind == SourceKind::Table && create.window_info.is_none() && cleanup_policy.is_none();
+    if is_only_compacted && retention.is_some_and(|retention| retention >= 0) {
+        let message = "Invalid config variable in the WITH clause: RETENTION_MS. Non-windowed tables do not support retention.";
+        return Err(Error::new(message)
+            .hint(Some("Add CLEANUP_POLICY='compact,delete' to let rows expire.".to_owned())));
+    }
     if kind == SourceKind::Table {
         // The server removes old windows from a topic that could delete and has no limit.
         let policy = match retention {

@@ -161,6 +161,9 @@ impl Names {
                     is_system(name) && self.sources.iter().any(|alias| alias.subquery.is_some());
                 let select_it = in_subquery.then(|| format!("Select {name} in the subquery, with an alias."));
                 let mut message = format!("{at}: {clause} column '{full}' cannot be resolved.");
+                if clause == "SELECT" && source.is_none() && self.joined() && name.starts_with("ROWKEY") {
+                    message = format!("{at}: Column '{full}' cannot be resolved.");
+                }
                 if clause == "PARTITION BY" {
                     message += &format!(
                         " '{full}' must be a column in the source schema since PARTITION BY is applied on the input."

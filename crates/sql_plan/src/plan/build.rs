@@ -330,8 +330,9 @@ impl Planner<'_> {
         };
         if source.kind != kind {
             return Err(Error::new(format!(
-                "Incompatible data source type is {}, but statement was DROP {kind}",
-                source.kind
+                "Incompatible data source type is {}, but statement was DROP {}",
+                source.kind.to_string().to_lowercase(),
+                kind.to_string().to_lowercase()
             ))
             .hint(Some(format!("Use DROP {} {name};", source.kind))));
         }
@@ -408,6 +409,12 @@ pub(super) fn timestamp(properties: &SourceProperties, schema: &Schema) -> Resul
                  {} has another type.",
                 quoted(name)
             )));
+        }
+        (SqlType::String, None) => {
+            let message =
+                "A String timestamp field has been specified without also specifying the timestamp_format";
+            return Err(Error::new(message)
+                .hint(Some("Add a TIMESTAMP_FORMAT such as 'yyyy-MM-dd HH:mm:ss'.".to_owned())));
         }
         _ => {
             return Err(Error::new(format!(

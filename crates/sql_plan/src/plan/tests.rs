@@ -101,7 +101,7 @@ fn a_source_that_a_query_reads_cannot_be_dropped() {
     catalogue.start_query("CSAS_X_1", uses);
     let dropped = plan(&format!("{ORDERS} DROP STREAM orders;")).unwrap().ddl_command.unwrap();
     let error = catalogue.apply(&dropped).unwrap_err().to_string();
-    assert!(error.contains("The following queries read from this source: [CSAS_X_1]"), "{error}");
+    assert!(error.contains("Or terminate their queries: [CSAS_X_1]"), "{error}");
     catalogue.end_query("CSAS_X_1");
     catalogue.apply(&dropped).unwrap();
 }

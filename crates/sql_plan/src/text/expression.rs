@@ -245,6 +245,7 @@ impl Parser<'_> {
             "NULL" => Ok(self.constant(Expression::Null)),
             "TRUE" => Ok(self.constant(Expression::Boolean(true))),
             "FALSE" => Ok(self.constant(Expression::Boolean(false))),
+            "DECIMAL" if self.peek_at(1).kind == Kind::String => self.decimal(),
             "CASE" => self.case(),
             "CAST" => self.cast(),
             "ARRAY" if self.peek_at(1).is("[") => self.array(),
@@ -257,6 +258,23 @@ impl Parser<'_> {
     fn constant(&mut self, value: Expression) -> Expression {
         self.advance();
         value
+    }
+
+    /// Reads `DECIMAL '1.5'`.
+    fn decimal(&mut self) -> Result<Expression> {
+        self.advance();
+        let token = self.advance();
+        let text = token.unquoted();
+        let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+        let (sign, whole) = whole.strip_prefix('-').map_or(("", whole), |whole| ("-", whole));
+        let digits = [whole, fraction].concat();
+        if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+            return Err(
+                self.wrong(token.at, format!("{}: {} is not a decimal number.", token.at, token.text))
+            );
+        }
+        let whole = Some(whole.trim_start_matches('0')).filter(|whole| !whole.is_empty()).unwrap_or("0");
+        Ok(Expression::Decimal(format!("{sign}{whole}.{fraction}")))
     }
 
     /// Reads a number. Its place in messages is one to the right, as in ksqlDB.

@@ -99,6 +99,8 @@ fn literals_keep_their_type() {
     expression("3000000000", "3000000000");
     expression("1.10", "1.10");
     expression(".5", "0.5");
+    expression("DECIMAL '01.50'", "1.50");
+    expression("decimal '-12'", "-12.");
     expression("'it''s'", "'it''s'");
     expression("CAST(a AS VARCHAR(10))", "CAST(A AS STRING)");
     expression("MAP('a' := ARRAY[1, 2], 'b' := null)", "MAP('a':=ARRAY[1, 2], 'b':=null)");

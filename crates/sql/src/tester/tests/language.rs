@@ -247,3 +247,39 @@ fn statements_past_a_limit_are_refused() {
     // A plan has brackets around each operation, and must be readable all the same.
     passes(&format!("CREATE STREAM o AS SELECT * FROM (SELECT k, x{} AS x FROM a);", " + 1".repeat(150)));
 }
+
+#[test]
+fn statements_that_ksqldb_refuses_get_its_words() {
+    let window =
+        |window: &str| format!("CREATE TABLE o AS SELECT k, COUNT(*) FROM a WINDOW {window} GROUP BY k;");
+    refused(&window("HOPPING (SIZE 1 DAY, ADVANCE BY 2 DAYS)"), "Window advancement interval should be");
+    refused(&window("TUMBLING (SIZE 0 DAYS)"), "Window size must be larger than zero");
+    let without_scans = "SET 'ksql.query.pull.table.scan.enabled'='false'; SELECT * FROM t WHERE";
+    refused(
+        &format!("{without_scans} k <> 1;"),
+        "Bound on key columns '[`K` INTEGER KEY]' must currently be '='",
+    );
+    refused(&format!("{without_scans} k + 1 = 2;"), "A comparison must directly reference a key column");
+    for (statement, message) in [
+        ("CREATE STREAM o AS SELECT k, x AS k FROM a;", "Value columns clash with key columns: `K`"),
+        ("CREATE STREAM o AS SELECT rowkey, a.x FROM a JOIN t ON a.k = t.k;", ": Column 'ROWKEY' cannot be resolved."),
+        (
+            "CREATE STREAM o AS SELECT * FROM a JOIN t ON CAST(a.k AS STRING) = t.k;",
+            "Invalid join. Key types differ: STRING vs INTEGER",
+        ),
+        (
+            "CREATE TABLE w (k INT PRIMARY KEY, x INT) WITH (kafka_topic='w', format='JSON', window_type='SESSION');
+             CREATE STREAM o AS SELECT * FROM a JOIN w ON a.k = w.k;",
+            "Can not join windowed source to non-windowed source.",
+        ),
+        (
+            "CREATE STREAM o (s STRING) WITH (kafka_topic='o', format='JSON', timestamp='s');",
+            "without also specifying the timestamp_format",
+        ),
+        ("CREATE TABLE o WITH (retention_ms=5) AS SELECT * FROM t;", "Non-windowed tables do not support retention."),
+        ("CREATE TYPE z AS INT; CREATE TYPE z AS STRING;", "already registered with type: INTEGER"),
+        ("DROP TABLE a;", "Incompatible data source type is stream, but statement was DROP table"),
+    ] {
+        refused(statement, message);
+    }
+}

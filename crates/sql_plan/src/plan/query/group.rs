@@ -12,7 +12,10 @@ use crate::{
     catalogue::{Format, Schema},
     functions::Functions,
     plan::{RefinementInfo, Step, StepProperties, SuppressStep},
-    text::{Call, ColumnRole, Emit, Error, Expression, JoinKind, Location, Query, SourceKind, SqlType},
+    text::{
+        Call, ColumnRole, Emit, Error, Expression, JoinKind, Location, Query, SourceKind, SqlType, Window,
+        WindowShape,
+    },
 };
 
 pub(super) fn grouped(
@@ -79,6 +82,7 @@ pub(super) fn grouped(
     if stage.kind == SourceKind::Table && query.window.is_some() {
         return Err(Error::new("Windowing not supported for table aggregations."));
     }
+    query.window.iter().try_for_each(check_window)?;
     if stage.kind == SourceKind::Table && stage.window.is_some() {
         let hint =
             "Store it with CREATE TABLE ... AS SELECT, and read its topic with CREATE STREAM.".to_owned();
@@ -331,6 +335,25 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage) -> Result<()> {
             "One of the functions used in the statement has an intermediate type that the value format can not handle. \
              Please remove the function or change the format.",
         ));
+    }
+    Ok(())
+}
+
+/// Refuses a window that Streams would have to change.
+fn check_window(window: &Window) -> Result<()> {
+    let (size, advance) = match window.shape {
+        WindowShape::Tumbling { size } => (size.milliseconds(), size.milliseconds()),
+        WindowShape::Hopping { size, advance } => (size.milliseconds(), advance.milliseconds()),
+        WindowShape::Session { .. } => return Ok(()),
+    };
+    if size <= 0 {
+        return Err(Error::new(format!("Window size must be larger than zero, but is {size} ms.")));
+    }
+    if !(1..=size).contains(&advance) {
+        return Err(Error::new(format!(
+            "Window advancement interval should be more than zero and less than window duration which is {size} ms, but \
+             given advancement interval is: {advance} ms"
+        )));
     }
     Ok(())
 }

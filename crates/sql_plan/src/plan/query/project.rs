@@ -90,8 +90,11 @@ pub(super) fn projected(
 }
 
 fn add_column(schema: &mut Schema, name: &str, kind: SqlType) -> Result<()> {
-    if schema.column(name).is_some() {
-        let message = format!("Duplicate value columns found in schema: {} {kind}", quoted(name));
+    if let Some(known) = schema.column(name) {
+        let message = match known.role {
+            ColumnRole::Value => format!("Duplicate value columns found in schema: {} {kind}", quoted(name)),
+            _ => format!("Value columns clash with key columns: {}", quoted(name)),
+        };
         return Err(Error::new(message).hint(Some("Give one of them an alias.".to_owned())));
     }
     schema.push(name, kind, ColumnRole::Value);

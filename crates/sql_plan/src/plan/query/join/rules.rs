@@ -131,13 +131,20 @@ fn check_foreign_key(
 fn check_types(clause: &Clause<'_>, left: &Side, right: &Side, criteria: &Criteria) -> Result<()> {
     let kind =
         |side: &Side, value| kind_of(&clause.names.internal(value), &side.stage.columns, clause.functions);
+    let is_stream = left.stage.kind == SourceKind::Stream;
     let (left, right) = (kind(left, &criteria.left)?, kind(right, &criteria.right)?);
     if left == right {
         return Ok(());
     }
     let (first, second) =
         criteria.as_written(format!("{}{{{left}}}", criteria.left), format!("{}{{{right}}}", criteria.right));
-    Err(Error::new(format!("Invalid join condition: types don't match. Got {first} = {second}.")))
+    let message = format!("Invalid join condition: types don't match. Got {first} = {second}.");
+    if is_stream {
+        return Err(
+            Error::new(format!("Invalid join. Key types differ: {left} vs {right}")).hint(Some(message))
+        );
+    }
+    Err(Error::new(message))
 }
 
 fn check_windowed(clause: &Clause<'_>, is_on_keys: bool) -> Result<()> {
