@@ -419,6 +419,9 @@ pub(crate) fn review_overrides(
     overrides: &Settings,
     denylist: &str,
 ) -> Result<Vec<Notice>, Error> {
+    if overrides.is_empty() {
+        return Ok(Vec::new());
+    }
     let is_denied = |key: &&str| denylist.split(',').any(|denied| base_name(denied.trim()) == base_name(key));
     if overrides.len() > MAX_OVERRIDES {
         return Err(Error::new(format!("A session can have at most {MAX_OVERRIDES} settings.")));

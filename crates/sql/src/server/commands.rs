@@ -222,7 +222,9 @@ impl Server {
 
     /// Waits until the server knows all commands that there were when it started. Fails if the service was ended.
     pub(crate) async fn ready(&self) -> Result<(), Failure> {
-        self.wait_for(0).await?;
+        if !self.is_ready() {
+            self.wait_for(0).await?;
+        }
         if self.engine().is_terminated() {
             let message = "The cluster has been terminated. No new request will be accepted.";
             return Err(Failure::new(FailureKind::Terminated, message));

@@ -1,5 +1,5 @@
 //! Cuts text into tokens that know their position.
-use std::fmt;
+use std::{fmt, sync::LazyLock};
 
 /// Line and column of a token, both counted from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -70,7 +70,13 @@ const RESERVED: &str = "SELECT FROM AS ALL DISTINCT WHERE WITHIN WINDOW GROUP BY
     MATERIALIZED VIEW";
 
 pub(super) fn is_reserved(word: &str) -> bool {
-    word.len() <= 12 && RESERVED.split_ascii_whitespace().any(|reserved| reserved.eq_ignore_ascii_case(word))
+    static SORTED: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let mut words: Vec<&str> = RESERVED.split_ascii_whitespace().collect();
+        words.sort_unstable();
+        words
+    });
+    let upper = || word.bytes().map(|byte| byte.to_ascii_uppercase());
+    SORTED.binary_search_by(|reserved| reserved.bytes().cmp(upper())).is_ok()
 }
 
 /// Longest first, so that `<=` is not read as `<`.

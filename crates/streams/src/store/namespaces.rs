@@ -42,7 +42,7 @@ impl State {
             }
         };
         let backend = Prefixed { inner: Arc::clone(&self.backend), prefix: Prefix::new(number) };
-        Ok(Self { backend: Arc::new(backend), ..self.clone() })
+        Ok(Self { backend: Arc::new(backend), store_rows: Arc::default(), ..self.clone() })
     }
 
     /// Returns the names of all namespaces, in order.

@@ -11,9 +11,12 @@ use crate::{
     error::Error,
 };
 use bytes::Bytes;
-use std::sync::{
-    Arc, Mutex, PoisonError,
-    atomic::{AtomicU64, AtomicUsize},
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, AtomicUsize},
+    },
 };
 use uuid::Uuid;
 
@@ -23,6 +26,8 @@ pub struct State {
     pub(super) backend: Arc<dyn Backend>,
     /// Held while a store gets its number.
     pub(super) numbering: Arc<Mutex<()>>,
+    /// The rows with the numbers of stores that were read from this namespace. Each query needs one, and none ever changes.
+    pub(super) store_rows: Arc<Mutex<HashMap<Bytes, Bytes>>>,
     /// Bytes of entries that stores have read and keep.
     pub(super) kept: Arc<AtomicU64>,
     /// Bytes with which stores remember the keys of their segments.
@@ -42,6 +47,7 @@ impl State {
         Self {
             backend: Arc::new(backend),
             numbering: Arc::default(),
+            store_rows: Arc::default(),
             kept: Arc::default(),
             hashed: Arc::default(),
             changed: Arc::default(),
@@ -92,7 +98,7 @@ impl State {
         let number = |bytes: Option<Bytes>| {
             bytes.and_then(|bytes| Some(u32::from_be_bytes(bytes.as_ref().try_into().ok()?)))
         };
-        if let Some(found) = self.get(&row)? {
+        if let Some(found) = self.store_row(&row)? {
             let (form, number) = found.split_first().unwrap_or((&0, &[]));
             if *form != kind.form() {
                 let problem =
@@ -112,6 +118,16 @@ impl State {
         entries.sort();
         self.write(WriteBatch { cleared: Vec::new(), entries })?;
         Ok(number)
+    }
+
+    fn store_row(&self, key: &Bytes) -> Result<Option<Bytes>, Error> {
+        let mut known = self.store_rows.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(row) = known.get(key) {
+            return Ok(Some(row.clone()));
+        }
+        let row = self.get(key)?;
+        known.extend(row.clone().map(|row| (key.clone(), row)));
+        Ok(row)
     }
 
     /// Up to where a store's partition has what is in its changelog. `None` if that is not known.
