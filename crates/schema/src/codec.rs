@@ -182,7 +182,7 @@ impl Codec {
 
     fn split_indexes<'a>(&self, bytes: &'a [u8]) -> Result<(Vec<usize>, &'a [u8]), Error> {
         match self.format {
-            Format::Protobuf => path(bytes).map(|(path, length)| (path, &bytes[length..])),
+            Format::Protobuf => protobuf::read_indexes(bytes),
             _ => Ok((Vec::new(), bytes)),
         }
     }
@@ -381,7 +381,7 @@ impl Form {
                 tree.iter().try_for_each(|tree| tree.check(&bytes[start..]))?;
             }
             Self::Protobuf(message) => {
-                write_path(message.path(), &mut bytes);
+                protobuf::write_indexes(message.path(), &mut bytes);
                 message.write(value, &mut bytes)?;
             }
         }
@@ -392,47 +392,6 @@ impl Form {
 fn split_prefix(bytes: &[u8]) -> Result<(SchemaId, &[u8]), Error> {
     let missing = || Error::data("the record does not begin with the id of a schema (Unknown magic byte!)");
     SchemaId::split(bytes).ok_or_else(missing)
-}
-
-/// Maximum number of message indexes in a record.
-const MAX_MESSAGE_DEPTH: i64 = 100;
-
-/// Reads the message indexes of a Protobuf record. Returns them and the offset of the message.
-fn path(bytes: &[u8]) -> Result<(Vec<usize>, usize), Error> {
-    let mut at = 0;
-    let mut next = || {
-        let mut number = 0_u64;
-        for shift in (0..35).step_by(7) {
-            let byte = *bytes.get(at).ok_or_else(|| Error::data("the record ends too early"))?;
-            at += 1;
-            number |= u64::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed());
-            }
-        }
-        Err(Error::data("a message index is too long"))
-    };
-    let wrong = || Error::data("the message indexes are invalid");
-    let path = match next()? {
-        // The first message takes one byte.
-        0 => vec![0],
-        count @ 1..=MAX_MESSAGE_DEPTH => {
-            let index = |_| next().and_then(|index| usize::try_from(index).map_err(|_| wrong()));
-            (0..count).map(index).collect::<Result<_, _>>()?
-        }
-        _ => return Err(wrong()),
-    };
-    Ok((path, at))
-}
-
-fn write_path(path: &[usize], bytes: &mut Vec<u8>) {
-    if *path == [0] {
-        bytes.push(0);
-        return;
-    }
-    for number in std::iter::once(path.len()).chain(path.iter().copied()) {
-        protobuf::varint((number as u64) << 1, bytes);
-    }
 }
 
 #[cfg(test)]
@@ -482,12 +441,12 @@ mod tests {
     fn messages_of_protobuf_have_indexes() {
         for (path, bytes) in [(vec![0], vec![0]), (vec![1], vec![2, 2]), (vec![0, 70], vec![4, 0, 0x8c, 1])] {
             let mut written = Vec::new();
-            write_path(&path, &mut written);
+            protobuf::write_indexes(&path, &mut written);
             assert_eq!(written, bytes);
-            assert_eq!(super::path(&written), Ok((path, written.len())));
+            assert_eq!(protobuf::read_indexes(&written), Ok((path, &[][..])));
         }
         for bytes in [&[1][..], &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff], &[2], &[2, 1]] {
-            assert!(super::path(bytes).is_err(), "{bytes:?}");
+            assert!(protobuf::read_indexes(bytes).is_err(), "{bytes:?}");
         }
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
         let file =

@@ -2,7 +2,7 @@
 //!
 //! Unlike [`data::Schema`](crate::data::Schema), it keeps all that the text says, and its types may contain themselves.
 
-use crate::{Error, avro, json_schema, registry::Format};
+use crate::{Error, avro, json_schema, protobuf, registry::Format};
 use std::{fmt, sync::Arc};
 
 /// Maximum length of the text of one schema.
@@ -114,6 +114,7 @@ pub struct ParsedSchema(Tree);
 enum Tree {
     Avro(Arc<avro::tree::Tree>),
     Json(Arc<json_schema::tree::Tree>),
+    Protobuf(Arc<protobuf::tree::File>),
 }
 
 impl ParsedSchema {
@@ -126,15 +127,17 @@ impl ParsedSchema {
         Ok(Self(match format {
             Format::Avro => Tree::Avro(avro::tree::Tree::parse(text, &used)?.into()),
             Format::Json => Tree::Json(json_schema::tree::Tree::parse(text, &used)?.into()),
-            Format::Protobuf => return Err(ParseError::new("Protobuf schemas cannot be parsed")),
+            Format::Protobuf => Tree::Protobuf(protobuf::tree::File::parse(text, references)?.into()),
         }))
     }
 
-    /// Checks what a registry asks of new schemas only: Avro's names and defaults, and JSON Schema's patterns.
+    /// Checks what a registry asks of new schemas only: Avro's names and defaults, JSON Schema's patterns, and
+    /// Protobuf's numbers.
     pub fn validate(&self) -> Result<(), ParseError> {
         match &self.0 {
             Tree::Avro(tree) => tree.validate(),
             Tree::Json(tree) => tree.validate(),
+            Tree::Protobuf(file) => file.validate(),
         }
     }
 
@@ -143,6 +146,7 @@ impl ParsedSchema {
         match &self.0 {
             Tree::Avro(_) => Format::Avro,
             Tree::Json(_) => Format::Json,
+            Tree::Protobuf(_) => Format::Protobuf,
         }
     }
 
@@ -151,6 +155,7 @@ impl ParsedSchema {
         match &self.0 {
             Tree::Avro(tree) => tree.name(),
             Tree::Json(tree) => tree.name(),
+            Tree::Protobuf(file) => file.name(),
         }
     }
 
@@ -159,6 +164,7 @@ impl ParsedSchema {
         match &self.0 {
             Tree::Avro(tree) => tree.canonical_text(),
             Tree::Json(tree) => tree.canonical_text(),
+            Tree::Protobuf(file) => file.canonical_text(),
         }
     }
 
@@ -167,6 +173,7 @@ impl ParsedSchema {
         match &self.0 {
             Tree::Avro(tree) => tree.normalized_text(),
             Tree::Json(tree) => tree.normalized_text(),
+            Tree::Protobuf(file) => file.normalized_text(),
         }
     }
 
@@ -180,7 +187,10 @@ impl ParsedSchema {
 
     /// Returns a Protobuf schema as a descriptor in Base64 (`format=serialized`).
     pub fn serialized(&self) -> Option<String> {
-        None
+        match &self.0 {
+            Tree::Protobuf(file) => Some(file.serialized()),
+            _ => None,
+        }
     }
 
     /// Returns why this schema cannot read all that `writer` allows: nothing if it can, and at most 100 reasons.
@@ -188,6 +198,7 @@ impl ParsedSchema {
         match (&self.0, &writer.0) {
             (Tree::Avro(reader), Tree::Avro(writer)) => reader.incompatibilities(writer),
             (Tree::Json(reader), Tree::Json(writer)) => reader.incompatibilities(writer, policy),
+            (Tree::Protobuf(reader), Tree::Protobuf(writer)) => reader.incompatibilities(writer),
             _ => vec![Difference {
                 kind: "SCHEMA_TYPE_CHANGED",
                 path: "/".to_owned(),
@@ -206,6 +217,7 @@ impl ParsedSchema {
         let result = match &self.0 {
             Tree::Avro(tree) => tree.to_json(payload, out),
             Tree::Json(_) => json_schema::compact(payload, out),
+            Tree::Protobuf(file) => file.to_json(payload, out),
         };
         result.inspect_err(|_| out.truncate(length))
     }
@@ -218,6 +230,7 @@ impl ParsedSchema {
         let result = match (&self.0, message) {
             (Tree::Avro(tree), None) => tree.encode_json(json, out),
             (Tree::Json(tree), None) => tree.encode_json(json, out),
+            (Tree::Protobuf(file), message) => file.encode_json(json, message, out),
             (_, Some(message)) => Err(Error::Setting(format!(
                 "the message `{message}` cannot be selected: the schema is {}, not PROTOBUF",
                 self.format()

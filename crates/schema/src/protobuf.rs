@@ -1,35 +1,50 @@
-//! Pure: Protobuf, as Confluent's converter maps it to Kafka Connect.
+//! Pure: Protobuf: its schemas, and its records as Confluent's converter maps them to Kafka Connect.
 //!
-//! The schema is the text of a `.proto` file. Its messages become tables of fields, with which bytes become a
-//! [`Value`] in one pass. [`from_connect`] makes such a file for values that have none yet.
+//! A [`tree::File`] is a whole schema, as a registry needs it. A [`Protobuf`] is one of its messages as tables of fields,
+//! with which bytes become a [`Value`] in one pass. [`from_connect`] makes a file for values that have none yet.
 //!
 //! - A `oneof` is a struct with a field for each member, of which one has a value.
 //! - `google.protobuf.Timestamp`, `google.type.Date`, `google.type.TimeOfDay` and `confluent.type.Decimal` are values.
 //! - A field that is left out has the default of Protobuf, unless the file says `optional`.
-//! - Messages that contain themselves are refused: Connect's schemas cannot express them.
+//! - Connect's schemas cannot contain themselves. So a message inside one of its own type is a string with JSON, and so
+//!   are `google.protobuf.Struct`, `Value` and `ListValue`.
+//! - A record that is a wrapper, such as `google.protobuf.StringValue`, is its value.
 
-mod files;
+mod descriptor;
+mod differences;
 mod from_connect;
-mod parse;
+mod json;
+mod lexer;
+mod parser;
+mod printer;
 mod read;
+mod syntax;
 #[cfg(test)]
 mod tests;
+mod to_connect;
+pub mod tree;
+mod wire;
 mod write;
 
 pub use from_connect::from_connect;
-pub(crate) use write::varint;
+pub(crate) use wire::{read_indexes, write_indexes};
 
 use crate::{
     Error,
     data::{Schema, Text, Value},
 };
 use bytes::Bytes;
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
-const NAMESPACE: &str = "io.confluent.connect.protobuf";
 /// The names of messages for structs that have none. Numbers follow.
 const DEFAULT_NAME: &str = "ConnectDefault";
 pub(crate) const UNION: &str = "io.confluent.connect.protobuf.Union";
+/// The parameters of Connect's schemas: a field's number, the name of an enum, and the type of an integer.
+const TAG: &str = "io.confluent.connect.protobuf.Tag";
+const ENUM: &str = "io.confluent.connect.protobuf.Enum";
+const INTEGER_TYPE: &str = "io.confluent.connect.protobuf.Type";
+/// Marks a member of a `oneof` that is a wrapper.
+const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
 const PRECISION: &str = "connect.decimal.precision";
 
 /// How a field can be null.
@@ -60,6 +75,8 @@ pub use self::MessageSelector as Which;
 #[derive(Clone, Debug)]
 pub struct Protobuf {
     message: Arc<Message>,
+    /// The schema of its only field, if the message is a wrapper.
+    unwrapped: Option<Arc<Schema>>,
     /// Where the message is in its file: the number of the outermost one, and of those inside.
     path: Vec<usize>,
 }
@@ -72,22 +89,30 @@ impl Protobuf {
         message: MessageSelector<'_>,
         nulls: Nulls,
     ) -> Result<Self, Error> {
-        parse::parse(text, used, message, nulls)
+        let file = tree::File::parse_borrowed(text, used.into_iter().collect())?;
+        file.validate()?;
+        to_connect::convert(&Arc::new(file), message, nulls)
     }
 
     /// Kafka Connect's schema of the values.
     pub fn schema(&self) -> &Arc<Schema> {
-        &self.message.schema
+        self.unwrapped.as_ref().unwrap_or(&self.message.schema)
     }
 
     /// Reads a message from `start` to the end of the buffer.
     pub fn read(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
-        read::read(&self.message, buffer, start)
+        Ok(match read::read(&self.message, buffer, start)? {
+            Value::Struct(fields) if self.unwrapped.is_some() => fields[0].clone(),
+            value => value,
+        })
     }
 
     /// Appends a value of [`Protobuf::schema`].
     pub fn write(&self, value: &Value, bytes: &mut Vec<u8>) -> Result<(), Error> {
-        write::message(&self.message, value, bytes)
+        match self.unwrapped {
+            Some(_) => write::message(&self.message, &Value::Struct([value.clone()].into()), bytes),
+            None => write::message(&self.message, value, bytes),
+        }
     }
 
     /// Where the message is in its file.
@@ -151,17 +176,44 @@ enum Type {
     Boolean,
     String,
     Bytes,
-    Enum(Arc<[(i32, Text)]>),
+    Enum(Arc<Enum>),
     Message(Arc<Message>),
     /// A message with only this value, such as `google.protobuf.StringValue`.
     Wrapper(Box<Type>),
+    Json(JsonMessage),
     Timestamp,
     Date,
     Time,
     Decimal {
         scale: i32,
-        precision: u32,
+        precision: Option<u32>,
     },
+}
+
+#[derive(Debug)]
+struct Enum {
+    name: Text,
+    values: Box<[(i32, Text)]>,
+}
+
+/// A message whose values are strings with JSON.
+#[derive(Clone)]
+struct JsonMessage {
+    file: Arc<tree::File>,
+    message: usize,
+}
+
+impl fmt::Debug for JsonMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.file.messages[self.message].full_name())
+    }
+}
+
+impl Enum {
+    /// What Java's library calls a number that the enum lacks.
+    fn unknown_prefix(&self) -> String {
+        format!("UNKNOWN_ENUM_VALUE_{}_", self.name)
+    }
 }
 
 impl Type {
@@ -174,6 +226,7 @@ impl Type {
             | Self::Bytes
             | Self::Message(_)
             | Self::Wrapper(_)
+            | Self::Json(_)
             | Self::Timestamp
             | Self::Date
             | Self::Time
@@ -200,11 +253,16 @@ impl Type {
             Self::Boolean => Value::Boolean(false),
             Self::String => Value::String(Text::default()),
             Self::Bytes => Value::Bytes(crate::data::Blob::default()),
-            Self::Enum(names) => names.first().map_or(Value::Null, |(_, name)| Value::String(name.clone())),
-            Self::Message(message) => Value::Struct(message.empty.clone()),
-            Self::Wrapper(_) | Self::Timestamp | Self::Date | Self::Time | Self::Decimal { .. } => {
-                Value::Null
+            Self::Enum(names) => {
+                names.values.first().map_or(Value::Null, |(_, name)| Value::String(name.clone()))
             }
+            Self::Message(message) => Value::Struct(message.empty.clone()),
+            Self::Wrapper(_)
+            | Self::Json(_)
+            | Self::Timestamp
+            | Self::Date
+            | Self::Time
+            | Self::Decimal { .. } => Value::Null,
         }
     }
 }

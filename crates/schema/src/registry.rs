@@ -159,7 +159,7 @@ pub(crate) fn definition(registry: &dyn Registry, id: SchemaId) -> Result<Arc<De
 const MAX_REFERENCES: usize = 1_000;
 
 /// Returns all schemas that a definition references, with their names. Each comes after those that it references.
-pub(crate) fn references(
+pub fn references(
     registry: &dyn Registry,
     definition: &Definition,
 ) -> Result<Vec<(String, Arc<Definition>)>, Error> {

@@ -1,251 +1,289 @@
 //! From Kafka Connect's schemas to `.proto` files.
-use super::{DEFAULT_NAME, NAMESPACE, Nulls, PRECISION, UNION};
+//!
+//! Names and numbers are those that Confluent's converter chooses, so that both can write to one subject.
+use super::{
+    DEFAULT_NAME, ENUM, INTEGER_TYPE, Nulls, PRECISION, TAG, UNION, WRAPPER,
+    descriptor::has_value_first,
+    printer,
+    syntax::{
+        self, Constant, Definitions, EnumValue, Label, Message, Oneof, ProtoOption, Source, Syntax,
+        camel_case, is_identifier, qualified,
+    },
+    tree::{Scalar, built_in_files},
+};
 use crate::{
     Error,
-    data::{Field, Fields, Kind, Logical, Schema},
+    data::{Fields, Kind, Logical, Schema},
 };
-use std::{collections::BTreeSet, fmt::Write};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 type Result<T> = std::result::Result<T, Error>;
 
+const WRAPPERS: &str = "google/protobuf/wrappers.proto";
+
 /// Returns the text of a `.proto` file whose first message has the values of a schema of Kafka Connect.
 pub fn from_connect(schema: &Schema, nulls: Nulls) -> Result<String> {
-    let mut generator = Generator { nulls, imports: BTreeSet::new(), anonymous: 0 };
-    let (package, name) = match schema.name().and_then(|name| name.rsplit_once('.')) {
-        Some((package, name)) => (Some(package), name.to_owned()),
-        None => (None, generator.name(schema)),
+    let mut source = Source { syntax: Some(Syntax::Proto3), ..Source::default() };
+    let Some(fields) = schema.fields() else {
+        let scalar = scalar(schema).filter(|_| schema.logical().is_none());
+        let scalar = scalar.ok_or_else(|| {
+            Error::schema(format!("Protobuf has no record for a {schema}; put it into a struct"))
+        })?;
+        let wrappers = built_in_files().iter().filter(|(name, _)| **name == *WRAPPERS);
+        source.definitions.messages = wrappers.flat_map(|(_, it)| it.definitions.messages.clone()).collect();
+        source.definitions.messages.sort_by_key(|message| message.name != wrapper(scalar));
+        source.package = "google.protobuf".to_owned();
+        return Ok(printer::print(&source, None));
     };
-    let mut message = String::new();
-    generator.message(schema, &name, "", &mut message)?;
-    let mut text = "syntax = \"proto3\";\n".to_owned();
-    if let Some(package) = package {
-        text += &format!("package {package};\n");
+    let mut generator = Generator { nulls, imports: Vec::new(), anonymous: 0, types: HashMap::new() };
+    if let Some((package, _)) = schema.name().and_then(|name| name.rsplit_once('.')) {
+        package.split('.').try_for_each(|part| checked(part).map(drop))?;
+        package.clone_into(&mut source.package);
     }
-    if !generator.imports.is_empty() {
-        text.push('\n');
-    }
-    for import in &generator.imports {
-        text += &format!("import \"{import}\";\n");
-    }
-    Ok(format!("{text}\n{message}"))
+    let name = generator.name(schema);
+    source.definitions.messages.push(generator.message(&source.package, &name, fields)?);
+    source.imports = generator.imports.into_iter().map(str::to_owned).collect();
+    Ok(printer::print(&source, None))
 }
 
 struct Generator {
     nulls: Nulls,
-    imports: BTreeSet<&'static str>,
+    imports: Vec<&'static str>,
     anonymous: usize,
+    /// The schemas of the messages and enums so far, by their full names.
+    types: HashMap<String, Arc<Schema>>,
 }
 
-/// A type in a `.proto` file.
-struct FieldType {
-    name: String,
-    /// Parameters for the option `(confluent.field_meta)`.
-    parameters: Vec<(&'static str, String)>,
-    /// Its own message, if it has one.
-    message: String,
-}
-
-impl FieldType {
-    fn simple(name: &str) -> Self {
-        Self { name: name.to_owned(), parameters: Vec::new(), message: String::new() }
-    }
+/// The message that is being generated.
+struct Parent<'a> {
+    full_name: &'a str,
+    definitions: &'a mut Definitions,
 }
 
 impl Generator {
     fn name(&mut self, schema: &Schema) -> String {
-        self.anonymous += 1;
-        match schema.name() {
-            Some(name) if !name.starts_with(UNION) => name.rsplit('.').next().unwrap_or_default().to_owned(),
-            _ => format!("{DEFAULT_NAME}{}", self.anonymous),
+        match schema.name().filter(|name| !name.is_empty()) {
+            Some(name) => name.rsplit('.').next().unwrap_or_default().to_owned(),
+            None => {
+                self.anonymous += 1;
+                format!("{DEFAULT_NAME}{}", self.anonymous)
+            }
         }
     }
 
-    fn message(&mut self, schema: &Schema, name: &str, indent: &str, text: &mut String) -> Result<()> {
-        let Some(fields) = schema.fields() else {
-            return Err(Error::schema(format!("{schema} is not a struct, and Protobuf has only messages")));
-        };
-        check(name)?;
-        let inner = format!("{indent}  ");
-        let (mut lines, mut messages) = (String::new(), Vec::<String>::new());
-        // Two fields can have the same message.
-        let mut add = |message: &str| {
-            if !message.is_empty() && messages.iter().all(|known| known != message) {
-                messages.push(message.to_owned());
-            }
-        };
+    fn message(&mut self, scope: &str, name: &str, fields: &Fields) -> Result<Arc<Message>> {
+        let mut message = Message { name: checked(name)?, ..Message::default() };
+        let mut parent = Parent { full_name: &qualified(scope, name), definitions: &mut message.definitions };
         let mut numbers = Numbers::of(fields);
         for field in fields {
-            if field.schema.name().is_some_and(|name| name.starts_with(UNION)) {
-                // The name has the index of the `oneof` behind it.
-                let name = field.name.rsplit_once('_').map_or(field.name.as_str(), |(name, _)| name);
-                check(name)?;
-                lines += &format!("{inner}oneof {name} {{\n");
-                for member in field.schema.fields().into_iter().flatten() {
-                    let written = self.type_of(&member.schema, &inner)?;
-                    add(&written.message);
-                    lines += &line(
-                        &format!("{inner}  "),
-                        "",
-                        &written,
-                        &member.name,
-                        numbers.of_field(&member.schema),
-                    )?;
-                }
-                lines += &format!("{inner}}}\n");
+            let Some(members) = union_members(&field.schema) else {
+                let number = numbers.of_field(&field.schema);
+                message.fields.push(self.field(&mut parent, field, number, false)?);
                 continue;
+            };
+            // The name has the index of the `oneof` behind it.
+            let name = field.name.rsplit_once('_').map_or(field.name.as_str(), |(name, _)| name);
+            let mut oneof = Oneof { name: checked(name)?, ..Oneof::default() };
+            for member in members {
+                let number = numbers.of_field(&member.schema);
+                oneof.fields.push(self.field(&mut parent, member, number, true)?);
             }
-            let (label, written) = self.field(&field.schema, &inner)?;
-            add(&written.message);
-            lines += &line(&inner, label, &written, &field.name, numbers.of_field(&field.schema))?;
+            message.oneofs.push(oneof);
         }
-        write!(text, "{indent}message {name} {{\n{lines}").expect("writing to a string cannot fail");
-        if !messages.is_empty() {
-            text.push('\n');
-            text.push_str(&messages.concat());
-        }
-        text.push_str(indent);
-        text.push_str("}\n");
-        Ok(())
+        Ok(Arc::new(message))
     }
 
-    /// The type of a field, and the word before it.
-    fn field(&mut self, schema: &Schema, indent: &str) -> Result<(&'static str, FieldType)> {
-        match schema.kind() {
-            Kind::Array(items) => {
-                if matches!(items.kind(), Kind::Array(_) | Kind::Map(..)) {
-                    return Err(Error::schema("Protobuf has no lists of lists or of maps"));
-                }
-                Ok(("repeated ", self.type_of(items, indent)?))
-            }
-            Kind::Map(keys, values) => {
-                if matches!(values.kind(), Kind::Array(_) | Kind::Map(..)) {
-                    return Err(Error::schema("Protobuf has no maps of lists or of maps"));
-                }
-                let (key, value) = (self.type_of(keys, indent)?, self.type_of(values, indent)?);
-                if key.parameters.is_empty()
-                    && matches!(key.name.as_str(), "string" | "int32" | "int64" | "bool")
-                {
-                    return Ok((
-                        "",
-                        FieldType { name: format!("map<{}, {}>", key.name, value.name), ..value },
-                    ));
-                }
-                self.anonymous += 1;
-                let name = format!("{DEFAULT_NAME}{}", self.anonymous);
-                let entry = Schema::structure().field("key", keys.clone()).field("value", values.clone());
-                let mut message = String::new();
-                self.message(&entry.build()?, &name, indent, &mut message)?;
-                Ok((
-                    "repeated ",
-                    FieldType { name, parameters: vec![("connect.type", "map".to_owned())], message },
-                ))
-            }
-            kind => {
-                let written = self.type_of(schema, indent)?;
-                let is_message = matches!(kind, Kind::Struct(_)) || schema.logical().is_some();
-                let nulls = if schema.is_optional() && !is_message { self.nulls } else { Nulls::Default };
-                match nulls {
-                    Nulls::Default => Ok(("", written)),
-                    Nulls::Optional => Ok(("optional ", written)),
-                    Nulls::Wrapper => {
-                        self.imports.insert("google/protobuf/wrappers.proto");
-                        let name = match kind {
-                            Kind::Int8 | Kind::Int16 | Kind::Int32 => "Int32Value",
-                            Kind::Int64 => "Int64Value",
-                            Kind::Float32 => "FloatValue",
-                            Kind::Float64 => "DoubleValue",
-                            Kind::Boolean => "BoolValue",
-                            Kind::Bytes => "BytesValue",
-                            _ => "StringValue",
-                        };
-                        Ok(("", FieldType { name: format!("google.protobuf.{name}"), ..written }))
-                    }
-                }
-            }
-        }
-    }
-
-    fn type_of(&mut self, schema: &Schema, indent: &str) -> Result<FieldType> {
-        let mut imported = |file, name| {
-            self.imports.insert(file);
-            FieldType::simple(name)
+    fn field(
+        &mut self,
+        parent: &mut Parent<'_>,
+        field: &crate::data::Field,
+        number: i32,
+        is_member: bool,
+    ) -> Result<Arc<syntax::Field>> {
+        let (name, is_optional) = (checked(&field.name)?, field.schema.is_optional() && !is_member);
+        let (label, schema) = match field.schema.kind() {
+            Kind::Array(items) => (Some(Label::Repeated), items),
+            Kind::Map(..) => (Some(Label::Repeated), &field.schema),
+            _ => ((self.nulls == Nulls::Optional && is_optional).then_some(Label::Optional), &field.schema),
         };
-        Ok(match schema.logical() {
-            Some(Logical::Date) => imported("google/type/date.proto", "google.type.Date"),
-            Some(Logical::Time) => imported("google/type/timeofday.proto", "google.type.TimeOfDay"),
-            Some(Logical::Timestamp) => {
-                imported("google/protobuf/timestamp.proto", "google.protobuf.Timestamp")
+        let is_collection = |schema: &Schema| matches!(schema.kind(), Kind::Array(_) | Kind::Map(..));
+        let has_nested_collection = match field.schema.kind() {
+            Kind::Array(items) => is_member || is_collection(items),
+            Kind::Map(keys, values) => is_member || is_collection(keys) || is_collection(values),
+            _ => false,
+        };
+        if has_nested_collection {
+            let limit = "Protobuf has no lists or maps directly inside a list, a map or a `oneof`";
+            return Err(Error::schema(format!("{limit}, as the field `{name}` would need")));
+        }
+        let is_wrapped = if is_member { schema.parameter(WRAPPER).is_some() } else { schema.is_optional() };
+        let type_name = self.type_name(parent, &name, schema, is_wrapped && self.nulls == Nulls::Wrapper)?;
+        let options = meta(schema).into_iter().collect();
+        Ok(Arc::new(syntax::Field { name, label, type_name, number, options, ..syntax::Field::default() }))
+    }
+
+    fn type_name(
+        &mut self,
+        parent: &mut Parent<'_>,
+        field: &str,
+        schema: &Arc<Schema>,
+        is_wrapped: bool,
+    ) -> Result<String> {
+        let (file, name) = match (schema.logical(), scalar(schema)) {
+            (Some(Logical::Date), _) => ("google/type/date.proto", "google.type.Date".to_owned()),
+            (Some(Logical::Time), _) => ("google/type/timeofday.proto", "google.type.TimeOfDay".to_owned()),
+            (Some(Logical::Timestamp), _) => {
+                ("google/protobuf/timestamp.proto", "google.protobuf.Timestamp".to_owned())
             }
-            Some(Logical::Decimal { scale }) => {
-                let written = imported("confluent/type/decimal.proto", "confluent.type.Decimal");
-                self.imports.insert("confluent/meta.proto");
-                let precision = schema.parameter(PRECISION).unwrap_or("64").to_owned();
-                let parameters = vec![("precision", precision), ("scale", scale.to_string())];
-                FieldType { parameters, ..written }
+            (Some(Logical::Decimal { .. }), _) => {
+                ("confluent/type/decimal.proto", "confluent.type.Decimal".to_owned())
             }
-            None => match schema.kind() {
-                kind @ (Kind::Int8 | Kind::Int16) => {
-                    self.imports.insert("confluent/meta.proto");
-                    let name = if *kind == Kind::Int8 { "int8" } else { "int16" };
-                    FieldType {
-                        parameters: vec![("connect.type", name.to_owned())],
-                        ..FieldType::simple("int32")
-                    }
-                }
-                Kind::Int32 => FieldType::simple("int32"),
-                Kind::Int64 => FieldType::simple("int64"),
-                Kind::Float32 => FieldType::simple("float"),
-                Kind::Float64 => FieldType::simple("double"),
-                Kind::Boolean => FieldType::simple("bool"),
-                Kind::String => FieldType::simple("string"),
-                Kind::Bytes => FieldType::simple("bytes"),
-                Kind::Struct(_) => {
-                    let name = self.name(schema);
-                    let mut message = String::new();
-                    self.message(schema, &name, indent, &mut message)?;
-                    FieldType { name, parameters: Vec::new(), message }
-                }
-                Kind::Array(_) | Kind::Map(..) => {
-                    return Err(Error::schema("Protobuf has no lists or maps inside others"));
-                }
-            },
-        })
+            (None, Some(Scalar::String)) if schema.parameter(ENUM).is_some() => {
+                return self.define(parent, field, schema);
+            }
+            (None, Some(scalar)) if is_wrapped => (WRAPPERS, format!("google.protobuf.{}", wrapper(scalar))),
+            (None, Some(scalar)) => return Ok(scalar.name().to_owned()),
+            (None, None) => return self.define(parent, field, schema),
+        };
+        if !self.imports.contains(&file) {
+            self.imports.push(file);
+        }
+        Ok(name)
+    }
+
+    /// Defines the message or the enum of a field in its parent, unless an earlier field has done so. Returns its name.
+    fn define(&mut self, parent: &mut Parent<'_>, field: &str, schema: &Arc<Schema>) -> Result<String> {
+        let mut name = schema.parameter(ENUM).map_or_else(|| self.name(schema), str::to_owned);
+        if let Kind::Map(..) = schema.kind() {
+            name = camel_case(&name, true) + "Entry";
+        } else if name == field {
+            name += "Message";
+        }
+        let (base, mut count) = (name.clone(), 1);
+        while let Some(known) = self.types.get(&qualified(parent.full_name, &name)) {
+            if known.kind() == schema.kind() && symbols(known).eq(symbols(schema)) {
+                return Ok(name);
+            }
+            count += 1;
+            name = format!("{DEFAULT_NAME}{count}{base}");
+        }
+        self.types.insert(qualified(parent.full_name, &name), Arc::clone(schema));
+        let entry;
+        let fields = match schema.kind() {
+            Kind::Map(keys, values) => {
+                let numbered = |schema: &Schema, number| schema.clone().with_parameter(TAG, number);
+                entry = Schema::structure()
+                    .field("key", numbered(keys, "1"))
+                    .field("value", numbered(values, "2"))
+                    .build()?;
+                entry.fields()
+            }
+            _ => schema.fields(),
+        };
+        match fields {
+            Some(fields) => {
+                parent.definitions.messages.push(self.message(parent.full_name, &name, fields)?);
+            }
+            None => {
+                let value =
+                    |(name, number)| Ok(EnumValue { name: checked(name)?, number, options: Vec::new() });
+                let values = symbols(schema).map(value).collect::<Result<_>>()?;
+                parent.definitions.enums.push(Arc::new(syntax::Enum {
+                    name: checked(&name)?,
+                    values,
+                    ..Default::default()
+                }));
+            }
+        }
+        Ok(name)
     }
 }
 
-fn line(indent: &str, label: &str, written: &FieldType, name: &str, number: u32) -> Result<String> {
-    check(name)?;
-    let FieldType { name: type_, parameters, .. } = written;
-    let options = if parameters.is_empty() {
-        String::new()
-    } else {
-        let parameters: Vec<String> = parameters
-            .iter()
-            .map(|(key, value)| format!("{{ key: \"{key}\", value: \"{value}\" }}"))
-            .collect();
-        format!(" [(confluent.field_meta) = {{ params: [{}] }}]", parameters.join(", "))
+/// Returns the names and numbers of an enum.
+fn symbols(schema: &Schema) -> impl Iterator<Item = (&str, i32)> {
+    let parameters = schema.parameters().iter();
+    parameters
+        .filter_map(|(key, number)| Some((key.strip_prefix(ENUM)?.strip_prefix('.')?, number.parse().ok()?)))
+}
+
+fn union_members(schema: &Schema) -> Option<&Fields> {
+    schema.fields().filter(|_| schema.name().is_some_and(|name| name.starts_with(UNION)))
+}
+
+fn scalar(schema: &Schema) -> Option<Scalar> {
+    use Scalar::{Fixed32, Fixed64, Sfixed32, Sfixed64, Sint32, Sint64, Uint32, Uint64};
+    Some(match (schema.kind(), schema.parameter(INTEGER_TYPE).and_then(Scalar::named)) {
+        (Kind::Int32, Some(named @ (Sint32 | Sfixed32)))
+        | (Kind::Int64, Some(named @ (Uint32 | Fixed32 | Uint64 | Sint64 | Fixed64 | Sfixed64))) => named,
+        (Kind::Int8 | Kind::Int16 | Kind::Int32, _) => Scalar::Int32,
+        (Kind::Int64, _) => Scalar::Int64,
+        (Kind::Float32, _) => Scalar::Float,
+        (Kind::Float64, _) => Scalar::Double,
+        (Kind::Boolean, _) => Scalar::Bool,
+        (Kind::String, _) => Scalar::String,
+        (Kind::Bytes, _) => Scalar::Bytes,
+        (Kind::Array(_) | Kind::Map(..) | Kind::Struct(_), _) => return None,
+    })
+}
+
+fn wrapper(scalar: Scalar) -> &'static str {
+    match scalar {
+        Scalar::Int32 | Scalar::Sint32 | Scalar::Sfixed32 => "Int32Value",
+        Scalar::Int64 | Scalar::Sint64 | Scalar::Sfixed64 => "Int64Value",
+        Scalar::Uint32 | Scalar::Fixed32 => "UInt32Value",
+        Scalar::Uint64 | Scalar::Fixed64 => "UInt64Value",
+        Scalar::Float => "FloatValue",
+        Scalar::Double => "DoubleValue",
+        Scalar::Bool => "BoolValue",
+        Scalar::String => "StringValue",
+        Scalar::Bytes => "BytesValue",
+    }
+}
+
+/// Returns the option with what Protobuf's type does not say.
+fn meta(schema: &Schema) -> Option<ProtoOption> {
+    let parameters = match (schema.logical(), schema.kind()) {
+        (Some(Logical::Decimal { scale }), _) => {
+            let precision = schema.parameter(PRECISION).map(|precision| ("precision", precision.to_owned()));
+            precision.into_iter().chain([("scale", scale.to_string())]).collect()
+        }
+        (_, Kind::Int8) => vec![("connect.type", "int8".to_owned())],
+        (_, Kind::Int16) => vec![("connect.type", "int16".to_owned())],
+        _ => return None,
     };
-    Ok(format!("{indent}{label}{type_} {name} = {number}{options};\n"))
+    let pair = |(key, value): (&str, String)| {
+        let mut pair = [("key", key.to_owned()), ("value", value)];
+        if has_value_first(key) {
+            pair.reverse();
+        }
+        Constant::Message(pair.map(|(name, text)| (name.to_owned(), Constant::String(text))).into())
+    };
+    let params = ("params".to_owned(), Constant::List(parameters.into_iter().map(pair).collect()));
+    Some(ProtoOption::new("confluent.field_meta", true, Constant::Message(vec![params])))
 }
 
 /// Numbers for fields: those that schemas from Protobuf have as a parameter, and else the next free one.
 struct Numbers {
-    taken: BTreeSet<u32>,
-    next: u32,
+    /// The numbers in parameters.
+    reserved: BTreeSet<i32>,
+    taken: BTreeSet<i32>,
+    next: i32,
 }
 
 impl Numbers {
     fn of(fields: &Fields) -> Self {
-        let is_union = |field: &&Field| field.schema.name().is_some_and(|name| name.starts_with(UNION));
-        let members =
-            fields.iter().filter(is_union).flat_map(|field| field.schema.fields().into_iter().flatten());
-        let taken = fields.iter().chain(members).filter_map(|field| tag(&field.schema)).collect();
-        Self { taken, next: 1 }
+        let members = fields.iter().filter_map(|field| union_members(&field.schema)).flatten();
+        let reserved = fields.iter().chain(members).filter_map(|field| tag(&field.schema)).collect();
+        Self { reserved, taken: BTreeSet::new(), next: 1 }
     }
 
-    fn of_field(&mut self, schema: &Schema) -> u32 {
-        tag(schema).unwrap_or_else(|| {
-            while self.taken.contains(&self.next) {
+    /// Two fields have one number in their parameters if a transformation has flattened a struct.
+    fn of_field(&mut self, schema: &Schema) -> i32 {
+        tag(schema).filter(|number| self.taken.insert(*number)).unwrap_or_else(|| {
+            while self.reserved.contains(&self.next) {
                 self.next += 1;
             }
             self.next += 1;
@@ -254,12 +292,13 @@ impl Numbers {
     }
 }
 
-fn tag(schema: &Schema) -> Option<u32> {
-    schema.parameter(&format!("{NAMESPACE}.Tag"))?.parse().ok()
+fn tag(schema: &Schema) -> Option<i32> {
+    schema.parameter(TAG)?.parse().ok()
 }
 
-fn check(name: &str) -> Result<()> {
-    let good = name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-        && name.bytes().all(|character| character.is_ascii_alphanumeric() || character == b'_');
-    if good { Ok(()) } else { Err(Error::schema(format!("`{name}` is not a valid name in Protobuf"))) }
+fn checked(name: &str) -> Result<String> {
+    if is_identifier(name) {
+        return Ok(name.to_owned());
+    }
+    Err(Error::schema(format!("`{name}` is not a valid name in Protobuf")))
 }

@@ -1,5 +1,8 @@
 //! From bytes to values.
-use super::{Field, Message, Shape, Type};
+use super::{
+    Field, JsonMessage, Message, Shape, Type, json,
+    wire::{Input, early, from_zigzag},
+};
 use crate::{
     Error,
     data::{Blob, Decimal, Text, Value},
@@ -124,15 +127,14 @@ impl Reader<'_, '_> {
 
     #[expect(clippy::cast_possible_truncation, reason = "Protobuf cuts integers that are too long")]
     fn value(&mut self, type_: &Type) -> Result<Value> {
-        let zigzag = |number: u64| (number >> 1).cast_signed() ^ -(number & 1).cast_signed();
         Ok(match type_ {
             Type::Int32 => Value::Int32(self.varint()? as i32),
             Type::Int16 => Value::Int16(self.varint()? as i16),
             Type::Int8 => Value::Int8(self.varint()? as i8),
             Type::Int64 | Type::Uint64 => Value::Int64(self.varint()?.cast_signed()),
             Type::Uint32 => Value::Int64((self.varint()? as u32).into()),
-            Type::Sint32 => Value::Int32(zigzag(self.varint()?) as i32),
-            Type::Sint64 => Value::Int64(zigzag(self.varint()?)),
+            Type::Sint32 => Value::Int32(from_zigzag(self.varint()?) as i32),
+            Type::Sint64 => Value::Int64(from_zigzag(self.varint()?)),
             Type::Fixed32 => Value::Int64(u32::from_le_bytes(self.array()?).into()),
             Type::Fixed64 | Type::Sfixed64 => Value::Int64(i64::from_le_bytes(self.array()?)),
             Type::Sfixed32 => Value::Int32(i32::from_le_bytes(self.array()?)),
@@ -150,9 +152,15 @@ impl Reader<'_, '_> {
             }
             Type::Enum(names) => {
                 let number = self.varint()? as i32;
-                let name = names.iter().find(|(known, _)| *known == number);
-                let name = name.ok_or_else(|| Error::data(format!("an enum has no value {number}")))?;
-                Value::String(name.1.clone())
+                let name = names.values.iter().find(|(known, _)| *known == number);
+                let unknown = || format!("{}{number}", names.unknown_prefix()).into();
+                Value::String(name.map_or_else(unknown, |(_, name)| name.clone()))
+            }
+            Type::Json(JsonMessage { file, message }) => {
+                let (mut part, mut text) = (self.part()?, String::new());
+                json::print(file, *message, &part.buffer[part.at..part.end], &mut text)?;
+                part.count(text.len() / size_of::<Value>())?;
+                Value::String(text.into())
             }
             Type::Message(message) => self.part()?.message(message)?,
             Type::Wrapper(inner) => {
@@ -184,19 +192,19 @@ impl Reader<'_, '_> {
                 Value::Time(time.ok_or_else(|| Error::data("a time of day is out of range"))?)
             }
             Type::Decimal { scale, .. } => {
-                let (mut digits, mut own) = (Blob::default(), None);
+                let (mut digits, mut own) = (Blob::default(), 0);
                 self.part()?.each(|number, wire, part| {
                     match (number, wire) {
                         (1, 2) => {
                             let part = part.part()?;
                             digits = Blob::shared(part.buffer, part.at..part.end);
                         }
-                        (3, 0) => own = Some(part.varint()? as i32),
+                        (3, 0) => own = part.varint()? as i32,
                         _ => return Ok(false),
                     }
                     Ok(true)
                 })?;
-                let decimal = Decimal::from_signed_bytes(&digits, own.unwrap_or(*scale));
+                let decimal = Decimal::from_signed_bytes(&digits, own);
                 decimal.with_scale(*scale).unwrap_or(decimal).into()
             }
         })
@@ -263,21 +271,11 @@ impl Reader<'_, '_> {
     }
 
     fn skip(&mut self, wire: u32) -> Result<()> {
-        match wire {
-            0 => drop(self.varint()?),
-            1 => drop(self.take(8)?),
-            2 => {
-                self.part()?;
-            }
-            5 => drop(self.take(4)?),
-            _ => return Err(Error::data("a field has no valid type")),
-        }
+        let mut input = Input(&self.buffer[self.at..self.end]);
+        input.value(wire)?;
+        self.at = self.end - input.0.len();
         Ok(())
     }
-}
-
-fn early() -> Error {
-    Error::data("the record ends too early")
 }
 
 fn entry(

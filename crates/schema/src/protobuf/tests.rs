@@ -133,16 +133,70 @@ fn a_file_can_have_several_messages_and_imports() {
 
 #[test]
 fn what_connect_cannot_express_is_refused() {
-    for (fields, expected) in
-        [("M next = 1;", "M contains itself"), ("Missing a = 1;", "Missing"), ("int32 a = ;", "")]
-    {
+    for (fields, expected) in [("Missing a = 1;", "Missing"), ("int32 a = ;", "column")] {
         let error = parse(fields).unwrap_err().to_string();
         assert!(error.contains(expected), "{fields}: {error}");
     }
     let lists =
         Schema::structure().field("a", Schema::array(Schema::array(Schema::int32()))).build().unwrap();
     assert!(from_connect(&lists, Nulls::Default).is_err());
-    assert!(from_connect(&Schema::int32(), Nulls::Default).is_err());
+    assert!(from_connect(&Schema::array(Schema::int32()), Nulls::Default).is_err());
+}
+
+#[test]
+fn what_has_no_schema_in_connect_is_json() {
+    let next = r#"{"id":2,"next":{"id":0}}"#;
+    check("int32 id = 1; M next = 2;", [1.into(), next.into()], &[8, 1, 18, 4, 8, 2, 18, 0]);
+    check(
+        "google.protobuf.Struct a = 1;",
+        [r#"{"k":true}"#.into()],
+        b"\x0a\x09\x0a\x07\x0a\x01k\x12\x02\x20\x01",
+    );
+    check("enum E { X = 0; } E a = 1;", ["UNKNOWN_ENUM_VALUE_E_7".into()], &[8, 7]);
+}
+
+#[test]
+fn the_entry_type_of_a_map_has_no_index() {
+    let text =
+        "syntax = \"proto3\"; message E { map<string, string> m = 1; message Paid {} message Refunded {} }";
+    let parse = |which| Protobuf::parse(text, [], which, Nulls::Default).unwrap();
+    assert_eq!(parse(MessageSelector::At(&[0, 1])).schema().name(), Some("Refunded"));
+    assert_eq!(parse(MessageSelector::Named("E.Refunded")).path(), [0, 1]);
+}
+
+/// A decimal whose record has no scale has the scale 0, whatever its field says.
+#[test]
+fn a_decimal_has_the_scale_of_its_record() {
+    let field = r#"confluent.type.Decimal a = 1 [(confluent.field_meta) = { params: [{ key: "scale", value: "2" }] }];"#;
+    let read = parse(field).unwrap().read(&Arc::new(Bytes::from_static(&[10, 3, 10, 1, 5])), 0);
+    assert_eq!(read, Ok(row([Decimal::new(500, 2).into()])));
+}
+
+#[test]
+fn a_primitive_is_written_as_its_wrapper() {
+    let text = from_connect(&Schema::string(), Nulls::Default).unwrap();
+    let message = Protobuf::parse(&text, [], MessageSelector::At(&[0]), Nulls::Default).unwrap();
+    let mut bytes = Vec::new();
+    message.write(&"k".into(), &mut bytes).unwrap();
+    assert_eq!((&bytes[..], &**message.schema()), (&b"\x0a\x01k"[..], &Schema::string()));
+    assert_eq!(message.read(&Arc::new(bytes.into()), 0), Ok("k".into()));
+}
+
+#[test]
+fn generated_files_have_the_names_of_confluents_converter() {
+    let map = Schema::map(Schema::string(), Schema::int64());
+    let schema = Schema::structure().field("tags", map).build().unwrap().with_name("shop.Order");
+    let expected = "syntax = \"proto3\";\npackage shop;\n\nmessage Order {\n  repeated ConnectDefault1Entry tags = 1;\n\n  \
+        message ConnectDefault1Entry {\n    string key = 1;\n    int64 value = 2;\n  }\n}\n";
+    assert_eq!(from_connect(&schema, Nulls::Default).unwrap(), expected);
+
+    // What is read can be written again with the same types.
+    let original =
+        parse("enum E { X = 0; } E a = 1; E b = 2; sint32 c = 3; fixed32 d = 4; oneof o { uint64 e = 5; }");
+    let text = from_connect(original.as_ref().unwrap().schema(), Nulls::Default).unwrap();
+    for part in ["E b = 2;", "sint32 c = 3;", "fixed32 d = 4;", "oneof o {\n    uint64 e = 5;", "X = 0;"] {
+        assert!(text.contains(part), "{text}");
+    }
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! From values to bytes.
-use super::{Field, Message, Shape, Type};
+use super::{
+    Field, JsonMessage, Message, Shape, Type, json,
+    wire::{prefixed, tag, to_zigzag, varint},
+};
 use crate::{Error, data::Value};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -70,21 +73,9 @@ fn wrong(value: &Value) -> Error {
     Error::data(format!("a {} does not have the type of the schema", value.java_class()))
 }
 
-fn tag(number: u32, wire: u32, bytes: &mut Vec<u8>) {
-    varint(((number << 3) | wire).into(), bytes);
-}
-
 fn tagged(number: u32, type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
     tag(number, type_.wire(), bytes);
     write(type_, value, bytes)
-}
-
-pub(crate) fn varint(mut number: u64, bytes: &mut Vec<u8>) {
-    while number >= 0x80 {
-        bytes.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    bytes.push(number.to_le_bytes()[0]);
 }
 
 /// Writes a part, and its length in front.
@@ -95,11 +86,6 @@ fn nested(bytes: &mut Vec<u8>, part: impl FnOnce(&mut Vec<u8>) -> Result<()>) ->
     varint((bytes.len() - start) as u64, &mut length);
     bytes.splice(start..start, length);
     Ok(())
-}
-
-fn prefixed(content: &[u8], bytes: &mut Vec<u8>) {
-    varint(content.len() as u64, bytes);
-    bytes.extend(content);
 }
 
 /// Writes fields that are integers, from number 1 on, without those that are 0.
@@ -115,7 +101,6 @@ fn integers(numbers: &[i64], bytes: &mut Vec<u8>) -> Result<()> {
 
 fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
     let integer = || value.as_i64().ok_or_else(|| wrong(value));
-    let zigzag = |number: i64| ((number << 1) ^ (number >> 63)).cast_unsigned();
     let narrow =
         |number: i64| u32::try_from(number).map_err(|_| Error::data(format!("{number} has no 32 bits")));
     match (type_, value) {
@@ -123,7 +108,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
             varint(integer()?.cast_unsigned(), bytes);
         }
         (Type::Uint32, _) => varint(narrow(integer()?)?.into(), bytes),
-        (Type::Sint32 | Type::Sint64, _) => varint(zigzag(integer()?), bytes),
+        (Type::Sint32 | Type::Sint64, _) => varint(to_zigzag(integer()?), bytes),
         (Type::Fixed32, _) => bytes.extend(narrow(integer()?)?.to_le_bytes()),
         (Type::Sfixed32, Value::Int32(number)) => bytes.extend(number.to_le_bytes()),
         (Type::Fixed64 | Type::Sfixed64, _) => bytes.extend(integer()?.to_le_bytes()),
@@ -133,9 +118,16 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
         (Type::String, Value::String(text)) => prefixed(text.as_utf8(), bytes),
         (Type::Bytes, Value::Bytes(content)) => prefixed(content, bytes),
         (Type::Enum(names), Value::String(text)) => {
-            let number = names.iter().find(|(_, name)| name == text).map(|(number, _)| *number);
+            let number = names.values.iter().find(|(_, name)| name == text).map(|(number, _)| *number);
+            let number = number.or_else(|| text.strip_prefix(&names.unknown_prefix())?.parse().ok());
             let number = number.ok_or_else(|| Error::data(format!("`{text}` is no name of its enum")))?;
             varint(i64::from(number).cast_unsigned(), bytes);
+        }
+        (Type::Json(JsonMessage { file, message }), Value::String(text)) => {
+            prefixed(&json::encode(file, *message, text)?, bytes);
+        }
+        (Type::Json(JsonMessage { file, message }), Value::Null) if json::takes_null(file, *message) => {
+            prefixed(&json::encode(file, *message, "null")?, bytes);
         }
         (Type::Message(inner), value) => nested(bytes, |bytes| message(inner, value, bytes))?,
         (Type::Wrapper(inner), value) => {
@@ -154,7 +146,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
             let parts = [time / 3_600_000, time / 60_000 % 60, time / 1_000 % 60, time % 1_000 * 1_000_000];
             integers(&parts, bytes)?;
         }
-        (Type::Decimal { scale, precision }, Value::Decimal(decimal)) => nested(bytes, |bytes| {
+        (Type::Decimal { scale, .. }, Value::Decimal(decimal)) => nested(bytes, |bytes| {
             if decimal.scale() != *scale {
                 return Err(Error::data(format!(
                     "{decimal} has the scale {} and not {scale}",
@@ -163,7 +155,9 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
             }
             tag(1, 2, bytes);
             prefixed(&decimal.to_signed_bytes(), bytes);
-            for (number, value) in [(2, i64::from(*precision)), (3, i64::from(*scale))] {
+            for (number, value) in
+                [(2, i64::try_from(decimal.precision()).unwrap_or_default()), (3, i64::from(*scale))]
+            {
                 if value != 0 {
                     tag(number, 0, bytes);
                     varint(value.cast_unsigned(), bytes);

@@ -46,6 +46,11 @@ impl Client {
         Self { config, schemas, missing_ids, versions, ids }
     }
 
+    /// Sends any request of the REST API, and returns the JSON of the response. Nothing is cached.
+    pub fn call(&self, method: &Method, path: &str, body: Option<&Json>) -> Result<Json, Error> {
+        self.request_with(method, path, body, &|| format!("resource {path}"))
+    }
+
     fn cached_schema(&self, id: SchemaId) -> Result<CachedSchema, Error> {
         if let Some(schema) = self.schemas.get(&id) {
             return Ok(schema);
