@@ -69,7 +69,7 @@ impl Settings {
 }
 
 fn catalogue() -> Catalogue {
-    Catalogue::new(connectors::all())
+    Catalogue::new([connectors::all(), files::all()].concat())
 }
 
 /// A running worker.

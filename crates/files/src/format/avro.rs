@@ -1,0 +1,319 @@
+//! Avro's object container files: a header with the schema, then blocks of records.
+//!
+//! Source: the specification of Avro 1.12.
+
+use super::{Bookmark, Fault, Input, Item, Reader, Writer};
+use flate2::{Compression, Crc, read::DeflateDecoder, write::DeflateEncoder};
+use schema::{
+    avro::{Avro, Style, from_connect},
+    data::{Data, Kind, Schema, Value},
+};
+use std::{
+    io::{self, Read, Write},
+    sync::Arc,
+};
+
+const MAGIC: &[u8; 4] = b"Obj\x01";
+const MAX_BLOCK_SIZE: usize = 64 << 20;
+const MAX_HEADER_ENTRIES: usize = 1000;
+/// The size at which a block is written.
+const BLOCK_SIZE: usize = 64 << 10;
+/// Follows the records of a block while they are decoded, to show that they have used all of its bytes.
+const END_OF_BLOCK: i64 = 0x5a5a_1234_5678_0f0f;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Codec {
+    Null,
+    Deflate,
+    Snappy,
+    Zstandard,
+}
+
+impl Codec {
+    pub(crate) const NAMES: &[&str] = &["null", "deflate", "snappy", "zstandard"];
+
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let index = Self::NAMES.iter().position(|known| *known == name)?;
+        Some([Self::Null, Self::Deflate, Self::Snappy, Self::Zstandard][index])
+    }
+
+    fn compress(self, block: &[u8]) -> io::Result<Vec<u8>> {
+        match self {
+            Self::Null => Ok(block.to_vec()),
+            Self::Deflate => {
+                let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
+                encoder.write_all(block)?;
+                encoder.finish()
+            }
+            Self::Snappy => {
+                Ok([&snap::raw::Encoder::new().compress_vec(block)?[..], &checksum(block)].concat())
+            }
+            Self::Zstandard => zstd::bulk::compress(block, 0),
+        }
+    }
+
+    fn decompress(self, block: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+        let too_large = || io::Error::other("it is larger than 64 MiB");
+        let mut decoder: Box<dyn Read> = match self {
+            Self::Null => Box::new(block),
+            Self::Deflate => Box::new(DeflateDecoder::new(block)),
+            Self::Zstandard => Box::new(zstd::Decoder::with_buffer(block)?),
+            Self::Snappy => {
+                let (data, expected) = block.split_last_chunk().ok_or(io::ErrorKind::InvalidData)?;
+                if snap::raw::decompress_len(data)? > MAX_BLOCK_SIZE {
+                    return Err(too_large());
+                }
+                let plain = snap::raw::Decoder::new().decompress_vec(data)?;
+                if checksum(&plain) != *expected {
+                    return Err(io::Error::other("its checksum is wrong"));
+                }
+                Box::new(io::Cursor::new(plain))
+            }
+        };
+        let length = decoder.by_ref().take(MAX_BLOCK_SIZE as u64 + 1).read_to_end(out)?;
+        if length > MAX_BLOCK_SIZE { Err(too_large()) } else { Ok(()) }
+    }
+}
+
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    let mut crc = Crc::new();
+    crc.update(bytes);
+    crc.sum().to_be_bytes()
+}
+
+pub(super) struct AvroReader {
+    source: Box<dyn Read + Send>,
+    codec: Codec,
+    sync: [u8; 16],
+    /// A block has the encoding of an array. So this is a record of an array and [`END_OF_BLOCK`].
+    block: Avro,
+    schema: Arc<Schema>,
+    values: std::vec::IntoIter<Value>,
+    /// Records that are passed without being returned.
+    skipped: u64,
+}
+
+impl AvroReader {
+    pub(super) fn open(input: &Input) -> Result<Self, Fault> {
+        let invalid = |reason: &str| Fault::Invalid(reason.to_owned());
+        let mut source: Box<dyn Read + Send> = match *input.read(0..2)? {
+            [0x1f, 0x8b] => Box::new(io::BufReader::new(flate2::read::MultiGzDecoder::new(input.stream(0)))),
+            _ => Box::new(input.stream(0)),
+        };
+        if read_array(&mut source)? != *MAGIC {
+            return Err(invalid("the file is no Avro container file"));
+        }
+        let (mut schema, mut codec, mut entries) = (String::new(), "null".to_owned(), 0..MAX_HEADER_ENTRIES);
+        while let count @ (..=-1 | 1..) = read_long(&mut source)? {
+            if count < 0 {
+                read_long(&mut source)?;
+            }
+            for _ in 0..count.unsigned_abs() {
+                entries.next().ok_or_else(|| invalid("the header has too many entries"))?;
+                match (&read_bytes(&mut source)?[..], String::from_utf8_lossy(&read_bytes(&mut source)?)) {
+                    (b"avro.schema", text) => schema = text.into_owned(),
+                    (b"avro.codec", text) => codec = text.into_owned(),
+                    _ => {}
+                }
+            }
+        }
+        let sync = read_array(&mut source)?;
+        let codec = Codec::parse(&codec).ok_or_else(|| {
+            invalid(&format!(
+                "the codec {} is not supported; use deflate, snappy or zstandard",
+                super::excerpt(&codec)
+            ))
+        })?;
+        let parse = |text: &str| {
+            Avro::parse(text, [], Style::default())
+                .map_err(|error| invalid(&format!("the schema cannot be used: {error}")))
+        };
+        parse(&schema)?;
+        let block = parse(&format!(
+            r#"{{"type":"record","name":"MainstemBlock","fields":[{{"name":"records","type":{{"type":"array","items":{schema}}}}},{{"name":"end","type":"long"}}]}}"#
+        ))?;
+        let Some(Kind::Array(schema)) =
+            block.schema().field("records").map(|field| field.schema.kind().clone())
+        else {
+            return Err(invalid("the records are entries of a map"));
+        };
+        Ok(Self { source, codec, sync, block, schema, values: Vec::new().into_iter(), skipped: 0 })
+    }
+
+    /// Returns `false` at the end of the file.
+    fn read_block(&mut self) -> Result<bool, Fault> {
+        let mut first = [0];
+        if self.source.read(&mut first)? == 0 {
+            return Ok(false);
+        }
+        let damaged =
+            |reason: &dyn std::fmt::Display| Fault::Invalid(format!("a block is damaged: {reason}"));
+        let count = read_long(&mut first.chain(&mut self.source))?;
+        let compressed = read_bytes(&mut self.source)?;
+        if read_array(&mut self.source)? != self.sync || count < 0 {
+            return Err(damaged(&"its sync marker is wrong"));
+        }
+        if count.unsigned_abs() <= self.skipped {
+            self.skipped -= count.unsigned_abs();
+            return Ok(true);
+        }
+        let mut bytes = Vec::new();
+        write_long(count, &mut bytes);
+        self.codec.decompress(&compressed, &mut bytes).map_err(|error| damaged(&error))?;
+        write_long(0, &mut bytes);
+        write_long(END_OF_BLOCK, &mut bytes);
+        let Value::Struct(mut parts) =
+            self.block.read(&Arc::new(bytes.into()), 0).map_err(|error| damaged(&error))?
+        else {
+            return Err(damaged(&"it has no records"));
+        };
+        let [Value::Array(values), Value::Int64(END_OF_BLOCK)] = &mut *parts else {
+            return Err(damaged(&"its records do not have its length"));
+        };
+        let mut values = std::mem::take(values).into_vec();
+        values.drain(..values.len().min(std::mem::take(&mut self.skipped) as usize));
+        self.values = values.into_iter();
+        Ok(true)
+    }
+}
+
+impl Reader for AvroReader {
+    fn next(&mut self) -> Result<Option<Item>, Fault> {
+        loop {
+            if let Some(value) = self.values.next() {
+                return Ok(Some(Item::Record(Data::new(self.schema.clone(), value))));
+            }
+            if !self.read_block()? {
+                return Ok(None);
+            }
+        }
+    }
+
+    fn skip(&mut self, records: u64, _: Option<Bookmark>) -> u64 {
+        self.skipped = records;
+        records
+    }
+}
+
+fn read_array<const N: usize>(source: &mut dyn Read) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    source.read_exact(&mut bytes).map(|()| bytes)
+}
+
+fn read_long(source: &mut dyn Read) -> io::Result<i64> {
+    let mut zigzag = 0_u64;
+    for shift in (0..64).step_by(7) {
+        let [byte] = read_array(source)?;
+        zigzag |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Ok((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed());
+        }
+    }
+    Err(io::Error::other("a number is too long"))
+}
+
+fn read_bytes(source: &mut dyn Read) -> io::Result<Vec<u8>> {
+    let length = usize::try_from(read_long(source)?).ok().filter(|length| *length <= MAX_BLOCK_SIZE);
+    let length = length.ok_or_else(|| io::Error::other("a block is damaged, or larger than 64 MiB"))?;
+    let mut bytes = Vec::new();
+    if source.take(length as u64).read_to_end(&mut bytes)? < length {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(bytes)
+}
+
+fn write_long(number: i64, out: &mut Vec<u8>) {
+    let mut zigzag = ((number << 1) ^ (number >> 63)).cast_unsigned();
+    while zigzag >= 0x80 {
+        out.push(zigzag as u8 | 0x80);
+        zigzag >>= 7;
+    }
+    out.push(zigzag as u8);
+}
+
+fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    write_long(bytes.len() as i64, out);
+    out.extend_from_slice(bytes);
+}
+
+/// A schema of Avro, and its text.
+type Compiled = Arc<(Avro, String)>;
+
+/// How Avro files are written.
+#[derive(Clone)]
+pub(crate) struct Encoding {
+    codec: Codec,
+    style: Style,
+    /// The schema of the last file.
+    last: Option<(Arc<Schema>, Compiled)>,
+}
+
+impl Encoding {
+    pub(crate) fn new(codec: Codec, style: Style) -> Self {
+        Self { codec, style, last: None }
+    }
+
+    pub(super) fn writer(&mut self, schema: &Arc<Schema>) -> Result<AvroWriter, String> {
+        let avro = match self.last.take().filter(|(last, _)| Schema::same(last, schema)) {
+            Some((_, avro)) => avro,
+            None => {
+                let text = from_connect(schema, self.style).map_err(|error| error.to_string())?;
+                Arc::new((Avro::parse(&text, [], self.style).map_err(|error| error.to_string())?, text))
+            }
+        };
+        self.last = Some((schema.clone(), avro.clone()));
+        Ok(AvroWriter {
+            avro,
+            codec: self.codec,
+            sync: rand::random(),
+            has_header: false,
+            block: Vec::new(),
+            count: 0,
+        })
+    }
+}
+
+pub(super) struct AvroWriter {
+    avro: Compiled,
+    codec: Codec,
+    sync: [u8; 16],
+    has_header: bool,
+    block: Vec<u8>,
+    count: i64,
+}
+
+impl Writer for AvroWriter {
+    fn write(&mut self, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
+        let start = self.block.len();
+        if let Err(error) = self.avro.0.write(value, &mut self.block) {
+            self.block.truncate(start);
+            return Err(error.to_string());
+        }
+        self.count += 1;
+        if self.block.len() >= BLOCK_SIZE { self.flush(out) } else { Ok(()) }
+    }
+
+    fn buffered(&self) -> usize {
+        self.block.len()
+    }
+
+    fn flush(&mut self, out: &mut Vec<u8>) -> Result<(), String> {
+        if !std::mem::replace(&mut self.has_header, true) {
+            out.extend_from_slice(MAGIC);
+            write_long(2, out);
+            for text in ["avro.schema", &self.avro.1, "avro.codec", Codec::NAMES[self.codec as usize]] {
+                write_bytes(text.as_bytes(), out);
+            }
+            write_long(0, out);
+            out.extend_from_slice(&self.sync);
+        }
+        if self.count > 0 {
+            let block =
+                self.codec.compress(&std::mem::take(&mut self.block)).map_err(|error| error.to_string())?;
+            write_long(std::mem::take(&mut self.count), out);
+            write_bytes(&block, out);
+            out.extend_from_slice(&self.sync);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,248 @@
+//! Reads the rows of a Parquet file, with one page of each column in memory.
+
+use super::{
+    Precision,
+    leaf::Leaf,
+    tree::{self, Node, Shape},
+};
+use crate::format::{Bookmark, Fault, Input, Item, Reader, input::Stream};
+use bytes::Bytes;
+use parquet::{
+    column::reader::{ColumnReader, ColumnReaderImpl},
+    data_type::DataType,
+    errors::ParquetError,
+    file::reader::{ChunkReader, FileReader, Length, SerializedFileReader},
+};
+use schema::data::{Data, Value};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// How many rows are decoded at once.
+const BATCH_ROWS: usize = 256;
+
+pub(crate) struct ParquetReader {
+    file: SerializedFileReader<Input>,
+    root: Node,
+    leaves: Vec<Leaf>,
+    columns: Vec<Column>,
+    next_group: usize,
+    /// Rows of the current row group that are not decoded.
+    rows_in_group: usize,
+    /// Rows that are decoded and not returned.
+    rows_in_batch: usize,
+}
+
+impl ParquetReader {
+    pub(crate) fn open(input: Input, precision: Precision) -> Result<Self, Fault> {
+        if !b"PAR1".starts_with(&input.read(0..4)?) {
+            return Err(Fault::Invalid("the file is no Parquet file, or it is encrypted".to_owned()));
+        }
+        if input.size < 12 || input.read(input.size - 4..input.size)? != b"PAR1"[..] {
+            return Err(Fault::Incomplete("the Parquet file has no footer, so it is truncated".to_owned()));
+        }
+        let file = guarded(|| SerializedFileReader::new(input))?;
+        let (root, leaves) =
+            tree::build(file.metadata().file_metadata().schema(), precision).map_err(Fault::Invalid)?;
+        Ok(Self {
+            file,
+            root,
+            leaves,
+            columns: Vec::new(),
+            next_group: 0,
+            rows_in_group: 0,
+            rows_in_batch: 0,
+        })
+    }
+
+    /// Returns `false` at the end of the file.
+    fn read_batch(&mut self) -> Result<bool, ParquetError> {
+        while self.rows_in_group == 0 {
+            if self.next_group == self.file.num_row_groups() {
+                return Ok(false);
+            }
+            let group = self.file.get_row_group(self.next_group)?;
+            self.next_group += 1;
+            self.rows_in_group = group.metadata().num_rows().try_into()?;
+            self.columns.clear();
+            for (index, leaf) in self.leaves.iter().enumerate().filter(|_| self.rows_in_group > 0) {
+                self.columns.push(Column::new(group.get_column_reader(index)?, *leaf));
+            }
+        }
+        self.rows_in_batch = self.rows_in_group.min(BATCH_ROWS);
+        self.rows_in_group -= self.rows_in_batch;
+        for (index, column) in self.columns.iter_mut().enumerate() {
+            if column.read(self.rows_in_batch)? != self.rows_in_batch {
+                return Err(ParquetError::General(format!("column {} has too few rows", index + 1)));
+            }
+        }
+        Ok(true)
+    }
+}
+
+impl Reader for ParquetReader {
+    fn next(&mut self) -> Result<Option<Item>, Fault> {
+        if self.rows_in_batch == 0 && !guarded(|| self.read_batch())? {
+            return Ok(None);
+        }
+        self.rows_in_batch -= 1;
+        let mut is_valid = true;
+        let value = assemble(&self.root, &mut self.columns, &mut is_valid).ok_or_else(|| {
+            Fault::Invalid("the columns of the Parquet file do not fit together".to_owned())
+        })?;
+        let data = Data::new(self.root.schema.clone(), value);
+        if is_valid {
+            return Ok(Some(Item::Record(data)));
+        }
+        let reason = "a string is not UTF-8, or a number is outside its type".to_owned();
+        Ok(Some(Item::Bad { reason, bytes: data.to_string().into() }))
+    }
+
+    fn skip(&mut self, records: u64, _: Option<Bookmark>) -> u64 {
+        let mut passed = 0;
+        for group in self.file.metadata().row_groups() {
+            let Some(rows) = u64::try_from(group.num_rows()).ok().filter(|rows| *rows <= records - passed)
+            else {
+                break;
+            };
+            passed += rows;
+            self.next_group += 1;
+        }
+        passed
+    }
+}
+
+/// The library panics at some kinds of damage.
+fn guarded<T>(read: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, Fault> {
+    let outcome = catch_unwind(AssertUnwindSafe(read))
+        .unwrap_or_else(|_| Err(ParquetError::General("it is damaged".to_owned())));
+    outcome.map_err(|error| Fault::Invalid(error.to_string()))
+}
+
+/// Takes the next value of a node from its columns. `None` if they lack it.
+fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<Value> {
+    let first = node.columns.start;
+    let definition = columns[first].definition()?;
+    let mut pass = || columns[node.columns.clone()].iter_mut().for_each(|column| column.at += 1);
+    if definition < node.definition {
+        pass();
+        return Some(Value::Null);
+    }
+    Some(match &node.shape {
+        Shape::Leaf => {
+            pass();
+            let value = columns[first].values.next()?;
+            *is_valid &= value.is_some();
+            value.unwrap_or_default()
+        }
+        Shape::Struct(fields) => {
+            let mut values = Vec::with_capacity(fields.len());
+            for field in fields {
+                values.push(assemble(field, columns, is_valid)?);
+            }
+            Value::Struct(values.into())
+        }
+        Shape::Repeated { repetition, parts } => {
+            let (mut elements, mut entries, mut has_more) =
+                (Vec::new(), Vec::new(), definition > node.definition);
+            if !has_more {
+                pass();
+            }
+            while has_more {
+                let element = assemble(&parts[0], columns, is_valid)?;
+                match parts.get(1) {
+                    Some(values) => entries.push((element, assemble(values, columns, is_valid)?)),
+                    None => elements.push(element),
+                }
+                has_more = columns[first].repetitions.get(columns[first].at) == Some(repetition);
+            }
+            if parts.len() == 1 { Value::Array(elements.into()) } else { Value::Map(entries.into()) }
+        }
+    })
+}
+
+struct Column {
+    reader: ColumnReader,
+    leaf: Leaf,
+    /// Empty if all levels are zero.
+    definitions: Vec<i16>,
+    repetitions: Vec<i16>,
+    /// The index of the next level, and the number of levels.
+    at: usize,
+    length: usize,
+    /// Without nulls. `None` is a value that its type does not allow.
+    values: std::vec::IntoIter<Option<Value>>,
+}
+
+impl Column {
+    fn new(reader: ColumnReader, leaf: Leaf) -> Self {
+        let values = Vec::new().into_iter();
+        Self { reader, leaf, definitions: Vec::new(), repetitions: Vec::new(), at: 0, length: 0, values }
+    }
+
+    fn definition(&self) -> Option<i16> {
+        (self.at < self.length).then(|| self.definitions.get(self.at).copied().unwrap_or(0))
+    }
+
+    /// Decodes the next rows, and returns how many there were.
+    fn read(&mut self, rows: usize) -> Result<usize, ParquetError> {
+        self.definitions.clear();
+        self.repetitions.clear();
+        let (batch, leaf) = (
+            Batch { rows, definitions: &mut self.definitions, repetitions: &mut self.repetitions },
+            self.leaf,
+        );
+        let (rows, values) = match &mut self.reader {
+            ColumnReader::BoolColumnReader(reader) => batch.read(reader, &|it| Some((*it).into())),
+            ColumnReader::Int32ColumnReader(reader) => batch.read(reader, &|it| leaf.int32(*it)),
+            ColumnReader::Int64ColumnReader(reader) => batch.read(reader, &|it| leaf.int64(*it)),
+            ColumnReader::Int96ColumnReader(reader) => batch.read(reader, &|it| leaf.int64(it.to_micros())),
+            ColumnReader::FloatColumnReader(reader) => batch.read(reader, &|it| Some((*it).into())),
+            ColumnReader::DoubleColumnReader(reader) => batch.read(reader, &|it| Some((*it).into())),
+            ColumnReader::ByteArrayColumnReader(reader) => batch.read(reader, &|it| leaf.bytes(it.data())),
+            ColumnReader::FixedLenByteArrayColumnReader(reader) => {
+                batch.read(reader, &|it| leaf.bytes(it.data()))
+            }
+        }?;
+        (self.at, self.length) = (0, self.definitions.len().max(values.len()));
+        self.values = values.into_iter();
+        Ok(rows)
+    }
+}
+
+struct Batch<'a> {
+    rows: usize,
+    definitions: &'a mut Vec<i16>,
+    repetitions: &'a mut Vec<i16>,
+}
+
+impl Batch<'_> {
+    fn read<T: DataType>(
+        self,
+        reader: &mut ColumnReaderImpl<T>,
+        convert: &dyn Fn(&T::T) -> Option<Value>,
+    ) -> Result<(usize, Vec<Option<Value>>), ParquetError> {
+        let mut values = Vec::new();
+        let (rows, ..) =
+            reader.read_records(self.rows, Some(self.definitions), Some(self.repetitions), &mut values)?;
+        Ok((rows, values.iter().map(convert).collect()))
+    }
+}
+
+impl Length for Input {
+    fn len(&self) -> u64 {
+        self.size
+    }
+}
+
+impl ChunkReader for Input {
+    type T = Stream;
+
+    fn get_read(&self, start: u64) -> Result<Stream, ParquetError> {
+        Ok(self.stream(start))
+    }
+
+    fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes, ParquetError> {
+        let end = start.checked_add(length as u64).filter(|end| *end <= self.size);
+        Ok(self
+            .read(start..end.ok_or_else(|| ParquetError::EOF("a page lies outside the file".to_owned()))?)?)
+    }
+}

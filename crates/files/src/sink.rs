@@ -1,0 +1,226 @@
+//! The sink. It writes each record exactly once, whatever cuts the files and however many tasks think that they own a partition.
+//!
+//! The open files of a topic partition are closed together, and become visible through its [commit log](commit_log).
+
+mod commit_log;
+mod content;
+mod partition;
+mod partitioner;
+mod plan;
+mod projection;
+mod target;
+
+pub(crate) use plan::unknown_format;
+pub(crate) use target::Target;
+
+use crate::{
+    blocking::Blocking,
+    settings::{now_ms, refusal},
+    store::{Store, if_found},
+};
+use client::TopicPartition;
+use connect_api::{
+    Result,
+    config_def::{Config, Settings},
+    connector::{Connector, Durable, Finding, Offsets, SinkReply, SinkTask, Step},
+    payload::Parts,
+    plugin::ConnectorPlugin,
+    record::SinkRecord,
+};
+use partition::Partition;
+use plan::Plan;
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// How much memory the open files of a task may take before the largest go to temporary files.
+const MAX_MEMORY: usize = 64 << 20;
+
+pub(crate) fn plugins() -> Vec<ConnectorPlugin> {
+    let plugin = |(class, target): (&str, Target)| {
+        let task = move |config: &Config| Task::new(config, target);
+        ConnectorPlugin::sink(class, plan::definition(target), task).with_connector(task)
+    };
+    let classes = [
+        ("io.confluent.connect.s3.S3SinkConnector", Target::S3),
+        ("io.confluent.connect.hdfs.HdfsSinkConnector", Target::Hdfs),
+        ("io.confluent.connect.hdfs3.Hdfs3SinkConnector", Target::Hdfs),
+    ];
+    classes.map(plugin).into()
+}
+
+struct Task {
+    sink: Blocking<Sink>,
+    settings: Settings,
+}
+
+impl Task {
+    fn new(config: &Config, target: Target) -> Result<Self> {
+        let sink = Sink {
+            plan: Plan::new(config, target)?,
+            store: None,
+            partitions: BTreeMap::new(),
+            has_stopped: false,
+        };
+        Ok(Self { sink: Blocking::new(sink), settings: config.settings().clone() })
+    }
+}
+
+impl Connector for Task {
+    fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
+        Box::pin(async move { Ok(vec![self.settings.clone(); max_tasks]) })
+    }
+
+    fn check(&mut self) -> Step<'_, Vec<Finding>> {
+        Box::pin(async {
+            Vec::from_iter(self.sink.run(|sink| sink.check()).await.err().map(|error| error.into_finding()))
+        })
+    }
+
+    fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
+        let (value, plan) = (&record.record.value, &mut self.sink.lock().plan);
+        let folder = plan
+            .partitioner
+            .folder(&record.record, now_ms())
+            .map(drop)
+            .map_err(|reason| ("partitioner.class", reason));
+        let written = plan
+            .format
+            .writer(value.schema.as_ref())
+            .and_then(|mut writer| writer.write(&value.value, &mut Vec::new()));
+        let failure = folder
+            .and(written.map_err(|reason| ("format.class", reason)))
+            .err()
+            .filter(|_| !value.value.is_null());
+        Vec::from_iter(
+            failure.map(|(key, reason)| {
+                refusal(key, format!("does not fit the records: {reason}")).into_finding()
+            }),
+        )
+    }
+}
+
+impl SinkTask for Task {
+    fn looks_at(&self) -> Parts {
+        Parts::VALUE
+    }
+
+    fn wants_exact_numbers(&self) -> bool {
+        true
+    }
+
+    fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
+        let records = records.to_vec();
+        Box::pin(self.sink.run(move |sink| sink.put(&records)))
+    }
+
+    fn call_again_at(&self) -> Option<Instant> {
+        let due_ms = self.sink.try_lock()?.partitions.values().filter_map(Partition::due_ms).min()?;
+        Some(Instant::now() + Duration::from_millis(due_ms.saturating_sub(now_ms()).try_into().unwrap_or(0)))
+    }
+
+    fn flush(&mut self) -> Step<'_, Result<Durable>> {
+        // A call that took too long may still run.
+        let durable = self.sink.try_lock().map_or(Durable::Before(Offsets::new()), |sink| sink.durable());
+        Box::pin(async { Ok(durable) })
+    }
+
+    /// Open files are dropped, and the next owner reads their records again.
+    fn revoked<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<()>> {
+        let revoked = partitions.to_vec();
+        Box::pin(self.sink.run(move |sink| {
+            sink.partitions.retain(|at, _| !revoked.contains(at));
+            Ok(())
+        }))
+    }
+}
+
+struct Sink {
+    plan: Plan,
+    store: Option<Arc<dyn Store>>,
+    /// Those that have had a record.
+    partitions: BTreeMap<TopicPartition, Partition>,
+    /// Whether the task has left records of a batch, because it is going to fail.
+    has_stopped: bool,
+}
+
+impl Sink {
+    fn store(&mut self) -> crate::store::Result<Arc<dyn Store>> {
+        let store = self.store.take().map_or_else(|| self.plan.access.connect(&self.plan.root), Ok)?;
+        Ok(self.store.insert(store).clone())
+    }
+
+    fn check(&mut self) -> Result<()> {
+        let listed =
+            self.store().and_then(|store| if_found(store.list(&self.plan.logs.path, false, &mut drop)));
+        listed
+            .map(drop)
+            .map_err(|error| refusal(self.plan.target.root_key(), format!("cannot be used: {error}")))
+    }
+
+    /// Whatever can fail and be retried happens before the first record is taken.
+    fn put(&mut self, records: &[SinkRecord]) -> Result<SinkReply> {
+        let store = self.store()?;
+        self.commit(&*store)?;
+        for run in records.chunk_by(|a, b| a.at == b.at) {
+            if !self.partitions.contains_key(&run[0].at) {
+                self.partitions.insert(run[0].at.clone(), Partition::recover(&*store, &self.plan, &run[0])?);
+            }
+        }
+        self.has_stopped = true;
+        let (mut reply, now_ms, mut index) = (SinkReply::default(), now_ms(), 0);
+        'batch: for run in records.chunk_by(|a, b| a.at == b.at) {
+            let partition = self.partitions.get_mut(&run[0].at).expect("it was just recovered");
+            for record in run {
+                reply
+                    .rejected
+                    .extend(partition.write(&mut self.plan, record, now_ms)?.map(|error| (index, error)));
+                index += 1;
+                if !reply.rejected.is_empty() && !self.plan.tolerates_errors {
+                    break 'batch;
+                }
+            }
+        }
+        self.has_stopped = !reply.rejected.is_empty() && !self.plan.tolerates_errors;
+        self.limit_memory()?;
+        // Dead letters go first, since a commit passes their records for ever. The timer brings the next call, which shows an outage.
+        if reply.rejected.is_empty() || self.has_stopped {
+            self.commit(&*store).or_else(|error| if error.is_retriable() { Ok(()) } else { Err(error) })?;
+        }
+        let rewind =
+            |(at, partition): (&TopicPartition, &mut Partition)| Some((at.clone(), partition.rewind.take()?));
+        reply.rewind = self.partitions.iter_mut().filter_map(rewind).collect();
+        Ok(reply)
+    }
+
+    fn commit(&mut self, store: &dyn Store) -> Result<()> {
+        let now_ms = now_ms();
+        self.partitions.values_mut().try_for_each(|partition| partition.commit(store, &self.plan, now_ms))
+    }
+
+    fn limit_memory(&mut self) -> Result<()> {
+        let mut memory: usize = self.partitions.values().map(Partition::memory).sum();
+        while let Some(largest) =
+            self.partitions.values_mut().filter(|_| memory > MAX_MEMORY).max_by_key(|it| it.memory())
+        {
+            memory -= largest.memory();
+            largest.spill()?;
+        }
+        Ok(())
+    }
+
+    fn durable(&self) -> Durable {
+        // Records that were dropped or rejected on the way are then done too.
+        if !self.has_stopped && self.partitions.values().all(Partition::is_clean) {
+            return Durable::Everything;
+        }
+        Durable::Before(
+            self.partitions
+                .iter()
+                .filter_map(|(at, partition)| Some((at.clone(), partition.durable()?)))
+                .collect(),
+        )
+    }
+}

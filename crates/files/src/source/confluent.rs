@@ -1,0 +1,105 @@
+//! Confluent's sources for S3 and HDFS, which read back what the sinks have written.
+
+use super::plan::{Plan, Selection};
+use crate::{
+    format::{ReadFormat, csv, json, lines, parquet::Precision, text::Charset},
+    settings::{choice, chosen, count, define, list, number, refusal, required, simple_name, text},
+    sink::Target,
+};
+use connect_api::{Result, config_def::Config, plugin::ConnectorPlugin};
+use java::regex::AnchoredPattern;
+use schema::data::Schema;
+use std::sync::Arc;
+
+pub(super) fn plugins() -> Vec<ConnectorPlugin> {
+    vec![
+        plugin("io.confluent.connect.s3.source.S3SourceConnector", Target::S3),
+        plugin("io.confluent.connect.hdfs2.Hdfs2SourceConnector", Target::Hdfs),
+        plugin("io.confluent.connect.hdfs3.Hdfs3SourceConnector", Target::Hdfs),
+    ]
+}
+
+fn interval_key(target: Target) -> &'static str {
+    if target == Target::S3 { "s3.poll.interval.ms" } else { "hdfs.poll.interval.ms" }
+}
+
+fn plugin(class: &str, target: Target) -> ConnectorPlugin {
+    let mut keys = target.keys();
+    keys.extend([
+        required("format.class", "`JsonFormat`, `AvroFormat`, `ParquetFormat`, `ByteArrayFormat`, `StringFormat` or `CsvFormat`, with or without a package."),
+        choice(
+            "mode",
+            &["RESTORE_BACKUP", "GENERIC"],
+            "`RESTORE_BACKUP` reads the files of a sink into the topics and partitions that they came from. `GENERIC` reads any files.",
+        ),
+        list("topic.regex.list", "", "For `GENERIC`, pairs `TOPIC:REGEX`. A file goes to the first topic whose expression matches its path or its name."),
+        text("topics.dir", "topics", "The folder that is read, with all below it."),
+        text("file.delim", "+", "The text between topic, partition and offset in a name.").non_empty(),
+        number(interval_key(target), 60_000, 1, "Milliseconds between two listings."),
+        number("record.batch.max.size", 2000, 1, "Maximum number of records in one poll."),
+        Precision::key(),
+    ]);
+    keys.extend(Plan::keys());
+    let policy = Target::policy()
+        .without_effect(
+            [
+                "partitioner.class",
+                "partition.*",
+                "path.format",
+                "locale",
+                "timezone",
+                "timestamp.extractor",
+                "timestamp.field",
+            ],
+            "all folders are read, and the names of the files give their order",
+        )
+        .without_effect(
+            ["task.batch.size", "file.discovery.*", "format.bytearray.extension"],
+            "all files are listed each time",
+        )
+        .without_effect(["behavior.on.error"], "the other files go on after a bad one; see errors.tolerance")
+        .refuse_unless("format.bytearray.separator", &["", "\\n"], "only lines can be read")
+        .refuse_unless("format.json.schema.enable", &["false"], "JSON is read without schemas");
+    super::plugin(class, define(keys, policy), Arc::new(move |config| plan(config, target)))
+}
+
+fn plan(config: &Config, target: Target) -> Result<Plan> {
+    let is_backup = chosen(config, "mode") == "restore_backup";
+    let selection = match (is_backup, config.list("topic.regex.list")) {
+        (true, []) => Selection::Backup(config.string("file.delim").to_owned()),
+        (true, _) => return Err(refusal("topic.regex.list", "needs mode=GENERIC")),
+        (false, []) => {
+            return Err(refusal("topic.regex.list", "is needed for mode=GENERIC, such as orders:.*"));
+        }
+        (false, pairs) => Selection::Topics(pairs.iter().map(|pair| topic(pair)).collect::<Result<_>>()?),
+    };
+    let lines =
+        |schema: Schema| ReadFormat::Lines(lines::Options { charset: Charset::Utf8, schema: schema.into() });
+    let format = match simple_name(config.string("format.class")) {
+        "JsonFormat" => ReadFormat::Json(json::Options {
+            charset: Charset::Utf8,
+            has_lines: is_backup,
+            typing: json::Typing::Schemaless,
+        }),
+        "AvroFormat" => ReadFormat::Avro,
+        "ParquetFormat" => ReadFormat::Parquet(Precision::new(config)),
+        "ByteArrayFormat" => lines(Schema::bytes()),
+        "StringFormat" => lines(Schema::string()),
+        "CsvFormat" => {
+            ReadFormat::Csv(csv::Options { detects_separator: !is_backup, ..csv::Options::default() }.into())
+        }
+        other => return Err(crate::sink::unknown_format(other)),
+    };
+    let (root, access) = target.locate(config)?;
+    let mut plan = Plan::new(config, target.root_key(), selection, format);
+    (plan.roots, plan.access) = (vec![root.join(config.string("topics.dir"))], access);
+    plan.scan_interval = config.millis(interval_key(target)).unwrap_or_default();
+    plan.batch_size = count(config, "record.batch.max.size");
+    Ok(plan)
+}
+
+fn topic(pair: &str) -> Result<(Arc<str>, AnchoredPattern)> {
+    let wrong = |reason: &dyn std::fmt::Display| refusal("topic.regex.list", format!("has {pair}: {reason}"));
+    let (topic, pattern) = pair.split_once(':').ok_or_else(|| wrong(&"write TOPIC:REGEX"))?;
+    Ok((topic.trim().into(), AnchoredPattern::new(pattern.trim()).map_err(|error| wrong(&error))?))
+}

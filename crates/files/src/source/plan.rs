@@ -1,0 +1,233 @@
+//! What a source reads and how, whichever class has configured it.
+
+use super::spooldir::Envelope;
+use crate::{
+    format::ReadFormat,
+    settings::{count, now_ms, number, refusal, tolerates_errors},
+    store::{Access, Entry, Location, if_found},
+};
+use connect_api::{
+    Result,
+    config_def::{Config, Key},
+};
+use java::{
+    regex::{AnchoredPattern, Pattern},
+    time::DateTimeFormatter,
+};
+use std::{cmp::Ordering, sync::Arc, time::Duration};
+
+pub(super) struct Plan {
+    /// The setting that names the roots, for errors.
+    pub(super) root_key: &'static str,
+    /// Folders or files. `${yyyy}` in a path stands for a part of the current time.
+    pub(super) roots: Vec<Location>,
+    pub(super) access: Access,
+    pub(super) is_recursive: bool,
+    pub(super) selection: Selection,
+    pub(super) format: ReadFormat,
+    /// Other formats, by the extension of the file.
+    pub(super) formats: Vec<(String, ReadFormat)>,
+    pub(super) order: Vec<fn(&Entry, &Entry) -> Ordering>,
+    pub(super) scan_interval: Duration,
+    /// After so many listings, new files are not read any more.
+    pub(super) max_scans: Option<u64>,
+    pub(super) min_age: Duration,
+    pub(super) settle_time: Duration,
+    pub(super) batch_size: usize,
+    pub(super) cleanup: Cleanup,
+    /// What happens to a file that cannot be read.
+    pub(super) error_cleanup: Cleanup,
+    pub(super) halts_on_error: bool,
+    pub(super) tolerates_errors: bool,
+    /// What SpoolDir adds to a value. It also names source partitions differently.
+    pub(super) envelope: Option<Envelope>,
+}
+
+/// Which files are read, and into which topic.
+pub(super) enum Selection {
+    /// Those in whose name the pattern is found.
+    Containing(Pattern, Arc<str>),
+    /// Those whose whole name matches, apart from those with this ending.
+    Matching(AnchoredPattern, String, Arc<str>),
+    /// Into the first topic whose pattern matches the whole path, or the name.
+    Topics(Vec<(Arc<str>, AnchoredPattern)>),
+    /// Those that a sink has written, with this text between topic, partition and offsets.
+    Backup(String),
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Cleanup {
+    Keep,
+    Delete,
+    Move(Destination),
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Destination {
+    pub(super) folder: Location,
+    pub(super) prefix: String,
+    pub(super) has_date_folders: bool,
+    pub(super) keeps_relative_path: bool,
+}
+
+impl Destination {
+    pub(super) fn new(folder: Location) -> Self {
+        Self { folder, prefix: String::new(), has_date_folders: false, keeps_relative_path: false }
+    }
+
+    /// Returns the path that a file below `root` is moved to.
+    pub(super) fn path(&self, root: &Location, entry: &Entry) -> String {
+        let mut folder = self.folder.clone();
+        if let Some(time) =
+            jiff::Timestamp::from_millisecond(entry.modified_ms).ok().filter(|_| self.has_date_folders)
+        {
+            folder = folder.join(&time.to_zoned(jiff::tz::TimeZone::system()).date().to_string());
+        }
+        if let Some((parent, _)) =
+            root.relative(&entry.path).filter(|_| self.keeps_relative_path).and_then(|it| it.rsplit_once('/'))
+        {
+            folder = folder.join(parent);
+        }
+        format!("{}/{}{}", folder.path, self.prefix, entry.name())
+    }
+}
+
+/// Where the records of a file go.
+pub(super) struct Route {
+    pub(super) topic: Arc<str>,
+    /// In a backup, the partition and the first offset of the file.
+    pub(super) origin: Option<(i32, i64)>,
+}
+
+impl Plan {
+    pub(super) fn keys() -> Vec<Key> {
+        vec![number(
+            "file.settle.ms",
+            10_000,
+            0,
+            "How long a file must stay unchanged to count as whole. Only then is a last line without a line break read, a truncated file bad, and a file moved or deleted. Objects in S3 are whole at once.",
+        )]
+    }
+
+    pub(super) fn new(
+        config: &Config,
+        root_key: &'static str,
+        selection: Selection,
+        format: ReadFormat,
+    ) -> Self {
+        Self {
+            root_key,
+            roots: Vec::new(),
+            access: Access::default(),
+            is_recursive: true,
+            selection,
+            format,
+            formats: Vec::new(),
+            order: Vec::new(),
+            scan_interval: Duration::ZERO,
+            max_scans: None,
+            min_age: Duration::ZERO,
+            settle_time: Duration::from_millis(count(config, "file.settle.ms") as u64),
+            batch_size: 2000,
+            cleanup: Cleanup::Keep,
+            error_cleanup: Cleanup::Keep,
+            halts_on_error: false,
+            tolerates_errors: tolerates_errors(config),
+            envelope: None,
+        }
+    }
+
+    pub(super) fn partition_key(&self) -> &'static str {
+        if self.envelope.is_some() { "fileName" } else { "path" }
+    }
+
+    /// Returns the name of a file in its source partition.
+    pub(super) fn name(&self, root: &Location, entry: &Entry) -> String {
+        match self.envelope {
+            Some(_) => root.relative(&entry.path).unwrap_or(entry.name()).to_owned(),
+            None => format!("{}{}", root.store, entry.path),
+        }
+    }
+
+    /// Returns where a file goes, or `None` if it is not to be read.
+    pub(super) fn route(&self, root: &Location, entry: &Entry) -> Option<Route> {
+        let (name, relative) = (entry.name(), root.relative(&entry.path).unwrap_or_default());
+        let is_hidden =
+            |part: &str| part.starts_with(['_', '.']) || part == "+tmp" || part.ends_with("._COPYING_");
+        let is_moved = |cleanup: &Cleanup| matches!(cleanup, Cleanup::Move(to) if to.folder.relative(&entry.path).is_some() && root.relative(&to.folder.path).is_some());
+        if self.envelope.is_none() && relative.split('/').any(is_hidden)
+            || is_moved(&self.cleanup)
+            || is_moved(&self.error_cleanup)
+        {
+            return None;
+        }
+        let matches = |pattern: &AnchoredPattern, text: &str| pattern.matches(text).unwrap_or(false);
+        let topic = match &self.selection {
+            Selection::Containing(pattern, topic) => pattern.find(name).ok()?.map(|_| topic)?,
+            Selection::Matching(pattern, marker, topic) => {
+                (matches(pattern, name) && (marker.is_empty() || !name.ends_with(marker))).then_some(topic)?
+            }
+            Selection::Topics(topics) => {
+                &topics
+                    .iter()
+                    .find(|(_, pattern)| matches(pattern, &entry.path[1..]) || matches(pattern, name))?
+                    .0
+            }
+            Selection::Backup(delimiter) => return backup(relative, name, delimiter),
+        };
+        Some(Route { topic: topic.clone(), origin: None })
+    }
+
+    pub(super) fn format_of(&self, entry: &Entry) -> &ReadFormat {
+        let name = entry.name().to_ascii_lowercase();
+        let extension = name.trim_end_matches(".gz").rsplit('.').next();
+        self.formats
+            .iter()
+            .find(|(known, _)| Some(known.as_str()) == extension)
+            .map_or(&self.format, |(_, format)| format)
+    }
+
+    /// Tries the stores. A folder that is missing may come later.
+    pub(super) fn check(&self) -> Result<()> {
+        for root in &self.roots {
+            let root = expand(root)?;
+            let probe = root.join("_mainstem_check");
+            let listed = self.access.connect(&root).and_then(|store| match root.is_s3() {
+                true => store.list(&probe.path, false, &mut drop),
+                false => if_found(store.stat(if root.path.is_empty() { "/" } else { &root.path })).map(drop),
+            });
+            listed.map_err(|error| refusal(self.root_key, format!("cannot be read: {error}")))?;
+        }
+        Ok(())
+    }
+}
+
+/// Parses `TOPIC/…/TOPIC+PARTITION+OFFSET[+OFFSET].EXTENSION`. The first topic is the one behind transformations.
+fn backup(relative: &str, name: &str, delimiter: &str) -> Option<Route> {
+    let (topic, _) = relative.split_once('/')?;
+    let rest = name.strip_prefix(topic).and_then(|rest| rest.strip_prefix(delimiter));
+    let mut numbers = rest.or_else(|| Some(name.split_once(delimiter)?.1))?.split(delimiter);
+    let partition = numbers.next()?.parse().ok()?;
+    let offset = numbers.next()?.split('.').next()?.parse().ok()?;
+    let is_value = !name.contains(".keys.") && !name.contains(".headers.")
+        || topic.contains(".keys")
+        || topic.contains(".headers");
+    is_value.then(|| Route { topic: topic.into(), origin: Some((partition, offset)) })
+}
+
+/// Replaces each `${PATTERN}` in a path by the current time in the worker's zone.
+pub(super) fn expand(root: &Location) -> Result<Location> {
+    let (mut path, mut rest) = (String::new(), root.path.as_str());
+    while let Some((before, (pattern, after))) =
+        rest.split_once("${").and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
+    {
+        let time = DateTimeFormatter::new(pattern)
+            .and_then(|it| it.format_timestamp(now_ms(), &jiff::tz::TimeZone::system()));
+        path += before;
+        path += &time.map_err(|error| {
+            refusal("fs.uris", format!("has ${{{pattern}}}, which is no pattern for a time: {error}"))
+        })?;
+        rest = after;
+    }
+    Ok(Location { store: root.store.clone(), path: path + rest })
+}

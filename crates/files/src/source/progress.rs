@@ -1,0 +1,124 @@
+//! How far a file was read, and whether the file that is there now is still that file.
+
+use crate::{
+    format::{Bookmark, Input},
+    store::Entry,
+};
+use connect_api::record::SourceOffset;
+use std::io;
+
+/// How many bytes at the start and at the end of a file its fingerprint covers.
+const FINGERPRINT_BYTES: u64 = 64 << 10;
+
+/// The first three fields are those of Java's connectors, whose offsets lack the others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Progress {
+    /// Bad records count too.
+    pub(super) records: u64,
+    pub(super) size: Option<u64>,
+    pub(super) is_complete: bool,
+    /// Of the first `size` bytes.
+    pub(super) fingerprint: Option<u32>,
+    pub(super) modified_ms: Option<i64>,
+    pub(super) bookmark: Option<Bookmark>,
+    /// Whether the last record had no line break.
+    pub(super) is_unterminated: bool,
+    /// Whether the rest of the file could not be read.
+    pub(super) has_failed: bool,
+}
+
+impl Progress {
+    pub(super) fn from_offset(offset: &SourceOffset) -> Option<Self> {
+        let number = |key: &str| offset.get(key)?.as_u64();
+        let flag = |key: &str| offset.get(key).is_some_and(|value| value == true);
+        Some(Self {
+            records: number("offset")?,
+            size: number("file-size"),
+            is_complete: flag("eof"),
+            fingerprint: number("fingerprint").and_then(|it| it.try_into().ok()),
+            modified_ms: offset.get("modified").and_then(serde_json::Value::as_i64),
+            bookmark: number("position")
+                .zip(number("lines"))
+                .map(|(position, lines)| Bookmark { position, lines }),
+            is_unterminated: flag("unterminated"),
+            has_failed: flag("failed"),
+        })
+    }
+
+    /// Returns the offset of a record in the middle of a batch. Going on there means counting records.
+    pub(super) fn to_short_offset(&self) -> SourceOffset {
+        let mut offset = SourceOffset::new();
+        offset.insert("offset".to_owned(), self.records.into());
+        offset.extend(self.size.map(|size| ("file-size".to_owned(), size.into())));
+        offset.extend(self.fingerprint.map(|fingerprint| ("fingerprint".to_owned(), fingerprint.into())));
+        offset
+    }
+
+    pub(super) fn to_offset(&self) -> SourceOffset {
+        let more = [
+            ("eof", Some(self.is_complete.into())),
+            ("modified", self.modified_ms.map(Into::into)),
+            ("position", self.bookmark.map(|it| it.position.into())),
+            ("lines", self.bookmark.map(|it| it.lines.into())),
+            ("unterminated", self.is_unterminated.then_some(true.into())),
+            ("failed", self.has_failed.then_some(true.into())),
+        ];
+        let mut offset = self.to_short_offset();
+        offset.extend(more.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+        offset
+    }
+
+    /// Whether a listing shows the file as it was when it was read.
+    pub(super) fn describes(&self, entry: &Entry) -> bool {
+        self.size == Some(entry.size) && self.modified_ms.is_none_or(|modified| modified == entry.modified_ms)
+    }
+
+    /// Returns where to go on in the file that is there now. One that has only grown goes on; any other begins anew.
+    ///
+    /// `is_consumed` says that files are removed once they are read, so that an equal file is a new delivery.
+    pub(super) fn resume(&self, entry: &Entry, input: &Input, is_consumed: bool) -> io::Result<Self> {
+        let current = fingerprint(input, entry.size)?;
+        let start = Self {
+            size: Some(entry.size),
+            fingerprint: Some(current),
+            modified_ms: Some(entry.modified_ms),
+            ..Self::default()
+        };
+        let size = self.size.unwrap_or(0);
+        let is_same = match self.fingerprint {
+            _ if self.records == 0 => return Ok(start),
+            _ if entry.size < size
+                || is_consumed && self.is_complete && entry.size == size && !self.describes(entry) =>
+            {
+                false
+            }
+            Some(earlier) if entry.size > size => earlier == fingerprint(input, size)?,
+            earlier => earlier.is_none_or(|earlier| earlier == current),
+        };
+        if !is_same {
+            tracing::warn!(
+                file = &*input.name,
+                "the file was replaced or changed, so it is read from its start"
+            );
+            return Ok(start);
+        }
+        if self.is_unterminated
+            && input.read(size..size + 1)?.iter().any(|byte| !matches!(byte, b'\n' | b'\r'))
+        {
+            tracing::warn!(
+                file = &*input.name,
+                "the last line was not whole when it was read, so it is read again; raise file.settle.ms"
+            );
+            return Ok(Self { records: self.records - 1, ..start });
+        }
+        let is_unterminated = self.is_unterminated && entry.size == size;
+        Ok(Self { records: self.records, bookmark: self.bookmark, is_unterminated, ..start })
+    }
+}
+
+fn fingerprint(input: &Input, size: u64) -> io::Result<u32> {
+    let (mut crc, head) = (flate2::Crc::new(), size.min(FINGERPRINT_BYTES));
+    crc.update(&input.read(0..head)?);
+    crc.update(&input.read(size.saturating_sub(FINGERPRINT_BYTES).max(head)..size)?);
+    Ok(crc.sum())
+}

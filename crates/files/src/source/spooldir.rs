@@ -1,0 +1,388 @@
+//! The SpoolDir sources: files are dropped into a folder, read, and moved away.
+
+use super::{
+    file::OpenFile,
+    plan::{Cleanup, Destination, Plan, Selection},
+    spooldir_schema,
+};
+use crate::{
+    format::{
+        ReadFormat,
+        csv::{self, Columns, Empty},
+        json::{self, Typing},
+        lines,
+        text::Charset,
+        typed::Dates,
+    },
+    settings::{
+        choice, chosen, count, define, flag, given, list, number, optional, refusal, required, text, zone,
+    },
+    store::{Entry, Location},
+};
+use connect_api::{
+    Result,
+    config_def::{Config, Key, Policy},
+    plugin::ConnectorPlugin,
+    record::{Header, Record},
+};
+use java::{regex::AnchoredPattern, time::DateTimeFormatter};
+use schema::data::{Data, Schema, Value};
+use std::{cmp::Ordering, path::Path, sync::Arc};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Class {
+    Csv,
+    Json,
+    SchemaLessJson,
+    LineDelimited,
+    Avro,
+}
+
+pub(super) fn plugins() -> Vec<ConnectorPlugin> {
+    let plugin = |class: Class| {
+        let name =
+            format!("com.github.jcustenborder.kafka.connect.spooldir.SpoolDir{class:?}SourceConnector");
+        super::plugin(&name, define(keys(class), policy()), Arc::new(move |config| plan(config, class)))
+    };
+    [Class::Csv, Class::Json, Class::SchemaLessJson, Class::LineDelimited, Class::Avro].map(plugin).into()
+}
+
+fn keys(class: Class) -> Vec<Key> {
+    let mut keys = vec![
+        required("topic", "The topic for the records."),
+        required("input.path", "The folder into which files are dropped."),
+        required("input.file.pattern", "A regular expression for the whole name of a file."),
+        required("error.path", "The folder to which files are moved that cannot be read."),
+        optional("finished.path", "The folder to which files are moved whose records are all in Kafka."),
+        choice(
+            "cleanup.policy",
+            &["MOVE", "MOVEBYDATE", "DELETE", "NONE"],
+            "What happens to those files: `MOVE`, `MOVEBYDATE`, `DELETE` or `NONE`.",
+        ),
+        flag(
+            "cleanup.policy.maintain.relative.path",
+            false,
+            "Whether a moved file keeps its path below `input.path`.",
+        ),
+        flag("input.path.walk.recursively", false, "Whether the folders below are read too."),
+        flag("halt.on.error", false, "Whether the task fails after a bad file. Java's default is `true`."),
+        number("file.minimum.age.ms", 0, 0, "How long after its last change a file is read at the earliest."),
+        list(
+            "files.sort.attributes",
+            "NameAsc",
+            "The order of files: `Name`, `Length` or `LastModified`, each with `Asc` or `Desc`.",
+        ),
+        text(
+            "processing.file.extension",
+            ".PROCESSING",
+            "Files with this ending are not read. No such markers are written.",
+        ),
+        number("batch.size", 1000, 1, "Maximum number of records in one poll."),
+        number("empty.poll.wait.ms", 500, 1, "Milliseconds between two listings."),
+        choice(
+            "timestamp.mode",
+            &["PROCESS_TIME", "FILE_TIME", "FIELD"],
+            "The timestamp of a record: `PROCESS_TIME`, `FILE_TIME` or `FIELD`.",
+        ),
+        optional("timestamp.field", "For `FIELD`, a field of the type Timestamp."),
+    ];
+    keys.extend(Plan::keys());
+    if class != Class::Avro {
+        keys.push(text(charset_key(class), "UTF-8", Charset::DOC));
+    }
+    if matches!(class, Class::Csv | Class::Json) {
+        keys.extend([
+            optional("value.schema", "The schema of the values, as JSON with `type`, `isOptional` and `fieldSchemas`."),
+            optional("key.schema", "The schema of the keys. Its fields are taken from the value. Without fields, the key is null."),
+            flag("schema.generation.enabled", false, "Whether a file without `value.schema` has an optional string for each column or member."),
+            list("schema.generation.key.fields", "", "Without `key.schema`, the fields of the key."),
+            text("schema.generation.key.name", "com.github.jcustenborder.kafka.connect.model.Key", "The name of that key's schema."),
+            text("schema.generation.value.name", "com.github.jcustenborder.kafka.connect.model.Value", "The name of a generated schema."),
+            list("parser.timestamp.date.formats", "yyyy-MM-dd'T'HH:mm:ss,yyyy-MM-dd' 'HH:mm:ss", "Java's patterns for dates and times. ISO 8601 is read too."),
+            text("parser.timestamp.timezone", "UTC", "The zone of timestamps that have none."),
+        ]);
+    }
+    if class == Class::Csv {
+        let code = |name: &str, default, doc: &str| number(name, default, 0, doc).at_most(127);
+        keys.extend([
+            flag("csv.first.row.as.header", false, "Whether the first row has the names of the columns."),
+            number("csv.skip.lines", 0, 0, "Lines before the header. With 0, a title above the header is detected."),
+            code("csv.separator.char", 44, "The code of the separator, such as 9 for a tab. If it is not given, a comma, semicolon, tab or bar is detected."),
+            code("csv.quote.char", 34, "The code of the quote; 0 for none."),
+            code("csv.escape.char", 92, "The code of the character before a quote within quotes; 0 for none. If it is not given, it counts only in rows that are malformed otherwise."),
+            flag("csv.rfc.4180.parser.enabled", false, "Whether there is no such character."),
+            choice(
+                "csv.null.field.indicator",
+                &["NEITHER", "EMPTY_SEPARATORS", "EMPTY_QUOTES", "BOTH"],
+                "Which empty strings are null: `NEITHER`, `EMPTY_SEPARATORS`, `EMPTY_QUOTES` or `BOTH`.",
+            ),
+            flag("csv.keep.carriage.return", false, "Whether CRLF within quotes stays. Otherwise it becomes LF."),
+            flag("csv.case.sensitive.field.names", false, "Whether the header must have the case of the schema's names."),
+        ]);
+    }
+    keys
+}
+
+fn charset_key(class: Class) -> &'static str {
+    if class == Class::Csv { "csv.file.charset" } else { "file.charset" }
+}
+
+fn policy() -> Policy {
+    Policy::new()
+        .without_effect(
+            ["file.buffer.size.bytes", "csv.verify.reader"],
+            "it belongs to the Java connector's own machinery",
+        )
+        .without_effect(
+            ["task.partitioner", "task.index", "task.count"],
+            "tasks share the files by their names",
+        )
+        .refuse_unless("csv.strict.quotes", &["false"], "it would drop the text outside of quotes; remove it")
+        .refuse_unless("csv.ignore.quotations", &["false"], "set csv.quote.char=0")
+        .refuse_unless("csv.ignore.leading.whitespace", &["true"], "blanks before a quote are always ignored")
+}
+
+fn plan(config: &Config, class: Class) -> Result<Plan> {
+    let pattern = AnchoredPattern::new(config.string("input.file.pattern"))
+        .map_err(|error| refusal("input.file.pattern", format!("is no regular expression: {error}")))?;
+    let selection = Selection::Matching(
+        pattern,
+        config.string("processing.file.extension").to_owned(),
+        config.string("topic").into(),
+    );
+    let folder = |key: &str| {
+        let text = given(config, key)
+            .ok_or_else(|| refusal(key, "is needed, unless cleanup.policy is DELETE or NONE"))?;
+        let location = Location::parse(text).map_err(|reason| refusal(key, reason))?;
+        if location.store != "file:" {
+            return Err(refusal(
+                key,
+                "must be a folder of the worker; read HDFS and S3 with FsSourceConnector",
+            ));
+        }
+        Ok(location)
+    };
+    let input = folder("input.path")?;
+    if !Path::new(&input.path).is_dir() {
+        return Err(refusal("input.path", format!("is {}, which is no folder on this worker", input.path)));
+    }
+    let moved = |key: &str, has_date_folders| match folder(key)? {
+        folder if folder == input => Err(refusal(key, "must not be input.path")),
+        folder => {
+            let keeps_relative_path = config.boolean("cleanup.policy.maintain.relative.path");
+            Ok(Cleanup::Move(Destination {
+                has_date_folders,
+                keeps_relative_path,
+                ..Destination::new(folder)
+            }))
+        }
+    };
+    let mut plan = Plan::new(config, "input.path", selection, format(config, class)?);
+    plan.cleanup = match chosen(config, "cleanup.policy").as_str() {
+        "none" => Cleanup::Keep,
+        "delete" => Cleanup::Delete,
+        policy => moved("finished.path", policy == "movebydate")?,
+    };
+    plan.error_cleanup = moved("error.path", false)?;
+    plan.roots = vec![input];
+    plan.is_recursive = config.boolean("input.path.walk.recursively");
+    plan.halts_on_error = config.boolean("halt.on.error");
+    plan.min_age = config.millis("file.minimum.age.ms").unwrap_or_default();
+    plan.scan_interval = config.millis("empty.poll.wait.ms").unwrap_or_default();
+    plan.batch_size = count(config, "batch.size");
+    plan.order =
+        config.list("files.sort.attributes").iter().map(|name| order(name)).collect::<Result<_>>()?;
+    plan.envelope = Some(Envelope::new(config, class)?);
+    Ok(plan)
+}
+
+fn order(attribute: &str) -> Result<fn(&Entry, &Entry) -> Ordering> {
+    Ok(match attribute {
+        "NameAsc" => |a, b| a.name().cmp(b.name()),
+        "NameDesc" => |a, b| b.name().cmp(a.name()),
+        "LengthAsc" => |a, b| a.size.cmp(&b.size),
+        "LengthDesc" => |a, b| b.size.cmp(&a.size),
+        "LastModifiedAsc" => |a, b| a.modified_ms.cmp(&b.modified_ms),
+        "LastModifiedDesc" => |a, b| b.modified_ms.cmp(&a.modified_ms),
+        _ => {
+            return Err(refusal(
+                "files.sort.attributes",
+                format!("has {attribute}; use Name, Length or LastModified with Asc or Desc"),
+            ));
+        }
+    })
+}
+
+fn schema(config: &Config, key: &str) -> Result<Option<Arc<Schema>>> {
+    given(config, key)
+        .map(|text| spooldir_schema::parse(text).map(Arc::new).map_err(|reason| refusal(key, reason)))
+        .transpose()
+}
+
+fn format(config: &Config, class: Class) -> Result<ReadFormat> {
+    if class == Class::Avro {
+        return Ok(ReadFormat::Avro);
+    }
+    let charset = Charset::from_setting(config, charset_key(class))?;
+    let json = |typing| Ok(ReadFormat::Json(json::Options { charset, has_lines: false, typing }));
+    match class {
+        Class::LineDelimited => {
+            return Ok(ReadFormat::Lines(lines::Options { charset, schema: Schema::string().into() }));
+        }
+        Class::SchemaLessJson => return json(Typing::Text),
+        _ => {}
+    }
+    let (declared, name) =
+        (schema(config, "value.schema")?, config.string("schema.generation.value.name").to_owned());
+    if declared.is_none() && !config.boolean("schema.generation.enabled") {
+        return Err(refusal("value.schema", "is needed, unless schema.generation.enabled is true"));
+    }
+    let pattern = |text: &String| {
+        DateTimeFormatter::new(text)
+            .map_err(|error| refusal("parser.timestamp.date.formats", format!("has {text}: {error}")))
+    };
+    let formats = config.list("parser.timestamp.date.formats").iter().map(pattern).collect::<Result<_>>()?;
+    let dates = Dates { formats, zone: zone(config, "parser.timestamp.timezone")? };
+    if class == Class::Json {
+        return json(declared.map_or(Typing::Strings(name), |schema| Typing::Declared(schema, dates.into())));
+    }
+    let columns = match declared {
+        Some(schema) => {
+            Columns::Declared { schema, ignores_case: !config.boolean("csv.case.sensitive.field.names") }
+        }
+        None => {
+            let numbered = |number| format!("column{number:02}");
+            Columns::Found {
+                names: Vec::new(),
+                types: Vec::new(),
+                schema_name: Some(name),
+                numbered,
+                is_optional: true,
+            }
+        }
+    };
+    Ok(ReadFormat::Csv(csv::Options { charset, columns, dates, ..csv_options(config) }.into()))
+}
+
+fn csv_options(config: &Config) -> csv::Options {
+    let character = |key| u8::try_from(config.int(key)).ok().filter(|code| *code != 0);
+    let is_given = |key: &str| config.settings().contains_key(key);
+    let nulls = chosen(config, "csv.null.field.indicator");
+    let empty =
+        |kind: &str| if nulls == kind || nulls == "both" { Empty::Null } else { Empty::Text(String::new()) };
+    let quote = character("csv.quote.char");
+    let has_escape = quote.is_some() && !config.boolean("csv.rfc.4180.parser.enabled");
+    csv::Options {
+        dialect: csv::Dialect {
+            separator: vec![character("csv.separator.char").unwrap_or(0)],
+            quote,
+            escape: character("csv.escape.char").filter(|_| has_escape && is_given("csv.escape.char")),
+            trims_start: false,
+            trims_end: false,
+            keeps_carriage_returns: config.boolean("csv.keep.carriage.return"),
+        },
+        detects_separator: !is_given("csv.separator.char"),
+        tries_backslash: has_escape && !is_given("csv.escape.char"),
+        skipped_lines: count(config, "csv.skip.lines"),
+        has_header: config.boolean("csv.first.row.as.header"),
+        empty: [empty("empty_separators"), empty("empty_quotes")],
+        ..csv::Options::default()
+    }
+}
+
+/// The key, the timestamp and the headers of a record.
+pub(super) struct Envelope {
+    key: Option<Arc<Schema>>,
+    time: Time,
+    is_recursive: bool,
+}
+
+enum Time {
+    Processing,
+    File,
+    Field(String),
+}
+
+/// The place of `file.offset` among the headers.
+const OFFSET_HEADER: usize = 5;
+
+impl Envelope {
+    fn new(config: &Config, class: Class) -> Result<Self> {
+        let time = match (chosen(config, "timestamp.mode").as_str(), given(config, "timestamp.field")) {
+            ("field", Some(field)) => Time::Field(field.to_owned()),
+            ("field", None) => return Err(refusal("timestamp.field", "is needed for timestamp.mode=FIELD")),
+            ("file_time", _) => Time::File,
+            _ => Time::Processing,
+        };
+        let key =
+            if matches!(class, Class::Csv | Class::Json) { Some(Self::key_schema(config)?) } else { None };
+        let key = key.filter(|key| key.fields().is_some_and(|fields| !fields.is_empty()));
+        Ok(Self { key, time, is_recursive: config.boolean("input.path.walk.recursively") })
+    }
+
+    fn key_schema(config: &Config) -> Result<Arc<Schema>> {
+        let value = schema(config, "value.schema")?;
+        let field =
+            |name: &str| value.as_ref().map(|value| value.field(name).map(|field| field.schema.clone()));
+        let mut generated = Schema::structure();
+        for name in config.list("schema.generation.key.fields") {
+            generated = generated
+                .field(name, field(name).flatten().unwrap_or_else(|| Schema::string().optional().into()));
+        }
+        let generated = generated.build()?.with_name(config.string("schema.generation.key.name"));
+        let key = schema(config, "key.schema")?.unwrap_or_else(|| generated.into());
+        match key.fields().into_iter().flatten().find(|it| field(&it.name) == Some(None)) {
+            Some(missing) => {
+                Err(refusal("value.schema", format!("lacks the field {} of the key", missing.name)))
+            }
+            None => Ok(key),
+        }
+    }
+
+    pub(super) fn headers(&self, root: &Location, entry: &Entry) -> Vec<Header> {
+        let (name, parent) = (entry.name(), entry.path.rsplit('/').nth(1).unwrap_or_default());
+        let string = |text: &str| Data::new(Schema::string(), text);
+        let mut headers = vec![
+            ("file.name", string(name)),
+            ("file.name.without.extension", string(name.rsplit_once('.').map_or(name, |(stem, _)| stem))),
+            ("file.path", string(&entry.path)),
+            ("file.parent.dir.name", string(parent)),
+            ("file.length", Data::new(Schema::int64(), entry.size.cast_signed())),
+            ("file.offset", Data::new(Schema::int64(), 0_i64)),
+            ("file.last.modified", Data::new(Schema::timestamp(), Value::Timestamp(entry.modified_ms))),
+        ];
+        let folder =
+            root.relative(&entry.path).and_then(|path| path.rsplit_once('/')).filter(|_| self.is_recursive);
+        headers.extend(folder.map(|(folder, _)| ("file.relative.path", string(folder))));
+        headers.into_iter().map(|(key, value)| Header { key: key.into(), value }).collect()
+    }
+
+    /// Completes the record with this number in its file.
+    pub(super) fn fill(
+        &self,
+        record: &mut Record,
+        file: &OpenFile,
+        number: u64,
+    ) -> std::result::Result<(), String> {
+        let field = |name: &str| {
+            record.value.get(name).map(|it| it.value).ok_or_else(|| format!("there is no field {name}"))
+        };
+        record.timestamp = match &self.time {
+            Time::Processing => None,
+            Time::File => Some(file.entry.modified_ms),
+            Time::Field(name) => match field(name)? {
+                Value::Timestamp(millis @ 0..) => Some(*millis),
+                _ => return Err(format!("the field {name} is no Timestamp since 1970")),
+            },
+        };
+        if let Some(schema) = &self.key {
+            let values = schema.fields().into_iter().flatten().map(|it| field(&it.name).cloned());
+            let key = Value::Struct(values.collect::<std::result::Result<_, _>>()?);
+            schema.validate(&key).map_err(|error| format!("the key does not fit key.schema: {error}"))?;
+            record.key = Data::new(schema.clone(), key);
+        }
+        record.headers.clone_from(&file.headers);
+        record.headers[OFFSET_HEADER].value.value = Value::Int64(number.cast_signed());
+        Ok(())
+    }
+}

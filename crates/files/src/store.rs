@@ -1,0 +1,197 @@
+//! Where files are: a folder, HDFS or S3.
+//!
+//! All calls block. Paths begin with `/`, also in a bucket.
+
+mod credentials;
+mod folder;
+pub(crate) mod hdfs;
+pub(crate) mod s3;
+
+use bytes::Bytes;
+use std::{fmt, io::Read, ops::Range, sync::Arc, time::Duration};
+
+/// Maximum time for one request to HDFS or S3.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) trait Store: Send + Sync {
+    /// Calls `found` for each file in a folder, or for the file at this path.
+    fn list(&self, path: &str, is_recursive: bool, found: &mut dyn FnMut(Entry)) -> Result<()>;
+
+    fn stat(&self, path: &str) -> Result<Entry>;
+
+    /// Opens a file for reading, and corrects `entry` if the file has changed since it was listed.
+    fn open(&self, entry: &mut Entry) -> Result<Box<dyn RangeReader>>;
+
+    /// Writes a file durably, with the folders above it. Others may see it before it is whole.
+    fn write(&self, path: &str, content: &mut dyn Read) -> Result<()>;
+
+    /// Creates a small file that is whole from the start. Fails with [`ErrorKind::Exists`] if the name is taken.
+    ///
+    /// A crash can leave a file whose name is `path` with a suffix.
+    fn create(&self, path: &str, content: &[u8]) -> Result<()>;
+
+    /// Gives a file another path, and replaces what is there. It appears there whole.
+    fn rename(&self, from: &str, to: &str) -> Result<()>;
+
+    /// Deletes a file, if it is there.
+    fn delete(&self, path: &str) -> Result<()>;
+
+    /// Whether files appear only when they are whole.
+    fn has_atomic_writes(&self) -> bool {
+        false
+    }
+}
+
+pub(crate) trait RangeReader: Send + Sync {
+    /// Returns exactly these bytes. The range is not empty.
+    fn read(&self, range: Range<u64>) -> Result<Bytes>;
+}
+
+/// A file in a listing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) path: String,
+    pub(crate) size: u64,
+    pub(crate) modified_ms: i64,
+}
+
+impl Entry {
+    pub(crate) fn name(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
+    }
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct Error {
+    pub(crate) kind: ErrorKind,
+    message: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ErrorKind {
+    NotFound,
+    Exists,
+    /// Wrong settings, credentials or permissions.
+    Refused,
+    /// An outage.
+    Unavailable,
+}
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into() }
+    }
+}
+
+impl From<Error> for connect_api::Error {
+    fn from(error: Error) -> Self {
+        match error.kind {
+            ErrorKind::Refused => Self::new(error.message),
+            _ => Self::retriable(error.message),
+        }
+    }
+}
+
+/// Turns a missing file into `None`.
+pub(crate) fn if_found<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// A store and a path in it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Location {
+    /// What Hadoop writes before a path: `file:`, `hdfs://HOST:PORT` or `s3a://BUCKET`.
+    pub(crate) store: String,
+    /// Without `/` at its end, so the root is empty.
+    pub(crate) path: String,
+}
+
+impl Location {
+    /// Parses a URI, or a path in the worker's file system. The error is the rest of a sentence about the setting.
+    pub(crate) fn parse(text: &str) -> std::result::Result<Self, String> {
+        let at =
+            |store: &str, path: &str| Ok(Self { store: store.to_owned(), path: String::new() }.join(path));
+        match text.split_once("://") {
+            Some(("file", path)) if path.starts_with('/') => at("file:", path),
+            Some(("file", _)) => Err(format!("is {text}; write three slashes, as in file:///data")),
+            Some((scheme @ ("hdfs" | "viewfs" | "s3" | "s3a" | "s3n"), rest)) => {
+                let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+                if host.contains('@') {
+                    return Err("has a user or a key before the host; give them as settings".to_owned());
+                }
+                at(&format!("{scheme}://{host}"), path)
+            }
+            Some((scheme, _)) => Err(format!("has the scheme {scheme}; use file, hdfs, viewfs or s3a")),
+            None => match std::path::absolute(text.strip_prefix("file:").unwrap_or(text)) {
+                Ok(path) => at("file:", &path.to_string_lossy()),
+                Err(error) => Err(format!("is no path: {error}")),
+            },
+        }
+    }
+
+    pub(crate) fn bucket(name: &str) -> Self {
+        Self { store: format!("s3://{name}"), path: String::new() }
+    }
+
+    #[must_use]
+    pub(crate) fn join(&self, relative: &str) -> Self {
+        let mut joined = self.clone();
+        for part in relative.split('/').filter(|part| !matches!(*part, "" | ".")) {
+            joined.path.push('/');
+            joined.path.push_str(part);
+        }
+        joined
+    }
+
+    /// Returns the rest of a path that lies below this folder.
+    pub(crate) fn relative<'a>(&self, path: &'a str) -> Option<&'a str> {
+        path.strip_prefix(&self.path)?.strip_prefix('/')
+    }
+
+    pub(crate) fn is_s3(&self) -> bool {
+        self.store.starts_with("s3")
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.store, self.path)
+    }
+}
+
+/// What is needed beside a [`Location`] to reach it.
+#[derive(Clone, Default)]
+pub(crate) struct Access {
+    pub(crate) hdfs: hdfs::Settings,
+    pub(crate) s3: s3::Settings,
+}
+
+impl Access {
+    /// Creates the client of a store. It sends no request yet.
+    pub(crate) fn connect(&self, location: &Location) -> Result<Arc<dyn Store>> {
+        Ok(match location.store.split_once("://") {
+            None => Arc::new(folder::Folder),
+            Some((_, bucket)) if location.is_s3() => Arc::new(s3::Bucket::new(bucket, &self.s3)?),
+            Some(_) => Arc::new(hdfs::Hdfs::new(&location.store, &self.hdfs)?),
+        })
+    }
+}
+
+/// Returns a name beside `path` that nobody else uses.
+pub(crate) fn temporary(path: &str) -> String {
+    format!("{path}.{:016x}.tmp", rand::random::<u64>())
+}
+
+/// Reads up to `size` bytes of what is to be written. Fewer mean the end.
+fn next_part(content: &mut dyn Read, size: usize) -> Result<Vec<u8>> {
+    let mut part = Vec::new();
+    let read = content.take(size as u64).read_to_end(&mut part);
+    read.map_err(|error| Error::new(ErrorKind::Refused, format!("cannot read a temporary file: {error}")))?;
+    Ok(part)
+}

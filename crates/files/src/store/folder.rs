@@ -1,0 +1,152 @@
+//! The worker's own file system.
+
+use super::{Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, temporary};
+use bytes::Bytes;
+use std::{
+    fs::{self, File, Metadata},
+    io::{self, Read},
+    ops::Range,
+    os::unix::fs::{FileExt, MetadataExt},
+    path::{Path, PathBuf},
+};
+
+pub(super) struct Folder;
+
+impl Store for Folder {
+    fn list(&self, path: &str, is_recursive: bool, found: &mut dyn FnMut(Entry)) -> Result<()> {
+        let path = if path.is_empty() { "/" } else { path };
+        let metadata = fs::metadata(path).map_err(failed("list", path))?;
+        if metadata.is_file() {
+            found(entry(path.to_owned(), &metadata));
+            return Ok(());
+        }
+        let mut folders = Vec::new();
+        list_one(Path::new(path), &mut folders, found).map_err(failed("list", path))?;
+        while let Some(folder) = folders.pop().filter(|_| is_recursive) {
+            match list_one(&folder, &mut folders, found) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    tracing::warn!(folder = %folder.display(), "skipping a folder that the worker may not list");
+                }
+                listed => listed.map_err(failed("list", &folder.to_string_lossy()))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn stat(&self, path: &str) -> Result<Entry> {
+        Ok(entry(path.to_owned(), &fs::metadata(path).map_err(failed("find", path))?))
+    }
+
+    fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
+        let path = listed.path.clone();
+        let file = File::open(&path).map_err(failed("open", &path))?;
+        *listed = entry(path.clone(), &file.metadata().map_err(failed("open", &path))?);
+        Ok(Box::new(OpenFile { file, path }))
+    }
+
+    fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
+        let mut write = || {
+            create_parent(Path::new(path))?;
+            let mut file = File::create(path)?;
+            io::copy(&mut io::BufReader::with_capacity(1 << 18, &mut *content), &mut file)?;
+            file.sync_all()
+        };
+        write().map_err(failed("write", path))
+    }
+
+    fn create(&self, path: &str, mut content: &[u8]) -> Result<()> {
+        let draft = temporary(path);
+        self.write(&draft, &mut content)?;
+        let linked = fs::hard_link(&draft, path).and_then(|()| sync_parent(Path::new(path)));
+        self.delete(&draft)?;
+        linked.map_err(failed("create", path))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<()> {
+        create_parent(Path::new(to)).map_err(failed("create the folder of", to))?;
+        match fs::rename(from, to) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                let draft = temporary(to);
+                self.write(&draft, &mut File::open(from).map_err(failed("open", from))?)?;
+                self.rename(&draft, to)?;
+                self.delete(from)
+            }
+            renamed => renamed
+                .and_then(|()| sync_parent(Path::new(to)))
+                .map_err(failed("move", &format!("{from} to {to}"))),
+        }
+    }
+
+    fn delete(&self, path: &str) -> Result<()> {
+        if_found(fs::remove_file(path).map_err(failed("delete", path))).map(drop)
+    }
+}
+
+/// Links to files count as files. Links to folders are not followed, since they can form a circle.
+fn list_one(folder: &Path, folders: &mut Vec<PathBuf>, found: &mut dyn FnMut(Entry)) -> io::Result<()> {
+    for child in fs::read_dir(folder)? {
+        let child = child?;
+        let path = child.path();
+        if child.file_type().is_ok_and(|kind| kind.is_dir()) {
+            folders.push(path);
+            continue;
+        }
+        // The file may be gone already, or be a link to nothing.
+        let Some(metadata) = fs::metadata(&path).ok().filter(Metadata::is_file) else { continue };
+        match path.into_os_string().into_string() {
+            Ok(path) => found(entry(path, &metadata)),
+            Err(path) => tracing::warn!(?path, "skipping a file whose name is not UTF-8"),
+        }
+    }
+    Ok(())
+}
+
+fn entry(path: String, metadata: &Metadata) -> Entry {
+    let modified_ms = metadata.mtime().saturating_mul(1000).saturating_add(metadata.mtime_nsec() / 1_000_000);
+    Entry { path, size: metadata.len(), modified_ms }
+}
+
+fn create_parent(path: &Path) -> io::Result<()> {
+    let Some(parent) = path.parent().filter(|parent| !parent.is_dir()) else { return Ok(()) };
+    create_parent(parent)?;
+    match fs::create_dir(parent) {
+        Err(_) if parent.is_dir() => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            Err(io::ErrorKind::NotADirectory.into())
+        }
+        created => created.and_then(|()| sync_parent(parent)),
+    }
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
+}
+
+fn failed<'a>(action: &'a str, path: &'a str) -> impl Fn(io::Error) -> Error + 'a {
+    use io::ErrorKind::{
+        AlreadyExists, InvalidFilename, InvalidInput, NotADirectory, NotFound, PermissionDenied,
+    };
+    move |error| {
+        let kind = match error.kind() {
+            NotFound => ErrorKind::NotFound,
+            AlreadyExists => ErrorKind::Exists,
+            PermissionDenied | NotADirectory | InvalidFilename | InvalidInput => ErrorKind::Refused,
+            _ => ErrorKind::Unavailable,
+        };
+        Error::new(kind, format!("cannot {action} {path}: {error}"))
+    }
+}
+
+struct OpenFile {
+    file: File,
+    path: String,
+}
+
+impl RangeReader for OpenFile {
+    fn read(&self, range: Range<u64>) -> Result<Bytes> {
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        self.file.read_exact_at(&mut bytes, range.start).map_err(failed("read", &self.path))?;
+        Ok(bytes.into())
+    }
+}

@@ -1,0 +1,249 @@
+//! HDFS, through its own protocol. The library loads `libgssapi_krb5` only if Kerberos is configured.
+
+use super::{Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary};
+use crate::settings::{flag, given, optional, refusal};
+use bytes::Bytes;
+use connect_api::{
+    config_def::{Config, Key},
+    connector::Step,
+};
+use hdfs_native::{Client, ClientBuilder, HdfsError, WriteOptions, client::FileStatus, file::FileReader};
+use std::{collections::BTreeMap, io::Read, ops::Range, path::Path};
+use tokio::runtime::Handle;
+
+const PART_SIZE: usize = 4 << 20;
+
+#[derive(Clone, Default)]
+pub(crate) struct Settings {
+    /// Properties of Hadoop, which win over those in its files.
+    pub(crate) properties: BTreeMap<String, String>,
+    config_folder: Option<String>,
+    user: Option<String>,
+    principal: Option<String>,
+    keytab: Option<String>,
+}
+
+impl Settings {
+    pub(crate) fn keys() -> Vec<Key> {
+        vec![
+            optional(
+                "hadoop.conf.dir",
+                "Folder with `core-site.xml` and `hdfs-site.xml`. Default: `$HADOOP_CONF_DIR`.",
+            ),
+            optional("hadoop.home", "Hadoop's folder, whose `etc/hadoop` is read without `hadoop.conf.dir`."),
+            optional(
+                "hadoop.user.name",
+                "The user in HDFS. Default: `$HADOOP_USER_NAME`, then the worker's user.",
+            ),
+            flag(
+                "hdfs.authentication.kerberos",
+                false,
+                "Whether to log in with Kerberos. It needs the library `libgssapi_krb5`.",
+            ),
+            optional("connect.hdfs.principal", "The Kerberos principal. Default: that of the ticket cache."),
+            optional("connect.hdfs.keytab", "The keytab file of that principal."),
+        ]
+    }
+
+    pub(crate) fn new(config: &Config) -> connect_api::Result<Self> {
+        let text = |key| given(config, key).map(str::to_owned);
+        let mut settings = Self {
+            properties: BTreeMap::new(),
+            config_folder: text("hadoop.conf.dir"),
+            user: text("hadoop.user.name"),
+            principal: text("connect.hdfs.principal"),
+            keytab: text("connect.hdfs.keytab"),
+        };
+        if let Some(folder) = settings.config_folder.as_ref().filter(|folder| !Path::new(folder).is_dir()) {
+            return Err(refusal(
+                "hadoop.conf.dir",
+                format!("is {folder}, which is no folder on this worker"),
+            ));
+        }
+        settings.config_folder =
+            settings.config_folder.or(text("hadoop.home").map(|home| home + "/etc/hadoop"));
+        if config.boolean("hdfs.authentication.kerberos") {
+            settings.properties.insert("hadoop.security.authentication".to_owned(), "kerberos".to_owned());
+        } else if settings.principal.is_some() || settings.keytab.is_some() {
+            return Err(refusal(
+                "hdfs.authentication.kerberos",
+                "must be true beside a principal or a keytab",
+            ));
+        }
+        Ok(settings)
+    }
+}
+
+pub(super) struct Hdfs {
+    client: Client,
+    caller: Caller,
+}
+
+impl Hdfs {
+    pub(super) fn new(url: &str, settings: &Settings) -> Result<Self> {
+        let caller = Caller { runtime: Handle::current(), url: url.to_owned() };
+        let mut properties = settings.properties.clone();
+        // The worker retries, and shows meanwhile what is wrong.
+        properties.entry("dfs.client.failover.max.attempts".to_owned()).or_insert_with(|| "3".to_owned());
+        let mut builder = ClientBuilder::new()
+            .with_url(format!("{url}/"))
+            .with_config(properties)
+            .with_io_runtime(caller.runtime.clone());
+        if let Some(folder) = &settings.config_folder {
+            builder = builder.with_config_dir(folder);
+        }
+        if let Some(user) = &settings.user {
+            builder = builder.with_user(user);
+        }
+        if let Some(principal) = &settings.principal {
+            builder = builder.with_kerberos_principal(principal);
+        }
+        if let Some(keytab) = &settings.keytab {
+            builder = builder.with_kerberos_keytab(keytab);
+        }
+        let client = builder.build().map_err(|error| {
+            let advice = "give the name node's port, or the name service's files in hadoop.conf.dir";
+            Error::new(ErrorKind::Refused, format!("cannot use {url}: {error}; {advice}"))
+        })?;
+        Ok(Self { client, caller })
+    }
+}
+
+impl Store for Hdfs {
+    fn list(&self, path: &str, is_recursive: bool, found: &mut dyn FnMut(Entry)) -> Result<()> {
+        let mut folders = vec![if path.is_empty() { "/" } else { path }.to_owned()];
+        while let Some(folder) = folders.pop() {
+            let listing = self.client.list_status_iter(&folder, false);
+            let is_below = folder.len() > path.len().max(1);
+            loop {
+                match self.caller.call("list", &folder, Box::pin(async { listing.next().await.transpose() }))
+                {
+                    Ok(None) => break,
+                    Ok(Some(status)) if !status.isdir => found(entry(status)),
+                    Ok(Some(status)) => folders.extend(is_recursive.then_some(status.path)),
+                    Err(error) if is_below && error.kind == ErrorKind::NotFound => break,
+                    Err(error) if is_below && error.kind == ErrorKind::Refused => {
+                        tracing::warn!(%error, "skipping a folder that the worker may not list");
+                        break;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn stat(&self, path: &str) -> Result<Entry> {
+        let status = self.caller.call("find", path, Box::pin(self.client.get_file_info(path)))?;
+        Ok(entry(status))
+    }
+
+    fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
+        let path = listed.path.clone();
+        let reader = self.caller.call("open", &path, Box::pin(self.client.read(&path)))?;
+        *listed = self.stat(&path)?;
+        Ok(Box::new(OpenFile { reader, path, caller: self.caller.clone() }))
+    }
+
+    fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
+        let create = self.client.create(path, WriteOptions::default().overwrite(true));
+        let mut writer = self.caller.call("create", path, Box::pin(create))?;
+        loop {
+            let part = next_part(content, PART_SIZE)?;
+            if part.is_empty() {
+                return self.caller.call("close", path, Box::pin(writer.close()));
+            }
+            self.caller.call("write", path, Box::pin(writer.write_bytes(part.into())))?;
+        }
+    }
+
+    fn create(&self, path: &str, mut content: &[u8]) -> Result<()> {
+        let draft = temporary(path);
+        self.write(&draft, &mut content)?;
+        self.caller.call("create", path, Box::pin(self.client.rename(&draft, path, false)))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<()> {
+        if let Some((folder, _)) = to.rsplit_once('/').filter(|(folder, _)| !folder.is_empty()) {
+            self.caller.call("create", folder, Box::pin(self.client.mkdirs(folder, 0o755, true)))?;
+        }
+        self.caller.call("move", from, Box::pin(self.client.rename(from, to, true)))
+    }
+
+    fn delete(&self, path: &str) -> Result<()> {
+        self.caller.call("delete", path, Box::pin(self.client.delete(path, false))).map(drop)
+    }
+}
+
+fn entry(status: FileStatus) -> Entry {
+    Entry {
+        path: status.path,
+        size: status.length as u64,
+        modified_ms: status.modification_time.cast_signed(),
+    }
+}
+
+#[derive(Clone)]
+struct Caller {
+    runtime: Handle,
+    url: String,
+}
+
+impl Caller {
+    fn call<T>(&self, action: &str, path: &str, request: Step<'_, hdfs_native::Result<T>>) -> Result<T> {
+        let (kind, reason) =
+            match self.runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await }) {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(error)) => (kind_of(&error), error.to_string()),
+                Err(_) => (ErrorKind::Unavailable, format!("no response within {REQUEST_TIMEOUT:?}")),
+            };
+        // The other lines are a stack trace of Java.
+        let reason = reason.lines().next().unwrap_or_default();
+        Err(Error::new(kind, format!("cannot {action} {}{path}: {reason}", self.url)))
+    }
+}
+
+fn kind_of(error: &HdfsError) -> ErrorKind {
+    match error {
+        HdfsError::FileNotFound(_) => ErrorKind::NotFound,
+        HdfsError::AlreadyExists(_) => ErrorKind::Exists,
+        HdfsError::RPCError(class, _) | HdfsError::FatalRPCError(class, _) => {
+            match crate::settings::simple_name(class) {
+                "FileNotFoundException" => ErrorKind::NotFound,
+                "AccessControlException"
+                | "AuthorizationException"
+                | "InvalidPathException"
+                | "ParentNotDirectoryException" => ErrorKind::Refused,
+                _ => ErrorKind::Unavailable,
+            }
+        }
+        HdfsError::InvalidPath(_)
+        | HdfsError::InvalidArgument(_)
+        | HdfsError::UnsupportedFeature(_)
+        | HdfsError::SASLError(_)
+        | HdfsError::GSSAPIError(..)
+        | HdfsError::NoSASLMechanism => ErrorKind::Refused,
+        _ => ErrorKind::Unavailable,
+    }
+}
+
+struct OpenFile {
+    reader: FileReader,
+    path: String,
+    caller: Caller,
+}
+
+impl RangeReader for OpenFile {
+    fn read(&self, range: Range<u64>) -> Result<Bytes> {
+        let changed =
+            || Error::new(ErrorKind::Unavailable, format!("{} has changed while it was read", self.path));
+        if range.end > self.reader.file_length() as u64 {
+            return Err(changed());
+        }
+        let length = (range.end - range.start) as usize;
+        let read = self.reader.read_range(range.start as usize, length);
+        Some(self.caller.call("read", &self.path, Box::pin(read))?)
+            .filter(|it| it.len() == length)
+            .ok_or_else(changed)
+    }
+}

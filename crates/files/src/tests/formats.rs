@@ -1,0 +1,194 @@
+use crate::format::{
+    Fault, Input, Item, ReadFormat, WriteFormat,
+    avro::{Codec, Encoding},
+    csv, fuzz, json,
+    parquet::Precision,
+    text::Charset,
+};
+use parquet::basic::Compression;
+use schema::data::{Data, Decimal, Schema, Value};
+use std::{io::Write, sync::Arc};
+
+/// Returns each record as JSON, a bad one as `!` and the start of its reason, and a fault as `!!`.
+fn read(format: &ReadFormat, bytes: &[u8]) -> String {
+    let mut seen = Vec::new();
+    let mut all = || {
+        let mut reader = format.open(Input::from_bytes(bytes.to_vec().into()))?;
+        while let Some(item) = reader.next()? {
+            seen.push(match item {
+                Item::Record(data) => {
+                    json::to_text(data.schema.as_deref(), &data.value).unwrap().replace('"', "'")
+                }
+                Item::Bad { reason, .. } => format!("!{}", reason.split(':').next().unwrap()),
+            });
+        }
+        Ok::<(), Fault>(())
+    };
+    let fault = all().err().map(|_| "!!".to_owned());
+    seen.into_iter().chain(fault).collect::<Vec<_>>().join(" ")
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+fn csv() -> ReadFormat {
+    ReadFormat::Csv(
+        csv::Options { tries_backslash: true, tolerates_comments: true, ..csv::Options::default() }.into(),
+    )
+}
+
+#[test]
+fn csv_is_read_as_people_save_it() {
+    let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+    let files: &[&[u8]] = &[
+        "a,b\n1,é\n2,y\n".as_bytes(),
+        "\u{feff}a,b\r\n1,é\r\n2,y".as_bytes(),
+        "a;b\r1;é\r2;y\r".as_bytes(),
+        "a\tb\n\n1\té\n\t\n2\ty\n\n".as_bytes(),
+        "sep=|\na|b\n1|é\n2|y\n".as_bytes(),
+        "Sales of March\n\n\"a\", \"b\"\n\"1\",\"é\"\n2,y\n".as_bytes(),
+        "Sales;;\n;;\na;b;\n1;é;\n2;y;\n".as_bytes(),
+        "# by hand\na,b\n1,é\n# more\n2,y\n".as_bytes(),
+        &utf16("\u{feff}a\tb\r\n1\té\r\n2\ty\r\n"),
+        &[gzip("a,b\n1,é\n".as_bytes()), gzip(b"2,y\n")].concat(),
+    ];
+    for file in files {
+        assert_eq!(
+            read(&csv(), file),
+            "{'a':'1','b':'é'} {'a':'2','b':'y'}",
+            "{}",
+            String::from_utf8_lossy(file)
+        );
+    }
+}
+
+#[test]
+fn quotes_and_bad_rows_of_csv() {
+    for (file, expected) in [
+        (&b"a,b\n\"x\r\ny\",\"\"\"\"\n,\"\"\n1"[..], r"{'a':'x\ny','b':'\''} {'a':null,'b':''} !line 5"),
+        (b"a,b\n1,2,3\n#1,2\n", "!line 2 {'a':'#1','b':'2'}"),
+        (b"a,b\n\"1,2\n3,4\n5,\"6\"\n", "!line 2 {'a':'3','b':'4'} {'a':'5','b':'6'}"),
+        (b"a,b\n\"x\\\"y\",C:\\t\n\"z\\\",1\n", r"{'a':'x\'y','b':'C:\\t'} {'a':'z\\','b':'1'}"),
+        (b"a,a,\xc3\xa9\n1,\xe9,3\n1,2,3\n", "!line 2 {'a':'1','a_2':'2','é':'3'}"),
+        (b"name\nAda\nByron, Ada\nAlan\n", "{'name':'Ada'} !line 3 {'name':'Alan'}"),
+        (b"a;b\n1,5;2,5\n", "{'a':'1,5','b':'2,5'}"),
+        (b"PK\x03\x04", "!!"),
+        (b"", ""),
+    ] {
+        assert_eq!(read(&csv(), file), expected, "{}", String::from_utf8_lossy(file));
+    }
+}
+
+#[test]
+fn rows_cross_the_windows_of_a_large_file() {
+    let rows = (0..12_000).map(|number| format!("{number},\"€ \"\"{}\r\n\"\r\n", "x".repeat(number % 50)));
+    let expected =
+        (0..12_000).map(|number| format!(r"{{'a':'{number}','b':'€ \'{}\n'}}", "x".repeat(number % 50)));
+    let file = ["a,b\r\n".to_owned()].into_iter().chain(rows).collect::<String>();
+    assert!(read(&csv(), file.as_bytes()) == expected.collect::<Vec<_>>().join(" "));
+}
+
+#[test]
+fn json_has_three_forms_and_loses_no_member() {
+    let format = ReadFormat::Json(json::Options {
+        charset: Charset::Utf8,
+        has_lines: false,
+        typing: json::Typing::Inferred,
+    });
+    for (file, expected) in [
+        ("{\"a\":1}\r\n\r\n{\"b\":[true]}{\"a\":1.5}", "{'a':1} {'a':null,'b':[true]} {'a':1.5}"),
+        ("{\"a\":1\n{\"a\":\"}\n{\"a\":2}\n{\"a\":3} x\n", "!line 1 !line 2 {'a':2} !line 4"),
+        ("[\n {\"a\": \"]\"},\n {\"a\": x}, {\"a\": [1, \"b\"]}\n]\n", "{'a':']'} !line 3 {'a':[1,'b']}"),
+        (
+            "{\n \"a\": 1\n}\n{\n \"a\": 123456789012345678901234567890\n}",
+            "{'a':1} {'a':123456789012345678901234567890}",
+        ),
+        ("[{\"a\":1},", "{'a':1} !!"),
+    ] {
+        assert_eq!(read(&format, file.as_bytes()), expected, "{file}");
+    }
+}
+
+fn nested() -> (Arc<Schema>, Vec<Value>) {
+    let item = Schema::structure().field("tags", Schema::array(Schema::string().optional())).build().unwrap();
+    let schema = Schema::structure()
+        .field("price", Schema::decimal(2).optional())
+        .field("items", Schema::array(item.optional()).optional())
+        .field("times", Schema::map(Schema::string(), Schema::timestamp().optional()))
+        .build()
+        .unwrap();
+    let row = |price: Option<i128>, items: Value, times: Vec<(&str, Value)>| {
+        Value::Struct([price.map(|price| Decimal::new(price, 2)).into(), items, Value::map(times)].into())
+    };
+    let tags = |tags: &[Option<&str>]| {
+        Value::Struct([Value::array(tags.iter().map(|tag| Value::from(*tag)))].into())
+    };
+    let rows = vec![
+        row(
+            Some(-1250),
+            Value::array([tags(&[Some("a"), None]), Value::Null, tags(&[])]),
+            vec![("x", Value::Timestamp(-1)), ("y", Value::Null)],
+        ),
+        row(None, Value::Null, Vec::new()),
+        row(Some(0), Value::array([]), vec![("", Value::Timestamp(7))]),
+    ];
+    (schema.into(), rows)
+}
+
+fn binary_formats() -> Vec<(WriteFormat, ReadFormat)> {
+    let avro = |codec| (WriteFormat::Avro(Encoding::new(codec, Default::default())), ReadFormat::Avro);
+    let parquet = |codec| (WriteFormat::Parquet(codec), ReadFormat::Parquet(Precision::Exact));
+    let mut formats = Vec::from([Codec::Null, Codec::Deflate, Codec::Snappy, Codec::Zstandard].map(avro));
+    formats.extend([Compression::UNCOMPRESSED, Compression::SNAPPY].map(parquet));
+    formats
+}
+
+/// Writes the rows twice, in two blocks or row groups, with a refused row before each.
+fn write(format: &mut WriteFormat) -> Vec<u8> {
+    let ((schema, rows), mut file) = (nested(), Vec::new());
+    let mut writer = format.writer(Some(&schema)).unwrap();
+    for row in rows.iter().chain(&rows) {
+        let wrong = [&row.as_struct().unwrap()[..2], &[Value::Null]].concat();
+        assert!(writer.write(&Value::Struct(wrong.into()), &mut file).is_err());
+        writer.write(row, &mut file).unwrap();
+        if *row == rows[2] {
+            writer.flush(&mut file).unwrap();
+        }
+    }
+    writer.finish(&mut file).unwrap();
+    file
+}
+
+#[test]
+fn nested_values_survive_avro_and_parquet_from_any_record_on() {
+    let rows = nested().1;
+    for (mut written, format) in binary_formats() {
+        let file = write(&mut written);
+        for first in 0..=6 {
+            let mut reader = format.open(Input::from_bytes(file.clone().into())).unwrap();
+            for expected in rows.iter().chain(&rows).skip(reader.skip(first, None) as usize) {
+                let Ok(Some(Item::Record(Data { value, .. }))) = reader.next() else {
+                    panic!("a record is missing")
+                };
+                assert_eq!(value, *expected);
+            }
+            assert!(matches!(reader.next(), Ok(None)));
+        }
+        assert!(read(&format, &file[..file.len() - 1]).ends_with("!!"));
+    }
+}
+
+#[test]
+fn damage_to_any_byte_causes_no_panic() {
+    for ((mut written, _), fuzz) in binary_formats().into_iter().step_by(4).zip([fuzz::avro, fuzz::parquet]) {
+        let file = write(&mut written);
+        for index in 0..file.len() {
+            let mut damaged = file.clone();
+            damaged[index] ^= 1 << (index % 7);
+            fuzz(&damaged);
+        }
+    }
+}

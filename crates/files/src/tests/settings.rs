@@ -1,0 +1,61 @@
+use super::{Pairs, plugin, settings};
+use std::path::Path;
+
+const S3: Pairs<'_> = &[
+    ("s3.bucket.name", "b"),
+    ("store.url", "http://127.0.0.1:1"),
+    ("aws.access.key.id", "a"),
+    ("aws.secret.access.key", "s"),
+    ("format.class", "io.confluent.connect.s3.format.avro.AvroFormat"),
+    ("flush.size", "1"),
+];
+const FS: Pairs<'_> = &[
+    ("fs.uris", "file:///in/${yyyy}"),
+    ("topic", "t"),
+    ("file_reader.class", "com.github.mmolimar.kafka.connect.fs.file.reader.CsvFileReader"),
+    ("policy.fs.fs.s3a.endpoint", "http://127.0.0.1:1"),
+    ("policy.fs.fs.s3a.access.key", "a"),
+    ("policy.fs.fs.s3a.secret.key", "s"),
+    ("policy.fs.dfs.ha.namenodes.x", "a,b"),
+];
+
+/// Returns why a connector cannot be created. It sends no request.
+fn refusal(class: &str, parts: &[Pairs<'_>]) -> Option<String> {
+    let (plugin, settings) = (plugin(class).connector, settings(Path::new("/"), parts));
+    plugin
+        .definition
+        .review(&settings)
+        .err()
+        .map(|it| it.to_string())
+        .or_else(|| plugin.create(&settings).err().map(|it| it.to_string()))
+}
+
+#[test]
+fn what_cannot_be_obeyed_is_refused_by_its_name() {
+    let sink: Pairs<'_> = &[
+        ("store.kafka.keys", "true"),
+        ("s3.compression.type", "gzip"),
+        ("partitioner.class", "com.example.Own"),
+        ("s3.credentials.provider.class", "io.confluent.connect.s3.auth.AwsAssumeRoleCredentialsProvider"),
+        ("s3.ssea.name", "rot13"),
+        ("logs.dir", "/topics/"),
+        ("timezone", "Mars"),
+    ];
+    let source: Pairs<'_> = &[
+        ("fs.uris", "ftp://127.0.0.1/x"),
+        ("policy.class", "CronPolicy"),
+        ("policy.fs.fs.s3a.encryption.key", "k"),
+        ("file_reader.class", "OrcFileReader"),
+        ("file_reader.delimited.encoding", "EBCDIC"),
+        ("file_reader.delimited.settings.schema", "int,date"),
+    ];
+    for (class, base, wrong) in [("S3Sink", S3, sink), ("FsSource", FS, source)] {
+        assert_eq!(refusal(class, &[base]), None);
+        for pair in wrong {
+            assert!(
+                refusal(class, &[base, &[*pair]]).is_some_and(|reason| reason.contains(pair.0)),
+                "{pair:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,201 @@
+use super::{Pairs, Source, plugin, settings};
+use connect_api::{conformance::check_source, record::SourceOffsets};
+use serde_json::json;
+use std::{fs, io::Write, path::Path};
+use tempfile::{TempDir, tempdir};
+
+const FS: Pairs<'_> = &[
+    ("fs.uris", "file://DIR/in"),
+    ("topic", "t"),
+    ("file_reader.class", "AgnosticFileReader"),
+    ("file_reader.delimited.settings.header", "true"),
+    ("policy.sleepy.sleep", "5"),
+    ("file.settle.ms", "0"),
+];
+const SPOOL: Pairs<'_> = &[
+    ("input.path", "DIR/in"),
+    ("finished.path", "DIR/done"),
+    ("error.path", "DIR/bad"),
+    ("input.file.pattern", r".*\.csv"),
+    ("topic", "t"),
+    ("csv.first.row.as.header", "true"),
+    ("schema.generation.enabled", "true"),
+    ("empty.poll.wait.ms", "5"),
+    ("file.settle.ms", "0"),
+];
+
+fn folder(files: Pairs<'_>) -> TempDir {
+    let folder = tempdir().unwrap();
+    fs::create_dir(folder.path().join("in")).unwrap();
+    files.iter().for_each(|(name, text)| put(folder.path(), name, text));
+    folder
+}
+
+fn put(folder: &Path, name: &str, text: &str) {
+    fs::write(folder.join("draft"), text).unwrap();
+    fs::rename(folder.join("draft"), folder.join("in").join(name)).unwrap();
+}
+
+fn append(folder: &Path, name: &str, text: &str) {
+    fs::File::options()
+        .append(true)
+        .open(folder.join("in").join(name))
+        .unwrap()
+        .write_all(text.as_bytes())
+        .unwrap();
+}
+
+fn numbers(seen: &[String]) -> String {
+    seen.concat().replace(r#"{"n":""#, "").replace(r#""}"#, " ")
+}
+
+#[tokio::test]
+async fn dropped_tasks_lose_nothing() {
+    let lines = |line: fn(usize) -> String| (0..300).map(line).collect::<String>();
+    let (csv, json) = (lines(|n| format!("{n},\"x\ny\"\n")), lines(|n| format!("{{\"f{}\":{n}}}\n", n % 3)));
+    let array = format!("[{}0]", lines(|n| format!("{n},")));
+    let folder = folder(&[
+        ("a.csv", &format!("Title\na,b\n{csv}")),
+        ("b.json", &json),
+        ("c.json", &array),
+        ("d.log", &json),
+        ("_SUCCESS", "x"),
+    ]);
+    let settings = settings(folder.path(), &[FS, &[("file_reader.batch_size", "37")]]);
+    check_source(&plugin("FsSource"), &settings, 1201, 1).await;
+}
+
+#[tokio::test]
+async fn a_line_that_is_being_written_waits() {
+    let folder = folder(&[("a.csv", "n\n1\n2")]);
+    let settings = settings(folder.path(), &[FS, &[("file.settle.ms", "3600000")]]);
+    let mut source = Source::start("FsSource", &settings, SourceOffsets::new()).await;
+    source.until(|it| it.status().contains("a.csv: the file ends within the record at line 3")).await;
+    append(folder.path(), "a.csv", "2\n3\n");
+    source.until(|it| it.seen.len() == 3 && it.status().is_empty()).await;
+    assert_eq!(numbers(&source.seen), "1 22 3 ");
+}
+
+#[tokio::test]
+async fn a_grown_file_goes_on_and_a_replaced_one_begins_anew() {
+    let folder = folder(&[("a.csv", "n\n1\n2")]);
+    let (settings, mut offsets, mut seen) =
+        (settings(folder.path(), &[FS]), SourceOffsets::new(), Vec::new());
+    let append: fn(&Path, &str, &str) = append;
+    let steps = [(append, "", 2), (append, "\n3", 1), (append, "3\n", 1), (put, "n\n7\n8\n9\n10\n", 4)];
+    for (change, text, count) in steps {
+        change(folder.path(), "a.csv", text);
+        let mut source = Source::start("FsSource", &settings, offsets).await;
+        source.until(|it| it.seen.len() >= count).await;
+        seen.append(&mut source.seen);
+        offsets = source.offsets;
+    }
+    assert_eq!(numbers(&seen), "1 2 3 33 7 8 9 10 ");
+}
+
+#[tokio::test]
+async fn offsets_of_the_java_connector_go_on() {
+    let folder = folder(&[("a.csv", "n\n1\n2\n"), ("b.csv", "n\n3\n4\n")]);
+    let offset = |name: &str, offset| {
+        let partition = json!({"path": format!("file:{}/in/{name}", folder.path().display())});
+        (
+            std::sync::Arc::new(serde_json::from_value(partition).unwrap()),
+            serde_json::from_value(offset).unwrap(),
+        )
+    };
+    let offsets = [
+        offset("a.csv", json!({"offset": 2, "file-size": 6, "eof": true})),
+        offset("b.csv", json!({"offset": 1, "file-size": 6, "eof": false})),
+    ];
+    let mut source = Source::start("FsSource", &settings(folder.path(), &[FS]), offsets.into()).await;
+    source.until(|it| !it.seen.is_empty()).await;
+    assert_eq!(numbers(&source.seen), "4 ");
+}
+
+#[tokio::test]
+async fn bad_files_stop_no_others_and_are_named() {
+    let folder =
+        folder(&[("a.parquet", "PAR1 and no more"), ("b.csv", "n\n1\n2,2\n3\n"), ("c.csv", "n\n4\n")]);
+    let mut source = Source::start("FsSource", &settings(folder.path(), &[FS]), SourceOffsets::new()).await;
+    source.until(|it| it.seen.len() == 2).await;
+    assert_eq!(numbers(&source.seen), "1 4 ");
+    assert!(source.status().contains("a.parquet: the Parquet file has no footer"), "{}", source.status());
+    assert!(source.status().contains("b.csv: line 3: the row has 2 columns, but 1 are expected"));
+
+    let tolerant = settings(folder.path(), &[FS, &[("errors.tolerance", "all")]]);
+    let mut source = Source::start("FsSource", &tolerant, source.offsets).await;
+    source.until(|it| it.seen.len() == 3).await;
+    assert!(
+        source.seen[0].contains("a.parquet") && source.seen[1].contains("b.csv: line 3"),
+        "{:?}",
+        source.seen
+    );
+    assert_eq!(numbers(&source.seen[2..]), "3 ");
+}
+
+#[tokio::test]
+async fn spooled_files_move_once_they_are_committed_and_their_names_can_come_again() {
+    let folder = folder(&[("a.csv", "n\n1\n"), ("b.csv", "n\n2,2\n"), ("c.txt", "n\n3\n")]);
+    let (settings, has) = (settings(folder.path(), &[SPOOL]), |path: &str| folder.path().join(path).exists());
+    let mut uncommitted = Source::start("SpoolDirCsvSource", &settings, SourceOffsets::new()).await;
+    for _ in 0..5 {
+        uncommitted.task.poll(client::ByteCount::mib(1)).await.unwrap();
+    }
+    assert!(has("in/a.csv") && has("in/b.csv"));
+
+    let mut source = Source::start("SpoolDirCsvSource", &settings, SourceOffsets::new()).await;
+    source.until(|_| has("done/a.csv") && has("bad/b.csv")).await;
+    assert!(source.status().contains("bad/b.csv: line 2"), "{}", source.status());
+    put(folder.path(), "a.csv", "n\n1\n");
+    let mut next = Source::start("SpoolDirCsvSource", &settings, source.offsets).await;
+    next.until(|_| !has("in/a.csv")).await;
+    assert_eq!(numbers(&[source.seen, next.seen].concat()), "1 1 ");
+    assert_eq!(fs::read_dir(folder.path().join("done")).unwrap().count(), 2);
+    assert!(has("in/c.txt"));
+}
+
+#[tokio::test]
+async fn halt_on_error_fails_the_task_behind_the_bad_file() {
+    let folder = folder(&[("a.csv", "n\n2,2\n"), ("b.csv", "n\n1\n")]);
+    let settings = settings(folder.path(), &[SPOOL, &[("halt.on.error", "true")]]);
+    let mut source = Source::start("SpoolDirCsvSource", &settings, SourceOffsets::new()).await;
+    source.until(|it| !it.seen.is_empty()).await;
+    assert!(
+        source.seen[0].starts_with("!a.csv: line 2") && folder.path().join("bad/a.csv").exists(),
+        "{:?}",
+        source.seen
+    );
+}
+
+#[tokio::test]
+async fn a_declared_schema_gives_types_and_guesses_nothing() {
+    let schema = json!({"type": "STRUCT", "fieldSchemas": {
+        "id": {"type": "INT32"},
+        "price": {"type": "BYTES", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}, "isOptional": true},
+        "at": {"type": "INT64", "name": "org.apache.kafka.connect.data.Timestamp", "isOptional": true},
+    }})
+    .to_string();
+    let more = [
+        ("value.schema", schema.as_str()),
+        ("errors.tolerance", "all"),
+        ("parser.timestamp.timezone", "Europe/Berlin"),
+    ];
+    let rows = "AT;ID;price\n1970-01-01 01:00:01;1;1.5\n1970-01-01T00:00:02.5Z;2;\n;3;1,5\n;4;1.555\n01/02/2024;5;\n;;1\n";
+    let folder = folder(&[("a.csv", rows)]);
+    let mut source =
+        Source::start("SpoolDirCsvSource", &settings(folder.path(), &[SPOOL, &more]), SourceOffsets::new())
+            .await;
+    source.until(|it| it.seen.len() == 6).await;
+    assert_eq!(
+        source.seen[..2],
+        [r#"{"id":1,"price":1.50,"at":1000}"#, r#"{"id":2,"price":null,"at":2500}"#]
+    );
+    for (seen, reason) in source.seen[2..].iter().zip([
+        r#"price is "1,5""#,
+        r#"price is "1.555""#,
+        r#"at is "01/02/2024""#,
+        "id has no value",
+    ]) {
+        assert!(seen.contains(reason), "{seen}");
+    }
+}
