@@ -1,0 +1,60 @@
+//! The metrics of a server, in Prometheus' text format.
+
+use super::{Leadership, Shared};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use telemetry::{Encoder, Kind};
+
+const STATUS_CLASSES: [&str; 3] = ["2xx", "4xx", "5xx"];
+const SCHEMA_TYPES: [&str; 3] = ["AVRO", "JSON", "PROTOBUF"];
+
+/// How many requests were answered, by the class of their status.
+#[derive(Debug, Default)]
+pub(crate) struct Requests([AtomicU64; 3]);
+
+impl Requests {
+    pub(crate) fn count(&self, status: u16) {
+        self.0[usize::from(status / 100).saturating_sub(3).min(2)].fetch_add(1, Relaxed);
+    }
+}
+
+impl Shared {
+    pub(crate) fn metrics(&self) -> String {
+        let (state, mut encoder) = (self.state(), Encoder::default());
+        let (is_leader, has_leader) = match &*self.leadership.borrow() {
+            Leadership::Leader { session, .. } => (session.is_alive(), session.is_alive()),
+            Leadership::Follower(_) => (false, true),
+            Leadership::Unknown(_) => (false, false),
+        };
+        for (name, help, value) in [
+            ("mainstem_registry_leader", "Whether this server is the one that writes.", is_leader),
+            ("mainstem_registry_leader_known", "Whether this server knows which one writes.", has_leader),
+            (
+                "mainstem_registry_topic_readable",
+                "Whether the topic was read to its end at the last attempt.",
+                self.problem().is_none(),
+            ),
+        ] {
+            encoder.gauge(name, help, u64::from(value));
+        }
+        encoder.gauge(
+            "mainstem_registry_next_offset",
+            "The offset up to which the topic was read.",
+            state.next_offset,
+        );
+        let help = "Records of the topic that could not be used.";
+        encoder.counter("mainstem_registry_skipped_records_total", help, state.skipped_records);
+        let (subjects, schemas) = state.counts(SCHEMA_TYPES);
+        encoder.gauge("mainstem_registry_subjects", "Subjects that are not deleted.", subjects as u64);
+        let mut family =
+            encoder.family("mainstem_registry_schemas", Kind::Gauge, "Schemas that can be read by id.");
+        for (schema_type, count) in SCHEMA_TYPES.into_iter().zip(schemas) {
+            family.sample(&[("type", schema_type)], count as u64);
+        }
+        let mut family =
+            encoder.family("mainstem_registry_requests_total", Kind::Counter, "Requests by their status.");
+        for (class, count) in STATUS_CLASSES.into_iter().zip(&self.requests.0) {
+            family.sample(&[("status", class)], count.load(Relaxed));
+        }
+        encoder.into_text() + &self.settings.security().metrics("registry")
+    }
+}

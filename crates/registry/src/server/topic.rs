@@ -1,0 +1,86 @@
+//! Creates the topic of the schemas, and checks that it loses none.
+
+use super::Error;
+use crate::settings::TopicSettings;
+use client::{
+    Admin, Cluster, ErrorCode, OnUnknownTopic, Topic,
+    admin::{CreateOptions, DescribeConfigsOptions, NewTopic, Resource},
+};
+use std::{sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+/// Pause until a broker is asked again for a topic that was just created.
+const BACKOFF: Duration = Duration::from_millis(20);
+
+pub(super) async fn find(cluster: &Cluster, name: &str) -> Result<Option<Arc<Topic>>, Error> {
+    match cluster.fresh_topic(name, OnUnknownTopic::Fail).await {
+        Err(client::Error::UnknownTopic(_)) => Ok(None),
+        found => Ok(Some(found?)),
+    }
+}
+
+/// As in Confluent's registry, the topic gets fewer replicas if the cluster has fewer brokers. With the cluster's default, it
+/// waits for enough brokers instead.
+pub(super) async fn create(cluster: &Cluster, settings: &TopicSettings) -> Result<Arc<Topic>, Error> {
+    let brokers = i16::try_from(cluster.metadata().brokers.len()).unwrap_or(i16::MAX);
+    let new = NewTopic {
+        name: settings.name.clone(),
+        partitions: Some(1),
+        replication_factor: settings.replication_factor.map(|wanted| wanted.min(brokers.max(1))),
+        configs: settings.configs.clone(),
+        ..NewTopic::default()
+    };
+    loop {
+        match Admin::new(cluster).create_topic(&new, CreateOptions::default()).await {
+            Ok(_) => break tracing::info!(topic = settings.name, "created the topic of the schemas"),
+            Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => break,
+            Err(error) if error.code() == Some(ErrorCode::INVALID_REPLICATION_FACTOR) => {
+                tracing::warn!(%error, "waiting for more brokers");
+                sleep(Duration::from_secs(1)).await;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    loop {
+        if let Some(topic) = find(cluster, &settings.name).await? {
+            return Ok(topic);
+        }
+        sleep(BACKOFF).await;
+    }
+}
+
+pub(super) async fn check(cluster: &Cluster, topic: &Topic, settings: &TopicSettings) -> Result<(), Error> {
+    let (name, partitions) = (&settings.name, topic.partitions.len());
+    if partitions != 1 {
+        return Err(Error::Topic(format!(
+            "the topic `{name}` has {partitions} partitions, but the order of schemas needs exactly one; name another \
+             topic in `kafkastore.topic`"
+        )));
+    }
+    let (replicas, wanted) =
+        (topic.partitions[0].replicas.len(), settings.replication_factor.unwrap_or(0).unsigned_abs());
+    if replicas < usize::from(wanted).min(cluster.metadata().brokers.len()) {
+        tracing::warn!(
+            topic = name,
+            replicas,
+            "the topic has fewer replicas than `kafkastore.topic.replication.factor`"
+        );
+    }
+    if settings.skips_validation {
+        return Ok(());
+    }
+    let options = DescribeConfigsOptions { names: Some(vec!["cleanup.policy".to_owned()]), ..<_>::default() };
+    let entries = loop {
+        match Admin::new(cluster).describe_configs(&[Resource::Topic(name.clone())], &options).await.only() {
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => sleep(BACKOFF).await,
+            described => break described?,
+        }
+    };
+    match entries.into_iter().next().and_then(|entry| entry.value) {
+        Some(policy) if policy.trim() != "compact" => Err(Error::Topic(format!(
+            "the topic `{name}` has `cleanup.policy={policy}`, so retention would delete schemas; set \
+             `cleanup.policy=compact` on it"
+        ))),
+        _ => Ok(()),
+    }
+}
