@@ -148,8 +148,10 @@ impl Chain {
         let steps = steps.collect::<Result<Vec<_>>>()?;
         let looks_at = steps.iter().map(Step::looks_at).fold(Parts::NONE, Parts::bitor);
         let converter = |kind: &str| {
-            let (class, own) = converter(worker, settings, kind);
+            let (class, mut own) = converter(worker, settings, kind);
             let plugin = catalogue.converter(&class)?;
+            let registry = worker.optional_string(super::settings::REGISTRY_URL);
+            super::settings::inherit_registry(&plugin.definition, &mut own, registry);
             Ok::<_, crate::Error>(PluginInstance {
                 class: plugin.class.clone(),
                 plugin: plugin.create(&own)?,

@@ -11,7 +11,7 @@ use crate::{
     config_def::{
         ConfigDef,
         Importance::{High, Low, Medium},
-        Key, Policy, Recommendation, Type, Value,
+        Key, Policy, Recommendation, Settings, Type, Value,
         Width::{Long, Medium as Middle, Short},
     },
 };
@@ -25,12 +25,24 @@ pub(crate) const ONE_VERSION: &str = "the worker has one version of each plug-in
 /// Settings for the license and the license topic of Confluent's products.
 pub(crate) const CONFLUENT_LICENSE: [&str; 2] = ["confluent.license*", "confluent.topic*"];
 
+/// The setting of a converter, and of the worker, that names a schema registry.
+pub(crate) const REGISTRY_URL: &str = "schema.registry.url";
+
+/// Gives the worker's schema registry to a converter that needs one and names none.
+pub(crate) fn inherit_registry(converter: &ConfigDef, settings: &mut Settings, url: Option<&str>) {
+    if let Some(url) = url.filter(|_| converter.get(REGISTRY_URL).is_some()) {
+        settings.entry(REGISTRY_URL.to_owned()).or_insert_with(|| url.to_owned());
+    }
+}
+
 /// What the worker decides for connectors that do not say otherwise.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Defaults {
     pub key_converter: Option<String>,
     pub value_converter: Option<String>,
     pub header_converter: Option<String>,
+    /// The schema registry of converters that name none.
+    pub registry_url: Option<String>,
     /// Classes that a form can offer.
     pub converters: Vec<String>,
     pub header_converters: Vec<String>,

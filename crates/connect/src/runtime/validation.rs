@@ -35,6 +35,7 @@ pub(crate) fn defaults(catalogue: &Catalogue, worker: &Config) -> Defaults {
         key_converter: class("key.converter"),
         value_converter: class("value.converter"),
         header_converter: class("header.converter"),
+        registry_url: worker.optional_string(super::settings::REGISTRY_URL).map(str::to_owned),
         converters: classes(Kind::Converter),
         header_converters: classes(Kind::HeaderConverter),
         overrides: OverridePolicy::new(worker),
@@ -300,6 +301,7 @@ fn converters(catalogue: &Catalogue, defaults: &Defaults, settings: &Settings, i
         inner
             .entry("converter.type".to_owned())
             .or_insert_with(|| key.trim_end_matches(".converter").to_owned());
+        super::settings::inherit_registry(definition, &mut inner, defaults.registry_url.as_deref());
         let mut found = if named.is_some() { definition.validate(&inner) } else { Vec::new() };
         found.extend(definition.misspelled(&inner));
         add_errors(&prefix, found, infos);

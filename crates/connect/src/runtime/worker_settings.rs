@@ -37,6 +37,9 @@ fn standalone() -> ConfigDef {
             "org.apache.kafka.connect.storage.SimpleHeaderConverter",
             "Converter of headers.",
         ))
+        .define(
+            Key::new("schema.registry.url", Type::String).optional().doc("Schema registry of the converters that need one and name none."),
+        )
         .define(key("listeners", Type::List, "http://127.0.0.1:8083", "URL of the REST API, with `http://` or `https://`. Only the first entry is served."))
         .define(Key::new("rest.advertised.listener", Type::String).optional().doc("Must be the scheme of the first entry of `listeners`."))
         .define(
