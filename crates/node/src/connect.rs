@@ -57,6 +57,13 @@ impl Settings {
         Self { properties, address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(), notices: Vec::new() }
     }
 
+    /// Lets converters that name no schema registry use this one.
+    #[must_use]
+    pub fn with_registry(mut self, registry: SocketAddr) -> Self {
+        self.properties.insert("schema.registry.url".to_owned(), format!("http://{registry}"));
+        self
+    }
+
     /// Returns the settings without effect, which the caller must show.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
@@ -142,7 +149,7 @@ mod tests {
     #[test]
     fn all_embedded_settings_are_obeyed() {
         let address = (Ipv4Addr::LOCALHOST, 1).into();
-        let embedded = Settings::embedded(address, Path::new("connect.offsets"));
+        let embedded = Settings::embedded(address, Path::new("connect.offsets")).with_registry(address);
         assert_eq!(Settings::review(embedded.properties).unwrap().notices(), []);
     }
 }

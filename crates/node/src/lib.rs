@@ -1,9 +1,9 @@
-//! Starts and stops the roles of a process: broker, Connect and SQL.
+//! Starts and stops the roles of a process: broker, schema registry, Connect and SQL.
 //!
 //! Every role has a module of the same form:
 //!
 //! 1. `Settings::review` checks the settings. It opens no port, so a refusal comes first. The caller shows the notices.
-//!    Connect and SQL also have `Settings::embedded`, for a broker in the same process.
+//!    All but the broker also have `Settings::embedded`, for a broker in the same process.
 //! 2. `start` takes the settings and a [`Listener`], and returns a handle. The broker has several listeners, and binds
 //!    them itself.
 //! 3. The handle is a [`Role`], with `address`, `ready`, `failed` and `stop`.
@@ -19,6 +19,7 @@ pub mod broker;
 pub mod connect;
 mod error;
 mod listener;
+pub mod registry;
 mod role;
 mod service;
 pub mod sql;

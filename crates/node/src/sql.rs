@@ -74,6 +74,13 @@ impl Settings {
         self
     }
 
+    /// Keeps the schemas of Avro, JSON Schema and Protobuf in this registry.
+    #[must_use]
+    pub fn with_registry(mut self, registry: SocketAddr) -> Self {
+        self.properties.insert("ksql.schema.registry.url".to_owned(), format!("http://{registry}"));
+        self
+    }
+
     /// Returns the settings without effect, which the caller must show.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
@@ -201,7 +208,7 @@ mod tests {
     #[test]
     fn all_embedded_settings_are_obeyed() {
         let address = (Ipv4Addr::LOCALHOST, 1).into();
-        let embedded = Settings::embedded(address, address).unwrap();
+        let embedded = Settings::embedded(address, address).unwrap().with_registry(address);
         assert_eq!(Settings::review(embedded.properties).unwrap().notices(), []);
     }
 }

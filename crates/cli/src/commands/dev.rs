@@ -8,7 +8,7 @@ use client::{
 };
 use config::ServerConfig;
 use metadata::feature::OF_COORDINATORS;
-use node::{Listener, broker, connect, sql};
+use node::{Listener, broker, connect, registry, sql};
 use serde_json::json;
 use std::{
     env, fs,
@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Start a broker for development, with a Kafka Connect worker and a server for SQL.
+/// Start a broker for development, with a schema registry, a Kafka Connect worker and a server for SQL.
 ///
 /// Only programs on this machine can connect to it. It keeps its data when it stops, unless you use --ephemeral.
 #[derive(Debug, Default, Args)]
@@ -43,6 +43,9 @@ pub(crate) struct Arguments {
     /// Port for health checks and metrics. 0 uses any free port. Default: 9644, or the next free port.
     #[arg(long, value_name = "PORT")]
     admin_port: Option<u16>,
+    /// Port for the schema registry. 0 uses any free port. Default: 8081, or the next free port.
+    #[arg(long, value_name = "PORT")]
+    registry_port: Option<u16>,
     /// Port for Kafka Connect's REST API. 0 uses any free port. Default: 8083, or the next free port.
     #[arg(long, value_name = "PORT")]
     connect_port: Option<u16>,
@@ -56,6 +59,7 @@ pub(crate) struct Arguments {
 
 const KAFKA_PORT: u16 = 9092;
 const ADMIN_PORT: u16 = 9644;
+const HTTP_PORTS: &[u16] = &[registry::DEFAULT_PORT, connect::DEFAULT_PORT, sql::DEFAULT_PORT];
 /// Maximum number of ports that are tried if the user chose none.
 const MAX_PORT_ATTEMPTS: u16 = 100;
 const LOG_FILE: &str = "mainstem.log";
@@ -75,16 +79,22 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         let admin = broker.admin_address();
         let kafka = node.add(broker);
         turn_on_new_features(kafka).await;
+        let connect =
+            listener(connect::NAME, arguments.connect_port, connect::DEFAULT_PORT, "--connect-port")?;
+        let sql = listener(sql::NAME, arguments.sql_port, sql::DEFAULT_PORT, "--sql-port")?;
+        // Its search for a free port comes last, because it passes the ports of the others.
+        let registry =
+            listener(registry::NAME, arguments.registry_port, registry::DEFAULT_PORT, "--registry-port")?;
+        let registry = node.add(registry::start(registry::Settings::embedded(kafka)?, registry)?);
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
-        let port = listener(connect::NAME, arguments.connect_port, connect::DEFAULT_PORT, "--connect-port")?;
-        let connect = node.add(connect::start(&settings, port)?);
+        let connect = node.add(connect::start(&settings.with_registry(registry), connect)?);
         let settings = sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
-        let port = listener(sql::NAME, arguments.sql_port, sql::DEFAULT_PORT, "--sql-port")?;
-        let sql = node.add(sql::start(settings, port, sql::Mode::OnDemand)?);
+        let sql = node.add(sql::start(settings.with_registry(registry), sql, sql::Mode::OnDemand)?);
         node.ready().await?;
         let banner = Banner {
             kafka,
             admin,
+            registry,
             connect,
             sql,
             data_dir: data_dir.path(),
@@ -128,7 +138,8 @@ async fn turn_on_new_features(kafka: SocketAddr) {
     }
 }
 
-/// Binds the requested port for a role. Without one, binds the first free port from the default on.
+/// Binds the requested port for a role. Without one, binds the first free port from the default on that is not the
+/// default of another role.
 fn listener(
     role: &'static str,
     requested: Option<u16>,
@@ -137,9 +148,10 @@ fn listener(
 ) -> Result<Listener, Failure> {
     let bind = |port: u16| Listener::bind(role, (Ipv4Addr::LOCALHOST, port).into());
     let first = bind(requested.unwrap_or(default));
+    let mut others = (default + 1..default + MAX_PORT_ATTEMPTS).filter(|port| !HTTP_PORTS.contains(port));
     if first.is_err()
         && requested.is_none()
-        && let Some(listener) = (default + 1..default + MAX_PORT_ATTEMPTS).find_map(|port| bind(port).ok())
+        && let Some(listener) = others.find_map(|port| bind(port).ok())
     {
         let port = listener.address().port();
         note!("port {default} is in use, so {role} uses port {port}; {option} chooses another");
@@ -272,6 +284,7 @@ fn server_config(
 struct Banner<'a> {
     kafka: SocketAddr,
     admin: Option<SocketAddr>,
+    registry: SocketAddr,
     connect: SocketAddr,
     sql: SocketAddr,
     data_dir: &'a Path,
@@ -288,6 +301,7 @@ impl Banner<'_> {
             "admin": admin,
             "connect": format!("http://{}", self.connect),
             "sql": format!("http://{}", self.sql),
+            "registry": format!("http://{}", self.registry),
             "data_dir": self.data_dir.to_string_lossy(),
         });
         format!("{line}\n")
@@ -302,6 +316,7 @@ impl Banner<'_> {
         if let Some(admin) = self.admin {
             lines.push(format!("  Admin    http://{admin}/metrics"));
         }
+        lines.push(format!("  Schemas  http://{}", self.registry));
         lines.push(format!("  Connect  http://{}", self.connect));
         lines.push(format!("  SQL      http://{}", self.sql));
         let fate = if self.is_kept { "" } else { "  (deleted at the end)" };
@@ -356,6 +371,7 @@ mod tests {
         Banner {
             kafka: SocketAddr::from(([127, 0, 0, 1], port)),
             admin: Some(SocketAddr::from(([127, 0, 0, 1], 9644))),
+            registry: SocketAddr::from(([127, 0, 0, 1], 8081)),
             connect: SocketAddr::from(([127, 0, 0, 1], 8083)),
             sql: SocketAddr::from(([127, 0, 0, 1], 8088)),
             data_dir: Path::new("/d"),
@@ -377,7 +393,7 @@ mod tests {
 
     #[test]
     fn json_is_one_line_of_addresses() {
-        let expected = r#"{"kafka":"127.0.0.1:9092","admin":"127.0.0.1:9644","connect":"http://127.0.0.1:8083","sql":"http://127.0.0.1:8088","data_dir":"/d"}"#;
+        let expected = r#"{"kafka":"127.0.0.1:9092","admin":"127.0.0.1:9644","connect":"http://127.0.0.1:8083","sql":"http://127.0.0.1:8088","registry":"http://127.0.0.1:8081","data_dir":"/d"}"#;
         assert_eq!(banner(9092).json().trim_end(), expected);
     }
 

@@ -1,4 +1,4 @@
-//! Runs roles of [`node`] until a signal stops them, for `dev`, `server`, `connect run` and `sql server`.
+//! Runs roles of [`node`] until a signal stops them, for `dev`, `server`, `registry server`, `connect run` and `sql server`.
 use crate::{
     failure::{Exit, Failure},
     output,
@@ -56,7 +56,7 @@ async fn supervise(
     }
 }
 
-/// Fails if the broker or the last role fails. A broker keeps running without Connect or SQL.
+/// Fails if the broker or the last role fails. A broker keeps running without the other roles.
 async fn wait_for_signal(node: &mut Node, signals: &mut EndSignals) -> Result<(), Failure> {
     loop {
         let error = tokio::select! {

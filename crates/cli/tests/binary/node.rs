@@ -35,6 +35,8 @@ pub(crate) struct Dev {
     pub(crate) connect: String,
     /// The address of SQL, with `http://`.
     pub(crate) sql: String,
+    /// The address of the schema registry, with `http://`.
+    pub(crate) registry: String,
     pub(crate) data_dir: String,
 }
 
@@ -79,6 +81,8 @@ impl Dev {
             kafka_port,
             "--admin-port",
             "0",
+            "--registry-port",
+            "0",
             "--connect-port",
             "0",
             "--sql-port",
@@ -96,7 +100,15 @@ impl Dev {
         let ready: Value = serde_json::from_str(&line).unwrap();
         let text = |key: &str| ready[key].as_str().unwrap().to_owned();
         let (kafka, admin, connect) = (text("kafka"), text("admin"), text("connect"));
-        Self { kafka, admin, connect, sql: text("sql"), data_dir: text("data_dir"), child }
+        Self {
+            kafka,
+            admin,
+            connect,
+            sql: text("sql"),
+            registry: text("registry"),
+            data_dir: text("data_dir"),
+            child,
+        }
     }
 
     /// Runs a command against this server.

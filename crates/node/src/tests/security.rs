@@ -3,6 +3,7 @@
 //! With `MAINSTEM_TEST_BOOTSTRAP`, the cluster is the one at that address, such as Apache Kafka. It must have the settings of
 //! [`BROKER`], and no data.
 mod connect;
+mod registry;
 mod sql;
 
 use crate::{Node, broker};
@@ -219,6 +220,7 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
     let mut fixture = Fixture::start().await;
     let connect = Box::pin(connect::check(&mut fixture)).await;
     let mut servers = vec![connect, Box::pin(sql::check(&mut fixture, connect)).await];
+    servers.push(Box::pin(registry::check(&mut fixture)).await);
     if let Some(port) = fixture.admin_port {
         for (call, expected) in [("GET /livez", 200), ("GET /unknown", 401)] {
             assert_eq!(fixture.status(port, "", call).await, expected, "{call}");
