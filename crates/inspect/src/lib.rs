@@ -14,6 +14,7 @@ pub mod groups;
 pub mod moves;
 pub mod offset_reset;
 pub mod streams;
+pub mod time_lag;
 pub mod top;
 mod topic_role;
 pub mod transactions;
