@@ -34,7 +34,7 @@ function show() {
 
 presence.watch((state) => {
   const status = document.querySelector("#presence");
-  status.dataset.state = state;
+  status.setAttribute("data-state", state);
   status.textContent = PRESENCE[state];
 });
 addEventListener("hashchange", show);

@@ -1,6 +1,9 @@
 /** Asks the server, and knows whether it is there. */
 import { Watched } from "./watched.js";
 
+/** What stands before the server's paths. The console passes them on below a path of its own. */
+const ROOT = globalThis.document?.documentElement.dataset.sqlRoot ?? "";
+
 /** `there`, `starting` or `away` */
 export const presence = new Watched("there");
 
@@ -20,7 +23,7 @@ export class Refusal extends Error {
 export async function ask(path, body, signal) {
   let response;
   try {
-    response = await fetch(path, {
+    response = await fetch(ROOT + path, {
       method: "POST",
       headers: { "Content-Type": "application/json" },
       body: JSON.stringify(body),
@@ -69,7 +72,7 @@ async function lookForServer() {
 
 async function readiness() {
   try {
-    const response = await fetch("/chc/ready", { signal: AbortSignal.timeout(5000) });
+    const response = await fetch(`${ROOT}/chc/ready`, { signal: AbortSignal.timeout(5000) });
     return response.ok ? "there" : "starting";
   } catch {
     return "away";

@@ -21,6 +21,7 @@ export function answersView(runner, welcome) {
 }
 
 function view({ statement, entities = [], table, problem }) {
+  /** @type {HTMLElement[]} */
   const parts = [element("h2", {}, element("code", {}, statement.text))];
   for (const entity of entities) {
     parts.push(...entityView(described(entity)));

@@ -18,9 +18,9 @@ export class Catalogue {
   connectors = new Watched(NONE);
 
   /** Asks again and again, as long as somebody looks at the page. */
-  keepUp() {
-    every(OFTEN, () => this.#renewSources());
-    every(SELDOM, () => this.#renewConnectors());
+  keepUp(isShown) {
+    every(OFTEN, () => isShown() && this.#renewSources());
+    every(SELDOM, () => isShown() && this.#renewConnectors());
   }
 
   renew() {

@@ -49,7 +49,7 @@ export function sqlPage() {
   );
   main.addEventListener("keydown", (event) => {
     // There, Escape empties the field.
-    if (event.target.type === "search" && event.target.value) return;
+    if (event.target instanceof HTMLInputElement && event.target.type === "search" && event.target.value) return;
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run();
     else if (event.key === "Escape" && runner.isRunning.value) runner.stop();
     else return;
@@ -60,7 +60,10 @@ export function sqlPage() {
     catalogue.renew();
     learnOffsetReset();
   });
-  catalogue.keepUp();
+  catalogue.keepUp(() => main.isConnected);
+  // The console sends these when it shows the page, and when it shows another.
+  main.addEventListener("enter", () => catalogue.renew());
+  main.addEventListener("leave", () => runner.stop());
   return main;
 }
 

@@ -7,6 +7,7 @@ import { Refusal, Unreachable, isThere, lose, whenBack } from "../server.js";
 import { Watched } from "../watched.js";
 import { Rows } from "./rows.js";
 import { askSql, offsetReset, remember } from "./session.js";
+import { firstWord } from "./tokens.js";
 
 /** Reading makes way for drawing after this many milliseconds. */
 const TURN = 12;
@@ -131,7 +132,7 @@ export class Runner {
   }
 
   async #take(response, table) {
-    const isText = response.headers.get("Content-Type").startsWith("text/plain");
+    const isText = firstWord(table.statement.text) === "PRINT";
     let isHeader = !isText;
     if (isText) this.#show(table);
     for await (const line of lines(response)) {

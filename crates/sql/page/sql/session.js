@@ -24,7 +24,7 @@ export async function learnOffsetReset() {
 }
 
 /** Takes over what SET, UNSET, DEFINE and UNDEFINE say. A value of `null` removes the name. */
-export function remember({ properties, variables }) {
+export function remember({ properties = {}, variables = {} }) {
   const changed = (old, changes) =>
     Object.fromEntries(Object.entries({ ...old, ...changes }).filter(([, value]) => value !== null));
   session.value = {

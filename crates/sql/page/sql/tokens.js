@@ -32,6 +32,12 @@ function kindOfWord(word, sql, end) {
   return sql[end] === "(" ? "function" : "name";
 }
 
+/** Returns the word that a statement begins with, in upper case. @param {string} sql */
+export function firstWord(sql) {
+  const first = tokens(sql).find(({ kind }) => kind !== "comment");
+  return first ? sql.slice(first.start, first.end).toUpperCase() : "";
+}
+
 /** Where the statement at a place begins and ends. Behind the last semicolon, that is the statement before it. */
 export function statementAt(sql, place) {
   let found = { start: 0, end: 0 };
