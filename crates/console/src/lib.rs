@@ -1,4 +1,90 @@
 //! The console: the whole platform in a browser.
+//!
+//! [`serve`] serves three things on one port, so that a browser sees one origin:
+//!
+//! - The pages, which are the plain JavaScript modules in `page/`, and those of the SQL server's page.
+//! - `/api/`, which describes and changes a cluster through the Kafka protocol.
+//! - `/registry/`, `/connect/NAME/` and `/sql/`, which pass requests on to the servers in the [`Settings`].
+//!
+//! Invariant: a request runs with the rights of its caller. It uses a Kafka client that has logged in with the caller's
+//! credentials, so the brokers decide. Only the sampler behind rates and charts uses the console's own client, and a
+//! response has its numbers only for the topics and groups that the caller may describe.
+//!
+//! Nothing is connected and nothing is sampled before the first request.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod api;
+mod error;
+mod files;
+mod history;
+mod proxy;
+mod read_only;
+mod records;
+mod sessions;
+mod settings;
+
+pub use settings::{DEFAULT_PORT, Settings};
+
+use axum::response::IntoResponse;
+use std::{
+    io,
+    sync::Arc,
+    time::{SystemTime, UNIX_EPOCH},
+};
+use tokio::{net::TcpListener, sync::watch};
+use web::{Routes, ServerOptions};
+
+/// Room for a record of several MiB, written in hexadecimal digits.
+const MAX_BODY_BYTES: usize = 8 << 20;
+
+/// What all requests share.
+struct Console {
+    settings: Settings,
+    sessions: sessions::Sessions,
+    sampler: history::Sampler,
+    /// Becomes true when the server stops. Endless responses end then.
+    stopping: watch::Sender<bool>,
+}
+
+type Shared = Arc<Console>;
+
+impl Console {
+    fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut stopping = self.stopping.subscribe();
+        async move {
+            let _ = stopping.wait_for(|is_stopping| *is_stopping).await;
+        }
+    }
+}
+
+/// Serves the console until `stop` is ready. It fails only at the start, as [`web::serve_routes`] does.
+pub async fn serve(
+    settings: Settings,
+    listener: TcpListener,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    let mut options = ServerOptions::new("console");
+    options.max_body_bytes = MAX_BODY_BYTES;
+    options.security = settings.security.clone();
+    let (sessions, sampler, stopping) = Default::default();
+    let console = Arc::new(Console { settings, sessions, sampler, stopping });
+    let routes = routes().map(|router| router.with_state(Arc::clone(&console)));
+    let stop = async move {
+        stop.await;
+        console.stopping.send_replace(true);
+    };
+    let error_format: web::ErrorFormat = |status, message| error::Error::new(status, message).into_response();
+    web::serve_routes(listener, options, routes, error_format, stop).await
+}
+
+fn routes() -> Routes<Shared> {
+    files::add_routes(proxy::add_routes(api::routes()))
+}
+
+/// Returns the milliseconds since 1970.
+fn now_ms() -> i64 {
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
+}

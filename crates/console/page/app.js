@@ -1,0 +1,104 @@
+/** The frame of the console: its sections, and which view an address shows. A section's code is loaded when it is first shown. */
+/** @import { Visit } from "./types.js" */
+import { explain, get, setup } from "./api.js";
+import { address, startRouter } from "./router.js";
+import { fill, h } from "./ui/dom.js";
+import { icon } from "./ui/icons.js";
+import { emptyState, page } from "./ui/layout.js";
+
+/** @typedef {{ path: string, name: string, icon: string, load: () => Promise<{ view: (visit: Visit) => HTMLElement }> }} Section */
+
+/** @type {Section[]} */
+const SECTIONS = [
+  { path: "", name: "Overview", icon: "overview", load: () => import("./overview/view.js") },
+  { path: "flow", name: "Flow", icon: "flow", load: () => import("./flow/view.js") },
+  { path: "topics", name: "Topics", icon: "topic", load: () => import("./topics/view.js") },
+  { path: "groups", name: "Groups", icon: "group", load: () => import("./groups/view.js") },
+  { path: "sql", name: "SQL", icon: "query", load: () => import("./sql.js") },
+  { path: "connectors", name: "Connectors", icon: "connector", load: () => import("./connectors/view.js") },
+  { path: "schemas", name: "Schemas", icon: "schema", load: () => import("./schemas/view.js") },
+  { path: "brokers", name: "Brokers", icon: "broker", load: () => import("./brokers/view.js") },
+  { path: "security", name: "Security", icon: "security", load: () => import("./security/view.js") },
+];
+
+/** @type {HTMLElement} */
+let main = h("main");
+const nav = h("nav", { id: "sections", "aria-label": "Sections" });
+/** @type {HTMLButtonElement} */
+const menu = h(
+  "button",
+  { type: "button", class: "menu", "aria-controls": nav.id, onclick: () => openMenu(menu.ariaExpanded !== "true") },
+  icon("menu"),
+  "Menu",
+);
+
+/** @param {boolean} isOpen */
+function openMenu(isOpen) {
+  menu.setAttribute("aria-expanded", String(isOpen));
+}
+
+function sideBar() {
+  const logo = h("img", { src: "files/sql/page/icon.svg", alt: "", width: 26, height: 26 });
+  return h(
+    "header",
+    { class: "side" },
+    h("button", { type: "button", class: "skip", onclick: () => focusTitle() }, "Skip to the content"),
+    h("a", { class: "logo", href: address([]) }, logo, "Mainstem"),
+    menu,
+    nav,
+    h(
+      "div",
+      { class: "about" },
+      setup.isReadOnly && h("p", { class: "mode" }, "Read-only"),
+      setup.user !== null && h("p", {}, "Signed in as ", h("strong", {}, setup.user)),
+      h("p", { title: "Bootstrap servers" }, setup.bootstrap),
+      h("p", {}, `Version ${setup.version}`),
+    ),
+  );
+}
+
+function focusTitle() {
+  const title = main.querySelector("h1");
+  title?.setAttribute("tabindex", "-1");
+  title?.focus({ preventScroll: true });
+}
+
+/** @param {string} path @param {Visit} visit */
+async function show(path, visit) {
+  const section = SECTIONS.find((known) => known.path === path) ?? SECTIONS[0];
+  const [isFirst, wasOnTab] = [nav.childElementCount === 0, document.activeElement?.closest(".tabs")];
+  const link = (/** @type {Section} */ other) =>
+    h(
+      "a",
+      { href: address(other.path ? [other.path] : []), "aria-current": other === section ? "page" : null },
+      icon(other.icon),
+      other.name,
+    );
+  fill(nav, SECTIONS.map(link));
+  openMenu(false);
+  document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
+  const loaded = await section.load().catch(() => null);
+  if (visit.signal.aborted) return;
+  const reload = h("button", { type: "button", onclick: () => location.reload() }, "Reload");
+  const next = loaded
+    ? loaded.view(visit)
+    : page(
+        [section.name],
+        [],
+        emptyState("warning", "This page could not be loaded", "The console's server does not answer.", reload),
+      );
+  main.replaceWith(next);
+  main = next;
+  document.title = [...visit.names.slice(-1), section.name, "Mainstem"].join(" · ");
+  const tab = main.querySelector(".tabs [aria-current]");
+  if (wasOnTab && tab instanceof HTMLElement) tab.focus({ preventScroll: true });
+  else if (!isFirst) focusTitle();
+}
+
+try {
+  Object.assign(setup, await get("api/console"));
+  document.body.append(sideBar(), main, h("div", { id: "toasts", role: "status" }));
+  startRouter(show);
+} catch (error) {
+  document.body.append(page(["Mainstem"], [], emptyState("warning", "The console cannot start", explain(error))));
+}

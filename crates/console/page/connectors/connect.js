@@ -1,0 +1,52 @@
+/** Reads connectors through Kafka Connect's REST API. */
+/** @import { Connector, ConnectorStatus } from "../types.js" */
+import { Failure, explain, get, setup, url } from "../api.js";
+
+/** @param {string} cluster @param {string} name */
+export function pathOf(cluster, name) {
+  return url`connect/${cluster}/connectors/${name}`;
+}
+
+/** Returns the connectors of all Connect clusters, and why some are missing. Fails if no cluster answers. @param {AbortSignal} signal */
+export async function allConnectors(signal) {
+  /** @type {Connector[]} */
+  const connectors = [];
+  const load = async (/** @type {string} */ cluster) => {
+    const found = await get(url`connect/${cluster}/connectors?expand=status&expand=info`, signal);
+    for (const [name, { status, info }] of Object.entries(found)) {
+      if (status) connectors.push({ cluster, name, status, config: info?.config ?? {} });
+    }
+  };
+  const results = await Promise.allSettled(setup.connect.map(load));
+  const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
+  if (failures.length > 0 && failures.length === results.length) throw failures[0];
+  connectors.sort((a, b) => a.name.localeCompare(b.name));
+  return { connectors, problems: failures.map(explain) };
+}
+
+/** Returns the topics that a connector has used, or else those that its settings name. @param {Connector} connector @param {AbortSignal} signal */
+export async function topicsOf({ cluster, name, config }, signal) {
+  const tracked = await get(`${pathOf(cluster, name)}/topics`, signal).catch((error) => {
+    // A worker can have topic tracking turned off.
+    if (!(error instanceof Failure)) throw error;
+  });
+  /** @type {string[]} */
+  const used = tracked?.[name]?.topics ?? [];
+  const named = (config.topics ?? config["kafka.topic"] ?? config.topic ?? "").split(",").map((topic) => topic.trim());
+  return used.length > 0 ? used.toSorted() : named.filter(Boolean);
+}
+
+/** A connector whose task has failed calls itself running. @param {ConnectorStatus} status */
+export function stateOf({ connector, tasks }) {
+  return tasks.some(({ state }) => state === "FAILED") ? "FAILED" : connector.state;
+}
+
+/** @param {Record<string, string>} config */
+export function deadLetterQueue(config) {
+  return config["errors.deadletterqueue.topic.name"]?.trim() || null;
+}
+
+/** Returns `FileStreamSource` for `org.apache.kafka.connect.file.FileStreamSourceConnector`. @param {string} className */
+export function pluginName(className = "") {
+  return className.replace(/^.*\./, "").replace(/(.)Connector$/, "$1");
+}

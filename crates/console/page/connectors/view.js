@@ -1,0 +1,116 @@
+/** The list of connectors, and the choice of a plugin for a new one. */
+/** @import { Connector, Plugin, Visit } from "../types.js" */
+/** @import { Column } from "../ui/table.js" */
+import { setup, url } from "../api.js";
+import { address, go } from "../router.js";
+import { fill, h } from "../ui/dom.js";
+import { field, select } from "../ui/form.js";
+import { count, words } from "../ui/format.js";
+import { action, callout, card, emptyState, figures, link, notConnected, page, stateBadge } from "../ui/layout.js";
+import { live } from "../ui/live.js";
+import { Table } from "../ui/table.js";
+import { allConnectors, pluginName, stateOf } from "./connect.js";
+import { connectorView } from "./connector.js";
+import { connectorForm } from "./form.js";
+
+/** @type {Column<Connector>[]} */
+const COLUMNS = [
+  { title: "Connector", value: ({ name }) => name, cell: ({ cluster, name }) => link(["connectors", cluster, name]) },
+  { title: "State", value: ({ status }) => stateOf(status), cell: ({ status }) => stateBadge(stateOf(status)) },
+  { title: "Type", value: ({ status }) => words(status.type), kind: "minor" },
+  { title: "Plugin", value: ({ config }) => pluginName(config["connector.class"]), kind: "minor" },
+  {
+    title: "Running tasks",
+    cell: ({ status: { tasks } }) => `${tasks.filter(({ state }) => state === "RUNNING").length} of ${tasks.length}`,
+    kind: "number minor",
+  },
+];
+
+/** @param {Visit} visit */
+export function view(visit) {
+  if (setup.connect.length === 0)
+    return notConnected("Connectors", "connector", "Connect cluster", "--connect http://HOST:8083");
+  if (visit.names.length === 2) return connectorView(visit);
+  if (visit.names.length === 1) return newConnectorView(visit);
+  /** @type {Column<Connector>[]} */
+  const columns =
+    setup.connect.length > 1 ? [...COLUMNS, { title: "Cluster", value: ({ cluster }) => cluster }] : COLUMNS;
+  const empty = emptyState(
+    "connector",
+    "No connectors yet",
+    "A connector moves records between topics and a database, files or a service.",
+  );
+  const table = new Table({ label: "Connectors", columns, key: ({ cluster, name }) => `${cluster} ${name}`, empty });
+  const [numbers, notices] = [figures(), h("div", { class: "findings" })];
+  const draw = (/** @type {{ connectors: Connector[], problems: string[] }} */ { connectors, problems }) => {
+    const within = (/** @type {string[]} */ ...states) =>
+      connectors.filter(({ status }) => states.includes(stateOf(status))).length;
+    numbers.update([
+      ["Connectors", count(connectors.length)],
+      ["Running", count(within("RUNNING"))],
+      ["Paused or stopped", count(within("PAUSED", "STOPPED"))],
+      ["Failed", count(within("FAILED")), within("FAILED") > 0 && "bad"],
+    ]);
+    fill(
+      notices,
+      problems.map((problem) => callout("bad", problem)),
+    );
+    table.update(connectors);
+  };
+  const list = h(
+    "div",
+    { class: "card" },
+    h("div", { class: "bar" }, table.filterField("Filter connectors", visit.query)),
+    table.element,
+  );
+  return page(
+    ["Connectors"],
+    action("Create connector", () => go(address(["connectors", setup.connect[0]])), { class: "main", icon: "plus" }),
+    live(visit.signal, () => allConnectors(visit.signal), draw, [notices, numbers.element, list]),
+  );
+}
+
+/** @param {Visit} visit */
+function newConnectorView({ names: [cluster], query, signal }) {
+  const chosen = query.get("plugin");
+  if (chosen) {
+    const back = h("a", { class: "button", href: address(["connectors", cluster]) }, "Choose another plugin");
+    return page(
+      [`New ${pluginName(chosen)} connector`, ["Connectors", "connectors"]],
+      back,
+      connectorForm(cluster, { "connector.class": chosen }, signal),
+    );
+  }
+  const [sources, sinks] = [0, 1].map(() => h("div", { class: "plugins" }));
+  const tile = (/** @type {Plugin} */ plugin) =>
+    h(
+      "a",
+      { class: "plugin", href: address(["connectors", cluster], { plugin: plugin.class }) },
+      h("strong", {}, pluginName(plugin.class)),
+      h("small", {}, plugin.class.replace(/\.?[^.]*$/, "")),
+    );
+  const draw = (/** @type {Plugin[]} */ plugins) => {
+    const sorted = plugins.toSorted((a, b) => pluginName(a.class).localeCompare(pluginName(b.class)));
+    fill(sources, sorted.filter(({ type }) => type === "source").map(tile));
+    fill(sinks, sorted.filter(({ type }) => type === "sink").map(tile));
+  };
+  const clusters = select(
+    setup.connect.map((name) => [name, name]),
+    cluster,
+    { onchange: () => go(address(["connectors", clusters.value])) },
+  );
+  return page(
+    ["New connector", ["Connectors", "connectors"]],
+    setup.connect.length > 1 && field("Connect cluster", clusters),
+    live(
+      signal,
+      url`connect/${cluster}/connector-plugins`,
+      draw,
+      [
+        card("Sources write to topics", [], h("div", { class: "card-body" }, sources)),
+        card("Sinks read from topics", [], h("div", { class: "card-body" }, sinks)),
+      ],
+      60_000,
+    ),
+  );
+}

@@ -1,0 +1,137 @@
+/** The flow of data as a picture: connectors, topics, queries and groups, with their rates and lag. */
+/** @import { Graph, Vertex } from "./graph.js" */
+/** @import { Place } from "./layout.js" */
+/** @import { Visit } from "../types.js" */
+import { address, remember } from "../router.js";
+import { arrange, fill, h, svg } from "../ui/dom.js";
+import { input } from "../ui/form.js";
+import { count, rate, short, words } from "../ui/format.js";
+import { icon } from "../ui/icons.js";
+import { callout, emptyState, page, stateTone } from "../ui/layout.js";
+import { live } from "../ui/live.js";
+import { lineage } from "./graph.js";
+import { layOut } from "./layout.js";
+import { loadFlow } from "./load.js";
+
+const MAX_VERTICES = 120;
+/** In pixels. Vertices are as wide as the room allows. */
+const [HEIGHT, ROW, GAP, MIN_WIDTH, MAX_WIDTH] = [76, 100, 32, 132, 200];
+
+/** @param {Vertex} vertex */
+function facts({ topic, pace, state }) {
+  if (topic)
+    return topic.rate ? `${rate(topic.rate)} · ${short(topic.records)} records` : `${short(topic.records)} records`;
+  const isWell = !state || stateTone(state) === "good";
+  const activity = isWell && pace?.rate ? rate(pace.rate) : state === "Empty" ? "No members" : words(state ?? "");
+  return [activity, pace?.lag != null && `lag ${short(pace.lag)}`].filter(Boolean).join(" · ");
+}
+
+/** @param {Visit} visit */
+export function view({ query, signal }) {
+  /** @type {Graph} */
+  let graph = { vertices: [], edges: [] };
+  /** @type {Map<string, HTMLAnchorElement>} */
+  let links = new Map();
+  const wires = svg("svg", { "aria-hidden": "true" });
+  const canvas = h("div");
+  const board = h("div", { class: "flow scroller" }, canvas);
+  const [notices, footer] = [h("div", { class: "findings" }), h("div")];
+  const oninput = () => {
+    remember({ q: filter.value });
+    draw();
+  };
+  const label = "Follow a topic, group or connector";
+  const filter = input({ type: "search", placeholder: label, "aria-label": label, value: query.get("q"), oninput });
+
+  function draw() {
+    const shown = filter.value.trim() ? lineage(graph, filter.value) : graph;
+    const { places, routes, columns, rows, omitted } = layOut(shown, MAX_VERTICES);
+    const width = Math.floor(Math.min(MAX_WIDTH, Math.max(MIN_WIDTH, (board.clientWidth - 32 + GAP) / columns - GAP)));
+    const point = (/** @type {Place} */ { column, row }) => ({ x: column * (width + GAP), y: row * ROW });
+    Object.assign(canvas.style, {
+      width: `${columns * (width + GAP) - GAP}px`,
+      height: `${(rows - 1) * ROW + HEIGHT}px`,
+    });
+    fill(
+      wires,
+      Array.from(routes, ([edge, route]) => wire(route.map(point), width, edge.isMoving)),
+    );
+
+    const names = new Map(shown.vertices.map(({ id, name }) => [id, name]));
+    const placed = shown.vertices.flatMap((vertex) =>
+      Array.of(places.get(vertex.id)).flatMap((place) => (place ? [{ vertex, place }] : [])),
+    );
+    // The keyboard follows the data.
+    placed.sort((a, b) => a.place.column - b.place.column || a.place.row - b.place.row);
+    links = new Map(
+      placed.map(({ vertex, place }) => {
+        const link = links.get(vertex.id) ?? h("a");
+        const targets = [...routes.keys()].filter(({ from }) => from === vertex.id).map(({ to }) => names.get(to));
+        const tone = vertex.topic?.offline ? "bad" : stateTone(vertex.state ?? "running");
+        Object.assign(link, {
+          href: address(vertex.path),
+          title: vertex.name,
+          className: `node ${vertex.kind} ${tone}`,
+        });
+        const { x, y } = point(place);
+        Object.assign(link.style, { left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${HEIGHT}px` });
+        fill(
+          link,
+          h("span", { class: "kind" }, icon(vertex.kind), vertex.label),
+          h("strong", {}, vertex.kind === "query" ? vertex.name.replace(/^C[ST]AS_(.*)_\d+$/, "$1") : vertex.name),
+          h("span", { class: "quiet" }, facts(vertex)),
+          targets.length > 0 && h("span", { class: "unseen" }, `flows to ${targets.join(", ")}`),
+        );
+        return [vertex.id, link];
+      }),
+    );
+    arrange(canvas, [wires, ...links.values()]);
+    board.hidden = places.size === 0;
+    const title = filter.value.trim() ? "Nothing with this name is in a flow" : "Nothing flows yet";
+    if (board.hidden)
+      fill(footer, emptyState("flow", title, "A topic appears here when a connector, a query or a group uses it."));
+    else
+      fill(
+        footer,
+        omitted > 0 &&
+          h("p", { class: "none" }, `${count(omitted)} more are not shown. Enter a name to follow its data.`),
+      );
+  }
+
+  const observer = new ResizeObserver(() => requestAnimationFrame(draw));
+  observer.observe(board);
+  signal.addEventListener("abort", () => observer.disconnect());
+  const receive = (/** @type {Awaited<ReturnType<typeof loadFlow>>} */ flow) => {
+    graph = flow.graph;
+    fill(
+      notices,
+      flow.problems.map((problem) => callout("warning", problem)),
+    );
+    draw();
+  };
+  const bar = h(
+    "div",
+    { class: "bar" },
+    h("div", { class: "filter" }, icon("search"), filter),
+    h("span", { class: "quiet" }, "Dashed lines carry records now."),
+  );
+  return page(
+    ["Flow"],
+    [],
+    live(signal, () => loadFlow(signal), receive, [notices, h("div", { class: "card" }, bar, board, footer)]),
+  );
+}
+
+/** An arrow through the places of a route. @param {{ x: number, y: number }[]} points @param {number} width @param {boolean} isMoving */
+function wire([first, ...rest], width, isMoving) {
+  let [x, y] = [first.x + width, first.y + HEIGHT / 2];
+  let path = `M${x} ${y}`;
+  rest.forEach((next, index) => {
+    const isLast = index === rest.length - 1;
+    const [toX, toY] = [next.x - (isLast ? 2 : 0), next.y + HEIGHT / 2];
+    path += `C${x + GAP * 0.6} ${y} ${toX - GAP * 0.8} ${toY} ${toX} ${toY}${isLast ? "" : `h${width}`}`;
+    [x, y] = [isLast ? toX : toX + width, toY];
+  });
+  const head = svg("path", { d: `M${x - 5} ${y - 4}l5 4l-5 4` });
+  return svg("g", { class: isMoving ? "edge moving" : "edge" }, svg("path", { class: "wire", d: path }), head);
+}

@@ -1,0 +1,129 @@
+/** One group: its lag in each partition, and its members. */
+/** @import { Group, Member, Position, Visit } from "../types.js" */
+/** @import { Column } from "../ui/table.js" */
+import { send, url } from "../api.js";
+import { address, go } from "../router.js";
+import { activityCharts } from "../ui/chart.js";
+import { ask } from "../ui/dialog.js";
+import { h } from "../ui/dom.js";
+import { UNKNOWN, count, counted, duration, rate, words } from "../ui/format.js";
+import { action, callout, emptyState, figures, link, page, stateTone, tabs } from "../ui/layout.js";
+import { live } from "../ui/live.js";
+import { Table, numberColumn } from "../ui/table.js";
+import { outlook } from "./columns.js";
+import { resetOffsets } from "./reset.js";
+
+/** @type {Column<Position>[]} */
+const POSITIONS = [
+  { title: "Topic", value: ({ topic }) => topic, cell: ({ topic }) => link(["topics", topic]) },
+  numberColumn("Partition", ({ partition }) => partition, String),
+  {
+    title: "Committed offset",
+    value: ({ offset }) => offset,
+    cell: ({ topic, partition, offset }) =>
+      offset === null ? UNKNOWN : link(["topics", topic], { from: "offset", at: offset, partition }, offset),
+    kind: "number minor",
+  },
+  { title: "Log end offset", value: ({ end }) => end, kind: "number minor" },
+  numberColumn("Lag", ({ lag }) => lag),
+  numberColumn("Behind by", ({ lagMs }) => lagMs, duration, "minor"),
+  { title: "Client", value: ({ owners }) => owners.join(", ") || null, kind: "minor wraps" },
+];
+
+/** @type {Column<Member>[]} */
+const MEMBERS = [
+  {
+    title: "Client",
+    value: ({ client }) => client,
+    cell: ({ client, id, instance }) => [
+      h("span", { class: "name" }, client),
+      h("small", { class: "below" }, instance ?? id),
+    ],
+  },
+  { title: "Host", value: ({ host }) => host, kind: "minor" },
+  {
+    title: "Partitions",
+    cell: ({ assignment }) => {
+      const topics = Object.entries(assignment);
+      return topics.length === 0
+        ? "None"
+        : topics.map(([topic, indexes]) => h("div", {}, link(["topics", topic]), ` ${indexes.join(", ")}`));
+    },
+  },
+];
+
+/** @param {Visit} visit */
+export function groupView({ names: [id], query, signal }) {
+  const { current, element: tabBar } = tabs(["groups", id], query, ["Offsets", "Members"]);
+  const [numbers, charts] = [figures(), activityCharts()];
+  const positions = new Table({
+    label: "Offsets",
+    columns: POSITIONS,
+    key: ({ topic, partition }) => `${topic} ${partition}`,
+    empty: emptyState("group", "No offsets", "The group has not committed an offset yet."),
+  });
+  const empty = emptyState("group", "No members", "No consumer of this group is running.");
+  const members = new Table({ label: "Members", columns: MEMBERS, key: (member) => member.id, empty });
+  /** @type {Group | undefined} */
+  let latest;
+  const draw = (/** @type {Group} */ group) => {
+    latest = group;
+    const committed = group.partitions.filter(({ offset }) => offset !== null);
+    const total = (/** @type {"lag" | "lagMs"} */ key, /** @type {(a: number, b: number) => number} */ combine) =>
+      committed.length > 0 && committed.every((it) => it[key] !== null)
+        ? committed.reduce((sum, it) => combine(sum, it[key] ?? 0), 0)
+        : null;
+    const [lag, lagMs] = [total("lag", (a, b) => a + b), total("lagMs", Math.max)];
+    numbers.update([
+      [`${group.type} group`, words(group.state), stateTone(group.state)],
+      ["Members", count(group.members.length)],
+      ["Read", rate(group.pace.rate)],
+      ["Lag", count(lag)],
+      ["Behind by", duration(lagMs)],
+      ["Catches up", outlook({ ...group.pace, lag, lagMs })],
+    ]);
+    charts.update(group.chart);
+    positions.update(group.partitions);
+    members.update(group.members);
+  };
+  const bar = h(
+    "div",
+    { class: "bar" },
+    positions.filterField("Filter by topic or client", query),
+    positions.exportButton("lag"),
+  );
+  const tab = h("div", { class: "card" }, current === "Members" ? members.element : [bar, positions.element]);
+  const actions = [
+    action("Delete", () => latest && deleteGroup(latest), { class: "danger" }),
+    action("Reset offsets", () => latest && resetOffsets(latest), { class: "main" }),
+  ];
+  return page(
+    [id, ["Groups", "groups"]],
+    actions,
+    live(signal, url`api/group?id=${id}`, draw, [numbers.element, charts.element, tabBar, tab]),
+  );
+}
+
+/** @param {Group} group */
+function deleteGroup({ id, partitions, members }) {
+  ask({
+    title: `Delete ${id}`,
+    body: [
+      h(
+        "p",
+        {},
+        `This deletes the group and its offsets in ${counted(partitions.length, "partition")}. Its consumers will start as those of a new group do.`,
+      ),
+      members.length > 0 &&
+        callout("warning", `The group has ${counted(members.length, "member")}. Stop its consumers first.`),
+    ],
+    confirm: "Delete group",
+    isDestructive: true,
+    command: () => ["group", "delete", id],
+    run: async () => {
+      await send("DELETE", url`api/group?id=${id}`);
+      go(address(["groups"]));
+      return `Group ${id} was deleted.`;
+    },
+  });
+}

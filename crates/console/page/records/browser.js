@@ -1,0 +1,170 @@
+/** The records of a topic: controls, the list, and what the search is doing. */
+/** @import { KafkaRecord, Visit } from "../types.js" */
+import { changes, explain } from "../api.js";
+import { remember } from "../router.js";
+import { arrange, fill, h } from "../ui/dom.js";
+import { count, counted } from "../ui/format.js";
+import { button, callout, emptyState, withCode } from "../ui/layout.js";
+import { searchControls } from "./controls.js";
+import { exportRecords } from "./export.js";
+import { RecordRow } from "./row.js";
+import { Search } from "./search.js";
+
+/** @param {string} topic @param {Visit} visit */
+export function recordBrowser(topic, { query, signal }) {
+  const controls = searchControls(query, () => begin());
+  /** @type {Map<KafkaRecord, RecordRow>} */
+  let rows = new Map();
+  let wantsLive = query.get("live") !== "off";
+  /** The address of a record opens it once. */
+  let wantsOpen = query.has("open");
+  let search = new Search(topic, {}, () => {});
+
+  const body = h("tbody");
+  const headings = [
+    ["Timestamp", "when"],
+    ["Partition", "number minor"],
+    ["Offset", "number position"],
+    ["Key", "key"],
+    ["Value", "value"],
+  ];
+  const head = h(
+    "thead",
+    {},
+    h(
+      "tr",
+      {},
+      headings.map(([title, kind]) => h("th", { scope: "col", class: kind }, title)),
+    ),
+  );
+  const table = h(
+    "table",
+    {
+      class: "table records",
+      "aria-label": "Records",
+      onpointerleave: () => draw(),
+      onfocusout: () => setTimeout(draw),
+    },
+    head,
+    body,
+  );
+  const [status, notices, footer] = [h("p", { class: "quiet grow" }), h("div", { class: "notices" }), h("div")];
+  const progress = h("progress", { "aria-label": "Search" });
+  const stop = button("Stop", () => search.stop());
+  const liveButton = button("Live", () => toggleLive(), { class: "live" });
+  const exportButton = button("Export", () => exportRecords(search), { icon: "download" });
+  const more = button("Load more", () => load());
+
+  const canFollow = () => !search.parameters.from;
+  const follow = () => wantsLive && canFollow() && !document.hidden && search.state === "idle" && search.follow();
+  const load = async () => (await search.loadPage()) && follow();
+  const begin = () => {
+    search.stop();
+    search = new Search(topic, controls.parameters(), draw);
+    rows = new Map();
+    load();
+  };
+  const toggleLive = () => {
+    wantsLive = !wantsLive;
+    remember({ live: wantsLive ? "" : "off" });
+    if (search.state === "live") search.stop();
+    follow();
+    draw();
+  };
+
+  /** Rows do not move away from somebody who reads or points at them. */
+  const isHeld = () =>
+    search.state === "live" &&
+    rows.size > 0 &&
+    ((body.matches(":hover") && matchMedia("(hover)").matches) ||
+      body.querySelector(':focus-visible, [aria-expanded="true"]') !== null);
+
+  function draw() {
+    const held = isHeld();
+    if (!held) {
+      const isNew = search.state === "live";
+      rows = new Map(
+        search.records.map((record) => [record, rows.get(record) ?? new RecordRow(search, record, signal, isNew)]),
+      );
+      arrange(
+        body,
+        [...rows.values()].flatMap((row) => row.elements),
+      );
+    }
+    if (wantsOpen && rows.size > 0) {
+      wantsOpen = false;
+      remember({ open: "" });
+      rows.get(search.records[0])?.toggle();
+    }
+    const isSearching = search.state === "searching";
+    table.hidden = exportButton.disabled = rows.size === 0;
+    progress.hidden = stop.hidden = !isSearching;
+    progress.value = search.done;
+    liveButton.hidden = !canFollow();
+    liveButton.ariaPressed = String(wantsLive);
+    fill(status, summary(search, held));
+    fill(notices, noticesOf(search));
+    if (rows.size === 0 && search.cursor === "") fill(footer, nothingFound(search));
+    else if (search.hasDropped)
+      fill(
+        footer,
+        h("p", { class: "none" }, "Older records have left the list. Turn Live off and search again to see them."),
+      );
+    else if (!isSearching && search.cursor !== "" && (!search.failure || search.failure.isOutage))
+      fill(footer, moreRow);
+    else if (!footer.contains(document.activeElement) || !isSearching) fill(footer);
+  }
+  const moreRow = h("div", { class: "more" }, more);
+
+  // A browser has only six connections to a server, so a tab in the background gives its own back.
+  document.addEventListener(
+    "visibilitychange",
+    () => (document.hidden ? search.state === "live" && search.stop() : follow()),
+    { signal },
+  );
+  changes.addEventListener("change", () => search.state === "idle" && canFollow() && !hasFilter(search) && begin(), {
+    signal,
+  });
+  signal.addEventListener("abort", () => search.stop());
+  begin();
+  const bar = h("div", { class: "bar state-bar" }, status, progress, stop, liveButton, exportButton);
+  return {
+    element: h("div", { class: "card" }, controls.element, bar, notices, table, footer),
+    setPartitions: controls.setPartitions,
+  };
+}
+
+/** @param {Search} search */
+function hasFilter({ parameters }) {
+  return Boolean(parameters.text || parameters.key || parameters.where);
+}
+
+/** @param {Search} search @param {boolean} isHeld */
+function summary(search, isHeld) {
+  return [
+    search.state === "searching" && "Searching",
+    counted(search.records.length, "record"),
+    hasFilter(search) && `${count(search.scanned)} searched`,
+    search.omitted > 0 && `${count(search.omitted)} more came too fast to show`,
+    isHeld && "new records wait while you read",
+  ]
+    .filter(Boolean)
+    .join(" · ");
+}
+
+/** @param {Search} search */
+function noticesOf({ failure, warning, notes, state }) {
+  return [
+    failure &&
+      callout("bad", withCode(explain(failure)), state === "live" && " The list continues when the cluster is back."),
+    [warning, ...notes].filter(Boolean).map((note) => callout("warning", withCode(explain(note)))),
+  ];
+}
+
+/** @param {Search} search */
+function nothingFound(search) {
+  const next = search.state === "live" ? " New records appear here as they arrive." : "";
+  if (hasFilter(search))
+    return emptyState("search", "No record matches", `The search has reached the end of the topic.${next}`);
+  return emptyState("topic", "No records", `There is nothing to read from this position.${next}`);
+}

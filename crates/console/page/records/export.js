@@ -1,0 +1,62 @@
+/** The dialog that saves records in a file. */
+/** @import { KafkaRecord } from "../types.js" */
+/** @import { Search } from "./search.js" */
+import { ask } from "../ui/dialog.js";
+import { download, fill, h } from "../ui/dom.js";
+import { field, fieldRow, select } from "../ui/form.js";
+import { bytes, counted } from "../ui/format.js";
+import { CSV_HEAD, asCsv, asJson } from "./lines.js";
+import { events } from "./search.js";
+
+/** The file is built in the browser's memory. */
+const MAX_LENGTH = 200 * 2 ** 20;
+
+/** @param {Search} search @param {AbortSignal} signal @returns {AsyncGenerator<KafkaRecord>} */
+async function* allMatches({ topic, parameters }, signal) {
+  /** @type {string | undefined} */
+  let cursor;
+  while (cursor !== "") {
+    for await (const event of events(
+      topic,
+      { ...parameters, limit: "500", whole: "true", ...(cursor && { cursor }) },
+      signal,
+    )) {
+      if (event.warning) throw new Error(`the file would not be complete: ${event.warning}`);
+      if (event.record) yield event.record;
+      cursor = event.cursor ?? cursor;
+    }
+  }
+}
+
+/** @param {Search} search */
+export function exportRecords(search) {
+  const shown = search.records;
+  const scope = select([
+    ["shown", `The ${counted(shown.length, "record")} in the list`],
+    ["all", "All that this search finds"],
+  ]);
+  const format = select([
+    ["ndjson", "JSON, one record on each line"],
+    ["csv", "CSV"],
+  ]);
+  const progress = h("p", { class: "quiet" }, "Bytes that are not text are saved as hexadecimal digits.");
+  ask({
+    title: "Export records",
+    body: [fieldRow(field("Records", scope), field("File format", format)), progress],
+    confirm: "Export",
+    run: async (signal) => {
+      const [write, extension] = [format.value === "csv" ? asCsv : asJson, format.value];
+      const lines = [];
+      let length = 0;
+      for await (const record of scope.value === "all" ? allMatches(search, signal) : shown) {
+        const line = write(await search.whole(record, signal));
+        length += line.length;
+        if (length > MAX_LENGTH)
+          throw new Error(`the file would exceed ${bytes(MAX_LENGTH)}; narrow the search, or use \`mainstem consume\``);
+        if (lines.push(line) % 500 === 0) fill(progress, `${counted(lines.length, "record")} so far.`);
+      }
+      download(`${search.topic}.${extension}`, extension === "csv" ? [CSV_HEAD].concat(lines) : lines);
+      return `Exported ${counted(lines.length, "record")}.`;
+    },
+  });
+}

@@ -1,0 +1,155 @@
+/** One record: a line in the list, which opens in place. */
+/** @import { Field, KafkaRecord } from "../types.js" */
+/** @import { Search } from "./search.js" */
+import { explain } from "../api.js";
+import { address } from "../router.js";
+import { copy } from "../ui/dialog.js";
+import { fill, h } from "../ui/dom.js";
+import { bytes, time } from "../ui/format.js";
+import { icon } from "../ui/icons.js";
+import { parse } from "../ui/json.js";
+import { action, badge, button, callout, codeBlock, withCode } from "../ui/layout.js";
+import { colouredLine, treeView } from "../ui/tree.js";
+import { produceRecord } from "./produce.js";
+
+const PREVIEW_LENGTH = 200;
+/** A hexadecimal dump shows this many bytes. Copying gives all. */
+const DUMP_BYTES = 4096;
+
+/** @type {Record<string, string>} */
+const FORMATS = {
+  json: "JSON",
+  avro: "Avro",
+  protobuf: "Protobuf",
+  "json-schema": "JSON Schema",
+  text: "Text",
+  binary: "Binary",
+};
+
+export class RecordRow {
+  #row;
+  #toggler;
+  #load;
+  /** @type {HTMLTableRowElement | null} */
+  #details = null;
+
+  /** @param {Search} search @param {KafkaRecord} record @param {AbortSignal} signal @param {boolean} isNew */
+  constructor(search, record, signal, isNew) {
+    this.#load = async () => detailsView(search.topic, await search.whole(record, signal));
+    const [day, clock] = time(record.timestamp).split(" ");
+    const text = clock ? [h("span", { class: "minor quiet" }, day), clock] : day;
+    const title = `Partition ${record.partition}, offset ${record.offset}`;
+    this.#toggler = h("button", { type: "button", "aria-expanded": "false", title }, icon("chevron"), text);
+    // Who selects text does not want the row to open.
+    const onclick = (/** @type {MouseEvent} */ event) =>
+      (event.detail === 0 || getSelection()?.isCollapsed) && this.toggle();
+    this.#row = h(
+      "tr",
+      { class: isNew ? "record new" : "record", onclick },
+      h("td", { class: "when" }, this.#toggler),
+      h("td", { class: "number minor" }, record.partition),
+      h("td", { class: "number position" }, record.offset),
+      h("td", { class: "key" }, preview(record.key)),
+      h("td", { class: "value" }, preview(record.value)),
+    );
+  }
+
+  get elements() {
+    return this.#details ? [this.#row, this.#details] : [this.#row];
+  }
+
+  async toggle() {
+    this.#toggler.ariaExpanded = String(!this.#details);
+    if (this.#details) {
+      this.#details.remove();
+      this.#details = null;
+      return;
+    }
+    const cell = h("td", { colspan: 5 });
+    this.#row.after((this.#details = h("tr", { class: "opened" }, cell)));
+    fill(cell, await this.#load().catch((error) => callout("bad", explain(error))));
+  }
+}
+
+/** @param {Field | null} field */
+function preview(field) {
+  if (!field?.text) return h("span", { class: "null" }, field ? "empty" : "null");
+  const text = field.text.slice(0, PREVIEW_LENGTH).replace(/\r?\n\s*/g, field.isJson ? " " : "↵");
+  if (field.format === "binary") return [badge("Binary", field.problem ? "warning" : "plain"), ` ${text}`];
+  return field.isJson ? colouredLine(text) : text;
+}
+
+/** @param {string} topic @param {KafkaRecord} record */
+function detailsView(topic, record) {
+  const { partition, offset, timestamp, compression, headers } = record;
+  const own = address(["topics", topic], { from: "offset", at: offset, partition, open: "true" });
+  const facts = [`Partition ${partition}`, `Offset ${offset}`, `Timestamp ${timestamp}`, `Compression ${compression}`];
+  const header = (/** @type {KafkaRecord["headers"][0]} */ { key, value }) => [
+    h("dt", {}, key),
+    h(
+      "dd",
+      {},
+      value?.format === "binary" && [badge("Binary"), " "],
+      value ? value.text : h("span", { class: "null" }, "null"),
+    ),
+  ];
+  return h(
+    "div",
+    { class: "record-details" },
+    h(
+      "div",
+      { class: "part-head" },
+      h("p", { class: "quiet grow" }, facts.join(" · ")),
+      button("Copy link", () => copy(location.origin + own)),
+      action("Produce a copy", () => produceRecord(topic, record)),
+    ),
+    fieldView("Key", record.key),
+    fieldView("Value", record.value),
+    headers.length > 0 &&
+      h(
+        "div",
+        {},
+        h("div", { class: "part-head" }, h("strong", {}, "Headers")),
+        h("dl", { class: "headers" }, headers.flatMap(header)),
+      ),
+  );
+}
+
+/** @param {string} name @param {Field | null} field */
+function fieldView(name, field) {
+  if (!field)
+    return h(
+      "div",
+      { class: "part-head" },
+      h("strong", {}, name),
+      h("span", { class: "null" }, name === "Value" ? "null (a tombstone)" : "null"),
+    );
+  const tree = field.isJson ? parse(field.text) : null;
+  const text = field.format === "binary" ? hexDump(field.text) : field.text;
+  return h(
+    "div",
+    { class: "record-part" },
+    h(
+      "div",
+      { class: "part-head" },
+      h("strong", {}, name),
+      badge(FORMATS[field.format] ?? field.format),
+      h("span", { class: "quiet grow" }, bytes(field.size), field.schemaId !== null && ` · schema ${field.schemaId}`),
+      button("Copy", () => copy(field.text), { "aria-label": `Copy the ${name.toLowerCase()}` }),
+    ),
+    field.problem && callout("warning", withCode(explain(field.problem))),
+    tree === null ? codeBlock(name, text) : treeView(tree),
+  );
+}
+
+/** @param {string} digits */
+function hexDump(digits) {
+  const lines = (digits.slice(0, 2 * DUMP_BYTES).match(/.{1,32}/g) ?? []).map((line, index) => {
+    const pairs = line.match(/../g) ?? [];
+    const letters = String.fromCharCode(...pairs.map((pair) => parseInt(pair, 16))).replace(/[^ -~]/g, ".");
+    return `${(index * 16).toString(16).padStart(4, "0")}  ${pairs.join(" ").padEnd(47)}  ${letters}`;
+  });
+  return (
+    lines.join("\n") + (digits.length > 2 * DUMP_BYTES ? `\n… and ${bytes(digits.length / 2 - DUMP_BYTES)} more` : "")
+  );
+}

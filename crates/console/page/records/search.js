@@ -1,0 +1,156 @@
+/** Finds the records of a topic page by page, and follows it. It draws nothing. */
+/** @import { KafkaRecord, Progress, RecordEvent } from "../types.js" */
+import { Failure, lines, url } from "../api.js";
+
+const PAGE = 50;
+/** A live tail drops the oldest records beyond this. */
+const MAX_LIVE_RECORDS = 500;
+const RETRY_MS = 2000;
+
+/** @param {string} topic @param {Record<string, string>} parameters @param {AbortSignal} signal @returns {AsyncGenerator<RecordEvent>} */
+export async function* events(topic, parameters, signal) {
+  for await (const event of lines(`${url`api/topics/${topic}/records`}?${new URLSearchParams(parameters)}`, signal)) {
+    if (event.error) throw new Failure(503, event.error);
+    yield event;
+    if (event.end) return;
+  }
+  throw new Failure(0, "The connection to the console's server broke.");
+}
+
+/** Whether the list has only a part of the record. @param {KafkaRecord} record */
+export function isCut({ key, value, headers, hasMoreHeaders }) {
+  return hasMoreHeaders || [key, value, ...headers.map((header) => header.value)].some((field) => field?.isCut);
+}
+
+export class Search {
+  /** @type {KafkaRecord[]} */
+  records = [];
+  /** @type {"searching" | "live" | "idle"} */
+  state = "idle";
+  /** What remains to be searched: `undefined` before the first round, and "" at the end. @type {string | undefined} */
+  cursor;
+  /** Whether a live tail has pushed records out of the list, so that older ones no longer follow its end. */
+  hasDropped = false;
+  scanned = 0;
+  /** Records that match, and came too fast for a live tail. */
+  omitted = 0;
+  /** The share of the remaining offsets that the present response has searched. */
+  done = 0;
+  /** @type {string[]} */
+  notes = [];
+  warning = "";
+  /** @type {Failure | undefined} */
+  failure;
+  #tail = "";
+  #abort = new AbortController();
+  #onchange;
+
+  /** @param {string} topic @param {Record<string, string>} parameters Those of the route for records. @param {() => void} onchange */
+  constructor(topic, parameters, onchange) {
+    this.topic = topic;
+    this.parameters = parameters;
+    this.#onchange = onchange;
+  }
+
+  stop() {
+    this.#abort.abort();
+    this.state = "idle";
+    this.#onchange();
+  }
+
+  /** Searches until a page is full or the topic ends. Returns whether it was neither stopped nor has failed. */
+  async loadPage() {
+    const signal = this.#begin("searching");
+    const wanted = this.records.length + PAGE;
+    while (this.cursor !== "" && this.records.length < wanted && !this.failure && !signal.aborted) {
+      const parameters = {
+        ...this.parameters,
+        limit: String(wanted - this.records.length),
+        ...(this.cursor && { cursor: this.cursor }),
+      };
+      await this.#read(parameters, signal, (records, cursor) => {
+        this.records = [...this.records, ...records];
+        this.cursor = cursor;
+      });
+    }
+    if (signal.aborted) return false;
+    this.stop();
+    return !this.failure;
+  }
+
+  /** Adds new records at the top until it is stopped. After an outage, it continues where it was. */
+  async follow() {
+    if (!this.#tail) return;
+    const signal = this.#begin("live");
+    while (!signal.aborted) {
+      await this.#read({ ...this.parameters, from: "live", cursor: this.#tail }, signal, (records, cursor) => {
+        const limit = Math.max(MAX_LIVE_RECORDS, this.records.length);
+        this.hasDropped ||= records.length + this.records.length > limit;
+        this.records = [...records, ...this.records].slice(0, limit);
+        this.#tail = cursor;
+      });
+      if (this.failure && !this.failure.isOutage) return this.stop();
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
+  }
+
+  /** Returns a record with all its bytes. @param {KafkaRecord} record @param {AbortSignal} signal */
+  async whole(record, signal) {
+    if (!isCut(record)) return record;
+    const { keyFormat = "auto", valueFormat = "auto" } = this.parameters;
+    const position = { from: "offset", at: record.offset, partition: String(record.partition), limit: "1" };
+    for await (const event of events(
+      this.topic,
+      { ...position, keyFormat, valueFormat, uncommitted: "true", whole: "true" },
+      signal,
+    )) {
+      if (event.record?.offset === record.offset) return event.record;
+    }
+    throw new Failure(404, `the record at offset ${record.offset} was deleted meanwhile`);
+  }
+
+  /** @param {"searching" | "live"} state */
+  #begin(state) {
+    this.#abort.abort();
+    this.#abort = new AbortController();
+    this.state = state;
+    this.failure = undefined;
+    this.#onchange();
+    return this.#abort.signal;
+  }
+
+  /**
+   * Reads one response. Records are taken together with the cursor behind them, so none is shown twice after a break.
+   * @param {Record<string, string>} parameters @param {AbortSignal} signal @param {(records: KafkaRecord[], cursor: string) => void} take
+   */
+  async #read(parameters, signal, take) {
+    const before = { scanned: this.scanned, omitted: this.omitted };
+    /** @type {KafkaRecord[]} */
+    const records = [];
+    try {
+      for await (const { start, record, cursor, progress, warning } of events(this.topic, parameters, signal)) {
+        if (signal.aborted) return;
+        this.failure = undefined;
+        if (start) this.#tail = start.tail;
+        if (warning) this.warning = warning;
+        if (record) records.push(record);
+        if (cursor !== undefined) take(records.splice(0), cursor);
+        if (progress) this.#note(progress, before, parameters.from === "live");
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof Failure)) throw error;
+      this.failure = error;
+      this.#onchange();
+    }
+  }
+
+  /** @param {Progress} progress @param {{ scanned: number, omitted: number }} before @param {boolean} isLive */
+  #note({ scanned, omitted, done, notes }, before, isLive) {
+    this.scanned = before.scanned + scanned;
+    this.omitted = before.omitted + omitted;
+    this.done = done ?? 0;
+    if (!isLive || this.notes.length === 0) this.notes = notes;
+    this.#onchange();
+  }
+}

@@ -1,0 +1,87 @@
+/** The dialog that checks and registers a schema. */
+/** @import { SchemaVersion } from "../types.js" */
+import { Failure, explain, send, url } from "../api.js";
+import { address, go } from "../router.js";
+import { ask } from "../ui/dialog.js";
+import { fill, h } from "../ui/dom.js";
+import { field, fieldRow, input, select, textArea } from "../ui/form.js";
+import { pretty } from "../ui/json.js";
+import { button, callout, withCode } from "../ui/layout.js";
+
+/** @type {Record<string, string>} */
+const FORMATS = { AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf" };
+
+/** @param {SchemaVersion} version */
+export function formatName({ schemaType = "AVRO" }) {
+  return FORMATS[schemaType] ?? schemaType;
+}
+
+/** Returns the sentence in a message such as `{errorType:'…', description:'…', additionalInfo:'…'}`. @param {string} message */
+function reason(message) {
+  if (/^\{(oldSchema|oldSchemaVersion|validateFields|compatibility)\b/.test(message)) return "";
+  return /description: ?["']([^]*?)["'](, \w+:|\}$)/.exec(message)?.[1] ?? message;
+}
+
+/** @param {SchemaVersion} [latest] The version that the new one begins as. */
+export function registerSchema(latest) {
+  const subject = input({
+    required: true,
+    value: latest?.subject,
+    disabled: latest !== undefined,
+    placeholder: "orders-value",
+  });
+  const format = select(Object.entries(FORMATS), latest?.schemaType);
+  const verdict = h("div", { "aria-live": "polite" });
+  const text = textArea(latest ? pretty(latest.schema) : "", {
+    rows: 14,
+    required: true,
+    autofocus: latest !== undefined,
+    oninput: () => fill(verdict),
+  });
+  const schema = () => ({ schemaType: format.value, schema: text.value, references: latest?.references ?? [] });
+
+  const check = async () => {
+    if (!text.form?.reportValidity()) return;
+    try {
+      const { is_compatible, messages = [] } = await send(
+        "POST",
+        url`registry/compatibility/subjects/${subject.value}/versions?verbose=true`,
+        schema(),
+      );
+      const reasons = /** @type {string[]} */ (messages)
+        .map(reason)
+        .filter(Boolean)
+        .map((it) => h("p", {}, withCode(explain(it))));
+      fill(
+        verdict,
+        is_compatible
+          ? callout("good", "The schema is compatible.")
+          : callout("warning", h("strong", {}, "The schema is not compatible."), reasons),
+      );
+    } catch (error) {
+      const isFirst = error instanceof Failure && error.status === 404;
+      fill(
+        verdict,
+        isFirst
+          ? callout("plain", "This will be the subject's first version.")
+          : callout("bad", withCode(explain(error))),
+      );
+    }
+    verdict.scrollIntoView({ block: "nearest" });
+  };
+  ask({
+    title: latest ? `New version of ${latest.subject}` : "Register a schema",
+    body: [
+      fieldRow(field("Subject", subject, !latest && "TOPIC-value or TOPIC-key"), field("Format", format)),
+      field("Schema", text),
+      verdict,
+    ],
+    confirm: "Register",
+    buttons: button("Check compatibility", check),
+    run: async () => {
+      const { id } = await send("POST", url`registry/subjects/${subject.value}/versions`, schema());
+      go(address(["schemas", subject.value]));
+      return `The schema has the id ${id}.`;
+    },
+  });
+}

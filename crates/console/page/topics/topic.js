@@ -1,0 +1,107 @@
+/** One topic: its records, partitions, groups and settings. */
+/** @import { Partition, Topic, Visit } from "../types.js" */
+/** @import { Column } from "../ui/table.js" */
+import { url } from "../api.js";
+import { groupColumns } from "../groups/columns.js";
+import { recordBrowser } from "../records/browser.js";
+import { produceRecord } from "../records/produce.js";
+import { address } from "../router.js";
+import { activityCharts } from "../ui/chart.js";
+import { h } from "../ui/dom.js";
+import { bytes, count, rate } from "../ui/format.js";
+import { action, badge, card, emptyState, figures, link, page, tabs } from "../ui/layout.js";
+import { live } from "../ui/live.js";
+import { Table, numberColumn } from "../ui/table.js";
+import { addPartitions, deleteTopic, emptyTopic } from "./actions.js";
+import { configsView } from "./configs.js";
+
+/** @param {string} topic @returns {Column<Partition>[]} */
+const partitionColumns = (topic) => [
+  {
+    title: "Partition",
+    value: ({ index }) => index,
+    cell: ({ index }) => link(["topics", topic], { partition: index }, `Partition ${index}`),
+  },
+  {
+    title: "Leader",
+    value: ({ leader }) => leader,
+    cell: ({ leader }) =>
+      leader === null ? badge("Offline", "bad") : link(["brokers", String(leader)], {}, `Broker ${leader}`),
+    kind: "minor",
+  },
+  {
+    title: "Replicas",
+    cell: ({ replicas, isr }) =>
+      replicas.map((id) => (isr.includes(id) ? badge(String(id), "good") : badge(`${id} not in sync`, "warning"))),
+  },
+  { title: "Log start offset", value: ({ start }) => start, kind: "number minor" },
+  { title: "Log end offset", value: ({ end }) => end, kind: "number minor" },
+  numberColumn("Records", ({ records }) => records),
+];
+
+/** @param {Visit} visit */
+export function topicView(visit) {
+  const [name] = visit.names;
+  const { current, element: tabBar } = tabs(["topics", name], visit.query, [
+    "Records",
+    "Partitions",
+    "Groups",
+    "Charts",
+    "Settings",
+  ]);
+  const numbers = figures();
+  /** @type {Topic | undefined} */
+  let latest;
+  const tab = tabView(current, name, visit, () => latest && addPartitions(latest));
+  const draw = (/** @type {Topic} */ topic) => {
+    latest = topic;
+    const { partitions, groups } = topic;
+    const isKnown = partitions.every(({ records }) => records !== null);
+    numbers.update([
+      ["Records", count(isKnown ? partitions.reduce((sum, { records }) => sum + (records ?? 0), 0) : null)],
+      ["Written", rate(topic.rate)],
+      ["Size on disk", bytes(topic.size)],
+      ["Partitions", count(partitions.length)],
+      ["Replicas", count(partitions[0]?.replicas.length)],
+      ["Groups", count(groups.length)],
+    ]);
+    tab.update?.(topic);
+  };
+  const actions = [
+    h("a", { class: "button", href: address(["flow"], { q: name }) }, "Show in flow"),
+    action("Empty", () => emptyTopic(name), { class: "danger" }),
+    action("Delete", () => latest && deleteTopic(latest), { class: "danger" }),
+    action("Produce record", () => produceRecord(name), { class: "main", icon: "plus" }),
+  ];
+  return page(
+    [name, ["Topics", "topics"]],
+    actions,
+    live(visit.signal, url`api/topics/${name}`, draw, [numbers.element, tabBar, tab.element]),
+  );
+}
+
+/**
+ * @param {string} tab @param {string} name @param {Visit} visit @param {() => unknown} grow
+ * @returns {{ element: HTMLElement, update?: (topic: Topic) => void }}
+ */
+function tabView(tab, name, visit, grow) {
+  if (tab === "Partitions") {
+    const table = new Table({ label: "Partitions", columns: partitionColumns(name), key: ({ index }) => index });
+    return {
+      element: card("Partitions", action("Add partitions", grow), table.element),
+      update: (topic) => table.update(topic.partitions),
+    };
+  }
+  if (tab === "Groups") {
+    const empty = emptyState("group", "No group reads this topic", "A group appears when it has committed an offset.");
+    const table = new Table({ label: "Groups", columns: groupColumns(), key: ({ id }) => id, empty });
+    return { element: h("div", { class: "card" }, table.element), update: (topic) => table.update(topic.groups) };
+  }
+  if (tab === "Charts") {
+    const charts = activityCharts();
+    return { element: charts.element, update: (topic) => charts.update(topic.chart) };
+  }
+  if (tab === "Settings") return { element: configsView(visit, url`api/topics/${name}/configs`, name) };
+  const browser = recordBrowser(name, visit);
+  return { element: browser.element, update: (topic) => browser.setPartitions(topic.partitions.length) };
+}

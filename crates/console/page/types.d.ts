@@ -1,0 +1,200 @@
+/** The responses of `/api/`, and of the parts of the other APIs that the pages read. Offsets are strings. */
+
+export type Setup = {
+  version: string;
+  bootstrap: string;
+  user: string | null;
+  isReadOnly: boolean;
+  offersDemo: boolean;
+  hasRegistry: boolean;
+  hasSql: boolean;
+  connect: string[];
+};
+
+/** What a view is drawn from. `signal` aborts when the view is left. */
+export type Visit = { names: string[]; query: URLSearchParams; signal: AbortSignal };
+
+export type Maybe = number | null;
+export type Sampling = { time: Maybe; problem: string | null };
+export type Chart = { times: number[]; written: Maybe[]; read: Maybe[]; lag: number[]; size: number[] | null };
+export type Pace = { lag: Maybe; lagMs: Maybe; rate: Maybe; trend: Maybe; catchUpMs: Maybe };
+export type Part<T> = { items: T[]; problem: string | null };
+
+export type Overview = {
+  clusterId: string | null;
+  brokers: number;
+  topics: number;
+  groups: number;
+  underReplicated: number;
+  offline: number;
+  hasDemo: boolean;
+  busiest: { name: string; rate: Maybe; records: Maybe }[];
+  slowest: { id: string; pace: Pace }[];
+  chart: Chart;
+  sampling: Sampling;
+};
+export type Finding = { severity: "broken" | "warning" | "note"; subject: string; what: string; next_step: string };
+
+export type TopicRow = {
+  name: string;
+  isInternal: boolean;
+  partitions: number;
+  replicas: number;
+  underReplicated: number;
+  offline: number;
+  records: Maybe;
+  size: Maybe;
+  rate: Maybe;
+  groups: number;
+  lag: Maybe;
+};
+export type Topics = { topics: TopicRow[]; sampling: Sampling };
+export type Partition = {
+  index: number;
+  leader: Maybe;
+  replicas: number[];
+  isr: number[];
+  start: string | null;
+  end: string | null;
+  records: Maybe;
+};
+export type Topic = {
+  name: string;
+  isInternal: boolean;
+  partitions: Partition[];
+  size: Maybe;
+  rate: Maybe;
+  groups: GroupSummary[];
+  chart: Chart;
+  sampling: Sampling;
+};
+export type Config = {
+  name: string;
+  value: string | null;
+  source: string;
+  inherited: string | null;
+  isSensitive: boolean;
+  isReadOnly: boolean;
+  documentation: string | null;
+};
+
+export type Field = {
+  format: string;
+  text: string;
+  isJson: boolean;
+  isCut: boolean;
+  size: number;
+  schemaId: number | string | null;
+  problem: string | null;
+};
+export type KafkaRecord = {
+  partition: number;
+  offset: string;
+  timestamp: string;
+  compression: string;
+  key: Field | null;
+  value: Field | null;
+  headers: { key: string; value: Field | null }[];
+  hasMoreHeaders: boolean;
+};
+export type Progress = { scanned: number; done: Maybe; omitted: number; notes: string[] };
+export type RecordEvent = {
+  start?: { tail: string };
+  record?: KafkaRecord;
+  cursor?: string;
+  progress?: Progress;
+  warning?: string;
+  end?: "limit" | "time" | "complete";
+  error?: string;
+};
+export type ReplayReport = { sent: Record<string, number>; skipped: number; problem: string | null };
+
+export type GroupSummary = { id: string; state: string | null; members: Maybe; pace: Pace };
+export type GroupRow = GroupSummary & { type: string | null; protocol: string; topics: { name: string; pace: Pace }[] };
+export type Groups = { groups: GroupRow[]; problem: string | null; sampling: Sampling };
+export type Member = {
+  id: string;
+  instance: string | null;
+  client: string;
+  host: string;
+  assignment: Record<string, number[]>;
+};
+export type Position = {
+  topic: string;
+  partition: number;
+  offset: string | null;
+  end: string | null;
+  lag: Maybe;
+  lagMs: Maybe;
+  owners: string[];
+};
+export type Group = {
+  id: string;
+  type: string;
+  state: string;
+  assignor: string;
+  coordinator: number;
+  members: Member[];
+  partitions: Position[];
+  pace: Pace;
+  chart: Chart;
+  sampling: Sampling;
+};
+export type NewOffset = {
+  topic: string;
+  partition: number;
+  current: string | null;
+  offset: string;
+  note: string | null;
+};
+
+export type LogDir = { path: string; problem: string | null; size: number; total: Maybe; usable: Maybe };
+export type Broker = {
+  id: number;
+  address: string;
+  rack: string | null;
+  isFenced: boolean;
+  leaders: number;
+  replicas: number;
+  dirs: Part<LogDir> | null;
+};
+export type Voter = { id: number; role: string; logEndOffset: string | null; lag: Maybe; lastFetch: Maybe };
+export type Move = { topic: string; partition: number; replicas: number[]; adding: number[]; removing: number[] };
+export type Brokers = { clusterId: string | null; brokers: Broker[]; quorum: Part<Voter>; moves: Part<Move> };
+
+export type User = { name: string; mechanisms: string[] };
+export type Acl = {
+  permission: string;
+  principal: string;
+  host: string;
+  operation: string;
+  resourceType: string;
+  patternType: string;
+  name: string;
+};
+export type Quota = { entity: Record<string, string | null>; values: Record<string, number> };
+
+export type TaskStatus = { id: number; state: string; worker_id: string; trace?: string };
+export type ConnectorStatus = { name: string; type: string; connector: Omit<TaskStatus, "id">; tasks: TaskStatus[] };
+export type Connector = { cluster: string; name: string; status: ConnectorStatus; config: Record<string, string> };
+export type Plugin = { class: string; type: string };
+export type Definition = {
+  name: string;
+  type: string;
+  required: boolean;
+  default_value: string | null;
+  importance: string;
+  documentation: string | null;
+};
+export type Validation = { error_count: number; configs: { value: { name: string; errors: string[] } | null }[] };
+export type Preview = { records: { topic: string; key: string | null; value: string | null }[]; warnings: string[] };
+
+export type SchemaReference = { name: string; subject: string; version: number };
+export type SchemaVersion = {
+  subject: string;
+  version: number;
+  id: number;
+  schemaType?: string;
+  schema: string;
+  references?: SchemaReference[];
+};

@@ -1,0 +1,125 @@
+/** Asks before a change: a dialog says what will happen, and shows the command that does the same. */
+/** @import { Content } from "./dom.js" */
+import { changes, explain, setup } from "../api.js";
+import { fill, h } from "./dom.js";
+import { field, input } from "./form.js";
+import { shell } from "./format.js";
+import { icon } from "./icons.js";
+import { button, callout, withCode } from "./layout.js";
+
+/** The sampler has seen a change after this many milliseconds. */
+const SAMPLER_DELAY = 1200;
+
+/**
+ * @typedef {object} Request
+ * @property {string} title
+ * @property {Content} body
+ * @property {string} confirm The label of the button that does it.
+ * @property {(signal: AbortSignal) => Promise<string>} run Returns what has happened. An error stays in the dialog.
+ * @property {() => string[] | null} [command] The arguments of `mainstem`.
+ * @property {boolean} [isDestructive]
+ * @property {string} [typed] A name that must be typed first.
+ * @property {Content} [buttons] More buttons.
+ */
+
+/** @param {Request} request */
+export function ask({ title, body, confirm, run, command, isDestructive, typed, buttons }) {
+  const closing = new AbortController();
+  const problem = h("div");
+  const commandLine = h("div");
+  const name = input({ required: true });
+  const submit = h("button", { class: isDestructive ? "danger solid" : "main" }, confirm);
+  const cancel = button("Cancel", () => dialog.close());
+  let isBusy = false;
+
+  const update = () => {
+    submit.disabled = typed !== undefined && name.value !== typed;
+    let parts;
+    try {
+      parts = command?.();
+    } catch {
+      // The form is not complete yet.
+    }
+    const text = parts && shell(["mainstem", ...parts, "-b", setup.bootstrap]);
+    fill(commandLine, text && h("p", { class: "command" }, h("span", {}, "In a terminal"), h("code", {}, text)));
+  };
+  const onsubmit = async (/** @type {Event} */ event) => {
+    event.preventDefault();
+    if (isBusy) return;
+    isBusy = true;
+    submit.setAttribute("aria-busy", "true");
+    fill(problem);
+    try {
+      const outcome = await run(closing.signal);
+      dialog.close();
+      announce(outcome);
+    } catch (error) {
+      const message = explain(error);
+      if (dialog.open) fill(problem, callout("bad", withCode(message))).scrollIntoView({ block: "nearest" });
+      else if (error !== closing.signal.reason) toast(message, "warning");
+    }
+    isBusy = false;
+    submit.removeAttribute("aria-busy");
+  };
+  const onclose = () => {
+    closing.abort();
+    dialog.remove();
+  };
+  const dialog = h(
+    "dialog",
+    { class: "ask", "aria-label": title, onclose },
+    h(
+      "form",
+      { onsubmit, oninput: update },
+      h("h2", {}, title),
+      h(
+        "div",
+        { class: "ask-body" },
+        body,
+        typed !== undefined && field(`Type “${typed}” to confirm`, name),
+        problem,
+        commandLine,
+      ),
+      h("div", { class: "actions" }, buttons, cancel, submit),
+    ),
+  );
+  update();
+  document.body.append(dialog);
+  dialog.showModal();
+  const first = dialog.querySelector("[autofocus]") ?? dialog.querySelector(":is(input, select, textarea):enabled");
+  /** @type {HTMLElement} */ (first ?? (isDestructive ? cancel : submit)).focus();
+}
+
+/** Says what an action has done, and lets the views load their data again. @param {string} outcome */
+export function announce(outcome) {
+  toast(outcome, "check");
+  const notify = () => changes.dispatchEvent(new Event("change"));
+  notify();
+  setTimeout(notify, SAMPLER_DELAY);
+}
+
+/** Runs an action that needs no question. @param {() => Promise<string>} run */
+export async function attempt(run) {
+  try {
+    announce(await run());
+  } catch (error) {
+    toast(explain(error), "warning");
+  }
+}
+
+/** @param {string} text @param {"check" | "warning"} picture */
+export function toast(text, picture) {
+  const element = h("p", { class: "toast" }, icon(picture), h("span", {}, text));
+  document.querySelector("#toasts")?.replaceChildren(element);
+  setTimeout(() => element.remove(), picture === "check" ? 5000 : 15_000);
+}
+
+/** @param {string} text */
+export async function copy(text) {
+  try {
+    await navigator.clipboard.writeText(text);
+    toast("Copied.", "check");
+  } catch {
+    toast("The browser allows copying only on localhost and with HTTPS.", "warning");
+  }
+}

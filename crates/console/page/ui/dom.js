@@ -1,0 +1,61 @@
+/** Makes elements. A string is always text: nothing in the console is read as HTML. */
+import { element } from "../../../sql/page/elements.js";
+
+/** @typedef {Node | string | number | false | null | undefined} Piece */
+/** @typedef {Piece | Piece[] | (Piece | Piece[])[]} Content What is `false`, `null` or `undefined` is left out. */
+/** @typedef {Record<string, string | number | boolean | null | undefined | ((event: any) => unknown)>} Attributes */
+
+/** @param {Content[]} content @returns {(Node | string)[]} */
+function nodes(content) {
+  const pieces = /** @type {Piece[]} */ (content.flat(3));
+  return pieces.flatMap((piece) => (piece || piece === 0 ? [typeof piece === "number" ? String(piece) : piece] : []));
+}
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Name
+ * @param {Name} name @param {Attributes} [attributes] @param {...Content} content
+ */
+export function h(name, attributes = {}, ...content) {
+  const given = Object.entries(attributes).filter(([, value]) => value !== null && value !== undefined);
+  return element(name, Object.fromEntries(given), ...nodes(content));
+}
+
+/** @param {string} name @param {Record<string, string | number>} attributes @param {...Content} content */
+export function svg(name, attributes, ...content) {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, String(value));
+  made.append(...nodes(content));
+  return made;
+}
+
+/**
+ * Replaces the content of an element, unless it looks the same. So a refresh keeps the focus and a selection of text.
+ * @template {Element} Parent
+ * @param {Parent} parent @param {...Content} content
+ */
+export function fill(parent, ...content) {
+  const next = nodes(content).map((node) => (typeof node === "string" ? new Text(node) : node));
+  const old = parent.childNodes;
+  if (next.length !== old.length || next.some((node, index) => !node.isEqualNode(old[index]))) {
+    parent.replaceChildren(...next);
+  }
+  return parent;
+}
+
+/** Puts the children in this order, and moves as few as it can: a move takes the focus away. @param {Element} parent @param {Element[]} children */
+export function arrange(parent, children) {
+  const wanted = new Set(children);
+  for (const child of [...parent.children]) if (!wanted.has(child)) child.remove();
+  let next = parent.firstElementChild;
+  for (const child of children) {
+    if (child === next) next = child.nextElementSibling;
+    else parent.insertBefore(child, next);
+  }
+}
+
+/** Lets the browser save a text as a file. @param {string} name @param {string[]} parts */
+export function download(name, parts) {
+  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,103 @@
+/** Writes numbers, sizes and times for people. An unknown value is a dash. */
+/** @typedef {number | null | undefined} Maybe */
+
+export const UNKNOWN = "–";
+
+const WHOLE = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+/** @param {Maybe} value */
+export function count(value) {
+  return value == null ? UNKNOWN : WHOLE.format(value);
+}
+
+/** @param {number} value @param {string} noun */
+export function counted(value, noun) {
+  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+}
+
+/** Returns `1.23K` for 1234. @param {Maybe} value */
+export function short(value) {
+  return value == null ? UNKNOWN : SHORT.format(Math.abs(value) < 1 ? Math.round(value * 100) / 100 : value);
+}
+
+/** @param {Maybe} perSecond */
+export function rate(perSecond) {
+  return perSecond == null ? UNKNOWN : `${short(perSecond)}/s`;
+}
+
+/** @param {Maybe} value */
+export function bytes(value) {
+  if (value == null) return UNKNOWN;
+  const power = Math.min(5, Math.floor(Math.log2(Math.max(1, value)) / 10));
+  const scaled = value / 1024 ** power;
+  return `${Number(scaled.toFixed(scaled < 100 ? 1 : 0))} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
+}
+
+/** @type {[number, string][]} */
+const SPANS = [
+  [86_400_000, "day"],
+  [3_600_000, "h"],
+  [60_000, "min"],
+  [1000, "s"],
+];
+
+/** @param {Maybe} ms */
+export function duration(ms) {
+  if (ms == null) return UNKNOWN;
+  const [length, unit] = SPANS.find(([length]) => ms >= length) ?? (ms === 0 ? [1, "s"] : [1, "ms"]);
+  const value = Number((ms / length).toFixed(ms / length < 10 ? 1 : 0));
+  return unit === "day" ? `${value.toLocaleString("en")} day${value === 1 ? "" : "s"}` : `${value} ${unit}`;
+}
+
+/** Returns `2026-12-26 14:03:05.120` in the browser's time zone. A number that is no time is returned as it is. @param {number | string} ms */
+export function time(ms) {
+  const date = new Date(Number(ms));
+  const local = new Date(date.getTime() - date.getTimezoneOffset() * 60_000);
+  if (Number(ms) < 0 || Number.isNaN(local.getTime())) return String(ms);
+  return local.toISOString().slice(0, -1).replace("T", " ");
+}
+
+/** Returns the value of a setting in a unit that people use, or "" if it has none. @param {string} name @param {string | null} value */
+export function settingInWords(name, value) {
+  const unit = /\.(ms|bytes)$/.exec(name)?.[1];
+  if (!unit || !/^-?\d+$/.test(value ?? "")) return "";
+  if (value === "9223372036854775807" || (value === "-1" && /^(log\.)?retention\./.test(name))) return "Unlimited";
+  if (Number(value) < 1000) return "";
+  return unit === "ms" ? duration(Number(value)) : bytes(Number(value));
+}
+
+/** Returns `Preparing rebalance` for `PreparingRebalance` and for `PREPARING_REBALANCE`. @param {string} name */
+export function words(name) {
+  const lower = name
+    .replace(/([a-z])([A-Z])/g, "$1 $2")
+    .replaceAll("_", " ")
+    .toLowerCase();
+  return lower.charAt(0).toUpperCase() + lower.slice(1);
+}
+
+/** Joins words to a command line for a POSIX shell. @param {string[]} parts */
+export function shell(parts) {
+  return parts.map((part) => (/^[\w@%+=:,./-]+$/.test(part) ? part : `'${part.replaceAll("'", "'\\''")}'`)).join(" ");
+}
+
+/** Returns a line of a CSV file. A spreadsheet reads each cell as a number or as text, never as a formula. @param {unknown[]} cells */
+export function csvLine(cells) {
+  const cell = (/** @type {unknown} */ value) => {
+    if (value == null) return "";
+    const text = String(value);
+    if (/^-?\d+(\.\d+)?$/.test(text)) return text;
+    return `"${/^([\t\r\n]|\s*[=+\-@＝＋－＠])/.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`;
+  };
+  return `${cells.map(cell).join(",")}\r\n`;
+}
+
+/** Reads lines of `name=value`. @param {string} text @returns {[string, string][]} */
+export function pairs(text) {
+  const lines = text.split(/\r?\n/).filter((line) => line.trim());
+  return lines.map((line) => {
+    const at = line.indexOf("=");
+    if (at < 1) throw new Error(`write the line “${line}” as name=value`);
+    return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
+  });
+}

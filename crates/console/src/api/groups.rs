@@ -1,0 +1,133 @@
+//! Lists, describes and deletes groups of every kind.
+use super::{
+    Reply, Visible,
+    charts::{Pace, chart},
+    done, exact, offsets, sampling,
+};
+use crate::{error::Result, sessions::Access};
+use axum::{
+    Json,
+    extract::Query,
+    http::header,
+    response::{IntoResponse, Response},
+};
+use client::{
+    TopicPartition,
+    admin::{GroupMember, GroupState, GroupType, OffsetSpec},
+};
+use inspect::{groups, time_lag};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use telemetry::{Encoder, Kind};
+
+const TIME_LAG_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Deserialize)]
+pub(super) struct Group {
+    pub(super) id: String,
+}
+
+pub(super) async fn list(access: Access) -> Reply {
+    let visible = Visible::fetch(&access).await?;
+    let history = access.console.sampler.history();
+    let groups = visible.readings(&history).into_iter().map(|reading| {
+        let topics = reading.topics.iter();
+        let topics = topics.map(|(name, it)| json!({ "name": &***name, "pace": Pace::of(&history, &[it]) }));
+        json!({
+            "id": reading.group.group_id,
+            "type": reading.group.group_type.map(GroupType::word),
+            "protocol": reading.group.protocol_type,
+            "state": reading.group.state.map(GroupState::word),
+            "members": reading.members,
+            "pace": Pace::of(&history, &reading.progress()),
+            "topics": topics.collect::<Value>(),
+        })
+    });
+    let groups: Value = groups.collect();
+    Ok(Json(json!({ "groups": groups, "problem": visible.groups_problem, "sampling": sampling(&history) })))
+}
+
+pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) -> Reply {
+    let group = Box::pin(groups::describe(&access.admin, &id)).await?.description;
+    let positions = groups::positions(&access.admin, &id, Some(group.group_type)).await?;
+    let visible = Visible::fetch(&access).await?;
+    // In a share group, several members read one partition.
+    let mut owners = BTreeMap::<&TopicPartition, Vec<&str>>::new();
+    for member in &group.members {
+        member.assignment.iter().for_each(|at| owners.entry(at).or_default().push(&member.client_id));
+    }
+    let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect();
+    let names: BTreeSet<_> = known.iter().map(|at| &at.topic).collect();
+    let topics: Vec<_> = visible.topics.iter().filter(|topic| names.contains(&topic.name)).cloned().collect();
+    let ends = offsets(&access.admin, &topics, OffsetSpec::Latest).await;
+    let lag = |at: &TopicPartition| positions.get(at)?.lag(ends.get(at).copied());
+    let lagging = positions.iter().filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
+    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect();
+    let ages = time_lag::measure(&access.cluster, &lagging, TIME_LAG_TIMEOUT).await;
+    let partitions = known.iter().map(|at| {
+        json!({
+            "topic": &*at.topic,
+            "partition": at.partition,
+            "offset": exact(positions.get(*at).map(|position| position.offset)),
+            "end": exact(ends.get(*at).copied()),
+            "lag": lag(at),
+            "lagMs": if lag(at) == Some(0) { Some(&0) } else { ages.get(*at) },
+            "owners": owners.get(at).map_or(&[][..], Vec::as_slice),
+        })
+    });
+    let history = access.console.sampler.history();
+    let reading = visible.readings(&history).into_iter().find(|reading| reading.group.group_id == id);
+    let progress = reading.map(|reading| reading.progress()).unwrap_or_default();
+    let read: Vec<_> = topics.iter().map(|topic| &topic.name).collect();
+    Ok(Json(json!({
+        "id": id,
+        "type": group.group_type.word(),
+        "state": group.state.word(),
+        "assignor": group.assignor,
+        "coordinator": group.coordinator.0,
+        "members": group.members.iter().map(member).collect::<Value>(),
+        "partitions": partitions.collect::<Value>(),
+        "pace": Pace::of(&history, &progress),
+        "chart": chart(&history, &read, &progress, false),
+        "sampling": sampling(&history),
+    })))
+}
+
+fn member(member: &GroupMember) -> Value {
+    let mut assignment = BTreeMap::<&str, Vec<i32>>::new();
+    member.assignment.iter().for_each(|at| assignment.entry(&at.topic).or_default().push(at.partition));
+    json!({
+        "id": member.member_id,
+        "instance": member.instance_id,
+        "client": member.client_id,
+        "host": member.host.trim_start_matches('/'),
+        "assignment": assignment,
+    })
+}
+
+pub(super) async fn delete(access: Access, Query(Group { id }): Query<Group>) -> Reply {
+    access.admin.delete_group(&id).await?;
+    done(&access)
+}
+
+/// Serves the lag in time, which brokers do not know, to Prometheus. Numbers of a sampler that fails are left out.
+pub(super) async fn metrics(access: Access) -> Result<Response> {
+    let visible = Visible::fetch(&access).await?;
+    let history = access.console.sampler.history();
+    let mut encoder = Encoder::default();
+    let help = "Age of the oldest record of the topic that the group has not processed.";
+    let mut family = encoder.family("mainstem_consumergroup_lag_seconds", Kind::Gauge, help);
+    for reading in visible.readings(&history).iter().filter(|_| history.problem.is_none()) {
+        for (topic, progress) in &reading.topics {
+            if let Some(lag_ms) = progress.lag_ms {
+                let labels = [("consumergroup", reading.group.group_id.as_str()), ("topic", topic)];
+                family.sample(&labels, lag_ms as f64 / 1000.0);
+            }
+        }
+    }
+    Ok(([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], encoder.into_text()).into_response())
+}

@@ -1,0 +1,77 @@
+//! What the console is connected to, the cluster at a glance, and what is wrong with it.
+use super::{
+    Reply, Visible,
+    charts::{Pace, chart},
+    sampling,
+};
+use crate::{Shared, sessions::Access};
+use axum::{Json, extract::State};
+use inspect::doctor::{ClusterState, diagnose};
+use serde_json::json;
+use web::{Caller, Credentials};
+
+/// Number of the busiest topics and of the groups with the highest lag.
+const TOP: usize = 5;
+
+/// It needs no broker, so the frame is drawn while the cluster is away.
+pub(super) async fn console(State(console): State<Shared>, caller: Caller) -> Reply {
+    let settings = &console.settings;
+    let user = caller.credentials().map(|credentials| match credentials {
+        Credentials::Password { user, .. } => user.clone(),
+        other => other.to_string(),
+    });
+    Ok(Json(json!({
+        "version": env!("CARGO_PKG_VERSION"),
+        "bootstrap": settings.client.bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+        "user": user,
+        "isReadOnly": settings.is_read_only,
+        "offersDemo": settings.offers_demo,
+        "hasRegistry": settings.registry.is_some(),
+        "hasSql": settings.sql.is_some(),
+        "connect": settings.connect.keys().collect::<Vec<_>>(),
+    })))
+}
+
+pub(super) async fn overview(access: Access) -> Reply {
+    let visible = Visible::fetch(&access).await?;
+    let metadata = access.cluster.metadata();
+    let history = access.console.sampler.history();
+    let own = visible.topics.iter().filter(|topic| !super::topics::is_internal(topic));
+    let topics: Vec<_> = own.map(|topic| &topic.name).collect();
+    let partitions = || visible.topics.iter().flat_map(|topic| &topic.partitions);
+
+    let sampled = topics.iter().filter_map(|name| Some((*name, history.topics.get(*name)?)));
+    let mut busiest: Vec<_> =
+        sampled.map(|(name, it)| (name, history.rate(&it.written), it.records)).collect();
+    busiest.sort_by(|a, b| b.1.unwrap_or(0.0).total_cmp(&a.1.unwrap_or(0.0)).then(b.2.cmp(&a.2)));
+    let busiest = busiest.iter().take(TOP);
+
+    let readings = visible.readings(&history);
+    let mut slowest: Vec<_> =
+        readings.iter().map(|it| (it.group, Pace::of(&history, &it.progress()))).collect();
+    slowest.sort_by_key(|(_, pace)| std::cmp::Reverse(pace.lag));
+    let slowest = slowest.iter().take(TOP);
+    let progress: Vec<_> = readings.iter().flat_map(|reading| reading.progress()).collect();
+
+    Ok(Json(json!({
+        "clusterId": metadata.cluster_id,
+        "brokers": metadata.brokers.len(),
+        "topics": topics.len(),
+        "groups": visible.groups.len(),
+        "underReplicated": partitions().filter(|it| it.isr.len() < it.replicas.len()).count(),
+        "offline": partitions().filter(|it| it.leader.is_none()).count(),
+        "hasDemo": visible.topic_names.contains("demo_orders"),
+        "busiest": Vec::from_iter(
+            busiest.map(|(name, rate, records)| json!({ "name": &***name, "rate": rate, "records": records }))
+        ),
+        "slowest": Vec::from_iter(slowest.map(|(group, pace)| json!({ "id": group.group_id, "pace": pace }))),
+        "chart": chart(&history, &topics, &progress, visible.sees_sizes),
+        "sampling": sampling(&history),
+    })))
+}
+
+/// Returns what `mainstem doctor` finds.
+pub(super) async fn findings(access: Access) -> Reply {
+    let state = Box::pin(ClusterState::fetch(&access.cluster)).await?;
+    Ok(Json(json!({ "findings": diagnose(&state, |error| terminal::with_causes(error)) })))
+}

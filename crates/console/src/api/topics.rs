@@ -1,0 +1,195 @@
+//! Lists, describes and changes topics.
+use super::{
+    Reply, Visible, body,
+    charts::{Pace, chart},
+    done, exact, ids, integer, offsets, sampling,
+};
+use crate::{error::Result, sessions::Access};
+use axum::{
+    Json,
+    body::Bytes,
+    extract::Path,
+    response::{IntoResponse, Response},
+};
+use client::{
+    OnUnknownTopic, Topic, TopicPartition,
+    admin::{CreateOptions, GroupState, NewPartitions, NewTopic, OffsetSpec},
+    producer,
+};
+use inspect::dead_letters::{self, InDoubt, Replay};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, HashMap},
+    slice,
+    sync::Arc,
+};
+
+/// Whether Kafka, Connect, SQL or a registry keeps its own state in the topic, as far as its name says so.
+pub(super) fn is_internal(topic: &Topic) -> bool {
+    let is_of_connect = ["connect-configs", "connect-offsets", "connect-status"].contains(&&*topic.name);
+    topic.internal || topic.name.starts_with('_') || is_of_connect
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Row<'a> {
+    name: &'a str,
+    is_internal: bool,
+    partitions: usize,
+    replicas: usize,
+    under_replicated: usize,
+    offline: usize,
+    records: Option<i64>,
+    size: Option<i64>,
+    rate: Option<f64>,
+    groups: usize,
+    /// The highest lag of its groups.
+    lag: Option<i64>,
+}
+
+#[derive(Serialize)]
+struct List<'a> {
+    topics: Vec<Row<'a>>,
+    sampling: Value,
+}
+
+pub(super) async fn list(access: Access) -> Result<Response> {
+    let visible = Visible::fetch(&access).await?;
+    let history = access.console.sampler.history();
+    let mut readers = HashMap::<&str, (usize, Option<i64>)>::new();
+    for (topic, progress) in visible.readings(&history).into_iter().flat_map(|reading| reading.topics) {
+        let (count, lag) = readers.entry(topic).or_default();
+        (*count, *lag) = (*count + 1, progress.current_lag.max(*lag));
+    }
+    let topics = visible.topics.iter().map(|topic| {
+        let sampled = history.topics.get(&topic.name);
+        let (groups, lag) = readers.get(&*topic.name).copied().unwrap_or_default();
+        Row {
+            name: &topic.name,
+            is_internal: is_internal(topic),
+            partitions: topic.partitions.len(),
+            replicas: topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
+            under_replicated: topic.partitions.iter().filter(|it| it.isr.len() < it.replicas.len()).count(),
+            offline: topic.partitions.iter().filter(|it| it.leader.is_none()).count(),
+            records: sampled.and_then(|sampled| sampled.records),
+            size: sampled.and_then(|sampled| sampled.size.latest()).filter(|_| visible.sees_sizes),
+            rate: sampled.and_then(|sampled| history.rate(&sampled.written)),
+            groups,
+            lag,
+        }
+    });
+    Ok(Json(List { topics: topics.collect(), sampling: sampling(&history) }).into_response())
+}
+
+pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply {
+    let topic = access.cluster.fresh_topic(&name, OnUnknownTopic::Fail).await?;
+    let (starts, ends, visible) = tokio::join!(
+        Box::pin(offsets(&access.admin, slice::from_ref(&topic), OffsetSpec::Earliest)),
+        Box::pin(offsets(&access.admin, slice::from_ref(&topic), OffsetSpec::Latest)),
+        Box::pin(Visible::fetch(&access)),
+    );
+    let visible = visible?;
+    let partitions = topic.partitions.iter().map(|partition| {
+        let at = TopicPartition::new(Arc::clone(&topic.name), partition.index);
+        let (start, end) = (starts.get(&at).copied(), ends.get(&at).copied());
+        json!({
+            "index": partition.index,
+            "leader": partition.leader.map(|leader| leader.0),
+            "replicas": ids(&partition.replicas),
+            "isr": ids(&partition.isr),
+            "start": exact(start),
+            "end": exact(end),
+            "records": start.zip(end).map(|(start, end)| (end - start).max(0)),
+        })
+    });
+    let history = access.console.sampler.history();
+    let (mut groups, mut progress) = (Vec::new(), Vec::new());
+    for reading in visible.readings(&history) {
+        let Some((_, found)) = reading.topics.iter().find(|(read, _)| **read == topic.name) else { continue };
+        progress.push(*found);
+        groups.push(json!({
+            "id": reading.group.group_id,
+            "state": reading.group.state.map(GroupState::word),
+            "members": reading.members,
+            "pace": Pace::of(&history, &[found]),
+        }));
+    }
+    let sampled = history.topics.get(&topic.name);
+    Ok(Json(json!({
+        "name": name,
+        "isInternal": is_internal(&topic),
+        "partitions": partitions.collect::<Value>(),
+        "size": sampled.and_then(|sampled| sampled.size.latest()).filter(|_| visible.sees_sizes),
+        "rate": sampled.and_then(|sampled| history.rate(&sampled.written)),
+        "groups": groups,
+        "chart": chart(&history, &[&topic.name], &progress, visible.sees_sizes),
+        "sampling": sampling(&history),
+    })))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Creation {
+    name: String,
+    partitions: Option<i32>,
+    replicas: Option<i16>,
+    #[serde(default)]
+    configs: BTreeMap<String, String>,
+}
+
+pub(super) async fn create(access: Access, bytes: Bytes) -> Reply {
+    let Creation { name, partitions, replicas, configs } = body(&bytes)?;
+    let configs = configs.into_iter().collect();
+    let topic = NewTopic { name, partitions, replication_factor: replicas, configs, ..NewTopic::default() };
+    access.admin.create_topic(&topic, CreateOptions::default()).await?;
+    done(&access)
+}
+
+pub(super) async fn delete(access: Access, Path(topic): Path<String>) -> Reply {
+    access.admin.delete_topic(&topic).await?;
+    done(&access)
+}
+
+/// The body is the new number of partitions.
+pub(super) async fn add_partitions(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
+    let partitions = NewPartitions { topic, total: body(&bytes)?, assignment: None };
+    access.admin.create_partitions(&[partitions], false).await.only()?;
+    done(&access)
+}
+
+/// The body has an offset for each partition. They are those that the person has seen, so newer records stay.
+pub(super) async fn empty(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
+    let mut before = BTreeMap::new();
+    for (partition, offset) in body::<BTreeMap<i32, String>>(&bytes)? {
+        before.insert(TopicPartition::new(topic.as_str(), partition), integer("an offset", &offset)?);
+    }
+    access.admin.delete_records(&before).await.all::<Vec<_>>()?;
+    done(&access)
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+struct ReplayRequest {
+    is_dry_run: bool,
+    skips_not_replayable: bool,
+    /// Whether records that an interrupted replay may have sent are sent. Without a decision, such a replay fails.
+    sends_in_doubt: Option<bool>,
+}
+
+/// Sends the records of a dead letter queue back to their topics. A failure is part of the report, beside what was sent.
+pub(super) async fn replay(access: Access, Path(queue): Path<String>, bytes: Bytes) -> Reply {
+    let request: ReplayRequest = body(&bytes)?;
+    let options = dead_letters::Options {
+        queue,
+        dry_run: request.is_dry_run,
+        skip_not_replayable: request.skips_not_replayable,
+        in_doubt: request.sends_in_doubt.map(|sends| if sends { InDoubt::Send } else { InDoubt::Skip }),
+        ..dead_letters::Options::default()
+    };
+    let replay = Box::pin(Replay::prepare(&access.cluster, producer::Config::default(), options)).await?;
+    // In a task, so that a browser that leaves does not interrupt it.
+    let (report, result) = tokio::spawn(Box::pin(replay.run())).await?;
+    let problem = result.err().map(|error| terminal::with_causes(&error));
+    Ok(Json(json!({ "sent": report.sent, "skipped": report.skipped, "problem": problem })))
+}

@@ -1,0 +1,145 @@
+//! The files of the pages. They are in the program, so a browser needs no other server.
+//!
+//! Their paths below `/files/` are those below `crates/`, so a module imports one of the SQL page by the same path on disk
+//! and in a browser.
+use crate::Shared;
+use axum::{
+    extract::Path,
+    http::{HeaderMap, HeaderName, StatusCode, Uri, header},
+    response::{IntoResponse, Response},
+};
+use flate2::{Compression, write::GzEncoder};
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    io::Write,
+};
+use web::{Need, Routes};
+
+macro_rules! files {
+    ($($folder:literal: [$($path:literal)*])*) => {
+        &[$($((concat!($folder, $path), include_str!(concat!("../../", $folder, $path))),)*)*]
+    };
+}
+
+const FILES: &[(&str, &str)] = files! {
+    "console/page/": [
+        "api.js" "app.js" "brokers/view.js" "connectors/connect.js" "connectors/connector.js"
+        "connectors/dead-letters.js" "connectors/form.js" "connectors/view.js" "flow/graph.js"
+        "flow/layout.js" "flow/load.js" "flow/view.js" "groups/columns.js" "groups/group.js" "groups/reset.js"
+        "groups/view.js" "overview/demo.js" "overview/view.js" "records/browser.js" "records/controls.js"
+        "records/export.js" "records/lines.js" "records/produce.js" "records/row.js" "records/search.js"
+        "router.js" "schemas/diff.js" "schemas/register.js" "schemas/subject.js" "schemas/view.js"
+        "security/acls.js" "security/quotas.js" "security/users.js" "security/view.js" "sql.js"
+        "styles/frame.css" "styles/parts.css" "styles/views.css" "topics/actions.js" "topics/configs.js"
+        "topics/topic.js" "topics/view.js" "ui/chart.js" "ui/dialog.js" "ui/dom.js" "ui/form.js"
+        "ui/format.js" "ui/icons.js" "ui/json.js" "ui/layout.js" "ui/live.js" "ui/table.js" "ui/tree.js"
+    ]
+    "sql/page/": [
+        "console.css" "elements.js" "icon.svg" "server.js" "sql/answers.js" "sql/catalogue-view.js"
+        "sql/catalogue.js" "sql/completion.js" "sql/editor.js" "sql/entities.js" "sql/grid.js"
+        "sql/history-dialog.js" "sql/history.js" "sql/page.js" "sql/row.js" "sql/rows.js" "sql/runner.js"
+        "sql/session.js" "sql/sql.css" "sql/tokens.js" "watched.js"
+    ]
+};
+
+const INDEX: &str = include_str!("../page/index.html");
+
+/// The addresses of all views. Each gets the same document, and the router in the page draws the view.
+const VIEWS: [&str; 15] = [
+    "/",
+    "/topics",
+    "/topics/{topic}",
+    "/groups",
+    "/groups/{group}",
+    "/brokers",
+    "/brokers/{broker}",
+    "/connectors",
+    "/connectors/{cluster}",
+    "/connectors/{cluster}/{connector}",
+    "/schemas",
+    "/schemas/{subject}",
+    "/flow",
+    "/security",
+    "/sql",
+];
+
+/// Nothing from elsewhere is loaded, nothing is sent elsewhere, no other page can hold this one in a frame, and no text is
+/// read as HTML.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+    base-uri 'self'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+
+pub(crate) fn add_routes(routes: Routes<Shared>) -> Routes<Shared> {
+    let routes = VIEWS.into_iter().fold(routes, |routes, path| routes.get(path, Need::Login, view));
+    routes.get("/files/{*path}", Need::Nothing, file)
+}
+
+/// The base of the document is relative, so the console works below any path of a proxy without a setting.
+async fn view(uri: Uri, request: HeaderMap) -> Response {
+    let depth = uri.path().matches('/').count().saturating_sub(1);
+    let base = format!("<base href=\"./{}\">", "../".repeat(depth));
+    respond("index.html", INDEX.replacen("<base href=\"./\">", &base, 1).as_str(), &request)
+}
+
+async fn file(Path(path): Path<String>, request: HeaderMap) -> Response {
+    match FILES.iter().find(|(known, _)| *known == path) {
+        Some((_, text)) => respond(&path, text, &request),
+        None => StatusCode::NOT_FOUND.into_response(),
+    }
+}
+
+fn respond(path: &str, text: &str, request: &HeaderMap) -> Response {
+    let kind = match path.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/html; charset=utf-8",
+    };
+    let mut hasher = DefaultHasher::new();
+    text.hash(&mut hasher);
+    let tag = format!("W/\"{:016x}\"", hasher.finish());
+    let headers = [
+        (header::CONTENT_TYPE, kind),
+        (header::ETAG, &tag),
+        // A browser asks each time whether its copy is current, so the page fits the server after an update.
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::VARY, "Accept-Encoding"),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+    ];
+    let says = |name: HeaderName, part: &str| {
+        request.get_all(name).iter().filter_map(|value| value.to_str().ok()).any(|value| value.contains(part))
+    };
+    if says(header::IF_NONE_MATCH, &tag) {
+        (StatusCode::NOT_MODIFIED, headers).into_response()
+    } else if says(header::ACCEPT_ENCODING, "gzip") {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        let compressed = encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish());
+        (headers, [(header::CONTENT_ENCODING, "gzip")], compressed.expect("memory takes all bytes"))
+            .into_response()
+    } else {
+        (headers, text.to_owned()).into_response()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{fs, path::PathBuf};
+
+    fn below(folder: PathBuf) -> Vec<PathBuf> {
+        let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+        entries.flat_map(|path| if path.is_dir() { below(path) } else { vec![path] }).collect()
+    }
+
+    #[test]
+    fn every_module_and_style_is_served() {
+        let crates = PathBuf::from(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned();
+        for path in ["console/page", "sql/page/sql"].into_iter().flat_map(|folder| below(crates.join(folder)))
+        {
+            let path = path.strip_prefix(&crates).unwrap().to_str().unwrap();
+            let is_served = FILES.iter().any(|(known, _)| *known == path);
+            assert_eq!(is_served, path.ends_with(".js") || path.ends_with(".css"), "{path}");
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Requests one sample from the cluster. Requests are batched, so their number does not grow with topics or consumer groups.
+use super::store::{GroupSample, Position, Sample};
+use crate::{api::offsets, error::Result};
+use client::{
+    Admin, Cluster, TopicPartition,
+    admin::{DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType, OffsetSpec, OffsetsOf},
+};
+use inspect::{groups, time_lag};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Time that a sample may spend on fetching records for their timestamps. Groups that are left have their turn next.
+const TIME_LAG_BUDGET: Duration = Duration::from_millis(250);
+const TIME_LAG_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) async fn fetch(cluster: &Cluster, time_lags: &mut TimeLags, time: i64) -> Result<Sample> {
+    let admin = Admin::new(cluster);
+    let topics = cluster.all_topics().await?;
+    let listed = admin.list_groups(&GroupFilter::default()).await?.found;
+    let mut groups = group_offsets(&admin, &listed).await;
+    let ends = offsets(&admin, &topics, OffsetSpec::Latest).await;
+    for (at, position) in groups.values_mut().flat_map(|group| &mut group.positions).flatten() {
+        position.lag = position.lag.or_else(|| Some(ends.get(at)?.saturating_sub(position.offset).max(0)));
+    }
+    time_lags.fill(cluster, &mut groups, time).await;
+    Ok(Sample {
+        time,
+        starts: offsets(&admin, &topics, OffsetSpec::Earliest).await,
+        ends,
+        sizes: sizes(&admin).await,
+        topics: topics.iter().map(|topic| Arc::clone(&topic.name)).collect(),
+        groups,
+    })
+}
+
+async fn sizes(admin: &Admin) -> HashMap<Arc<str>, i64> {
+    let brokers: Vec<_> = admin.cluster().metadata().brokers.keys().copied().collect();
+    let mut sizes = HashMap::new();
+    for (_, dirs) in admin.describe_log_dirs(&brokers, None).await {
+        for (at, replicas) in dirs.into_iter().flatten().flat_map(|dir| dir.replicas) {
+            *sizes.entry(at.topic).or_default() += replicas.current.map_or(0, |it| it.size.0.cast_signed());
+        }
+    }
+    sizes
+}
+
+async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<String, GroupSample> {
+    let mut found = BTreeMap::new();
+    let (mut with_offsets, mut with_members) = (Vec::new(), Vec::new());
+    for GroupListing { group_id, state, group_type, .. } in listed {
+        let mut group = GroupSample::default();
+        match (state, group_type) {
+            (Some(GroupState::Empty), _) => group.members = Some(0),
+            (_, Some(GroupType::Share | GroupType::Streams)) => {
+                let described = groups::describe(admin, group_id).await;
+                group.members = described.ok().map(|found| found.description.members.len());
+            }
+            _ => with_members.push(group_id.clone()),
+        }
+        if *group_type == Some(GroupType::Share) {
+            let convert = |(at, share): (_, groups::Position)| {
+                (at, Position { offset: share.offset, lag: share.lag(None), lag_ms: None })
+            };
+            let positions = groups::positions(admin, group_id, *group_type).await;
+            group.positions = positions.ok().map(|all| all.into_iter().map(convert).collect());
+        } else {
+            with_offsets.push(OffsetsOf::from(group_id.as_str()));
+        }
+        found.insert(group_id.clone(), group);
+    }
+    for (id, offsets) in admin.list_group_offsets(&with_offsets, false).await {
+        let Some((group, offsets)) = found.get_mut(&id).zip(offsets.ok()) else { continue };
+        let positions = offsets.committed.into_iter();
+        group.positions = Some(
+            positions.map(|(at, it)| (at, Position { offset: it.offset, lag: None, lag_ms: None })).collect(),
+        );
+    }
+    for (id, described) in
+        admin.describe_consumer_groups(&with_members, DescribeGroupsOptions::default()).await
+    {
+        if let Some((group, described)) = found.get_mut(&id).zip(described.ok()) {
+            group.members = Some(described.members.len());
+        }
+    }
+    found
+}
+
+/// The latest measurement of each group. A group that stands still is not measured again: its records only grow older.
+#[derive(Default)]
+pub(super) struct TimeLags(HashMap<String, Measurement>);
+
+struct Measurement {
+    time: i64,
+    offsets: BTreeMap<TopicPartition, i64>,
+    ages: BTreeMap<TopicPartition, i64>,
+}
+
+impl TimeLags {
+    async fn fill(&mut self, cluster: &Cluster, groups: &mut BTreeMap<String, GroupSample>, time: i64) {
+        self.0.retain(|id, _| groups.contains_key(id));
+        let mut queue: Vec<_> = groups.iter_mut().collect();
+        queue.sort_by_key(|(id, _)| self.0.get(*id).map(|measurement| measurement.time));
+        let started = Instant::now();
+        for (id, group) in queue {
+            let Some(positions) = &mut group.positions else { continue };
+            let lagging = positions.iter().filter(|(_, position)| position.lag.is_some_and(|lag| lag > 0));
+            let offsets: BTreeMap<_, _> =
+                lagging.map(|(at, position)| (at.clone(), position.offset)).collect();
+            // An age of 0 says that there was no record. There may be one now.
+            let is_current = self.0.get(id).is_some_and(|known| {
+                known.offsets == offsets
+                    && known.ages.values().filter(|age| **age > 0).count() == offsets.len()
+            });
+            if !is_current && started.elapsed() < TIME_LAG_BUDGET {
+                let ages = time_lag::measure(cluster, &offsets, TIME_LAG_TIMEOUT).await;
+                self.0.insert(id.clone(), Measurement { time, offsets, ages });
+            }
+            for (at, position) in positions {
+                let known = self.0.get(id).filter(|known| known.offsets.get(at) == Some(&position.offset));
+                position.lag_ms =
+                    match (position.lag, known.and_then(|it| Some((*it.ages.get(at)?, it.time)))) {
+                        (Some(0), _) | (_, Some((0, _))) => Some(0),
+                        (_, measured) => measured.map(|(age, then)| age + (time - then).max(0)),
+                    };
+            }
+        }
+    }
+}

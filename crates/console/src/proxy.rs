@@ -1,0 +1,150 @@
+//! Passes requests on to the schema registry, the Connect clusters and the SQL server.
+//!
+//! A request chooses the path, never the server. It carries the caller's credentials, so that the server judges it. A server
+//! that cannot do so, because it has no login or its URL has credentials, is open only to administrators of the cluster.
+use crate::{
+    Shared,
+    error::{Error, Result},
+    read_only,
+};
+use axum::{
+    body::{Body, Bytes},
+    extract::State,
+    http::{Method, StatusCode, Uri, header},
+    response::{IntoResponse, Response},
+};
+use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
+use std::time::{Duration, Instant};
+use web::{Caller, Need, Operation, Routes, Url};
+
+/// How long it is remembered whether a server has a login.
+const PROBE_LIFETIME: Duration = Duration::from_secs(10);
+/// The preview of a connector waits for its source.
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+/// A server that requests are passed on to.
+#[derive(Debug)]
+pub(crate) struct Upstream {
+    url: Url,
+    /// A path that needs a login if the server has one.
+    probe: &'static str,
+    has_login: Mutex<Option<(Instant, bool)>>,
+}
+
+impl Upstream {
+    pub(crate) fn new(url: Url, probe: &'static str) -> Self {
+        Self { url, probe, has_login: Mutex::default() }
+    }
+
+    pub(crate) fn url(&self) -> &Url {
+        &self.url
+    }
+
+    async fn judges_callers(&self, client: &web::Client) -> Result<bool> {
+        if self.url.credentials().is_some() {
+            return Ok(false);
+        }
+        let known = self.has_login.lock().filter(|(since, _)| since.elapsed() < PROBE_LIFETIME);
+        if let Some((_, has_login)) = known {
+            return Ok(has_login);
+        }
+        let response = client.request(Method::GET, &self.url, self.probe).send().await?;
+        let has_login = response.status == StatusCode::UNAUTHORIZED;
+        *self.has_login.lock() = Some((Instant::now(), has_login));
+        Ok(has_login)
+    }
+}
+
+impl From<web::Error> for Error {
+    fn from(error: web::Error) -> Self {
+        match error.kind() {
+            web::ErrorKind::InvalidRequest => Self::bad_request(error.to_string()),
+            _ => Self::unavailable(error.to_string()),
+        }
+    }
+}
+
+pub(crate) fn add_routes(mut routes: Routes<Shared>) -> Routes<Shared> {
+    for path in ["/registry/{*path}", "/connect/{*path}", "/sql/{*path}"] {
+        routes = routes
+            .get(path, Need::Login, forward)
+            .post(path, Need::Login, forward)
+            .put(path, Need::Login, forward)
+            .delete(path, Need::Login, forward);
+    }
+    routes
+}
+
+/// Splits `/first/rest` into `first` and `/rest`.
+fn first_segment(path: &str) -> (&str, &str) {
+    let path = path.strip_prefix('/').unwrap_or(path);
+    path.split_at(path.find('/').unwrap_or(path.len()))
+}
+
+async fn forward(
+    State(console): State<Shared>,
+    caller: Caller,
+    method: Method,
+    uri: Uri,
+    body: Bytes,
+) -> Result<Response> {
+    let settings = &console.settings;
+    let (kind, path) = first_segment(uri.path());
+    let (upstream, path) = match (kind, first_segment(path)) {
+        ("registry", _) => (settings.registry.as_ref(), path),
+        ("sql", _) => (settings.sql.as_ref(), path),
+        (_, (name, path)) => (settings.connect.get(name), path),
+    };
+    let unknown = || Error::new(StatusCode::NOT_FOUND, "this console was not started with such a server");
+    let upstream = upstream.ok_or_else(unknown)?;
+    let changes_nothing = || match (kind, &method) {
+        ("registry", &Method::POST) => read_only::allows_registry_post(path),
+        ("sql", &Method::POST) => read_only::allows_sql_post(path, &body),
+        _ => method.is_safe(),
+    };
+    if settings.is_read_only && !changes_nothing() {
+        return Err(read_only::refusal());
+    }
+    let mut client = web::Client::new();
+    client.timeout = Some(TIMEOUT);
+    let mut authorization = None;
+    if let Some(credentials) = caller.credentials() {
+        match upstream.judges_callers(&client).await? {
+            true => authorization = Some(credentials.to_header()),
+            false => caller.require(&[Operation::Alter.on_cluster()]).await?,
+        }
+    }
+    let target = uri.query().map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
+    let mut request = client.request(method, &upstream.url, &target);
+    if !body.is_empty() {
+        request = request.json(body);
+    }
+    if let Some(authorization) = authorization {
+        request = request.header("Authorization", &authorization);
+    }
+    if (kind, path) != ("sql", "/query-stream") {
+        let response = request.header("Accept", "application/json").send().await?;
+        return Ok(as_data(response.status, response.body.into()));
+    }
+    let response = request.stream().await?;
+    let status = response.status();
+    let lines = stream::unfold(Some(response), |response| async move {
+        let mut response = response?;
+        match response.line().await {
+            Ok(line) => Some((Ok(line? + "\n"), Some(response))),
+            Err(error) => Some((Err(error), None)),
+        }
+    });
+    Ok(as_data(status, Body::from_stream(lines.take_until(console.stopped()))))
+}
+
+/// Whatever another server sends, a browser must not run it as a page or a script of the console.
+fn as_data(status: StatusCode, body: Body) -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, "application/json"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (status, headers, body).into_response()
+}

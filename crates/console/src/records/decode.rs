@@ -1,0 +1,242 @@
+//! Turns keys, values and headers into text, and recognises their format.
+//!
+//! Calls block while a schema is requested from the registry.
+use schema::{KEY_SCHEMA_ID_HEADER, RecordDecoder, SchemaId, VALUE_SCHEMA_ID_HEADER, registry::Registry};
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{Value, json};
+use std::{borrow::Cow, collections::HashMap, sync::Arc};
+
+/// Bytes that only look like a schema id can have a new one in each record. No more ids are tried after this many failures.
+const MAX_FAILED_IDS: usize = 20;
+
+/// The format that a person has chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Format {
+    #[default]
+    Auto,
+    Text,
+    Hex,
+    /// Big-endian, of 2, 4 or 8 bytes.
+    Integer,
+    /// Big-endian, of 4 or 8 bytes.
+    Float,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    Key,
+    Value,
+}
+
+impl Side {
+    /// Returns the header in which newer serializers put the id of the schema.
+    pub(super) fn id_header(self) -> &'static [u8] {
+        match self {
+            Self::Key => KEY_SCHEMA_ID_HEADER.as_bytes(),
+            Self::Value => VALUE_SCHEMA_ID_HEADER.as_bytes(),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Field<'a> {
+    format: &'static str,
+    pub(super) text: Cow<'a, str>,
+    /// Whether the text is known to be JSON. Other text may be JSON, too.
+    pub(super) is_json: bool,
+    size: usize,
+    schema_id: Option<SchemaId>,
+    /// Why the bytes are not shown in the format that they seem to have.
+    pub(super) problem: Option<String>,
+}
+
+impl<'a> Field<'a> {
+    fn new(format: &'static str, text: impl Into<Cow<'a, str>>, bytes: &[u8]) -> Self {
+        Self { format, text: text.into(), is_json: false, size: bytes.len(), schema_id: None, problem: None }
+    }
+
+    fn hex(bytes: &[u8]) -> Self {
+        let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
+        let digits = bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]);
+        Self::new("binary", digits.collect::<String>(), bytes)
+    }
+
+    fn integer(bytes: &[u8]) -> Option<Self> {
+        let (format, number) = match bytes.len() {
+            2 => ("int16", i16::from_be_bytes(bytes.try_into().ok()?).into()),
+            4 => ("int32", i32::from_be_bytes(bytes.try_into().ok()?).into()),
+            _ => ("int64", i64::from_be_bytes(bytes.try_into().ok()?)),
+        };
+        Some(Self { is_json: true, ..Self::new(format, number.to_string(), bytes) })
+    }
+
+    fn float(bytes: &[u8]) -> Option<Self> {
+        let (format, text) = match bytes.len() {
+            4 => ("float32", format!("{:?}", f32::from_be_bytes(bytes.try_into().ok()?))),
+            _ => ("float64", format!("{:?}", f64::from_be_bytes(bytes.try_into().ok()?))),
+        };
+        Some(Self {
+            is_json: text.ends_with(|last: char| last.is_ascii_digit()),
+            ..Self::new(format, text, bytes)
+        })
+    }
+
+    /// Recognises bytes without a schema. Numbers are a guess, so only values that are usual for them count.
+    pub(super) fn plain(bytes: &'a [u8]) -> Self {
+        let is_control = |byte: &u8| *byte < 0x20 && !matches!(byte, b'\t' | b'\n' | b'\r' | 0x1b);
+        if let Some(text) = str::from_utf8(bytes).ok().filter(|_| !bytes.iter().any(is_control)) {
+            return Self::new("text", text, bytes);
+        }
+        let number = match (bytes.len(), bytes.first()) {
+            (4 | 8, Some(0x00 | 0xff)) => Self::integer(bytes),
+            (8, Some(0x3f..=0x42 | 0xbf..=0xc2)) => Self::float(bytes),
+            _ => None,
+        };
+        number.unwrap_or_else(|| Self::hex(bytes))
+    }
+
+    /// Returns the field for the page, with at most `max_length` bytes of its text.
+    pub(super) fn to_json(&self, max_length: usize) -> Value {
+        let is_document = || {
+            self.text.trim_start().starts_with(['{', '['])
+                && serde_json::from_str::<IgnoredAny>(&self.text).is_ok()
+        };
+        let is_json = self.is_json || (self.format == "text" && is_document());
+        json!({
+            "format": if is_json && self.format == "text" { "json" } else { self.format },
+            "text": &self.text[..self.text.floor_char_boundary(max_length)],
+            "isJson": is_json,
+            "isCut": self.text.len() > max_length,
+            "size": self.size,
+            "schemaId": self.schema_id,
+            "problem": self.problem,
+        })
+    }
+}
+
+pub(super) struct Decoder {
+    registry: Option<(Arc<dyn Registry>, RecordDecoder)>,
+    key_format: Format,
+    value_format: Format,
+    /// Whether the registry has the schema with this id, or why not. An outage then costs one request, not one for each record.
+    ids: HashMap<SchemaId, Result<(), String>>,
+    failed_ids: usize,
+}
+
+impl Decoder {
+    pub(super) fn new(registry: Option<Arc<dyn Registry>>, key_format: Format, value_format: Format) -> Self {
+        let registry = registry.map(|registry| (Arc::clone(&registry), RecordDecoder::new(registry)));
+        Self { registry, key_format, value_format, ids: HashMap::new(), failed_ids: 0 }
+    }
+
+    /// Asks the registry again for what it did not give.
+    pub(super) fn forget_failures(&mut self) {
+        self.ids.retain(|_, found| found.is_ok());
+        self.failed_ids = 0;
+    }
+
+    pub(super) fn decode<'a>(&mut self, side: Side, bytes: &'a [u8], id_header: Option<&[u8]>) -> Field<'a> {
+        let misfit =
+            |what: &str| Field { problem: Some(format!("these bytes are not {what}")), ..Field::hex(bytes) };
+        match if side == Side::Key { self.key_format } else { self.value_format } {
+            Format::Hex => Field::hex(bytes),
+            Format::Text => {
+                str::from_utf8(bytes).map_or_else(|_| misfit("UTF-8"), |it| Field::new("text", it, bytes))
+            }
+            Format::Integer => {
+                Field::integer(bytes).unwrap_or_else(|| misfit("an integer of 2, 4 or 8 bytes"))
+            }
+            Format::Float => Field::float(bytes).unwrap_or_else(|| misfit("a number of 4 or 8 bytes")),
+            Format::Auto => match self.with_schema(bytes, id_header) {
+                Ok(field) => field.unwrap_or_else(|| Field::plain(bytes)),
+                // A 64-bit integer begins like a schema id.
+                Err(_) if bytes.len() == 8 && id_header.is_none() => Field::plain(bytes),
+                Err(problem) => Field { problem: Some(problem), ..Field::hex(bytes) },
+            },
+        }
+    }
+
+    /// Returns `None` if the bytes name no schema.
+    fn with_schema(
+        &mut self,
+        bytes: &[u8],
+        id_header: Option<&[u8]>,
+    ) -> Result<Option<Field<'static>>, String> {
+        let id = SchemaId::split(id_header.unwrap_or(bytes)).map(|(id, _)| id);
+        let Some(id) = id.filter(|id| id.number().is_none_or(|number| number > 0)) else { return Ok(None) };
+        let Some((registry, decoder)) = &mut self.registry else {
+            return Err("the record seems to have a schema; start the console with --registry".to_owned());
+        };
+        match self.ids.get(&id) {
+            Some(found) => found.clone()?,
+            None if self.failed_ids >= MAX_FAILED_IDS => {
+                return Err("the schema was not requested, because too many others are unknown".to_owned());
+            }
+            None => {
+                let found = match id {
+                    SchemaId::Id(number) => registry.schema(number),
+                    SchemaId::Guid(guid) => registry.schema_by_guid(guid),
+                };
+                let found = found.map(drop).map_err(|error| error.to_string());
+                self.failed_ids += usize::from(found.is_err());
+                self.ids.entry(id).or_insert(found).clone()?;
+            }
+        }
+        let mut text = String::new();
+        let decoded = decoder.to_json(bytes, id_header, &mut text).map_err(|error| {
+            if error.is_retriable() {
+                self.ids.insert(id, Err(error.to_string()));
+            }
+            error.to_string()
+        })?;
+        Ok(decoded.map(|decoded| {
+            let format = match decoded.format {
+                schema::registry::Format::Avro => "avro",
+                schema::registry::Format::Json => "json-schema",
+                schema::registry::Format::Protobuf => "protobuf",
+            };
+            Field { is_json: true, schema_id: Some(decoded.id), ..Field::new(format, text, bytes) }
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schema::registry::{self, Definition, Memory};
+
+    #[test]
+    fn formats_are_recognised() {
+        let registry = Arc::new(Memory::default());
+        let id = registry.register("t-value", &Definition::new(registry::Format::Avro, r#""long""#)).unwrap();
+        let avro = [&[0][..], &id.to_be_bytes(), &[0x82, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x20]].concat();
+        let mut decoder = Decoder::new(Some(registry), Format::Auto, Format::Auto);
+        for (bytes, format, text, has_problem) in [
+            (&b"tea"[..], "text", "tea", false),
+            (b"", "text", "", false),
+            (b"{\"id\": 9007199254740993}", "json", "{\"id\": 9007199254740993}", false),
+            (b"{no JSON", "text", "{no JSON", false),
+            (&7_i32.to_be_bytes(), "int32", "7", false),
+            (&9_007_199_254_740_993_i64.to_be_bytes(), "int64", "9007199254740993", false),
+            (&(-2_i64).to_be_bytes(), "int64", "-2", false),
+            (&4.5_f64.to_be_bytes(), "float64", "4.5", false),
+            (&[0xfe, 0xed, 0x01], "binary", "feed01", false),
+            (&avro, "avro", "9007199254740993", false),
+            (&[0, 0, 0, 0, 99, 2], "binary", "000000006302", true),
+        ] {
+            let field = decoder.decode(Side::Value, bytes, None).to_json(100);
+            assert_eq!((&field["format"], &field["text"]), (&json!(format), &json!(text)));
+            assert_eq!(!field["problem"].is_null(), has_problem, "{field}");
+        }
+    }
+
+    #[test]
+    fn a_long_text_is_cut_between_characters() {
+        let field = Field::plain("aéé".as_bytes()).to_json(4);
+        assert_eq!(
+            (&field["text"], &field["isCut"], &field["size"]),
+            (&json!("aé"), &json!(true), &json!(5))
+        );
+    }
+}

@@ -1,0 +1,160 @@
+//! Runs the filter over batches, and writes the records that are kept as lines for the page.
+//!
+//! Both can wait for the schema registry and keep a core busy, so they run on a thread for blocking work.
+use super::{
+    decode::{Decoder, Field, Side},
+    filter::Filter,
+    line,
+    page::{Entry, Page},
+};
+use crate::error::Result;
+use client::{
+    Consumer,
+    consumer::{FetchedBatch, Record},
+};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// A list shows only the beginning of a longer text. The page requests the record again when it is opened.
+const MAX_TEXT_BYTES: usize = 16 << 10;
+const MAX_HEADERS: usize = 100;
+/// Small batches are collected up to this size, so that they share one change of threads.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A copy of a record, so that it does not keep the whole response of a fetch in memory.
+pub(super) struct Found {
+    partition: i32,
+    offset: i64,
+    timestamp: i64,
+    compression: &'static str,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+pub(super) struct Sieve {
+    pub(super) decoder: Decoder,
+    filter: Filter,
+    is_whole: bool,
+    pub(super) scanned: u64,
+    pub(super) matched: u64,
+}
+
+/// Waits for a batch, and returns it with those that have arrived behind it.
+pub(super) async fn next_chunk(consumer: &mut Consumer, timeout: Duration) -> Result<Vec<FetchedBatch>> {
+    let (mut batches, mut bytes) = (Vec::new(), 0);
+    while bytes < CHUNK_BYTES
+        && let Some(batch) = consumer.poll(if batches.is_empty() { timeout } else { Duration::ZERO }).await?
+    {
+        // A compressed batch is larger in memory.
+        bytes += batch.batch().bytes().len() * if compression(&batch) == "none" { 1 } else { 16 };
+        batches.push(batch);
+    }
+    Ok(batches)
+}
+
+fn compression(batch: &FetchedBatch) -> &'static str {
+    batch.batch().header().compression().map_or("unknown", |compression| compression.name())
+}
+
+impl Sieve {
+    pub(super) fn new(decoder: Decoder, filter: Filter, is_whole: bool) -> Box<Self> {
+        Box::new(Self { decoder, filter, is_whole, scanned: 0, matched: 0 })
+    }
+
+    /// Adds the records that match to the page.
+    pub(super) async fn sift(
+        mut self: Box<Self>,
+        mut page: Page<Found>,
+        batches: Vec<FetchedBatch>,
+    ) -> Result<(Box<Self>, Page<Found>)> {
+        let sift = move || {
+            batches.iter().try_for_each(|batch| self.sift_batch(&mut page, batch))?;
+            Ok((self, page))
+        };
+        tokio::task::spawn_blocking(sift).await?
+    }
+
+    fn sift_batch(&mut self, page: &mut Page<Found>, batch: &FetchedBatch) -> Result<()> {
+        let partition = batch.at.partition;
+        for record in batch.records() {
+            let record = record?;
+            if !page.wants_from(partition, record.offset.0) {
+                break;
+            }
+            self.scanned += 1;
+            if self.filter.matches(&mut self.decoder, partition, &record) {
+                self.matched += 1;
+                let found = Found::new(batch, &record);
+                let bytes = found.size();
+                page.add(
+                    partition,
+                    Entry { offset: found.offset, timestamp: found.timestamp, bytes, record: found },
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a line for each record.
+    pub(super) async fn render(mut self: Box<Self>, records: Vec<Found>) -> Result<(Box<Self>, String)> {
+        let render = move || {
+            let lines =
+                records.iter().map(|found| line(&json!({ "record": self.describe(found) }))).collect();
+            (self, lines)
+        };
+        Ok(tokio::task::spawn_blocking(render).await?)
+    }
+
+    fn describe(&mut self, found: &Found) -> Value {
+        let (max_length, max_headers) =
+            if self.is_whole { (usize::MAX, usize::MAX) } else { (MAX_TEXT_BYTES, MAX_HEADERS) };
+        let mut field = |side: Side, bytes: &Option<Vec<u8>>| {
+            let id_header = found.headers.iter().rfind(|(key, _)| key == side.id_header());
+            let id_header = id_header.and_then(|(_, value)| value.as_deref());
+            bytes.as_ref().map(|bytes| self.decoder.decode(side, bytes, id_header).to_json(max_length))
+        };
+        let headers = found.headers.iter().take(max_headers).map(|(key, value)| {
+            let value = value.as_ref().map(|value| Field::plain(value).to_json(max_length));
+            json!({ "key": String::from_utf8_lossy(key), "value": value })
+        });
+        json!({
+            "partition": found.partition,
+            "offset": found.offset.to_string(),
+            "timestamp": found.timestamp.to_string(),
+            "compression": found.compression,
+            "key": field(Side::Key, &found.key),
+            "value": field(Side::Value, &found.value),
+            "headers": headers.collect::<Value>(),
+            "hasMoreHeaders": found.headers.len() > max_headers,
+        })
+    }
+
+    /// `done` is the share of the offsets that are behind a search. `omitted` counts matches that a live tail did not send.
+    pub(super) fn progress(&self, done: Option<f64>, omitted: u64) -> String {
+        let notes = self.filter.notes();
+        line(
+            &json!({ "progress": { "scanned": self.scanned, "done": done, "omitted": omitted, "notes": notes } }),
+        )
+    }
+}
+
+impl Found {
+    fn new(batch: &FetchedBatch, record: &Record<'_>) -> Self {
+        Self {
+            partition: batch.at.partition,
+            offset: record.offset.0,
+            timestamp: record.timestamp,
+            compression: compression(batch),
+            key: record.key.map(<[u8]>::to_vec),
+            value: record.value.map(<[u8]>::to_vec),
+            headers: record.headers.map(|it| (it.key.to_vec(), it.value.map(<[u8]>::to_vec))).collect(),
+        }
+    }
+
+    fn size(&self) -> usize {
+        let length = |bytes: &Option<Vec<u8>>| size_of::<Vec<u8>>() + bytes.as_ref().map_or(0, Vec::len);
+        let headers: usize = self.headers.iter().map(|(key, value)| key.len() + length(value)).sum();
+        length(&self.key) + length(&self.value) + headers
+    }
+}
