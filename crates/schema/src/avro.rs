@@ -105,6 +105,10 @@ impl Avro {
         Ok(())
     }
 
+    pub(crate) fn has_tree(&self, tree: &tree::Tree) -> bool {
+        self.tree.resolved_text() == tree.resolved_text()
+    }
+
     /// Prepares for reading the records of another version of this schema.
     pub(crate) fn resolver(&self, writer: Arc<tree::Tree>) -> Result<tree::Resolver, Error> {
         tree::Resolver::new(&self.tree, writer)

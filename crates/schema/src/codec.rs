@@ -212,11 +212,6 @@ impl Codec {
         self.writer(topic, schema).map(|writer| writer.id)
     }
 
-    /// Returns the schema of the values that [`Codec::encode_with`] takes for this id.
-    pub fn schema_for_writing(&self, id: i32) -> Result<Arc<Schema>, Error> {
-        self.parsed_for_writing(id).map(|parsed| Arc::clone(parsed.schema()))
-    }
-
     /// The schema of Kafka Connect for one in the registry.
     pub fn schema(&self, id: i32) -> Result<Arc<Schema>, Error> {
         self.parsed_for_reading(SchemaId::Id(id), Vec::new()).map(|parsed| Arc::clone(parsed.schema()))
@@ -265,6 +260,7 @@ impl Codec {
             Format::Avro => {
                 let tree = Arc::new(avro::tree::Tree::parse(&definition.text, &used)?);
                 match self.reader.as_ref().filter(|_| !key.is_for_writing) {
+                    Some(reader) if reader.has_tree(&tree) => Ok(Form::Avro(Avro::clone(reader))),
                     Some(reader) => Ok(Form::Resolved(Arc::clone(reader), reader.resolver(tree)?)),
                     None => Avro::new(tree, self.options.avro).map(Form::Avro),
                 }

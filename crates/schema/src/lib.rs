@@ -32,6 +32,8 @@ mod parsed;
 pub mod protobuf;
 pub mod registry;
 mod schema_id;
+#[cfg(test)]
+mod tests;
 pub mod typed;
 
 pub use codec::{Codec, Options, SchemaSource, SubjectNameStrategy};

@@ -6,6 +6,7 @@
 //! | optional value | `Option` |
 //! | enum | an enum of unit variants with the same names, or a `String` |
 //! | union, `oneof` | an enum with a variant for each member, in any case; or an untagged enum |
+//! | a type inside itself | the same type in a `Box` or a `Vec`, as `serde_json` maps it |
 //! | bytes | `Vec<u8>`, or a type that serializes as bytes |
 //! | date, time, timestamp | the days or milliseconds, as an integer |
 //! | decimal | a type that serializes as text, or `f64` |

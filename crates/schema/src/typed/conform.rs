@@ -3,6 +3,7 @@ use super::{field_name, in_field, is_union, names_member};
 use crate::{
     Error,
     data::{Decimal, Field, Fields, Kind, Logical, Schema, Value},
+    json::{Dialect, Writer},
 };
 
 type Result<T> = std::result::Result<T, Error>;
@@ -11,6 +12,11 @@ pub(super) fn conform(value: &Value, schema: &Schema) -> Result<Value> {
     let converted = match (value, schema.kind()) {
         (Value::Null, _) if schema.is_optional() => Some(Value::Null),
         (Value::Null, _) => return Err(Error::data("it has no value, and the schema requires one")),
+        _ if schema.is_json() => {
+            let mut json = String::new();
+            write_json(value, &mut Writer::new(&mut json, &Dialect::STANDARD))?;
+            Some(json.into())
+        }
         (_, Kind::Struct(members)) if is_union(schema) => Some(union(value, members)?),
         _ if let Some(logical) = schema.logical() => logical_value(value, logical),
         (Value::Map(entries), Kind::Struct(fields)) => Some(record(entries, fields)?),
@@ -24,6 +30,25 @@ pub(super) fn conform(value: &Value, schema: &Schema) -> Result<Value> {
         (_, kind) => primitive(value, kind),
     };
     converted.ok_or_else(|| Error::data(format!("{} cannot be written as {schema}", describe(value))))
+}
+
+/// Writes a value for a type that contains itself. The format checks the JSON against that type.
+fn write_json(value: &Value, json: &mut Writer<'_, String>) -> Result<()> {
+    let member = |json: &mut Writer<'_, String>, (name, value): (&Value, &Value)| {
+        json.key(name.as_str().ok_or_else(|| Error::data("the name of a field is not text"))?);
+        write_json(value, json)
+    };
+    match (value, value.as_struct()) {
+        (_, Some([variant, content])) => json.object([(variant, content)], member),
+        (Value::Map(entries), _) => json.object(entries.iter().map(|(name, value)| (name, value)), member),
+        (Value::Array(items) | Value::Struct(items), _) => {
+            json.array(items, |json, item| write_json(item, json))
+        }
+        (scalar, _) => {
+            json.scalar(scalar);
+            Ok(())
+        }
+    }
 }
 
 fn primitive(value: &Value, kind: &Kind) -> Option<Value> {

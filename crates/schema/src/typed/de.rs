@@ -27,6 +27,12 @@ impl<'a> Deserializer<'a> {
         Self { value, writer: &field.schema, reader }
     }
 
+    /// Returns the JSON if the value stands for a type that contains itself.
+    fn json(self) -> Result<Option<serde_json::Value>> {
+        let text = self.value.as_str().filter(|_| self.writer.is_json());
+        text.map(serde_json::from_str).transpose().map_err(de::Error::custom)
+    }
+
     /// The name and the value of the member, if this is a union that has one.
     fn member(self) -> Option<(&'a str, Self)> {
         let members = self.writer.fields().filter(|_| is_union(self.writer))?;
@@ -58,6 +64,9 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_> {
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         if let Some((_, member)) = self.member() {
             return member.deserialize_any(visitor);
+        }
+        if let Some(json) = self.json()? {
+            return json.deserialize_any(visitor).map_err(de::Error::custom);
         }
         match (self.value, self.writer.kind(), self.reader.map(Schema::kind)) {
             (Value::Null, ..) => visitor.visit_unit(),

@@ -171,6 +171,8 @@ impl<'a> Parser<'a> {
                 for keyword in [id, "title", "description"] {
                     self.typed(keyword, "a string", Json::as_str);
                 }
+                // Confluent's registry drops the ids of the newer drafts.
+                let id = if self.is_modern() { "title" } else { id };
                 let keeps =
                     |name: &str| name == id || ANNOTATIONS.contains(&name) || name.starts_with("connect.");
                 self.nodes[self.owner.0].annotations = members.filtered(&keeps);
@@ -277,13 +279,22 @@ impl<'a> Parser<'a> {
         for (name, keywords) in KEYWORDS {
             let modern = MODERN_KEYWORDS.iter().filter(|(it, _)| *it == name && self.is_modern());
             let has_keyword =
-                keywords.iter().chain(modern.flat_map(|(_, it)| *it)).any(|it| self.get(it).is_some())
+                keywords.iter().chain(modern.flat_map(|(_, it)| *it)).any(|it| self.constrains(it))
                     || (name == "string" && !self.is_modern() && self.get("format").is_some());
             if has_keyword && !names.contains(&name) && !(name == "number" && names.contains(&"integer")) {
                 kinds.extend(self.of_type(name, false));
             }
         }
         Ok(())
+    }
+
+    /// In the newer drafts, Confluent's registry takes a schema with only `"properties": {}` for one that allows anything.
+    fn constrains(&self, keyword: &str) -> bool {
+        let is_empty_list = |json: &Json| {
+            matches!(keyword, "properties" | "patternProperties")
+                && json.as_object().is_some_and(Members::is_empty)
+        };
+        self.get(keyword).is_some_and(|json| !(self.is_modern() && is_empty_list(json)))
     }
 
     fn of_type(&mut self, name: &str, has_type: bool) -> Option<Kind> {
