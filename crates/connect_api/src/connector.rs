@@ -253,6 +253,19 @@ pub trait Converter: Send + Sync {
     fn decode_exactly(&self, topic: &str, bytes: Option<&Bytes>) -> Result<Data> {
         self.decode(topic, bytes)
     }
+
+    /// Returns whether the id of a schema, with which values begin, may be in a header instead.
+    ///
+    /// The worker then puts the value of `__key_schema_id` or `__value_schema_id` in front of the bytes to decode.
+    fn reads_schema_id_header(&self) -> bool {
+        false
+    }
+
+    /// Splits an encoded value into that header and the rest, if the converter writes the id of its schema there.
+    fn split_schema_id(&self, encoded: &Bytes) -> Result<Option<(Bytes, Bytes)>> {
+        let _ = encoded;
+        Ok(None)
+    }
 }
 
 /// Translates the values of headers.

@@ -10,6 +10,7 @@ use std::{error::Error as StdError, fmt};
 pub struct Error {
     message: String,
     retriable: bool,
+    is_unrelated_to_record: bool,
     source: Option<Box<dyn StdError + Send + Sync>>,
     record: Option<Box<SourceRecord>>,
     finding: Option<Box<Finding>>,
@@ -21,12 +22,31 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 impl Error {
     /// An error that the same call would cause again.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), retriable: false, source: None, record: None, finding: None }
+        Self {
+            message: message.into(),
+            retriable: false,
+            is_unrelated_to_record: false,
+            source: None,
+            record: None,
+            finding: None,
+        }
     }
 
     /// An error that may be gone after a while, such as a database that is unavailable. The worker calls again.
     pub fn retriable(message: impl Into<String>) -> Self {
         Self { retriable: true, ..Self::new(message) }
+    }
+
+    /// Says that the record at hand is not to blame, as when a schema registry is away or refuses the login.
+    ///
+    /// The record is then never skipped, whatever `errors.tolerance` says.
+    pub fn unrelated_to_record(self) -> Self {
+        Self { is_unrelated_to_record: true, ..self }
+    }
+
+    /// Returns whether [`Error::unrelated_to_record`] was called.
+    pub fn is_unrelated_to_record(&self) -> bool {
+        self.is_unrelated_to_record
     }
 
     /// Adds the cause.

@@ -13,7 +13,10 @@ use crate::{
 };
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
-use schema::data::{Data, Text};
+use schema::{
+    KEY_SCHEMA_ID_HEADER, VALUE_SCHEMA_ID_HEADER,
+    data::{Data, Text},
+};
 use std::ops::BitOr;
 
 /// The transformations and converters of a task.
@@ -75,12 +78,50 @@ impl PluginInstance<dyn Converter> {
         payload::raw_bytes(data).map_or_else(|| self.plugin.encode(topic, data), Ok)
     }
 
-    fn decode(&self, topic: &str, bytes: Option<&Bytes>, is_wanted: bool, is_exact: bool) -> Result<Data> {
-        match (is_wanted, is_exact) {
-            (false, _) => Ok(payload::raw(bytes.cloned())),
-            (true, false) => self.plugin.decode(topic, bytes),
-            (true, true) => self.plugin.decode_exactly(topic, bytes),
+    /// Encodes a key or a value. The header `id_header` then names its new schema, or is removed.
+    fn encode_beside(
+        &self,
+        topic: &str,
+        data: &Data,
+        id_header: &str,
+        headers: &mut Vec<(Text, Option<Bytes>)>,
+    ) -> Result<Option<Bytes>> {
+        if let Some(bytes) = payload::raw_bytes(data) {
+            return Ok(bytes);
         }
+        let Some(encoded) = self.plugin.encode(topic, data)? else { return Ok(None) };
+        let split = self.plugin.split_schema_id(&encoded)?;
+        if split.is_some() || self.plugin.reads_schema_id_header() {
+            headers.retain(|(key, _)| key != id_header);
+        }
+        let Some((id, rest)) = split else { return Ok(Some(encoded)) };
+        headers.push((id_header.into(), Some(id)));
+        Ok(Some(rest))
+    }
+
+    /// `id` is the value of the header that may name the schema.
+    fn decode(&self, topic: &str, bytes: Option<&Bytes>, id: Option<&Bytes>, is_exact: bool) -> Result<Data> {
+        let id = id.filter(|_| self.plugin.reads_schema_id_header());
+        let joined = id.zip(bytes).map(|(id, bytes)| Bytes::from([&id[..], bytes].concat()));
+        let bytes = joined.as_ref().or(bytes);
+        if is_exact { self.plugin.decode_exactly(topic, bytes) } else { self.plugin.decode(topic, bytes) }
+    }
+
+    /// Decodes a key or a value of a consumed record, if somebody looks at it.
+    fn decode_part(
+        &self,
+        raw: &ConsumedRecord,
+        is_key: bool,
+        is_wanted: bool,
+        is_exact: bool,
+    ) -> Result<Data> {
+        let (bytes, name) =
+            if is_key { (&raw.key, KEY_SCHEMA_ID_HEADER) } else { (&raw.value, VALUE_SCHEMA_ID_HEADER) };
+        if !is_wanted {
+            return Ok(payload::raw(bytes.clone()));
+        }
+        let id = raw.headers.iter().rfind(|header| header.key[..] == *name.as_bytes());
+        self.decode(&raw.at.topic, bytes.as_ref(), id.and_then(|header| header.value.as_ref()), is_exact)
     }
 }
 
@@ -235,14 +276,11 @@ impl Chain {
             let value = self.header.encode(topic, header);
             Ok((header.key.clone(), value.map_err(self.header.failed(Stage::HeaderConverter))?))
         });
-        Ok(EncodedRecord {
-            headers: headers.collect::<Result<_, Failure>>()?,
-            key: self.key.encode(topic, &record.key).map_err(self.key.failed(Stage::KeyConverter))?,
-            value: self
-                .value
-                .encode(topic, &record.value)
-                .map_err(self.value.failed(Stage::ValueConverter))?,
-        })
+        let mut headers = headers.collect::<Result<_, Failure>>()?;
+        let key = self.key.encode_beside(topic, &record.key, KEY_SCHEMA_ID_HEADER, &mut headers);
+        let key = key.map_err(self.key.failed(Stage::KeyConverter))?;
+        let value = self.value.encode_beside(topic, &record.value, VALUE_SCHEMA_ID_HEADER, &mut headers);
+        Ok(EncodedRecord { key, value: value.map_err(self.value.failed(Stage::ValueConverter))?, headers })
     }
 
     /// Encodes a record for people who look for an error: what cannot be converted is there as text.
@@ -267,12 +305,16 @@ impl Chain {
     pub(crate) fn open(&self, record: &mut Record) -> Result<(), Failure> {
         let Parts { key, value, headers } = self.looks_at;
         let topic = record.topic.clone();
+        let id = |name: &str| {
+            payload::raw_bytes(&record.headers.iter().rfind(|header| header.key == name)?.value)?
+        };
+        let (key_id, value_id) = (id(KEY_SCHEMA_ID_HEADER), id(VALUE_SCHEMA_ID_HEADER));
         if let Some(bytes) = payload::raw_bytes(&record.key).filter(|_| key) {
-            let key = self.key.decode(&topic, bytes.as_ref(), true, false);
+            let key = self.key.decode(&topic, bytes.as_ref(), key_id.as_ref(), false);
             record.key = key.map_err(self.key.failed(Stage::KeyConverter))?;
         }
         if let Some(bytes) = payload::raw_bytes(&record.value).filter(|_| value) {
-            let value = self.value.decode(&topic, bytes.as_ref(), true, false);
+            let value = self.value.decode(&topic, bytes.as_ref(), value_id.as_ref(), false);
             record.value = value.map_err(self.value.failed(Stage::ValueConverter))?;
         }
         for header in record.headers.iter_mut().filter(|_| headers) {
@@ -288,8 +330,8 @@ impl Chain {
     pub(crate) fn decode(&self, raw: &ConsumedRecord, reader: Parts) -> Result<Record, Failure> {
         let topic = &raw.at.topic;
         let wanted = self.looks_at | reader;
-        let key = self.key.decode(topic, raw.key.as_ref(), wanted.key, self.has_exact_numbers);
-        let value = self.value.decode(topic, raw.value.as_ref(), wanted.value, self.has_exact_numbers);
+        let key = self.key.decode_part(raw, true, wanted.key, self.has_exact_numbers);
+        let value = self.value.decode_part(raw, false, wanted.value, self.has_exact_numbers);
         let headers = raw.headers.iter().map(|header| {
             let key = Text::from(String::from_utf8_lossy(&header.key));
             if !wanted.headers {

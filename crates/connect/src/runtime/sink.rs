@@ -284,7 +284,7 @@ impl Sink {
 
     /// Treats a record that cannot be processed as the connector's settings say.
     fn reject(&mut self, raw: Option<&ConsumedRecord>, failure: Failure) -> Result<()> {
-        let is_skipped = self.context.policy.skips;
+        let is_skipped = self.context.policy.skips && !failure.error.is_unrelated_to_record();
         if let (true, Some(dead_letters), Some(raw)) = (is_skipped, &self.dead_letters, raw) {
             self.refused.push((raw.at.clone(), dead_letters.of_sink(&self.context.id, raw, &failure)));
         }

@@ -157,7 +157,7 @@ impl Context {
             let error = self.secrets.hide(&failure.error.trace());
             tracing::warn!(task = %self.id, stage = failure.stage.name(), class = failure.class, place, error, "cannot process a record");
         }
-        if !self.policy.skips {
+        if !self.policy.skips || failure.error.is_unrelated_to_record() {
             let would_repeat = self.has_offsets == Some(false) && !failure.error.is_retriable();
             let error = failure.into_error(place);
             return Err(if would_repeat {

@@ -38,6 +38,10 @@ fn create(config: &Config, format: Format) -> Result<Box<dyn Converter>> {
 const BY_TOPIC: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";
 const BY_RECORD: &str = "io.confluent.kafka.serializers.subject.RecordNameStrategy";
 const BY_BOTH: &str = "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy";
+const ID_IN_FRONT: &str = "io.confluent.kafka.serializers.schema.id.PrefixSchemaIdSerializer";
+const ID_IN_HEADER: &str = "io.confluent.kafka.serializers.schema.id.HeaderSchemaIdSerializer";
+const ID_FROM_FRONT: &str = "io.confluent.kafka.serializers.schema.id.PrefixSchemaIdDeserializer";
+const ID_FROM_BOTH: &str = "io.confluent.kafka.serializers.schema.id.DualSchemaIdDeserializer";
 
 fn definition() -> ConfigDef {
     let key = |name: &str, kind, default: &str, doc: &str| {
@@ -50,6 +54,14 @@ fn definition() -> ConfigDef {
             "Under which subject the registry has the schemas of {what}: that of the topic, of the record's name, or of both."
         );
         key(name, Type::Class, BY_TOPIC, &doc).one_of(&[BY_TOPIC, BY_RECORD, BY_BOTH])
+    };
+    let id_serializer = |name: &str| {
+        let doc = "Where the schema is named: by its id in front of the data, or by its GUID in a header.";
+        key(name, Type::Class, ID_IN_FRONT, doc).one_of(&[ID_IN_FRONT, ID_IN_HEADER])
+    };
+    let id_deserializer = |name: &str| {
+        let doc = "Whether a header may name the schema, or only the front of the data.";
+        key(name, Type::Class, ID_FROM_BOTH, doc).one_of(&[ID_FROM_BOTH, ID_FROM_FRONT])
     };
     let url = Key::new("schema.registry.url", Type::List).importance(Importance::High).non_empty();
     common()
@@ -76,6 +88,10 @@ fn definition() -> ConfigDef {
         ))
         .define(strategy("key.subject.name.strategy", "keys"))
         .define(strategy("value.subject.name.strategy", "values"))
+        .define(id_serializer("key.schema.id.serializer"))
+        .define(id_serializer("value.schema.id.serializer"))
+        .define(id_deserializer("key.schema.id.deserializer"))
+        .define(id_deserializer("value.schema.id.deserializer"))
         .define(key(
             "basic.auth.credentials.source",
             Type::String,
@@ -149,6 +165,11 @@ fn json_definition() -> ConfigDef {
             true,
             "Whether a generated schema allows properties that it does not name.",
         ))
+        .define(flag(
+            "json.fail.invalid.schema",
+            false,
+            "Whether values must meet all constraints of their schema. Otherwise only their types are checked.",
+        ))
         .define(ignore_default_for_nullables())
         .with_policy(policy::json_schema())
 }
@@ -174,6 +195,8 @@ struct RegistryConverter {
     codec: Codec,
     format: Format,
     mapping: Mapping,
+    reads_id_header: bool,
+    writes_id_header: bool,
 }
 
 impl RegistryConverter {
@@ -181,6 +204,9 @@ impl RegistryConverter {
         let is_key = config.optional_string("converter.type") == Some("key");
         let strategy =
             config.string(if is_key { "key.subject.name.strategy" } else { "value.subject.name.strategy" });
+        let id_serializer = if is_key { "key.schema.id.serializer" } else { "value.schema.id.serializer" };
+        let id_deserializer =
+            if is_key { "key.schema.id.deserializer" } else { "value.schema.id.deserializer" };
         let names = match strategy {
             BY_RECORD => SubjectNameStrategy::Record,
             BY_BOTH => SubjectNameStrategy::TopicRecord,
@@ -211,6 +237,7 @@ impl RegistryConverter {
                     options.decimals = Decimals::Numeric;
                 }
                 mapping.optional_for_nonrequired = config.boolean("use.optional.for.nonrequired");
+                mapping.validate_json = config.boolean("json.fail.invalid.schema");
                 mapping.additional_properties = config.boolean("object.additional.properties");
             }
             Format::Protobuf if config.boolean("wrapper.for.nullables") => options.nulls = Nulls::Wrapper,
@@ -228,14 +255,24 @@ impl RegistryConverter {
             codec: Codec::new(registry, format, is_key, options).with_mapping(mapping),
             format,
             mapping,
+            reads_id_header: config.string(id_deserializer) == ID_FROM_BOTH,
+            writes_id_header: config.string(id_serializer) == ID_IN_HEADER,
         })
     }
 }
 
-/// A registry that is unreachable may come back. Everything else would fail again.
+/// Only what depends on a record may skip it: its bytes, the schema that it names, or a refusal of its schema.
 fn failed(error: &schema::Error) -> Error {
+    use schema::Error::{Data, NotFound, Refused, Schema, Setting, Unreachable};
+    /// The registry's codes for a schema that is incompatible, and for one that is invalid.
+    const REFUSALS_OF_A_SCHEMA: [i64; 3] = [409, 40901, 42201];
     let text = error.to_string();
-    if error.is_retriable() { Error::retriable(text) } else { Error::new(text) }
+    match error {
+        Data(_) | NotFound(_) | Schema(_) => Error::new(text),
+        Refused { code, .. } if REFUSALS_OF_A_SCHEMA.contains(code) => Error::new(text),
+        Refused { .. } | Setting(_) => Error::new(text).unrelated_to_record(),
+        Unreachable { .. } => Error::retriable(text).unrelated_to_record(),
+    }
 }
 
 impl Converter for RegistryConverter {
@@ -262,6 +299,15 @@ impl Converter for RegistryConverter {
             None => Ok(Data::null()),
             Some(bytes) => self.codec.decode(bytes).map_err(|error| failed(&error)),
         }
+    }
+
+    fn reads_schema_id_header(&self) -> bool {
+        self.reads_id_header
+    }
+
+    fn split_schema_id(&self, encoded: &Bytes) -> Result<Option<(Bytes, Bytes)>> {
+        let split = self.writes_id_header.then(|| self.codec.move_id_to_header(encoded));
+        split.transpose().map_err(|error| failed(&error))
     }
 }
 
@@ -369,6 +415,23 @@ mod tests {
         let converter = converter("AvroConverter", &url, &by_id).unwrap();
         let error = converter.encode("t", &Data::new(Schema::int32(), 1)).unwrap_err().to_string();
         assert!(error.contains("rules cannot be executed"), "{error}");
+    }
+
+    #[test]
+    fn only_what_depends_on_a_record_may_skip_it() {
+        let refused = |code| schema::Error::Refused { code, message: String::new() };
+        for (error, may_skip) in [
+            (schema::Error::Data(String::new()), true),
+            (schema::Error::NotFound(String::new()), true),
+            (refused(409), true),
+            (refused(401), false),
+            (refused(40301), false),
+            (refused(42205), false),
+            (schema::Error::Setting(String::new()), false),
+            (schema::Error::Unreachable { url: String::new(), reason: String::new() }, false),
+        ] {
+            assert_eq!(!failed(&error).is_unrelated_to_record(), may_skip, "{error:?}");
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ const NO_JAVA_CLASSES: &str = "records are not mapped to Java classes";
 const SINGLETON_UNIONS: &str = "a union with one member is always read as that member; remove it";
 
 pub(super) fn common() -> Policy {
-    let mut policy = registry::Config::policy()
+    registry::Config::policy()
         .without_effect(["schemas.cache.config", "latest.cache.size"], "the caches have a fixed size")
         .without_effect(["schema.reflection"], NO_JAVA_CLASSES)
         .without_effect(
@@ -21,7 +21,7 @@ pub(super) fn common() -> Policy {
             "each record is converted to the registered schema, and fails if it does not fit",
         )
         .without_effect(
-            ["normalize.schemas", "schema.format"],
+            ["schema.format"],
             "schemas are sent to the registry as they are generated",
         )
         .without_effect(
@@ -45,16 +45,7 @@ pub(super) fn common() -> Policy {
             "generalized.sum.type.support",
             FALSE,
             "enums and unions keep the representation of their format; remove it",
-        );
-    for part in ["key", "value"] {
-        let reason = "the schema id is always at the start of the payload, never in a header; remove it";
-        let serializers = &["io.confluent.kafka.serializers.schema.id.PrefixSchemaIdSerializer"];
-        let deserializers = &["io.confluent.kafka.serializers.schema.id.PrefixSchemaIdDeserializer"];
-        policy = policy
-            .refuse_unless(format!("{part}.schema.id.serializer"), serializers, reason)
-            .refuse_unless(format!("{part}.schema.id.deserializer"), deserializers, reason);
-    }
-    policy
+        )
 }
 
 pub(super) fn avro() -> Policy {
@@ -98,13 +89,8 @@ pub(super) fn json_schema() -> Policy {
         )
         .without_effect(["json.envelope.detection"], "the schema is always that of the Connect record")
         .without_effect(["json.validate.before.domain.rules"], "the rules of a schema are not executed")
-        .without_effect(["ignore.modern.dialects"], "all drafts of JSON Schema are read alike")
+        .without_effect(["ignore.modern.dialects"], "a schema is always read by the draft that it names")
         .without_effect(["scrub.invalid.names"], "JSON allows every name")
-        .refuse_unless(
-            "json.fail.invalid.schema",
-            FALSE,
-            "only the types of values are checked, not the constraints of their schema; remove it",
-        )
         .refuse_unless("json.indent.output", FALSE, "JSON is written without white space; remove it")
         .refuse_unless(
             "preserve.additional.properties",
