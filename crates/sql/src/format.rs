@@ -61,6 +61,11 @@ impl Codec {
         Ok(Self { format, columns, bare, delimiter, registered })
     }
 
+    /// Whether the bytes begin with the id of a schema, which a producer may have put into a header instead.
+    pub(crate) fn has_schema_id(&self) -> bool {
+        format_of(self.format).is_some()
+    }
+
     /// Registers the schema of the columns, if the format has one.
     pub fn register(&self) -> Result<(), Error> {
         Ok(self.registered.as_ref().map_or(Ok(()), |registered| registered.register())?)

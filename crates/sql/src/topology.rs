@@ -277,8 +277,9 @@ impl<'a> TopologyBuilder<'a> {
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(&step.topic_name, false))?);
         let timestamps = Arc::clone(&reader);
         // A record without a time fails in the next step, which says why. It must not move the stream time.
-        let consumed = Consumed::with(EdgeKeys(KeySerde::new(codec, &key, step.window_info)), Raw)
-            .timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
+        let consumed =
+            Consumed::with(EdgeKeys(KeySerde::new(codec, &key, step.window_info)), reader.values())
+                .timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
         let count = self.state.layout.counts.read.of(&step.topic_name);
         let stream = self.topics.entry(step.topic_name.clone()).or_insert_with(|| {
             let stream = self.builder.stream(&step.topic_name, consumed);

@@ -130,6 +130,22 @@ pub struct InputRecord {
 }
 
 impl InputRecord {
+    /// Moves the headers `__key_schema_id` and `__value_schema_id` in front of the key and the value, where chosen.
+    ///
+    /// The bytes then stand for themselves in a store, and no record that is made from this one names the wrong schema.
+    #[must_use]
+    pub fn with_schema_ids_in_front(mut self, of_key: bool, of_value: bool) -> Self {
+        for (is_chosen, name, part) in
+            [(of_key, "__key_schema_id", &mut self.key), (of_value, "__value_schema_id", &mut self.value)]
+        {
+            if is_chosen && let Some(id) = self.headers.last(name) {
+                *part = part.as_ref().map(|bytes| [&id[..], bytes].concat().into());
+                self.headers = self.headers.iter().filter(|(key, _)| key != name).cloned().collect();
+            }
+        }
+        self
+    }
+
     /// The bytes of its key, value and headers.
     pub(crate) fn size(&self) -> usize {
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);

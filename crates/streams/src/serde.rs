@@ -70,6 +70,13 @@ pub trait Serde<T>: Send + Sync + 'static {
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         key.clone()
     }
+
+    /// Whether the bytes begin with the id of a schema, which a producer may have put into a header instead.
+    ///
+    /// A source then [moves that header](crate::InputRecord::with_schema_ids_in_front) to the front of the bytes.
+    fn has_schema_id(&self) -> bool {
+        false
+    }
 }
 
 /// A serde that was chosen at run time. It is a [`Serde`] itself.
@@ -86,6 +93,10 @@ impl<T: 'static> Serde<T> for DynSerde<T> {
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         (**self).partition_bytes(key)
+    }
+
+    fn has_schema_id(&self) -> bool {
+        (**self).has_schema_id()
     }
 }
 
@@ -198,6 +209,10 @@ impl<K: 'static> Serde<Windowed<K>> for TimeWindowed<K> {
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         key.slice(..key.len().saturating_sub(8))
     }
+
+    fn has_schema_id(&self) -> bool {
+        self.inner.has_schema_id()
+    }
 }
 
 /// Keys of session tables in a topic, as Java's `SessionWindowedSerializer` writes them: key, end and start.
@@ -225,6 +240,10 @@ impl<K: 'static> Serde<Windowed<K>> for SessionWindowed<K> {
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         key.slice(..key.len().saturating_sub(16))
+    }
+
+    fn has_schema_id(&self) -> bool {
+        self.inner.has_schema_id()
     }
 }
 

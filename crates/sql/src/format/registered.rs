@@ -1,5 +1,5 @@
 //! Keys and values whose schemas are in a registry: AVRO, JSON_SR and PROTOBUF.
-use super::exact;
+use super::{exact, from_json, json::Json};
 use crate::{
     catalogue::{Format, FormatInfo},
     eval::RowError,
@@ -7,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use schema::{
-    Codec, Error, Options, Writing,
+    Codec, Error, Options, SchemaId, Writing,
     data::{Data, Kind, Schema, Value, java_f64},
     json_schema::Decimals,
     protobuf::{self, Nulls, Protobuf, Which},
@@ -230,6 +230,7 @@ fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<Value, RowEr
             Some(default) if !default.is_null() => column(schema, default, kind)?,
             _ => Value::Null,
         },
+        (_, Value::String(text)) if schema.is_json() => from_json(&Json::parse(text)?, kind)?,
         (SqlType::Boolean, Value::Boolean(_))
         | (SqlType::Bytes, Value::Bytes(_))
         | (SqlType::String, Value::String(_))
@@ -362,8 +363,6 @@ fn connect(kind: &SqlType, names: Option<&str>) -> Result<Schema, Error> {
 
 /// JSON behind the id of its schema. Its types are those of the columns, so the schema is not needed.
 pub(super) fn without_id(bytes: &[u8]) -> Result<&[u8], RowError> {
-    match bytes {
-        [0, _, _, _, _, json @ ..] => Ok(json),
-        _ => Err("the record does not begin with the id of a schema".into()),
-    }
+    let json = SchemaId::split(bytes).map(|(_, json)| json);
+    json.ok_or_else(|| "the record does not begin with the id of a schema".into())
 }

@@ -6,7 +6,7 @@
 use super::blocking;
 use crate::topology::is_reading_state;
 use schema::{
-    Error,
+    Error, Guid,
     registry::{Definition, Registry, Version},
 };
 use std::{
@@ -116,15 +116,17 @@ fn is_not_found(error: &Error) -> bool {
     matches!(error, Error::NotFound(_))
 }
 
-impl Registry for WaitingRegistry {
-    fn schema(&self, id: i32) -> Result<Arc<Definition>, Error> {
+impl WaitingRegistry {
+    /// Fetches a schema that a record names. A node of the registry that is behind gets time to learn of it.
+    fn fetch(
+        &self,
+        fetch: &dyn Fn() -> Result<Arc<Definition>, Error>,
+        is_final: fn(&Error) -> bool,
+    ) -> Result<Arc<Definition>, Error> {
         let last_unknown_id = || self.wait.last_unknown_id.lock().unwrap_or_else(PoisonError::into_inner);
         let began = Instant::now();
         loop {
-            // No registry has such an id, whatever it responds.
-            let is_final: fn(&Error) -> bool =
-                if id > 0 { is_not_found } else { |error| !error.is_retriable() };
-            let found = self.wait.call(&|| self.inner.schema(id), is_final);
+            let found = self.wait.call(fetch, is_final);
             if !found.as_ref().is_err_and(is_not_found)
                 || last_unknown_id().is_some_and(|at| at.elapsed() < UNKNOWN_ID_INTERVAL)
             {
@@ -135,6 +137,24 @@ impl Registry for WaitingRegistry {
                 return found;
             }
         }
+    }
+}
+
+impl Registry for WaitingRegistry {
+    fn schema(&self, id: i32) -> Result<Arc<Definition>, Error> {
+        // No registry has an id below 1, whatever it responds.
+        self.fetch(
+            &|| self.inner.schema(id),
+            if id > 0 { is_not_found } else { |error| !error.is_retriable() },
+        )
+    }
+
+    fn schema_by_guid(&self, guid: Guid) -> Result<Arc<Definition>, Error> {
+        self.fetch(&|| self.inner.schema_by_guid(guid), is_not_found)
+    }
+
+    fn guid(&self, id: i32) -> Result<Guid, Error> {
+        self.wait.call(&|| self.inner.guid(id), |_| false)
     }
 
     fn check_writable(&self, id: i32) -> Result<(), Error> {

@@ -6,7 +6,7 @@ use super::{
 use crate::{eval::print_timestamp, format::json::Json, text::Print};
 use bytes::Bytes;
 use schema::{
-    Codec, Error, Options,
+    Codec, Error, Options, SchemaId,
     json_schema::{Decimals, to_json},
     registry::{Format, Registry},
 };
@@ -59,6 +59,8 @@ struct PrintedFormats {
 impl PrintedFormats {
     /// A record, and before it the formats if they are news.
     fn line(&mut self, TopicRecord { partition, record, .. }: &TopicRecord) -> String {
+        let has_registry = self.registry.is_some();
+        let record = record.clone().with_schema_ids_in_front(has_registry, has_registry);
         let (key_format, key) = self.read(record.key.as_deref(), true);
         let (value_format, value) = self.read(record.value.as_deref(), false);
         let mut text = String::new();
@@ -92,11 +94,13 @@ impl PrintedFormats {
 
     /// Reads bytes that begin with the id of a schema. `None` if they do not.
     fn registered(&mut self, bytes: &[u8], is_key: bool) -> Result<Option<(&'static str, String)>, Error> {
-        let (Some(registry), Some((0, rest))) = (&self.registry, bytes.split_first()) else {
+        let (Some(registry), Some((id, _))) = (&self.registry, SchemaId::split(bytes)) else {
             return Ok(None);
         };
-        let Some((id, _)) = rest.split_first_chunk() else { return Ok(None) };
-        let format = registry.schema(i32::from_be_bytes(*id))?.format;
+        let format = match id {
+            SchemaId::Id(id) => registry.schema(id)?.format,
+            SchemaId::Guid(guid) => registry.schema_by_guid(guid)?.format,
+        };
         let known = self.codecs.iter().position(|(known, of_key, _)| (*known, *of_key) == (format, is_key));
         let known = known.unwrap_or_else(|| {
             let codec = Codec::new(Arc::clone(registry), format, is_key, Options::default());

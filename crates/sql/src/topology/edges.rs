@@ -40,6 +40,10 @@ fn has_key(columns: &[Value]) -> bool {
 pub(super) trait KeyCodec: Send + Sync + 'static {
     fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError>;
     fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError>;
+
+    fn has_schema_id(&self) -> bool {
+        false
+    }
 }
 
 impl KeyCodec for Codec {
@@ -49,6 +53,10 @@ impl KeyCodec for Codec {
 
     fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError> {
         Ok(self.read(Some(bytes))?)
+    }
+
+    fn has_schema_id(&self) -> bool {
+        Codec::has_schema_id(self)
     }
 }
 
@@ -108,6 +116,10 @@ impl Serde<Key> for KeySerde {
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         key.slice(..key.len().saturating_sub(self.suffix()))
     }
+
+    fn has_schema_id(&self) -> bool {
+        self.codec.has_schema_id()
+    }
 }
 
 /// The keys of a source or a sink. Their errors say which of the two has failed.
@@ -126,6 +138,29 @@ impl Serde<Key> for EdgeKeys {
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         self.0.partition_bytes(key)
+    }
+
+    fn has_schema_id(&self) -> bool {
+        self.0.has_schema_id()
+    }
+}
+
+/// The values of a source as bytes, which a [`Reader`] reads in the next step.
+pub(super) struct EdgeValues {
+    has_schema_id: bool,
+}
+
+impl Serde<Bytes> for EdgeValues {
+    fn serialize(&self, _: &str, bytes: &Bytes) -> Result<Bytes, SerdeError> {
+        Ok(bytes.clone())
+    }
+
+    fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Bytes, SerdeError> {
+        Ok(bytes.clone())
+    }
+
+    fn has_schema_id(&self) -> bool {
+        self.has_schema_id
     }
 }
 
@@ -166,6 +201,10 @@ impl Reader {
             key_width: key.len(),
             step: step.clone(),
         })
+    }
+
+    pub(super) fn values(&self) -> EdgeValues {
+        EdgeValues { has_schema_id: self.codec.has_schema_id() }
     }
 
     fn key(&self, key: Option<&Key>) -> Row {

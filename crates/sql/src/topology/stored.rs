@@ -162,10 +162,13 @@ impl SourceReader {
     }
 
     fn with_key(&self, record: &InputRecord) -> std::result::Result<StreamRecord<Key, Bytes>, RecordError> {
+        let record = record
+            .clone()
+            .with_schema_ids_in_front(self.keys.has_schema_id(), self.reader.values().has_schema_id());
         let unreadable = |error: BoxError| RecordError::Unreadable(Target::Key, error.to_string().into());
         let key =
             record.key.as_ref().map(|key| self.keys.deserialize("", key)).transpose().map_err(unreadable)?;
-        Ok(StreamRecord::new(key, record.value.clone(), record.timestamp))
+        Ok(StreamRecord::new(key, record.value, record.timestamp))
     }
 
     /// Returns the row of a record with its pseudocolumns. `None` for a tombstone.

@@ -14,7 +14,7 @@ use crate::{
         table_lookup::GlobalView,
     },
     record::{Datum, InputRecord},
-    store::{Format, StoreKind, decode},
+    store::{Format, StoreKind, decode, encode},
     topology::{
         GlobalSource, SourceTopic, Topology,
         graph::{Graph, StreamSource},
@@ -171,10 +171,18 @@ impl StreamsBuilder {
         // The store has the bytes of the topic, so its serdes are asked about the topic.
         let format = Format { name: topic.into(), ..materialized.format(graph) };
         let (keys, values) = (Arc::clone(&format.keys), Arc::clone(&format.values));
-        let check = move |topic: &str, record: &InputRecord| -> Result<(), Failure> {
-            record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
+        let check = move |topic: &str, record: &InputRecord| -> Result<InputRecord, Failure> {
+            let mut record =
+                record.clone().with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id());
+            let names_guid =
+                record.key.as_ref().is_some_and(|key| keys.has_schema_id() && key.starts_with(&[1]));
+            let key = record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
             record.value.as_ref().map(|value| decode(&values, topic, value)).transpose()?;
-            Ok(())
+            // A key that names its schema by GUID would not be found by a lookup, which names it by id.
+            if let Some(key) = key.filter(|_| names_guid) {
+                record.key = Some(encode(&keys, topic, &key)?);
+            }
+            Ok(record)
         };
         let store = Arc::clone(&spec.name);
         let table = GlobalSource {

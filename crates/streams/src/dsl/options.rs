@@ -70,6 +70,11 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
     ) -> Self {
         let (keys, values) = (Arc::clone(&self.keys), Arc::clone(&self.values));
         self.timestamps = Some(Arc::new(move |topic: &str, record: &InputRecord, time: i64| {
+            let joined = (!record.headers.is_empty() && (keys.has_schema_id() || values.has_schema_id()))
+                .then(|| {
+                    record.clone().with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id())
+                });
+            let record = joined.as_ref().unwrap_or(record);
             let read = || -> Result<i64, Failure> {
                 let key = record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
                 let value = record.value.as_ref().map(|value| decode(&values, topic, value)).transpose()?;

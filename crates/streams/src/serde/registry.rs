@@ -11,7 +11,7 @@ use crate::record::Datum;
 use ::serde::{Serialize, de::DeserializeOwned};
 use bytes::Bytes;
 use schema::{
-    Codec, Error, Mapping, Options,
+    Codec, Error, Mapping, Options, SchemaId,
     avro::{Avro, Style},
     data::Schema,
     protobuf::{MessageSelector, Nulls, Protobuf},
@@ -29,8 +29,7 @@ use std::{
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
-/// The magic byte and the id of the schema.
-const HEADER_SIZE: usize = 5;
+const DEFAULT_URL: &str = "http://localhost:8081";
 
 /// A schema registry with Confluent's REST API. It makes serdes, which share its cache.
 ///
@@ -60,13 +59,23 @@ impl SchemaRegistry {
         Self::with_settings([("schema.registry.url", urls)])
     }
 
+    /// Uses the registry that `$MAINSTEM_REGISTRY_URL` names, or else that of `mainstem dev`, at `http://localhost:8081`.
+    pub fn from_env() -> Result<Self, SchemaError> {
+        Self::with_settings([])
+    }
+
     /// Takes the settings of Confluent's client, such as `schema.registry.url` and `basic.auth.user.info`.
     ///
+    /// Without a URL, the registry is that of [`SchemaRegistry::from_env`].
     /// A setting that has no effect is logged. One that cannot be obeyed is an error.
     pub fn with_settings<'a>(
         settings: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, SchemaError> {
-        let settings: Vec<(&str, &str)> = settings.into_iter().collect();
+        let url = std::env::var("MAINSTEM_REGISTRY_URL").ok().filter(|url| !url.is_empty());
+        let mut settings: Vec<(&str, &str)> = settings.into_iter().collect();
+        if !settings.iter().any(|(key, _)| matches!(*key, "schema.registry.url" | "url")) {
+            settings.push(("schema.registry.url", url.as_deref().unwrap_or(DEFAULT_URL)));
+        }
         let policy = Config::policy().refuse(
             [
                 "auto.register.schemas",
@@ -80,7 +89,7 @@ impl SchemaRegistry {
         let notices = policy.review(settings.iter().copied());
         let notices = notices.map_err(|refusals| Error::Setting(refusals.to_string()))?;
         let config = Config::read(settings)?;
-        let config = config.ok_or_else(|| Error::Setting("`schema.registry.url` is not set".to_owned()))?;
+        let config = config.ok_or_else(|| Error::Setting("`schema.registry.url` is empty".to_owned()))?;
         for notice in notices.iter().chain(config.notices()) {
             tracing::warn!("{notice}");
         }
@@ -98,11 +107,12 @@ impl SchemaRegistry {
         Self { timeout, ..self }
     }
 
-    /// Returns a serde that writes with this Avro schema. Records of other versions get its defaults.
+    /// Returns a serde that writes with this Avro schema. Records of other versions are resolved against it.
     pub fn avro<T>(&self, schema: &str) -> Result<SchemaSerde<T>, SchemaError> {
-        let reader = Arc::clone(Avro::parse(schema, [], Style::default())?.schema());
+        let reader = Avro::parse(schema, [], Style::default())?;
         let mut serde = self.serde(Format::Avro, Some(schema));
-        serde.reader = Some(reader);
+        serde.reader =
+            Some((Arc::clone(reader.schema()), Arc::new(self.codec(Format::Avro).with_reader(reader))));
         Ok(serde)
     }
 
@@ -125,13 +135,16 @@ impl SchemaRegistry {
         self.serde(format, None)
     }
 
-    fn serde<T>(&self, format: Format, text: Option<&str>) -> SchemaSerde<T> {
+    fn codec(&self, format: Format) -> Codec {
         let mut mapping = Mapping::default();
         mapping.ignore_default_for_nullables = true;
-        let codec = Codec::new(Arc::clone(&self.registry), format, false, Options::default());
+        Codec::new(Arc::clone(&self.registry), format, false, Options::default()).with_mapping(mapping)
+    }
+
+    fn serde<T>(&self, format: Format, text: Option<&str>) -> SchemaSerde<T> {
         SchemaSerde {
             registry: self.clone(),
-            codec: Arc::new(codec.with_mapping(mapping)),
+            codec: Arc::new(self.codec(format)),
             format,
             definition: text.map(|text| Arc::new(Definition::new(format, text))),
             reader: None,
@@ -176,8 +189,8 @@ pub struct SchemaSerde<T> {
     format: Format,
     /// `None` stands for the latest version of the subject.
     definition: Option<Arc<Definition>>,
-    /// Has the defaults for fields that a record lacks.
-    reader: Option<Arc<Schema>>,
+    /// The serde's own Avro schema, and the codec that resolves records against it.
+    reader: Option<(Arc<Schema>, Arc<Codec>)>,
     subject: Subject,
     registers: bool,
     writers: Arc<RwLock<HashMap<String, Writer>>>,
@@ -257,14 +270,30 @@ impl<T: Serialize + DeserializeOwned + Datum> Serde<T> for SchemaSerde<T> {
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<T, SerdeError> {
         if self.format == Format::Json {
-            let json = bytes.get(HEADER_SIZE..).filter(|_| bytes[0] == 0);
-            return Ok(serde_json::from_slice(
-                json.ok_or("the record does not begin with the id of a schema")?,
-            )?);
+            let (_, json) =
+                SchemaId::split(bytes).ok_or("the record does not begin with the id of a schema")?;
+            return Ok(serde_json::from_slice(json)?);
         }
+        let mut refusal = None;
+        if let Some((reader, codec)) = &self.reader {
+            refusal = Some(match self.registry.retry(|| codec.decode(bytes)) {
+                Ok(data) => match typed::from_value(&data.value, reader, None) {
+                    Ok(value) => return Ok(value),
+                    Err(error) => error,
+                },
+                Err(error @ Error::Data(_)) => error,
+                Err(error) => return Err(classify(error)),
+            });
+        }
+        // The type may take what the schema cannot, through `Option` or `#[serde(default)]`.
         let data = self.registry.retry(|| self.codec.decode(bytes)).map_err(classify)?;
         let writer = data.schema.ok_or("the record has no schema")?;
-        Ok(typed::from_value(&data.value, &writer, self.reader.as_deref())?)
+        let reader = self.reader.as_ref().map(|(reader, _)| &**reader);
+        Ok(typed::from_value(&data.value, &writer, reader).map_err(|error| refusal.unwrap_or(error))?)
+    }
+
+    fn has_schema_id(&self) -> bool {
+        true
     }
 }
 

@@ -109,7 +109,7 @@ impl GlobalTable {
             0..=LONGEST => self.time = self.time.max(timestamp),
             _ => return Err(Failure::process(format!("the timestamp {timestamp} is beyond all windows"))),
         }
-        check(topic, record)?;
+        let record = check(topic, record)?;
         let Some(key) = &record.key else { return Ok(Some(DropReason::NullKey)) };
         globals.put(self.store, key, record.value.as_deref(), timestamp)?;
         Ok(None)

@@ -47,8 +47,8 @@ pub(crate) struct GlobalSource {
     pub(crate) check: CheckRecord,
 }
 
-/// Reads a record of a topic with the serdes of its table, to find out whether that works.
-pub(crate) type CheckRecord = Arc<dyn Fn(&str, &InputRecord) -> Result<(), Failure> + Send + Sync>;
+/// Reads a record of a topic with the serdes of its table, to find out whether that works. Returns what to store.
+pub(crate) type CheckRecord = Arc<dyn Fn(&str, &InputRecord) -> Result<InputRecord, Failure> + Send + Sync>;
 
 #[derive(Clone)]
 pub(crate) struct PlanNode {

@@ -55,6 +55,38 @@ fn records_have_confluents_wire_format() {
 }
 
 #[test]
+fn an_older_record_is_resolved_against_the_schema_of_the_serde() {
+    let registry = SchemaRegistry::in_memory();
+    let older = r#"{"type":"record","name":"Order","fields":[{"name":"price","type":"int"},{"name":"item","type":"bytes"}]}"#;
+    let newer = AVRO.replace(r#""long""#, r#""long","aliases":["price"]"#);
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Older {
+        price: i32,
+        item: Vec<u8>,
+    }
+    let bytes = registry.avro(older).unwrap().serialize("t", &Older { price: 3, item: b"tea".into() });
+    let order: Order = registry.avro(&newer).unwrap().deserialize("t", &bytes.unwrap()).unwrap();
+    assert_eq!(order, Order { item: "tea".into(), cents: 3 });
+}
+
+#[test]
+fn a_header_may_name_the_schema_and_is_not_passed_on() {
+    let registry = SchemaRegistry::in_memory();
+    let serde = registry.avro::<Order>(AVRO).unwrap();
+    serde.serialize("orders", &Order { item: "tea".into(), cents: 3 }).unwrap();
+    let builder = StreamsBuilder::new();
+    builder.stream("orders", Consumed::with(Str, serde.clone())).to("copies", Produced::with(Str, serde));
+    let mut driver = mainstem_streams::TestDriver::new(&builder.build().unwrap()).unwrap();
+    let mut record = mainstem_streams::InputRecord { value: Some(TEA[5..].into()), ..Default::default() };
+    record.headers.push("__value_schema_id", [&[1][..], &1_u128.to_be_bytes()].concat());
+    record.headers.push("trace", "7");
+    driver.send("orders", &record).unwrap();
+    let copies = driver.take("copies");
+    assert_eq!(copies[0].value.as_deref(), Some(TEA));
+    assert_eq!(copies[0].headers.iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["trace"]);
+}
+
+#[test]
 fn wrong_schemas_and_settings_are_refused_at_once() {
     let registry = SchemaRegistry::in_memory();
     assert!(registry.avro::<Order>(PROTOBUF).is_err() && registry.protobuf::<Order>(AVRO).is_err());
