@@ -13,6 +13,7 @@ mod codecs;
 mod input;
 mod messages;
 mod recovery;
+mod schemas;
 pub mod seeds;
 mod statements;
 
@@ -22,6 +23,7 @@ pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
 };
 pub use recovery::log_recovery;
+pub use schemas::{avro_record, avro_schema, json_record, json_schema};
 pub use statements::{sql_record, sql_statement};
 
 /// A decoder under test.
@@ -35,6 +37,8 @@ pub struct Target {
 
 /// All of them, in the order of `fuzz_targets/`.
 pub const TARGETS: &[Target] = &[
+    Target { name: "avro_record", run: avro_record, seeds: schemas::avro_records },
+    Target { name: "avro_schema", run: avro_schema, seeds: schemas::avro_schemas },
     Target { name: "builder", run: builder, seeds: seeds::none },
     Target { name: "every_record", run: every_record, seeds: seeds::records },
     Target { name: "every_request", run: every_request, seeds: seeds::requests },
@@ -42,6 +46,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "frame", run: frame, seeds: seeds::stored_frames },
     Target { name: "gzip", run: gzip, seeds: || seeds::frames("gzip") },
     Target { name: "header", run: header, seeds: seeds::headers },
+    Target { name: "json_record", run: json_record, seeds: schemas::json_records },
+    Target { name: "json_schema", run: json_schema, seeds: schemas::json_schemas },
     Target { name: "log_recovery", run: log_recovery, seeds: recovery::seeds },
     Target { name: "lz4", run: lz4, seeds: || seeds::frames("lz4") },
     Target { name: "primitives", run: primitives, seeds: seeds::none },

@@ -1,0 +1,158 @@
+//! Avro and JSON Schema: the texts of schemas, and records of a few schemas that have every kind of type.
+
+use bytes::Bytes;
+use schema::{
+    Codec, Options, ParsedSchema, Policy,
+    avro::{Avro, Style},
+    json_schema::JsonSchema,
+    registry::{Definition, Format, Memory, Registry},
+};
+use std::sync::{Arc, LazyLock};
+
+const AVRO: [&str; 3] = [
+    r#"{"type":"record","name":"R","namespace":"n","doc":"d","aliases":["a.Q"],"fields":[
+        {"name":"a","type":["null","R"],"default":null,"aliases":["z"]},
+        {"name":"b","type":{"type":"enum","name":"E","symbols":["X","Y"],"default":"X"},"default":"Y"},
+        {"name":"c","type":{"type":"map","values":["int","string",{"type":"fixed","name":"F","size":2}]},"default":{"k":1}},
+        {"name":"d","type":{"type":"array","items":"float"},"default":[1.5],"order":"ignore"},
+        {"name":"e","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":2},"default":"\u0001"}]}"#,
+    r#"{"type":"record","name":"n.R","fields":[{"name":"d","type":{"type":"array","items":"double"}}, // later
+        {"name":"z","type":["n.R","null"],"aliases":["a"]},{"name":"f","type":"boolean","default":true}]}"#,
+    r#"["null","long","bytes",{"type":"int","connect.type":"int8","connect.default":1}]"#,
+];
+
+const JSON: [&str; 2] = [
+    r##"{"$id":"http://example.invalid/a","title":"T","type":"object","required":["a"],"dependencies":{"b":["a"]},
+        "properties":{"a":{"type":["integer","null"],"minimum":0,"multipleOf":0.5,"default":1},"b":{"$ref":"#/definitions/B"},"c":{}},
+        "patternProperties":{"^x":{"enum":[1,"y"]}},"additionalProperties":{"type":"string","maxLength":9},
+        "definitions":{"B":{"oneOf":[{"type":"array","items":{"$ref":"#"},"uniqueItems":true},{"const":true}]}}}"##,
+    r##"{"$schema":"https://json-schema.org/draft/2020-12/schema","allOf":[{"$ref":"#N"}],"unevaluatedProperties":false,
+        "$defs":{"N":{"$anchor":"N","properties":{"a":{"not":{"type":"string"}},
+        "b":{"prefixItems":[{"$ref":"#"}],"contains":true,"items":false}},"if":{"required":["b"]},"then":{"minProperties":2}}}}"##,
+];
+
+/// The schemas of one format, and a registry that has them under the ids from 1 on.
+struct Known {
+    parsed: Vec<ParsedSchema>,
+    /// For Avro, the second one resolves records against the second schema.
+    codecs: Vec<Codec>,
+}
+
+impl Known {
+    fn new(format: Format, texts: &[&str]) -> Self {
+        let registry = Arc::new(Memory::default());
+        for text in texts {
+            registry.register("s", &Definition::new(format, *text)).expect("memory takes every schema");
+        }
+        let codec = || Codec::new(registry.clone(), format, false, Options::default());
+        let reader = Avro::parse(texts[1], [], Style::default()).ok();
+        let parse = |text: &&str| ParsedSchema::parse(format, text, &[]).expect("a seed is a schema");
+        Self {
+            parsed: texts.iter().map(parse).collect(),
+            codecs: [codec()].into_iter().chain(reader.map(|reader| codec().with_reader(reader))).collect(),
+        }
+    }
+}
+
+static KNOWN_AVRO: LazyLock<Known> = LazyLock::new(|| Known::new(Format::Avro, &AVRO));
+static KNOWN_JSON: LazyLock<Known> = LazyLock::new(|| Known::new(Format::Json, &JSON));
+
+/// The text of an Avro schema. What is printed is a schema again, and is printed alike.
+pub fn avro_schema(data: &[u8]) {
+    if let Some(text) = check_schema(&KNOWN_AVRO, Format::Avro, data) {
+        let _ = Avro::parse(text, [], Style::default());
+    }
+}
+
+/// The same for a JSON Schema.
+pub fn json_schema(data: &[u8]) {
+    if let Some(text) = check_schema(&KNOWN_JSON, Format::Json, data) {
+        let _ = JsonSchema::parse(text, []);
+    }
+}
+
+fn check_schema<'a>(known: &Known, format: Format, data: &'a [u8]) -> Option<&'a str> {
+    let text = std::str::from_utf8(data).ok()?;
+    let schema = ParsedSchema::parse(format, text, &[]).ok()?;
+    for other in &known.parsed {
+        schema.incompatibilities(other, Policy::Strict);
+        other.incompatibilities(&schema, Policy::Lenient);
+    }
+    let _ = schema.from_json(r#"{"a":1,"b":[{"a":null}]}"#, None, &mut Vec::new());
+    let _ = schema.to_json(&[0, 2, 0, 0], &mut String::new());
+    if schema.validate().is_ok() {
+        let canonical = schema.canonical_text();
+        let again = ParsedSchema::parse(format, &canonical, &[]).expect("what is printed can be parsed");
+        assert_eq!(again.canonical_text(), canonical);
+        assert_eq!(again.normalized_text(), schema.normalized_text());
+    }
+    Some(text)
+}
+
+/// A byte that chooses an Avro schema, and a record of it. JSON that is written from JSON of a record shows the same.
+pub fn avro_record(data: &[u8]) {
+    check_record(&KNOWN_AVRO, data);
+}
+
+/// The same for JSON Schema.
+pub fn json_record(data: &[u8]) {
+    check_record(&KNOWN_JSON, data);
+}
+
+fn check_record(known: &Known, data: &[u8]) {
+    let Some((choice, payload)) = data.split_first() else { return };
+    let index = usize::from(*choice) % known.parsed.len();
+    let record = Bytes::from([&[0, 0, 0, 0, index as u8 + 1], payload].concat());
+    for codec in &known.codecs {
+        let _ = codec.decode(&record);
+    }
+    let schema = &known.parsed[index];
+    let show = |payload: &[u8]| {
+        let mut json = String::new();
+        schema.to_json(payload, &mut json).map(|()| json)
+    };
+    let write = |json: &str| {
+        let mut bytes = Vec::new();
+        schema.from_json(json, None, &mut bytes).ok().map(|()| bytes)
+    };
+    // A map may have a key twice, which the first round removes.
+    if let Some(bytes) = show(payload).ok().and_then(|json| write(&json)) {
+        let json = show(&bytes).expect("what was written can be read");
+        assert_eq!(write(&json), Some(bytes), "{json}");
+    }
+}
+
+pub(crate) fn avro_schemas() -> Vec<Vec<u8>> {
+    AVRO.map(Vec::from).into()
+}
+
+pub(crate) fn json_schemas() -> Vec<Vec<u8>> {
+    JSON.map(Vec::from).into()
+}
+
+pub(crate) fn avro_records() -> Vec<Vec<u8>> {
+    records(
+        &KNOWN_AVRO,
+        &[
+            (0, r#"{"a":{"c":{"k":{"n.F":"ab"},"l":"x"}},"e":-1.25}"#),
+            (1, r#"{"d":[1],"z":{"d":[]}}"#),
+            (2, "7"),
+        ],
+    )
+}
+
+pub(crate) fn json_records() -> Vec<Vec<u8>> {
+    records(
+        &KNOWN_JSON,
+        &[(0, r#"{"a":1,"b":[{"a":null,"x":"y"}],"c":[1.5e3],"d":"é"}"#), (1, r#"{"a":1,"b":[{}]}"#)],
+    )
+}
+
+fn records(known: &Known, values: &[(u8, &str)]) -> Vec<Vec<u8>> {
+    let record = |(index, json): &(u8, &str)| {
+        let mut bytes = vec![*index];
+        known.parsed[usize::from(*index)].from_json(json, None, &mut bytes).expect("a seed is valid");
+        bytes
+    };
+    values.iter().map(record).collect()
+}
