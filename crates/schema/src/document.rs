@@ -157,6 +157,18 @@ impl Json {
         if let Content::Number(digits) = &self.content { digits.parse().ok() } else { None }
     }
 
+    /// Returns how much work it is to copy or print the value: 1 for each part, and for each 64 bytes of text.
+    pub(crate) fn weight(&self) -> usize {
+        1 + match &self.content {
+            Content::Null | Content::Boolean(_) => 0,
+            Content::Number(text) | Content::String(text) => text.len() / 64,
+            Content::Array(elements) => elements.iter().map(Self::weight).sum(),
+            Content::Object(members) => {
+                members.iter().map(|(name, value)| name.len() / 64 + value.weight()).sum()
+            }
+        }
+    }
+
     /// Returns a text that is the same for equal values, and only for them.
     pub(crate) fn fingerprint(&self) -> String {
         self.to_text(Layout { sorted: true, numbers: Numbers::ByValue })

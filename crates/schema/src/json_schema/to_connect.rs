@@ -37,7 +37,9 @@ impl<'a> Converter<'a> {
         if self.open.contains(&id) {
             return Ok(Schema::json());
         }
-        self.count(1)?;
+        // Each use of a schema gets a copy of its description and parameters.
+        let annotations = self.tree.annotations(id).iter();
+        self.count(1 + annotations.map(|(_, value)| value.weight()).sum::<usize>() / 16)?;
         if self.open.len() == MAX_DEPTH {
             return Err(Error::schema(format!("it has more than {MAX_DEPTH} levels")));
         }
@@ -109,11 +111,12 @@ impl<'a> Converter<'a> {
             let schema = self.structure(&objects)?;
             return finish(schema, tree.annotations(id), optional);
         }
-        let has = |test: fn(&Kind) -> bool| all.parts.iter().any(|part| test(&tree[tree.target(*part)].kind));
+        let mut kinds = all.parts.iter().map(|part| &tree[tree.target(*part)].kind);
+        let may_be_text = !kinds.any(|kind| matches!(kind, Kind::Number(_) | Kind::Boolean));
         let rank = |part: &&NodeId| match &tree[tree.target(**part)].kind {
             Kind::Combination(choice) if tree[**part].is_part_of_type && choice.parts.len() > 1 => 1,
             Kind::Combination(_) => 0,
-            Kind::Enum(_) if !has(|kind| matches!(kind, Kind::Number(_) | Kind::Boolean)) => 2,
+            Kind::Enum(_) if may_be_text => 2,
             kind if kind.required_type().is_some() => 3,
             Kind::Enum(_) | Kind::Const(_) => 4,
             _ => 5,

@@ -179,7 +179,9 @@ impl Changes {
         match (writer.is_integer, reader.is_integer) {
             (true, false) => self.add(Compatible, "TYPE_EXTENDED", ""),
             (false, true) => {
-                self.add_with(Breaking, "TYPE_NARROWED", "", &|| Some(shown(Some("number"), Some("integer"))));
+                self.add_with(Breaking, "TYPE_NARROWED", "", &|| {
+                    Some(shown(Some("number"), Some("integer")))
+                });
             }
             _ => {}
         }
@@ -286,7 +288,8 @@ impl Comparison<'_> {
         self.depth += 1;
         self.schemas(writer, reader, &mut changes)?;
         self.depth -= 1;
-        self.spend(changes.list.iter().map(|change| 2 + change.path.len() / 32).sum())?;
+        // What is kept counts too, which bounds the memory.
+        self.spend(4 + changes.list.iter().map(|change| 3 + change.path.len() / 32).sum::<usize>())?;
         let changes = Rc::new(changes);
         self.results.insert(pair, Some(Rc::clone(&changes)));
         Some(changes)
@@ -325,11 +328,14 @@ impl Comparison<'_> {
     }
 
     fn scalars(&mut self, writer: &Kind, reader: &Kind, changes: &mut Changes) -> Option<()> {
+        if let (Kind::Const(writer), Kind::Const(reader)) = (writer, reader) {
+            self.spend(writer.weight() + reader.weight())?;
+        }
         match (writer, reader) {
             (Kind::String(writer), Kind::String(reader)) => changes.strings(writer, reader),
             (Kind::Number(writer), Kind::Number(reader)) => changes.numbers(writer, reader),
             (Kind::Enum(writer), Kind::Enum(reader)) => {
-                self.spend(writer.len() + reader.len())?;
+                self.spend(writer.iter().chain(reader).map(Json::weight).sum())?;
                 changes.enums(writer, reader);
             }
             (Kind::Const(writer), Kind::Const(reader)) if writer.fingerprint() != reader.fingerprint() => {

@@ -1,4 +1,6 @@
 //! Checks a value against a JSON Schema. As the specification allows, `format` is not checked.
+//!
+//! Not here: dynamic scopes. `$dynamicRef` and `$recursiveRef` are followed as `$ref` is.
 
 use super::{
     Additional, Array, Bounds, Combination, Criterion, Kind, NodeId, Number, Object, Pattern, Text, Tree,
