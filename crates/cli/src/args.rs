@@ -2,7 +2,8 @@ use crate::cluster::ClusterArguments;
 use crate::{
     commands::{
         acl, cluster, completion, config, connect, consume, dev, doctor, dump, group, link, log_dirs, perf,
-        produce, profile, quota, security, server, sql, storage, streams, token, top, topic, txn, user,
+        produce, profile, quota, registry, security, server, sql, storage, streams, token, top, topic, txn,
+        user,
     },
     output,
 };
@@ -47,6 +48,8 @@ pub(crate) enum Command {
     Quorum(cluster::QuorumCommand),
     #[command(subcommand)]
     LogDirs(log_dirs::Command),
+    #[command(subcommand)]
+    Registry(registry::Command),
     #[command(subcommand)]
     Connect(connect::Command),
     Sql(sql::Arguments),

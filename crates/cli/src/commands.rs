@@ -14,6 +14,7 @@ pub(crate) mod perf;
 pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod quota;
+pub(crate) mod registry;
 mod rest;
 mod retried;
 mod roles;
@@ -49,6 +50,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Cluster(command) => block_on(cluster::run(command)),
         Command::Quorum(command) => block_on(cluster::run_quorum(command)),
         Command::LogDirs(command) => block_on(log_dirs::run(command)),
+        Command::Registry(command) => registry::run(command),
         Command::Connect(command) => connect::run(command),
         Command::Sql(arguments) => sql::run(arguments),
         Command::Streams(command) => block_on(streams::run(command)),

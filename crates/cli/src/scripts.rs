@@ -1,4 +1,4 @@
-//! The names of Kafka's scripts that start and stop servers, and of ksqlDB's.
+//! The names of Kafka's scripts that start and stop servers, and of those of ksqlDB and Confluent's schema registry.
 //!
 //! `kafka-server-start FILE` runs `mainstem server FILE`, `connect-standalone` and `connect-distributed` run
 //! `mainstem connect run`, and `ksql` runs `mainstem sql`. The other scripts do nothing but say what to do instead.
@@ -20,9 +20,11 @@ const CONNECT_GROUP: &str = "connect-distributed";
 const KSQL: &str = "ksql";
 const KSQL_SERVER: &str = "ksql-server-start";
 const KSQL_TEST: &str = "ksql-test-runner";
+const REGISTRY: &str = "schema-registry-start";
+const REGISTRY_STOP: &str = "schema-registry-stop";
 
 /// The names of all scripts that are known here.
-pub(crate) const NAMES: [&str; 10] = [
+pub(crate) const NAMES: [&str; 12] = [
     START,
     STOP,
     CONNECT,
@@ -30,6 +32,8 @@ pub(crate) const NAMES: [&str; 10] = [
     KSQL,
     KSQL_SERVER,
     KSQL_TEST,
+    REGISTRY,
+    REGISTRY_STOP,
     "zookeeper-server-start",
     "zookeeper-server-stop",
     "zookeeper-shell",
@@ -65,7 +69,10 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
         KSQL => Script::Server(ksql(arguments)),
         KSQL_SERVER => start(arguments, &["sql", "server"], "ksql.out"),
         KSQL_TEST => start(arguments, &["sql", "test"], "ksql-test.out"),
-        STOP => Script::Instead("stop a server with Ctrl-C, with SIGTERM, or through its service manager"),
+        REGISTRY => start(arguments, &["registry", "server"], "schema-registry.out"),
+        STOP | REGISTRY_STOP => {
+            Script::Instead("stop a server with Ctrl-C, with SIGTERM, or through its service manager")
+        }
         _ => Script::Instead(
             "there is no ZooKeeper here, because `mainstem server FILE` stores the cluster's metadata itself",
         ),
