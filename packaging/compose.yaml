@@ -1,4 +1,4 @@
-# Three nodes, a Connect worker and a SQL server. docs/operations/deployment.md explains it.
+# Three nodes, a schema registry, a Connect worker and a SQL server. docs/operations/deployment.md explains it.
 name: mainstem
 
 x-image: &image
@@ -62,6 +62,16 @@ services:
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node-3:9092,CONTROLLER://node-3:9093,HOST://localhost:39092
     ports: ["127.0.0.1:39092:9094", "127.0.0.1:39644:9644"]
     volumes: ["node-3:/var/lib/mainstem"]
+  registry:
+    <<: *client
+    command:
+      - registry
+      - server
+      - --override=kafkastore.bootstrap.servers=node-1:9092,node-2:9092,node-3:9092
+      - --override=kafkastore.topic.replication.factor=-1
+      - --override=listeners=http://0.0.0.0:8081
+      - --override=host.name=registry
+    ports: ["127.0.0.1:8081:8081"]
   connect:
     <<: *client
     command:
@@ -70,6 +80,7 @@ services:
       - --override=bootstrap.servers=node-1:9092,node-2:9092,node-3:9092
       - --override=listeners=http://0.0.0.0:8083
       - --override=rest.advertised.host.name=connect
+      - --override=schema.registry.url=http://registry:8081
       - --override=group.id=connect
       - --override=config.storage.topic=connect-configs
       - --override=offset.storage.topic=connect-offsets
@@ -83,6 +94,7 @@ services:
       - --override=bootstrap.servers=node-1:9092,node-2:9092,node-3:9092
       - --override=listeners=http://0.0.0.0:8088
       - --override=ksql.connect.url=http://connect:8083
+      - --override=ksql.schema.registry.url=http://registry:8081
       - --override=ksql.internal.topic.replicas=3
       - --override=ksql.internal.topic.min.insync.replicas=2
     ports: ["127.0.0.1:8088:8088"]

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: mainstem
-description: A Mainstem cluster with Connect and SQL
+description: A Mainstem cluster with a schema registry, Connect and SQL
 type: application
 version: 0.1.0
 appVersion: 0.1.0

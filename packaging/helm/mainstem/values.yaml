@@ -24,6 +24,15 @@ settings:
   offsets.topic.replication.factor: 3
   min.insync.replicas: 2
 
+registry:
+  # 0 leaves the schema registry out.
+  replicas: 1
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+  settings:
+    # The cluster's default. The registry waits for that many brokers.
+    kafkastore.topic.replication.factor: -1
+
 connect:
   # 0 leaves Connect out.
   replicas: 1

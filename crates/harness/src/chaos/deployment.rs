@@ -89,6 +89,8 @@ pub(super) fn run_inside(words: &[String]) -> Result<()> {
     let (watched, host) = (&mut processes[node], containers[node].0);
     eventually(watched, || connect.get(8083, "/health"))?;
     eventually(watched, || sql.get(8088, "/healthcheck"))?;
+    let registry = containers[first("registry").context("registry")?].0;
+    eventually(watched, || registry.get(8081, "/readyz"))?;
     fs::write(folder.join("lines.txt"), "tea\ntea\ncake\n")?;
     let file = folder.join("lines.txt");
     let config = json!({ "name": "lines", "config": {
@@ -99,7 +101,7 @@ pub(super) fn run_inside(words: &[String]) -> Result<()> {
     run(connect, &["connect", "create", &folder.join("lines.json").to_string_lossy()], "")?;
     statement(
         "SET 'auto.offset.reset' = 'earliest'; CREATE STREAM lines (item STRING) WITH (KAFKA_TOPIC='lines', VALUE_FORMAT='DELIMITED'); \
-         CREATE TABLE counts AS SELECT item, COUNT(*) AS n FROM lines GROUP BY item;",
+         CREATE TABLE counts WITH (VALUE_FORMAT='AVRO') AS SELECT item, COUNT(*) AS n FROM lines GROUP BY item;",
     )?;
     let count = |expected: u32| {
         let rows = statement("SELECT n FROM counts WHERE item = 'tea';")?;
@@ -107,6 +109,7 @@ pub(super) fn run_inside(words: &[String]) -> Result<()> {
         Ok(rows)
     };
     eventually(watched, || count(2))?;
+    eventually(watched, || registry.get(8081, "/subjects/COUNTS-value/versions/1"))?;
     let topics: serde_json::Value =
         serde_json::from_str(&run(host, &["topic", "list", "--internal", "-o", "json"], "")?)?;
     for topic in topics.as_array().context("there is no list of topics")? {

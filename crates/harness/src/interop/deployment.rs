@@ -14,8 +14,10 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::path::Path;
 
-const CHECKS: [&str; 2] =
-    ["Compose: three nodes, Connect and SQL", "Helm: three nodes, a broker, Connect and SQL"];
+const CHECKS: [&str; 2] = [
+    "Compose: three nodes, a registry, Connect and SQL",
+    "Helm: three nodes, a broker, a registry, Connect and SQL",
+];
 const NAMESPACE: &str = "data";
 const YAML_TO_JSON: &str =
     "import json, sys, yaml; json.dump([it for it in yaml.safe_load_all(sys.stdin) if it], sys.stdout)";
