@@ -33,6 +33,7 @@ mod page;
 mod pipeline;
 pub(crate) mod process;
 pub(crate) mod provision;
+pub(crate) mod registry;
 mod released;
 pub(crate) mod security;
 mod session;
@@ -138,6 +139,15 @@ const SUITES: &[Suite] = &[
         minutes: 4,
         waits: true,
         run: cloud::run_long,
+    },
+    Suite {
+        name: "registry",
+        about: "the schema registry with confluent-kafka and franz-go, and a killed leader",
+        always: true,
+        needs: &[Need::Kafka, Need::RegistryClients],
+        minutes: 2,
+        waits: true,
+        run: registry::run,
     },
     Suite {
         name: "sql",

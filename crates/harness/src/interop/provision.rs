@@ -64,6 +64,8 @@ pub(crate) enum Need {
     PythonClient,
     /// Clients for Go, Python and JavaScript that have TLS and SASL.
     SecurityClients,
+    /// Clients of a schema registry for Python and Go.
+    RegistryClients,
     /// Google's Python libraries for Firestore and the Realtime Database.
     FirebaseClients,
     /// Clients of ksqlDB.
@@ -105,6 +107,7 @@ impl Need {
                 ("/usr/include/rapidjson/rapidjson.h", "rapidjson-dev"),
             ],
             Self::PythonClient | Self::FirebaseClients => &[("/usr/bin/pip3", "python3-pip")],
+            Self::RegistryClients => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients => &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")],
             Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
@@ -150,6 +153,7 @@ impl Need {
             Self::PythonClient => python_packages(&tools.python_packages(), &PYTHON_CLIENT),
             Self::FirebaseClients => python_packages(&tools.firebase_packages(), &FIREBASE_CLIENTS),
             Self::SecurityClients => security_clients(tools),
+            Self::RegistryClients => super::registry::install(tools),
             Self::SqlClients => sql_clients(tools),
             Self::Browser => browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),
@@ -185,6 +189,10 @@ impl Tools {
         let folder = self.root.join("logs").join(name);
         fs::create_dir_all(&folder)?;
         Ok(folder)
+    }
+
+    pub(super) fn registry_clients(&self) -> PathBuf {
+        self.root.join("registry-clients")
     }
 
     pub(crate) fn kafka_libraries(&self) -> PathBuf {
@@ -353,7 +361,7 @@ fn browser_tools(tools: &Tools) -> Result<()> {
     })
 }
 
-fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
+pub(super) fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
     piece(folder, &packages.join(" "), || {
         let mut pip = Command::new("python3");
         pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
@@ -518,7 +526,7 @@ fn flink(tools: &Tools) -> Result<()> {
 }
 
 /// Returns the program `go`, or `None` where nothing can install it.
-fn go(tools: &Tools) -> Result<Option<PathBuf>> {
+pub(super) fn go(tools: &Tools) -> Result<Option<PathBuf>> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().expect("nobody panics with it");
     if on_path("/usr/bin/go") {
