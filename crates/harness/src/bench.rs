@@ -14,8 +14,10 @@ mod compaction;
 mod connect;
 mod coordinators;
 mod failover;
+mod http;
 mod moves;
 mod probe;
+mod registry;
 mod sql;
 mod streams;
 mod tls;
@@ -225,6 +227,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("coordinators", rest)) => coordinators::run(&Options::parse(rest)?),
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),
+        Some(("registry", rest)) => registry::run(&registry::Options::parse(rest)?),
         Some(("sql", rest)) => sql::run(&sql::Options::parse(rest)?),
         Some(("streams", rest)) => streams::run(&streams::Options::parse(rest)?),
         Some(("tls", rest)) => tls::run(&Options::parse(rest)?),

@@ -50,6 +50,8 @@ cargo xtask COMMAND
           --runs N  --durability os|flush  --broker mainstem|kafka|both  --only transactions|rebalance|idle
   bench moves            the latency of producers while replicas move under a throttle
           --broker mainstem|kafka
+  bench registry         a registry with many schemas: its start, its memory, and lookups by id
+          --schemas N  --clients N  --seconds N
   bench sql              a large table: its memory, a restart, and pull queries by key
           --keys N  --budget-mib N  --clients N  --seconds N
   bench streams          our stream processing beside Kafka Streams

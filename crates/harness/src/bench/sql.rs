@@ -5,7 +5,7 @@
 //!
 //! Not here: assertions. A metric that falls short of its goal is for a person to look at.
 
-use super::RUN_TIMEOUT;
+use super::{RUN_TIMEOUT, http::Connection};
 use crate::interop::{
     broker::{self, Broker, Kind},
     process::{self, Process},
@@ -14,8 +14,7 @@ use crate::interop::{
 use anyhow::{Context, Result, bail, ensure};
 use std::{
     fs::{self, File},
-    io::{BufRead, BufReader, BufWriter, Read, Write},
-    net::TcpStream,
+    io::{BufWriter, Write},
     path::Path,
     thread,
     time::{Duration, Instant},
@@ -166,7 +165,7 @@ fn produce(broker: &Broker, folder: &Path, keys: u64) -> Result<()> {
 
 fn await_key(port: u16, key: u64, pause: Duration) -> Result<()> {
     process::until(&format!("the row of key {key}"), LOAD_TIMEOUT, || {
-        let is_found = Connection::open(port)?.has_row(key)?;
+        let is_found = has_row(&mut Connection::open(port)?, key)?;
         if !is_found {
             thread::sleep(pause);
         }
@@ -183,7 +182,7 @@ fn pull(port: u16, options: &Options) -> Result<Vec<Duration>> {
         while Instant::now() < end {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             let (key, began) = ((state >> 24) % options.keys, Instant::now());
-            ensure!(connection.has_row(key)?, "the row of key {key} is missing");
+            ensure!(has_row(&mut connection, key)?, "the row of key {key} is missing");
             latencies.push(began.elapsed());
         }
         Ok(latencies)
@@ -202,54 +201,10 @@ fn pull(port: u16, options: &Options) -> Result<Vec<Duration>> {
     Ok(latencies)
 }
 
-/// A connection of HTTP/1.1 that stays open.
-struct Connection(BufReader<TcpStream>);
-
-impl Connection {
-    fn open(port: u16) -> Result<Self> {
-        let stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(RUN_TIMEOUT))?;
-        Ok(Self(BufReader::new(stream)))
-    }
-
-    /// Returns whether a pull query gives the right row for a key.
-    fn has_row(&mut self, key: u64) -> Result<bool> {
-        let body = format!(r#"{{"ksql":"SELECT n FROM totals WHERE k = '{}';"}}"#, key_name(key));
-        let request = format!(
-            "POST /query HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        self.0.get_mut().write_all(request.as_bytes())?;
-        Ok(self.response()?.contains(&format!(r#""columns":[{key}]"#)))
-    }
-
-    fn response(&mut self) -> Result<String> {
-        let mut length = None;
-        while let Some(header) = Some(self.line()?.to_lowercase()).filter(|line| !line.is_empty()) {
-            length =
-                length.or(header.strip_prefix("content-length: ").and_then(|length| length.parse().ok()));
-        }
-        let mut body = String::new();
-        if let Some(length) = length {
-            self.0.by_ref().take(length).read_to_string(&mut body)?;
-            return Ok(body);
-        }
-        loop {
-            let length = u64::from_str_radix(&self.line()?, 16)?;
-            self.0.by_ref().take(length).read_to_string(&mut body)?;
-            self.line()?;
-            if length == 0 {
-                return Ok(body);
-            }
-        }
-    }
-
-    fn line(&mut self) -> Result<String> {
-        let mut line = String::new();
-        ensure!(self.0.read_line(&mut line)? > 0, "the server has closed the connection");
-        Ok(line.trim_end().to_owned())
-    }
+/// Returns whether a pull query gives the right row for a key.
+fn has_row(connection: &mut Connection, key: u64) -> Result<bool> {
+    let body = format!(r#"{{"ksql":"SELECT n FROM totals WHERE k = '{}';"}}"#, key_name(key));
+    Ok(connection.request("POST", "/query", &body)?.contains(&format!(r#""columns":[{key}]"#)))
 }
 
 fn peak_memory(server: &Process) -> Result<String> {
