@@ -25,11 +25,13 @@ use call::Call;
 use rights::on_subject;
 use serde::Serialize;
 use serde_json::json;
-use std::{pin::Pin, sync::Arc};
+use std::{pin::Pin, sync::Arc, time::Duration};
+use tokio::time::timeout;
 use web::{Need, Operation, Route, Routes};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const IN_CONTEXT: &str = "/contexts/{context}/";
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Reply<'a> = Pin<Box<dyn Future<Output = Result<Response>> + Send + 'a>>;
 type Handler = for<'a> fn(&'a Call) -> Reply<'a>;
@@ -146,10 +148,15 @@ async fn respond(shared: Arc<Shared>, request: Request, pattern: &'static str, h
     response
 }
 
-/// A client can be faster than the replay. So before a read finds nothing, the server reads to the end of the topic.
+/// A client can be faster than the replay. So a follower reads to the end of the topic before it uses what can change, and
+/// before it finds nothing.
 async fn answer(mut call: Call, handler: Handler) -> Result<Response> {
     if !call.state.is_loaded {
         call.state = call.shared.catch_up(false).await?;
+    } else if call.needs_latest() && !call.is_leader() && call.shared.problem().is_none() {
+        // If the cluster is slow or away, what is known is still served.
+        let _ = timeout(CATCH_UP_TIMEOUT, call.shared.catch_up(false)).await;
+        call.state = call.shared.state();
     }
     match handler(&call).await {
         Err(error)

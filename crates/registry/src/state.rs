@@ -76,6 +76,8 @@ pub(crate) struct Schema {
     pub(crate) guid: Guid,
     /// The value of [`State::changes`] when it was read. No other schema has the same.
     pub(crate) origin: u64,
+    /// Whether the registry that stored it has sorted the keys of its text, as Karapace does.
+    pub(crate) has_sorted_keys: bool,
     /// Set by the first lookup that has to parse it.
     pub(crate) fingerprints: OnceLock<Fingerprints>,
 }
@@ -84,6 +86,7 @@ pub(crate) struct Schema {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fingerprints {
     pub(crate) canonical: [u8; 16],
+    pub(crate) normalized: [u8; 16],
     /// With the referenced types written in place.
     pub(crate) resolved: Option<[u8; 16]>,
 }

@@ -65,8 +65,19 @@ impl SchemaCache {
     }
 }
 
-pub(super) fn fingerprint(text: &str) -> [u8; 16] {
+fn fingerprint(text: &str) -> [u8; 16] {
     Md5::digest(text).into()
+}
+
+impl Fingerprints {
+    /// `canonical` is the text that would be stored.
+    pub(super) fn of(parsed: &ParsedSchema, canonical: &str) -> Self {
+        Self {
+            canonical: fingerprint(canonical),
+            normalized: fingerprint(&parsed.normalized_text()),
+            resolved: None,
+        }
+    }
 }
 
 impl Decider<'_> {
@@ -101,7 +112,7 @@ impl Decider<'_> {
         let parsed = self.parse_stored(version).ok()?;
         let resolved = if schema.contract.references.is_empty() { None } else { parsed.resolved_text() };
         let resolved = resolved.as_deref().map(fingerprint);
-        let found = Fingerprints { canonical: fingerprint(&parsed.canonical_text()), resolved };
+        let found = Fingerprints { resolved, ..Fingerprints::of(&parsed, &parsed.canonical_text()) };
         Some(*schema.fingerprints.get_or_init(|| found))
     }
 

@@ -3,12 +3,12 @@
 //! A lookup compares the stored text first, and then what both texts parse to. So a schema that another registry has printed
 //! differently is still found, and gets no new version.
 
-use super::{Decider, Decision, parse::fingerprint};
+use super::{Decider, Decision};
 use crate::{
     contract::{AVRO, Contract, Metadata, Reference, RuleSet, VERSION_PROPERTY, or_default},
     error::{ApiError, Result},
     record::{Fields, Key, Record, SchemaValue},
-    state::{LATEST, Version},
+    state::{Fingerprints, LATEST, Version},
     subject,
 };
 use schema::ParsedSchema;
@@ -148,7 +148,7 @@ impl<'a> Decider<'a> {
                 return Err(ApiError::incompatible(subject, &messages));
             }
         }
-        let (id, contract) = self.id_for(context, request.id(), candidate.contract)?;
+        let (id, contract) = self.id_for(context, request.id(), candidate)?;
         let record = Record::schema(&SchemaValue::new(subject, version, id, contract));
         if record.size() > self.rules.max_record_bytes {
             return Err(self.too_large(record.size()));
@@ -202,7 +202,8 @@ impl<'a> Decider<'a> {
     }
 
     /// Returns the id, and what to store under it. A known id keeps its text.
-    fn id_for(&self, context: &str, imported: Option<i32>, contract: Contract) -> Result<(i32, Contract)> {
+    fn id_for(&self, context: &str, imported: Option<i32>, candidate: Candidate) -> Result<(i32, Contract)> {
+        let Candidate { contract, parsed } = candidate;
         let Some(id) = imported else {
             let id =
                 self.state.id_of(context, &contract).or_else(|| self.state.max_id(context).checked_add(1));
@@ -210,7 +211,7 @@ impl<'a> Decider<'a> {
         };
         match self.state.with_id(context, id).first() {
             None => Ok((id, contract)),
-            Some(known) if self.is_same(&contract, fingerprint(&contract.text), known) => {
+            Some(known) if self.is_same(&contract, Fingerprints::of(&parsed, &contract.text), known) => {
                 Ok((id, known.schema.contract.clone()))
             }
             Some(_) => {
@@ -240,8 +241,8 @@ impl<'a> Decider<'a> {
         {
             return Ok(Some(same));
         }
-        let mut contract = self.candidate(subject, proposal, given, &config)?.contract;
-        let text = fingerprint(&contract.text);
+        let Candidate { mut contract, parsed } = self.candidate(subject, proposal, given, &config)?;
+        let text = Fingerprints::of(&parsed, &contract.text);
         let search =
             |contract: &Contract| versions.iter().find(|it| self.is_same(contract, text, it)).copied();
         if counts_as_given && let Some(found) = search(&contract) {
@@ -251,8 +252,8 @@ impl<'a> Decider<'a> {
         Ok(search(&contract))
     }
 
-    /// `text` is the fingerprint of the contract's canonical text.
-    fn is_same(&self, contract: &Contract, text: [u8; 16], version: &Version) -> bool {
+    /// As in Confluent's registry, the order of properties makes a difference in JSON Schema, and none in Avro.
+    fn is_same(&self, contract: &Contract, text: Fingerprints, version: &Version) -> bool {
         let stored = &version.schema.contract;
         if contract.schema_type != stored.schema_type
             || contract.rule_set != stored.rule_set
@@ -261,11 +262,15 @@ impl<'a> Decider<'a> {
             return false;
         }
         if contract.references == stored.references {
-            contract.text == stored.text || self.fingerprints(version).is_some_and(|it| it.canonical == text)
+            let ignores_order = stored.schema_type == AVRO || version.schema.has_sorted_keys;
+            let is_equal = |it: Fingerprints| {
+                it.canonical == text.canonical || (ignores_order && it.normalized == text.normalized)
+            };
+            contract.text == stored.text || self.fingerprints(version).is_some_and(is_equal)
         } else {
             // Java's serializers send an Avro schema with its referenced types in place.
             contract.references.is_empty()
-                && self.fingerprints(version).is_some_and(|it| it.resolved == Some(text))
+                && self.fingerprints(version).is_some_and(|it| it.resolved == Some(text.canonical))
         }
     }
 

@@ -65,6 +65,12 @@ impl Call {
         self.parts.method.is_safe() || (self.parts.method == Method::POST && is_question)
     }
 
+    /// Whether the response depends on recent changes. What an id stands for never changes.
+    pub(super) fn needs_latest(&self) -> bool {
+        let lasting = ["{id}", "{id}/schema", "{guid}", "/", "/livez", "/readyz", "/metrics"];
+        !lasting.iter().any(|end| self.pattern.ends_with(end))
+    }
+
     /// Whether this server leads, and so has read every change that was confirmed.
     pub(super) fn is_leader(&self) -> bool {
         let leads = matches!(&*self.shared.leadership.borrow(), Leadership::Leader { session, .. } if session.is_alive());

@@ -161,12 +161,11 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
 pub(super) async fn test(call: &Call) -> Result<Response> {
     let proposal = proposal(call, Operation::Describe).await?;
     let (number, is_verbose) = (number(call)?, call.flag("verbose")?);
-    // A state that is behind would call a schema compatible that the leader then refuses.
-    let state = if call.is_leader() { call.shared.state() } else { call.shared.catch_up(false).await? };
-    let messages = match call.shared.compute(&state, move |decider| decider.test(&proposal, number)).await {
-        Err(error) if is_verbose && error.is_invalid_schema() => vec![error.message],
-        messages => messages?,
-    };
+    let messages =
+        match call.shared.compute(&call.state, move |decider| decider.test(&proposal, number)).await {
+            Err(error) if is_verbose && error.is_invalid_schema() => vec![error.message],
+            messages => messages?,
+        };
     let mut response = json!({ "is_compatible": messages.is_empty() });
     if is_verbose {
         response["messages"] = messages.into();

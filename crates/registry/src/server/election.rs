@@ -116,9 +116,10 @@ pub(super) async fn run(shared: &Shared, port: u16, member: &mut Option<Member<E
                     tracing::error!("{error}");
                 }
                 is_first_round = false;
-                let is_leader = assignment.master.as_ref() == Some(member_id);
+                // Karapace names a member that is not eligible if there is no other.
+                let leader = assignment.master_identity.filter(|it| it.master_eligibility).map(|it| it.url());
+                let is_leader = leader.is_some() && assignment.master.as_ref() == Some(member_id);
                 member.protocol_mut().identity.leader = is_leader;
-                let leader = assignment.master_identity.map(|identity| identity.url());
                 tracing::info!(group, generation, leader, is_leader, "the election is over");
                 match leader {
                     _ if is_leader => {

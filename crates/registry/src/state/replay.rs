@@ -14,6 +14,9 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+/// Only Karapace writes the type last.
+const END_OF_KARAPACE_JSON: &[u8] = br#""schemaType":"JSON"}"#;
+
 /// Why a record was skipped.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Skipped {
@@ -82,7 +85,10 @@ impl State {
         let fields = || value.map_or(Ok(None), serde_json::from_slice::<Option<Fields>>).map_err(invalid);
         match key {
             Key::Schema { subject, version } => match value.map_or(Ok(None), serde_json::from_slice) {
-                Ok(Some(value)) => self.put_version(timestamp, subject, *version, value)?,
+                Ok(Some(parsed)) => {
+                    let has_sorted_keys = value.is_some_and(|bytes| bytes.ends_with(END_OF_KARAPACE_JSON));
+                    self.put_version(timestamp, subject, *version, (parsed, has_sorted_keys))?;
+                }
                 Ok(None) => self.remove_version(subject, *version),
                 Err(error) => {
                     // Records in other topics can carry its id.
@@ -144,7 +150,7 @@ impl State {
         timestamp: i64,
         subject: &str,
         number: i32,
-        value: SchemaValue,
+        (value, has_sorted_keys): (SchemaValue, bool),
     ) -> Result<(), Skipped> {
         let (id, is_deleted) = (value.id, value.deleted);
         let (contract, others) = value.into_parts();
@@ -155,7 +161,8 @@ impl State {
                 // Confluent's registry stores the hash if it has encrypted a part of the metadata.
                 let stored = others.get("md5").and_then(|hash| BASE64_STANDARD.decode(hash.as_str()?).ok());
                 let guid = stored.and_then(|hash| hash.try_into().ok()).map_or_else(|| contract.guid(), Guid);
-                Arc::new(Schema { contract, guid, origin: self.changes, fingerprints: OnceLock::new() })
+                let (origin, fingerprints) = (self.changes, OnceLock::new());
+                Arc::new(Schema { contract, guid, origin, has_sorted_keys, fingerprints })
             }
         };
         let subject =

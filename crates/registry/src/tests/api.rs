@@ -54,6 +54,8 @@ fn schemas_are_registered_found_and_listed() {
     server.check("PUT /config/k", json!({ "normalize": true }), json!({ "normalize": true }));
     server.register("k", properties(r#"{"type":"string","title":"b"}"#), 5);
     server.register("k", properties(r#"{"title":"b","type":"string"}"#), 5);
+    server.register("m", json!({ "schema": r#"{"type":"int","b":1,"a":2}"# }), 6);
+    server.register("m", json!({ "schema": r#"{"type":"int","a":2,"b":1}"# }), 6);
 
     let nested = format!("{}\"int\"{}", r#"{"type":"array","items":"#.repeat(10_000), "}".repeat(10_000));
     let large = json!({ "type": "string", "doc": "x".repeat(10 << 20) }).to_string();

@@ -51,6 +51,7 @@ fn the_topic_of_another_registry_is_taken_over() {
             r#"{"subject":"s","version":1,"magic":1,"keytype":"SCHEMA"}"#,
             &stored("s", 1, 5, json!({ "schema": spaced, "new": 1 })).1,
         ),
+        stored("sorted", 1, 4, json!({ "schema": r#"{"title":"a","type":"string"}"#, "schemaType": "JSON" })),
         stored("unparsable", 1, 6, json!({ "schema": "{" })),
         stored("x", 1, 7, circular("y")),
         stored("y", 1, 8, circular("x")),
@@ -70,9 +71,14 @@ fn the_topic_of_another_registry_is_taken_over() {
     ]);
     let server = fixture.start("");
     assert!(server.has_metric("mainstem_registry_skipped_records_total 4"));
-    server.get("/subjects?deleted=true", json!(["good", "s", "unparsable", "x", "y"]));
+    server.get("/subjects?deleted=true", json!(["good", "s", "sorted", "unparsable", "x", "y"]));
     server.get("/config", json!({ "compatibilityLevel": "FORWARD" }));
     server.check("POST /subjects/s/versions", record("a"), json!({ "id": 5, "schema": spaced }));
+    server.register(
+        "sorted",
+        json!({ "schema": r#"{"type":"string","title":"a"}"#, "schemaType": "JSON" }),
+        4,
+    );
     server.get("/schemas/ids/6", json!({ "schema": "{" }));
     server.get("/associations/resources/-/t?associationType=value", json!([{ "subject": "s" }]));
     server.get("/associations/resources/-/t?associationType=key", json!([]));
