@@ -3,15 +3,15 @@
 use super::{
     Precision,
     leaf::Leaf,
+    pages::CheckedPages,
     tree::{self, Node, Shape},
 };
-use crate::format::{Bookmark, Fault, Input, Item, Reader, input::Stream};
-use bytes::Bytes;
+use crate::format::{Bookmark, Fault, Input, Item, Reader};
 use parquet::{
-    column::reader::{ColumnReader, ColumnReaderImpl},
+    column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader},
     data_type::DataType,
     errors::ParquetError,
-    file::reader::{ChunkReader, FileReader, Length, SerializedFileReader},
+    file::reader::{FileReader, SerializedFileReader},
 };
 use schema::data::{Data, Value};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -64,7 +64,11 @@ impl ParquetReader {
             self.rows_in_group = group.metadata().num_rows().try_into()?;
             self.columns.clear();
             for (index, leaf) in self.leaves.iter().enumerate().filter(|_| self.rows_in_group > 0) {
-                self.columns.push(Column::new(group.get_column_reader(index)?, *leaf));
+                let pages = Box::new(CheckedPages(group.get_column_page_reader(index)?));
+                self.columns.push(Column::new(
+                    get_column_reader(group.metadata().schema_descr().column(index), pages),
+                    *leaf,
+                ));
             }
         }
         self.rows_in_batch = self.rows_in_group.min(BATCH_ROWS);
@@ -224,25 +228,5 @@ impl Batch<'_> {
         let (rows, ..) =
             reader.read_records(self.rows, Some(self.definitions), Some(self.repetitions), &mut values)?;
         Ok((rows, values.iter().map(convert).collect()))
-    }
-}
-
-impl Length for Input {
-    fn len(&self) -> u64 {
-        self.size
-    }
-}
-
-impl ChunkReader for Input {
-    type T = Stream;
-
-    fn get_read(&self, start: u64) -> Result<Stream, ParquetError> {
-        Ok(self.stream(start))
-    }
-
-    fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes, ParquetError> {
-        let end = start.checked_add(length as u64).filter(|end| *end <= self.size);
-        Ok(self
-            .read(start..end.ok_or_else(|| ParquetError::EOF("a page lies outside the file".to_owned()))?)?)
     }
 }
