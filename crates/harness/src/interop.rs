@@ -22,6 +22,7 @@ mod databases;
 mod deployment;
 mod disks;
 mod dist;
+mod files;
 mod folder;
 mod java;
 mod kcat;
@@ -148,6 +149,24 @@ const SUITES: &[Suite] = &[
         minutes: 2,
         waits: true,
         run: registry::run,
+    },
+    Suite {
+        name: "files",
+        about: "the connectors for files on a folder and S3, with pyarrow, DuckDB and fastavro",
+        always: true,
+        needs: &[Need::Kafka, Need::PythonClient, Need::FileJudges],
+        minutes: 1,
+        waits: true,
+        run: files::run,
+    },
+    Suite {
+        name: "files-long",
+        about: "the same on HDFS, and through kills, a freeze, an outage and large inputs",
+        always: false,
+        needs: &[Need::Kafka, Need::PythonClient, Need::FileJudges, Need::Hadoop, Need::FirebaseClients],
+        minutes: 10,
+        waits: true,
+        run: files::run_long,
     },
     Suite {
         name: "sql",

@@ -30,6 +30,9 @@ const IDLE: Metric = ("resident memory, idle", "MiB");
 const PEAK_MEMORY: Metric = ("resident memory, at most", "MiB");
 const SOURCE: Metric = ("file into topic", "records/CPU-s");
 const SINK: Metric = ("topic into file", "records/CPU-s");
+const CSV_SOURCE: Metric = ("CSV into topic, as JSON", "rows/CPU-s");
+const CSV_SCHEMA_SOURCE: Metric = ("CSV into topic, as JSON with its schema", "rows/CPU-s");
+const PARQUET_SINK: Metric = ("that topic into Parquet", "rows/CPU-s");
 
 #[derive(Debug)]
 pub(crate) struct Options {
@@ -100,6 +103,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     for (kind, worker) in &workers {
         board.add(PEAK_MEMORY, *kind, memory(worker, "VmHWM:")?);
     }
+    let table = write_table(&folder, options.lines)?;
+    for run in 0..options.runs {
+        measure_tables(&workers[0].1, &broker, &table, (run, options.lines), &mut board)?;
+    }
     let page = page(&board, options);
     println!("\n{page}");
     fs::write(tools.logs("bench")?.join("connect.md"), page)?;
@@ -130,6 +137,57 @@ fn write_lines(folder: &Path, lines: usize) -> Result<PathBuf> {
     }
     file.flush()?;
     Ok(path)
+}
+
+/// Writes CSV with six columns.
+fn write_table(folder: &Path, rows: usize) -> Result<PathBuf> {
+    let path = folder.join("table.csv");
+    let mut file = BufWriter::new(File::create(&path)?);
+    writeln!(file, "id,customer,city,quantity,price,paid")?;
+    for n in 0..rows {
+        writeln!(
+            file,
+            "{n},\"Customer {n}, Ltd.\",City {},{},{}.25,{}",
+            n % 1000,
+            n % 17,
+            n % 500,
+            n % 3 == 0
+        )?;
+    }
+    file.flush()?;
+    Ok(path)
+}
+
+/// Measures the connectors for tables, which Apache Kafka does not have.
+fn measure_tables(
+    worker: &Worker,
+    broker: &Broker,
+    table: &Path,
+    (run, rows): (u32, usize),
+    board: &mut Scoreboard,
+) -> Result<()> {
+    const JSON: &str = "org.apache.kafka.connect.json.JsonConverter";
+    let topics = [format!("plain-{run}"), format!("typed-{run}")];
+    let mut add = |metric, used: f64| board.add(metric, Kind::Mainstem, rows as f64 / used.max(0.01));
+    for (topic, metric) in topics.iter().zip([CSV_SOURCE, CSV_SCHEMA_SOURCE]) {
+        create_topic(broker, topic)?;
+        let source = serde_json::json!({
+            "connector.class": "FsSource", "fs.uris": table, "topic": topic, "file_reader.class": "CsvFileReader",
+            "file_reader.delimited.settings.header": "true",
+            "file_reader.delimited.settings.schema": "long,string,string,int,double,boolean",
+            "value.converter": JSON, "value.converter.schemas.enable": (metric == CSV_SCHEMA_SOURCE).to_string(),
+        });
+        add(metric, measured(worker, topic, &source.to_string(), || Ok(records(broker, topic)? == rows))?);
+    }
+    let output = table.with_file_name("parquet");
+    let sink = serde_json::json!({
+        "connector.class": "HdfsSink", "store.url": output, "topics": topics[1], "format.class": "ParquetFormat",
+        "flush.size": rows.to_string(), "value.converter": JSON,
+    });
+    let files = output.join(format!("topics/{}/partition=0", topics[1]));
+    let is_whole = || Ok(fs::read_dir(&files).is_ok_and(|files| files.count() > 0));
+    add(PARQUET_SINK, measured(worker, &format!("parquet-{run}"), &sink.to_string(), is_whole)?);
+    delete_topics(broker, &topics)
 }
 
 fn create_topic(broker: &Broker, name: &str) -> Result<()> {
@@ -185,6 +243,10 @@ fn page(board: &Scoreboard, options: &Options) -> String {
             [Kind::Mainstem, Kind::Kafka].map(|kind| board.median(metric, kind).unwrap_or(f64::NAN));
         page +=
             &format!("| {} | {} | {ours:.0} | {theirs:.0} | {:.2} |\n", metric.0, metric.1, ours / theirs);
+    }
+    for metric in [CSV_SOURCE, CSV_SCHEMA_SOURCE, PARQUET_SINK] {
+        let ours = board.median(metric, Kind::Mainstem).unwrap_or(f64::NAN);
+        page += &format!("| {} | {} | {ours:.0} | | |\n", metric.0, metric.1);
     }
     page
 }

@@ -25,6 +25,11 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     check(session, true)
 }
 
+/// Returns where the jar of Firestore's emulator is, if it is installed.
+pub(super) fn emulator() -> PathBuf {
+    std::env::var_os("FIRESTORE_EMULATOR_JAR").map_or_else(|| EMULATOR.into(), PathBuf::from)
+}
+
 fn check(session: &mut Session<'_>, is_long: bool) -> Result<()> {
     let program = built::program("worker")?;
     let has = |test: &str, parts: &[&str]| parts.iter().any(|part| test.contains(part));
@@ -32,7 +37,7 @@ fn check(session: &mut Session<'_>, is_long: bool) -> Result<()> {
     tests.retain(|test| has(test, &LONG) == is_long && session.selected(test));
 
     let mut command = process::command(&program);
-    let jar = std::env::var_os("FIRESTORE_EMULATOR_JAR").map_or_else(|| EMULATOR.into(), PathBuf::from);
+    let jar = emulator();
     let mut emulator = None;
     if jar.exists() {
         let [port] = broker::free_ports()?;

@@ -68,6 +68,10 @@ pub(crate) enum Need {
     RegistryClients,
     /// Google's Python libraries for Firestore and the Realtime Database.
     FirebaseClients,
+    /// Libraries for Parquet, Avro and S3, and a server for S3.
+    FileJudges,
+    /// A cluster of HDFS in one process.
+    Hadoop,
     /// Clients of ksqlDB.
     SqlClients,
     Openssl,
@@ -95,6 +99,7 @@ impl Need {
             | Self::KafkaStreams
             | Self::SmokeTest
             | Self::Flink
+            | Self::Hadoop
             | Self::TieredStorage => &[("/usr/bin/javac", "default-jdk-headless"), ("/usr/bin/mvn", "maven")],
             Self::Kcat => &[("/usr/bin/kcat", "kcat")],
             Self::Librdkafka => &[
@@ -108,6 +113,7 @@ impl Need {
             ],
             Self::PythonClient | Self::FirebaseClients => &[("/usr/bin/pip3", "python3-pip")],
             Self::RegistryClients => &[("/usr/bin/pip3", "python3-pip")],
+            Self::FileJudges => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients => &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")],
             Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
@@ -152,6 +158,8 @@ impl Need {
             Self::Librdkafka => librdkafka_sources(tools).and_then(|()| build_librdkafka(tools)),
             Self::PythonClient => python_packages(&tools.python_packages(), &PYTHON_CLIENT),
             Self::FirebaseClients => python_packages(&tools.firebase_packages(), &FIREBASE_CLIENTS),
+            Self::FileJudges => super::files::fetch_judges(tools),
+            Self::Hadoop => super::files::fetch_hadoop(tools),
             Self::SecurityClients => security_clients(tools),
             Self::RegistryClients => super::registry::install(tools),
             Self::SqlClients => sql_clients(tools),
@@ -172,7 +180,7 @@ impl Need {
 /// Where everything is, after [`provision`].
 #[derive(Clone, Debug)]
 pub(crate) struct Tools {
-    root: PathBuf,
+    pub(super) root: PathBuf,
 }
 
 impl Tools {
@@ -338,7 +346,7 @@ fn packages(needs: &BTreeSet<Need>) -> Result<()> {
 }
 
 /// PowerShell comes from conda-forge, whose client not every machine has; without it its check is skipped.
-fn conda(tools: &Tools, name: &str, packages: &[&str]) -> Result<()> {
+pub(super) fn conda(tools: &Tools, name: &str, packages: &[&str]) -> Result<()> {
     if !has_micromamba() {
         return Ok(());
     }
@@ -421,7 +429,7 @@ fn pom(artifacts: [(&str, &str); 2]) -> String {
 }
 
 /// The same for any groups, artifacts and versions.
-fn pom_of(artifacts: &[(&str, &str, &str)]) -> String {
+pub(super) fn pom_of(artifacts: &[(&str, &str, &str)]) -> String {
     let dependencies = artifacts.iter().map(|(group, artifact, version)| {
         format!(
             "    <dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId>\
@@ -436,7 +444,7 @@ fn libraries(tools: &Tools, name: &str, artifacts: [(&str, &str); 2]) -> Result<
     piece(&folder, &format!("{pom}{LOGGING}"), || fetch_libraries(&folder, &pom))
 }
 
-fn fetch_libraries(folder: &Path, pom: &str) -> Result<()> {
+pub(super) fn fetch_libraries(folder: &Path, pom: &str) -> Result<()> {
     // Those of another version would stay on the class path.
     if folder.join("libs").exists() {
         fs::remove_dir_all(folder.join("libs"))?;

@@ -31,7 +31,7 @@ pub(super) struct Session<'a> {
     /// Whether Apache Kafka's answers are recorded anew.
     pub(super) against_kafka: bool,
     pub(super) suite: &'static str,
-    only: Option<&'a str>,
+    pub(super) only: Option<&'a str>,
 }
 
 impl<'a> Session<'a> {

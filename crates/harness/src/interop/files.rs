@@ -1,0 +1,106 @@
+//! The connectors for files on a folder, SeaweedFS as S3, and Hadoop's MiniDFSCluster. The checks are in `interop/connect/files`.
+
+use super::{
+    broker, cloud, process,
+    provision::{self, Tools},
+    session::Session,
+};
+use crate::workspace;
+use anyhow::{Context, Result, anyhow};
+use serde_json::Value;
+use std::{fs, path::PathBuf, time::Duration};
+
+/// Other people's readers and writers. fastavro needs the last two for its codecs.
+const LIBRARIES: [&str; 6] = [
+    "pyarrow==27.0.0",
+    "duckdb==2.0.1",
+    "boto3==1.45.8",
+    "fastavro==1.14.0",
+    "cramjam==2.15.1",
+    "backports.zstd==1.9.0",
+];
+const SEAWEEDFS: &str = "seaweedfs=4.18";
+const HADOOP: &str = "3.5.0";
+const TIMEOUT: Duration = Duration::from_secs(3600);
+
+fn libraries(tools: &Tools) -> PathBuf {
+    tools.root.join("file-libraries")
+}
+
+pub(super) fn fetch_judges(tools: &Tools) -> Result<()> {
+    provision::python_packages(&libraries(tools), &LIBRARIES)?;
+    provision::conda(tools, "seaweedfs", &[SEAWEEDFS])
+}
+
+pub(super) fn fetch_hadoop(tools: &Tools) -> Result<()> {
+    let pom = provision::pom_of(&[
+        ("org.apache.hadoop", "hadoop-client-minicluster", HADOOP),
+        ("org.apache.hadoop", "hadoop-client-api", HADOOP),
+        ("org.apache.hadoop", "hadoop-client-runtime", HADOOP),
+        ("org.junit.jupiter", "junit-jupiter-api", "5.13.4"),
+        ("org.mockito", "mockito-core", "4.11.0"),
+    ]);
+    let folder = tools.root.join("hadoop");
+    provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))
+}
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    check(session, "quick")
+}
+
+pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
+    check(session, "long")
+}
+
+fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
+    let broker = session
+        .broker(&[("group.min.session.timeout.ms", "1000"), ("group.initial.rebalance.delay.ms", "0")])?;
+    let (tools, folder) = (session.tools, session.folder("checks"));
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    let mut python = process::command("python3");
+    python
+        .arg("-B")
+        .arg(workspace::root().join("interop/connect/files/run.py"))
+        .arg(set)
+        .arg(&folder)
+        .args(session.only);
+    python
+        .env(
+            "PYTHONPATH",
+            std::env::join_paths([libraries(tools), tools.python_packages(), tools.firebase_packages()])?,
+        )
+        .env("MAINSTEM_BINARY", broker::binary())
+        .env("BOOTSTRAP", &broker.address)
+        .env("HADOOP_CLASSES", tools.root.join("hadoop/libs/*"))
+        .env("NO_PROXY", "127.0.0.1")
+        .env("AWS_EC2_METADATA_DISABLED", "true");
+    let servers = [
+        ("SEAWEEDFS", tools.root.join("seaweedfs/bin/weed"), "S3", "no micromamba to install SeaweedFS"),
+        ("FIRESTORE_EMULATOR_JAR", cloud::emulator(), "Hadoop to Firestore", "no emulator of Firestore"),
+    ];
+    for (variable, path, checks, reason) in servers.into_iter().take(if set == "long" { 2 } else { 1 }) {
+        if path.exists() {
+            python.env(variable, path);
+        } else {
+            python.env_remove(variable);
+            session.skip(checks, reason);
+        }
+    }
+    let outcome = process::capture(&mut python, b"", TIMEOUT)?;
+    for line in outcome.stdout.lines() {
+        let result: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
+        let name = result["name"].as_str().context("a check has no name")?;
+        match result["error"].as_str() {
+            None => session.pass(name, Duration::from_secs_f64(result["seconds"].as_f64().unwrap_or(0.0))),
+            Some(error) => session.fail(name, &anyhow!("{error}")),
+        }
+    }
+    outcome
+        .stderr
+        .lines()
+        .filter_map(|line| line.strip_prefix("figure: "))
+        .for_each(|line| println!("    {line}"));
+    outcome.ok().map(drop)
+}

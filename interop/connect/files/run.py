@@ -1,0 +1,66 @@
+"""Runs the checks of the suites `files` and `files-long`, and prints one line of JSON for each.
+
+Usage: run.py quick|long FOLDER [PART OF A NAME]
+
+The environment has MAINSTEM_BINARY, BOOTSTRAP and SEAWEEDFS, and for the long suite HADOOP_CLASSES and FIRESTORE_EMULATOR_JAR.
+"""
+
+import contextlib
+import json
+import os
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from pathlib import Path
+
+import faults
+import formats
+from servers import Folder, Worker, mini_dfs, seaweedfs
+
+ON_EACH_STORE = [
+    formats.binary_files_of_others,
+    formats.text_files_are_read_and_moved,
+    formats.sinks_write_what_others_read,
+]
+
+
+def check(function: Callable[..., None], *arguments: object) -> None:
+    stores = [it.name for it in arguments if isinstance(it, Folder)]
+    name, started, error = " ".join([function.__name__, *stores]), time.monotonic(), None
+    if all(part in name for part in sys.argv[3:]):
+        try:
+            function(*arguments)
+        except Exception:
+            error = traceback.format_exc()
+        print(json.dumps({"name": name, "seconds": time.monotonic() - started, "error": error}), flush=True)
+
+
+def main(is_long: bool, folder: Path) -> None:
+    local = Folder(folder / "files")
+    with contextlib.ExitStack() as stack:
+        s3 = stack.enter_context(seaweedfs(folder / "s3")) if "SEAWEEDFS" in os.environ else None
+        worker = stack.enter_context(Worker(folder / "worker", {}))
+        if is_long:
+            stores = [stack.enter_context(mini_dfs(folder / "hdfs"))]
+        else:
+            stores = [local, s3] if s3 else [local]
+            check(formats.rare_types_of_parquet, worker, local)
+            check(formats.spooldir, worker, local)
+            if s3:
+                check(formats.wrong_keys_and_buckets_are_named, worker, s3)
+        for store in stores:
+            for function in ON_EACH_STORE:
+                check(function, worker, store)
+        if is_long:
+            if "FIRESTORE_EMULATOR_JAR" in os.environ:
+                check(faults.hadoop_to_firestore, folder, stores[0])
+            check(faults.many_files, folder, local)
+            if s3:
+                check(faults.an_outage_of_s3, worker, s3)
+                check(faults.a_large_file, folder, local, s3)
+            check(faults.ten_kills_and_a_freeze, folder, [local, *stores] + ([s3] if s3 else []))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1] == "long", Path(sys.argv[2]))
