@@ -2,6 +2,7 @@
 
 mod crashes;
 mod firestore;
+mod manual;
 mod realtime;
 mod realtime_server;
 mod snowflake;

@@ -32,13 +32,13 @@ scheduled.rebalance.max.delay.ms=0
 offset.flush.interval.ms=700
 ";
 
-struct Worker {
+pub(super) struct Worker {
     process: Child,
     url: Url,
 }
 
 impl Worker {
-    fn start(broker: &TestBroker, folder: &Path) -> Self {
+    pub(super) fn start(broker: &TestBroker, folder: &Path) -> Self {
         let port = testkit::free_port();
         let (file, url) = (folder.join(format!("{port}.properties")), format!("http://127.0.0.1:{port}"));
         fs::write(&file, format!("{SETTINGS}bootstrap.servers={}\nlisteners={url}\n", broker.address()))
@@ -65,7 +65,11 @@ impl Worker {
             settings,
             &[("name", class), ("connector.class", class), ("topics", "orders"), ("tasks.max", "2")],
         );
-        let (path, body) = (format!("/connectors/{class}/config"), serde_json::to_string(&settings).unwrap());
+        self.create(class, &settings).await;
+    }
+
+    pub(super) async fn create(&self, name: &str, settings: &Settings) {
+        let (path, body) = (format!("/connectors/{name}/config"), serde_json::to_string(settings).unwrap());
         let started = Instant::now();
         loop {
             let response =
