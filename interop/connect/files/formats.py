@@ -274,5 +274,5 @@ def wrong_keys_and_buckets_are_named(worker: Worker, store: Folder) -> None:
         (sink | {"s3.bucket.name": "missing"}, b"NoSuchBucket"),
         (source(store, "t") | {"policy.fs.fs.s3a.access.key": "unknown"}, b"InvalidAccessKeyId"),
     ]:
-        status, body = worker.try_create("wrong", config)
-        assert status == 400 and reason in body and b"expired-secret" not in body, body
+        body = worker.validate(config)
+        assert reason in body and b"expired-secret" not in body, [it["value"] for it in json.loads(body)["configs"]]

@@ -81,12 +81,13 @@ class Worker(contextlib.ExitStack):
         self.process = self.enter_context(running(command, self.folder))
         until("worker", lambda: http("GET", f"{self.url}/health")[0] == 200)
 
-    def try_create(self, name: str, config: Settings) -> tuple[int, bytes]:
-        return http("PUT", f"{self.url}/connectors/{name}/config", json.dumps(config).encode())
+    def validate(self, config: Settings) -> bytes:
+        url = f"{self.url}/connector-plugins/{config['connector.class']}/config/validate"
+        return http("PUT", url, json.dumps(config | {"name": "validated"}).encode())[1]
 
     def create(self, name: str, config: Settings) -> None:
         def is_created() -> bool:
-            status, body = self.try_create(name, config)
+            status, body = http("PUT", f"{self.url}/connectors/{name}/config", json.dumps(config).encode())
             assert status in (200, 201, 409), body
             return status != 409
 
