@@ -10,6 +10,7 @@
 
 mod batches;
 mod codecs;
+mod file_formats;
 mod input;
 mod messages;
 mod recovery;
@@ -19,6 +20,7 @@ mod statements;
 
 pub use batches::{builder, produce, record_batch, record_reader};
 pub use codecs::{gzip, lz4, snappy, zstd};
+pub use file_formats::{file_avro, file_csv, file_json};
 pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
 };
@@ -43,6 +45,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "every_record", run: every_record, seeds: seeds::records },
     Target { name: "every_request", run: every_request, seeds: seeds::requests },
     Target { name: "every_response", run: every_response, seeds: seeds::responses },
+    Target { name: "file_avro", run: file_avro, seeds: file_formats::avro_seeds },
+    Target { name: "file_csv", run: file_csv, seeds: file_formats::csv_seeds },
+    Target { name: "file_json", run: file_json, seeds: file_formats::json_seeds },
     Target { name: "frame", run: frame, seeds: seeds::stored_frames },
     Target { name: "gzip", run: gzip, seeds: || seeds::frames("gzip") },
     Target { name: "header", run: header, seeds: seeds::headers },
