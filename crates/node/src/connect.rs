@@ -1,4 +1,8 @@
 //! The Connect role: a worker with all built-in connectors, and its REST API.
+mod pages;
+
+pub use pages::pages;
+
 use crate::{
     Error, Listener, Role, RoleFuture, listener,
     service::{Service, Threads},
