@@ -15,7 +15,7 @@ from pathlib import Path
 from threading import Event
 from typing import Any
 
-import httpx
+import httpx2
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.schema_registry import (
     Metadata,
@@ -35,7 +35,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 TIMEOUT_S = 60
 CLIENTS = 20
-ORDER = {"item": "tea", "count": 3}
+ORDER = {"item": "green tea", "count": 3}
 ORDER_FIELDS = [{"name": "item", "type": "string"}, {"name": "count", "type": "int"}]
 ORDER_PROPERTIES = {"item": {"type": "string"}, "count": {"type": "integer"}}
 
@@ -186,7 +186,7 @@ def client(url: str) -> None:
 
 def post(url: str, body: object) -> None:
     """Send JSON, which must be accepted."""
-    response = httpx.post(url, json=body, timeout=TIMEOUT_S)
+    response = httpx2.post(url, json=body, timeout=TIMEOUT_S)
     if not response.is_success:
         sys.exit(f"{url}: {response.text}")
 
@@ -200,7 +200,7 @@ def parts(brokers: str, url: str, connect_url: str, sql_url: str) -> None:
             CREATE STREAM out_{name} WITH (KAFKA_TOPIC='out_{name}', VALUE_FORMAT='AVRO')
                 AS SELECT item, count * 2 AS twice FROM in_{name};"""  # noqa: S608
         post(f"{sql_url}/ksql", {"ksql": statements, "streamsProperties": {"auto.offset.reset": "earliest"}})
-        expect(consume(brokers, f"out_{name}", AvroDeserializer(connect(url))), {"ITEM": "tea", "TWICE": 6})
+        expect(consume(brokers, f"out_{name}", AvroDeserializer(connect(url))), {"ITEM": "green tea", "TWICE": 6})
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "out.txt"
         config = {
@@ -228,8 +228,8 @@ def failover(*servers: str) -> None:
             try:
                 answers.append((subject, text, registry.register_schema(subject, Schema(text, "AVRO"))))
                 step += 1
-            except (SchemaRegistryError, httpx.TransportError) as error:
-                if isinstance(error, SchemaRegistryError) and not httpx.codes.is_server_error(error.http_status_code):
+            except (SchemaRegistryError, httpx2.TransportError) as error:
+                if isinstance(error, SchemaRegistryError) and not httpx2.codes.is_server_error(error.http_status_code):
                     raise
                 urls.append(urls.pop(0))
                 registry = connect(urls[number % len(urls)])
@@ -239,7 +239,7 @@ def failover(*servers: str) -> None:
         try:
             # The server with the smallest URL leads in the end.
             leader = min(pids)
-            wait_for("it leads", lambda: "\nmainstem_registry_leader 1" in httpx.get(f"{leader}/metrics").text)
+            wait_for("it leads", lambda: "\nmainstem_registry_leader 1" in httpx2.get(f"{leader}/metrics").text)
             before = len(answers)
             wait_for("schemas are registered", lambda: len(answers) >= before + 5 * CLIENTS)
             os.kill(int(pids[leader]), signal.SIGKILL)
