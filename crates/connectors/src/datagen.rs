@@ -1,7 +1,9 @@
 //! Makes up records, to try things with: users who look at pages, order and rate.
 //!
-//! The quickstarts have the fields of ksql-datagen, and the settings are those of Confluent's `DatagenConnector`.
+//! The quickstarts have the fields of ksql-datagen, and the settings are those of Confluent's `DatagenConnector`. An Avro
+//! schema may stand in place of a quickstart.
 mod quickstarts;
+mod random_avro;
 
 use client::ByteCount;
 use connect_api::{
@@ -18,6 +20,7 @@ use connect_api::{
 };
 use quickstarts::{NAMES, Quickstart};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use random_avro::RandomAvro;
 use schema::data::{Data, Schema, Value};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
@@ -33,10 +36,18 @@ pub fn source() -> ConnectorPlugin {
         .define(Key::new("kafka.topic", Type::String).importance(High).non_empty().doc("Topic to write to."))
         .define(
             Key::new("quickstart", Type::String)
+                .default("")
                 .importance(High)
-                .check(|value| Quickstart::named(&value.to_string()).map(drop))
+                .check(|value| match value.to_string().as_str() {
+                    "" => Ok(()),
+                    name => Quickstart::named(name).map(drop),
+                })
                 .doc(format!("What the records are about: {}.", NAMES.join(", "))),
         )
+        .define(Key::new("schema.string", Type::String).default("").doc(
+            "Avro schema of the records, in place of a quickstart. `arg.properties` in its types describe the values.",
+        ))
+        .define(Key::new("schema.filename", Type::String).default("").doc("File on the worker with such a schema."))
         .define(
             Key::new("max.interval", Type::Long)
                 .default("500")
@@ -55,7 +66,7 @@ pub fn source() -> ConnectorPlugin {
         .define(
             Key::new("schema.keyfield", Type::String)
                 .default("")
-                .doc("Field that becomes the key. Empty for that of the quickstart."),
+                .doc("Field that becomes the key. Empty for that of the quickstart, or for no key with a schema."),
         )
         .with_policy(
             Policy::new()
@@ -63,11 +74,7 @@ pub fn source() -> ConnectorPlugin {
                     ["maxInterval"],
                     "it is an option of ksql-datagen; the connector reads `max.interval`",
                 )
-                .without_effect(["generate.timeout"], "a record takes no time to generate")
-                .refuse(
-                    ["schema.filename", "schema.string"],
-                    "the connector has only its quickstarts; use `quickstart`",
-                ),
+                .without_effect(["generate.timeout"], "a record takes no time to generate"),
         );
     ConnectorPlugin::source("io.confluent.kafka.connect.datagen.DatagenConnector", definition, |config| {
         Task::new(config)
@@ -94,13 +101,63 @@ impl Connector for DatagenConnector {
     }
 }
 
+/// What makes the values of records.
+enum Records {
+    Quickstart(&'static Quickstart),
+    Schema(Box<RandomAvro>),
+}
+
+impl Records {
+    fn new(config: &Config) -> Result<Self, Finding> {
+        const SOURCES: [&str; 3] = ["quickstart", "schema.string", "schema.filename"];
+        let finding = |key: &str, message: String| Finding { key: key.to_owned(), message };
+        let given: Vec<&str> = SOURCES.into_iter().filter(|key| !config.string(key).is_empty()).collect();
+        let [key] = given[..] else {
+            let message = "set exactly one of `quickstart`, `schema.string` and `schema.filename`".to_owned();
+            return Err(finding(given.last().unwrap_or(&"quickstart"), message));
+        };
+        let of_schema = |text: &str| RandomAvro::new(text).map(|schema| Self::Schema(schema.into()));
+        let value = config.string(key);
+        let records = match key {
+            "quickstart" => Quickstart::named(value).map(Self::Quickstart),
+            "schema.string" => of_schema(value),
+            _ => match random_avro::read_file(value) {
+                Ok(text) => of_schema(&text),
+                // Confluent's connector also finds the files of its quickstarts by name.
+                Err(error) => {
+                    let name = value.strip_suffix("_schema.avro").ok_or_else(|| error.clone());
+                    name.and_then(Quickstart::named).map(Self::Quickstart).map_err(|_| error)
+                }
+            },
+        };
+        records.map_err(|message| finding(key, message))
+    }
+
+    /// Returns the index of the field that becomes the key, and the key's schema.
+    fn key(&self, name: &str) -> Result<(Option<usize>, Arc<Schema>), String> {
+        let fields = match self {
+            Self::Quickstart(quickstart) => {
+                return Ok((Some(quickstart.key(name)?), Schema::string().into()));
+            }
+            Self::Schema(_) if name.is_empty() => return Ok((None, Schema::string().optional().into())),
+            Self::Schema(records) => records.schema().fields(),
+        };
+        let fields = || fields.into_iter().flatten();
+        let found = fields().enumerate().find(|(_, field)| field.name.as_str() == name);
+        found.map(|(index, field)| (Some(index), Arc::clone(&field.schema))).ok_or_else(|| {
+            let names: Vec<&str> = fields().map(|field| field.name.as_str()).collect();
+            format!("must be one of the fields {}", names.join(", "))
+        })
+    }
+}
+
 struct Task {
     topic: Arc<str>,
-    quickstart: &'static Quickstart,
+    records: Records,
     schema: Arc<Schema>,
     key_schema: Arc<Schema>,
     /// The index of the field that becomes the key.
-    key: usize,
+    key: Option<usize>,
     max_interval: u64,
     /// `None` is without end.
     count: Option<u64>,
@@ -114,16 +171,20 @@ struct Task {
 impl Task {
     fn new(config: &Config) -> Result<Self> {
         let number = config.settings().get("task.id").and_then(|number| number.parse().ok()).unwrap_or(0);
-        let quickstart = Quickstart::named(config.string("quickstart")).map_err(Error::new)?;
+        let records = Records::new(config)?;
         let seed = config.optional_int("random.seed").map_or_else(rand::random, |seed| seed.cast_unsigned());
-        let key = quickstart.key(config.string("schema.keyfield"));
-        let key = key.map_err(|message| Finding { key: "schema.keyfield".to_owned(), message })?;
+        let key = records.key(config.string("schema.keyfield"));
+        let (key, key_schema) =
+            key.map_err(|message| Finding { key: "schema.keyfield".to_owned(), message })?;
         Ok(Self {
             key,
             topic: config.string("kafka.topic").into(),
-            quickstart,
-            schema: Arc::new(quickstart.schema()?),
-            key_schema: Arc::new(Schema::string()),
+            schema: match &records {
+                Records::Quickstart(quickstart) => quickstart.schema()?.into(),
+                Records::Schema(records) => Arc::clone(records.schema()),
+            },
+            records,
+            key_schema,
             max_interval: u64::try_from(config.int("max.interval")).unwrap_or(0),
             count: u64::try_from(config.int("iterations")).ok().filter(|count| *count > 0),
             partition: Arc::new([("task.id".to_owned(), number.into())].into()),
@@ -134,22 +195,28 @@ impl Task {
     }
 
     /// Makes the next record. It depends on the seed and the numbers of the task and the record only.
-    fn next(&mut self) -> SourceRecord {
+    fn next(&mut self) -> Result<SourceRecord> {
         let seed = self.seed ^ self.number.rotate_left(48) ^ self.made.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut random = StdRng::seed_from_u64(seed);
-        let row = self.quickstart.row(&mut random, self.made);
+        let value = match &mut self.records {
+            Records::Quickstart(quickstart) => Value::Struct(quickstart.row(&mut random, self.made)),
+            Records::Schema(records) => records.record(&mut random).map_err(Error::new)?,
+        };
         self.made += 1;
-        let key = Value::string(row[self.key].to_string());
-        let mut record = Record::new(self.topic.clone(), Data::new(self.schema.clone(), Value::Struct(row)));
+        let key = match (self.key.and_then(|index| value.as_struct()?.get(index)), &self.records) {
+            (Some(key), Records::Quickstart(_)) => Value::string(key.to_string()),
+            (key, _) => key.cloned().unwrap_or(Value::Null),
+        };
+        let mut record = Record::new(self.topic.clone(), Data::new(self.schema.clone(), value));
         record.key = Data::new(self.key_schema.clone(), key);
-        SourceRecord { record, partition: self.partition.clone(), offset: None }
+        Ok(SourceRecord { record, partition: self.partition.clone(), offset: None })
     }
 
-    async fn make(&mut self) -> Vec<SourceRecord> {
+    async fn make(&mut self, room: ByteCount) -> Result<Vec<SourceRecord>> {
         let left = self.count.map_or(u64::MAX, |count| count.saturating_sub(self.made));
         if left == 0 {
             sleep(POLL_TIMEOUT).await;
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let mut count = left.min(BATCH);
         if self.max_interval > 0 {
@@ -157,12 +224,19 @@ impl Task {
             sleep(pause).await;
             count = 1;
         }
-        let mut records: Vec<_> = (0..count).map(|_| self.next()).collect();
+        let mut records = vec![self.next()?];
+        if let Records::Schema(schema) = &self.records {
+            // A schema can ask for large records.
+            count = count.min(room.0 / schema.last_size().max(1));
+        }
+        for _ in 1..count {
+            records.push(self.next()?);
+        }
         if let Some(last) = records.last_mut() {
             let offset = [("current.iteration", self.made), ("random.seed", self.seed)];
             last.offset = Some(offset.map(|(key, value)| (key.to_owned(), value.into())).into());
         }
-        records
+        Ok(records)
     }
 }
 
@@ -173,11 +247,14 @@ impl SourceTask for Task {
             self.made = number(offset, "current.iteration").unwrap_or(0);
             self.seed = number(offset, "random.seed").unwrap_or(self.seed);
         }
+        if let Records::Schema(records) = &mut self.records {
+            records.resume(self.made);
+        }
         Box::pin(async { Ok(()) })
     }
 
-    fn poll(&mut self, _: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
-        Box::pin(async { Ok(self.make().await) })
+    fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
+        Box::pin(self.make(room))
     }
 }
 
@@ -226,6 +303,18 @@ mod tests {
     async fn the_key_field_can_be_chosen() {
         let pages = values(&[("quickstart", "pageviews"), ("schema.keyfield", "userid")], 1).await;
         assert!(pages[0].starts_with("User_"), "{}", pages[0]);
+    }
+
+    #[tokio::test]
+    async fn a_schema_stands_in_place_of_a_quickstart() {
+        let schema = r#"{"type":"record","name":"R","fields":[
+            {"name":"id","type":{"type":"int","arg.properties":{"iteration":{"start":5}}}}]}"#;
+        let keyed = values(&[("schema.string", schema), ("schema.keyfield", "id")], 2).await;
+        assert_eq!(keyed, ["5: Struct{id=5}", "6: Struct{id=6}"]);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("\u{feff}{}", schema.replace('\n', "\r\n"))).unwrap();
+        let from_file = values(&[("schema.filename", file.path().to_str().unwrap())], 1).await;
+        assert_eq!(from_file, ["null: Struct{id=5}"]);
     }
 
     #[test]
