@@ -2,8 +2,8 @@ use crate::cluster::ClusterArguments;
 use crate::{
     commands::{
         acl, cluster, completion, config, connect, consume, dev, doctor, dump, group, link, log_dirs, perf,
-        produce, profile, quota, registry, security, server, sql, storage, streams, token, top, topic, txn,
-        user,
+        produce, profile, quota, registry, schema, security, server, sql, storage, streams, token, top,
+        topic, txn, user,
     },
     output,
 };
@@ -51,6 +51,8 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Registry(registry::Command),
     #[command(subcommand)]
+    Schema(schema::Command),
+    #[command(subcommand)]
     Connect(connect::Command),
     Sql(sql::Arguments),
     #[command(subcommand)]
@@ -95,6 +97,7 @@ const OTHER_NAMES: &[(&str, &[&str])] = &[
     ("cluster", &["clusters"]),
     ("log-dirs", &["log-dir", "logdirs"]),
     ("txn", &["txns", "tx", "transaction", "transactions"]),
+    ("schema", &["schemas", "subject", "subjects"]),
     ("user", &["users"]),
     ("acl", &["acls"]),
     ("quota", &["quotas"]),

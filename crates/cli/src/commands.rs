@@ -18,6 +18,7 @@ pub(crate) mod registry;
 mod rest;
 mod retried;
 mod roles;
+pub(crate) mod schema;
 pub(crate) mod security;
 pub(crate) mod server;
 pub(crate) mod sql;
@@ -51,6 +52,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Quorum(command) => block_on(cluster::run_quorum(command)),
         Command::LogDirs(command) => block_on(log_dirs::run(command)),
         Command::Registry(command) => registry::run(command),
+        Command::Schema(command) => schema::run(command),
         Command::Connect(command) => connect::run(command),
         Command::Sql(arguments) => sql::run(arguments),
         Command::Streams(command) => block_on(streams::run(command)),

@@ -39,6 +39,22 @@ pub(crate) fn groups(typed: &OsStr) -> Vec<CompletionCandidate> {
     candidates(names, typed)
 }
 
+pub(crate) fn subjects(typed: &OsStr) -> Vec<CompletionCandidate> {
+    let words = typed_words();
+    let is_option = |word: &str| ["--registry", "--url"].contains(&word);
+    let inline = words.iter().filter_map(|word| word.split_once('=')).find(|(name, _)| is_option(name));
+    let separate = words.windows(2).find(|pair| is_option(&pair[0])).map(|pair| pair[1].as_str());
+    let (url, cluster) = (inline.map(|(_, url)| url).or(separate).map(str::to_owned), named_in(&words));
+    let (sender, receiver) = std::sync::mpsc::channel();
+    // The calls block, so the thread is left behind after the timeout.
+    let _ = std::thread::Builder::new().spawn(move || {
+        let api =
+            crate::schema_registry::Settings::new(url.as_deref(), &cluster).ok()?.find(&cluster).ok()?;
+        sender.send(api.subjects(false).ok()?).ok()
+    });
+    candidates(receiver.recv_timeout(2 * TIMEOUT).unwrap_or_default(), typed)
+}
+
 pub(crate) fn profiles(typed: &OsStr) -> Vec<CompletionCandidate> {
     let names = Profiles::of_user().and_then(|profiles| profiles.names().ok());
     candidates(names.unwrap_or_default(), typed)

@@ -25,6 +25,7 @@ mod pages;
 mod profiles;
 mod progress;
 mod rights;
+mod schema_registry;
 mod scripts;
 mod secrets;
 mod suggestion;

@@ -1,5 +1,6 @@
 //! `mainstem consume`: writes the records of topics to standard output.
 mod copy;
+mod decode;
 mod format;
 mod outage;
 pub(crate) mod position;
@@ -11,6 +12,7 @@ use crate::{
     failure::{Exit, Failure},
     output,
     progress::{self, Progress, Total},
+    schema_registry::Settings,
     text,
 };
 use clap::{Args, ValueEnum};
@@ -21,6 +23,7 @@ use client::{
     consumer::{Config, End, OnOutOfRange, Start},
 };
 use copy::{ConsumeLoop, Group, Termination, fatal};
+use decode::Decoder;
 use format::Template;
 pub(crate) use format::{Encoding, Notation, Token, tokens};
 use position::{Bounds, Position, Span, Stops};
@@ -43,6 +46,9 @@ use terminal::{ForPeople, Interrupt};
 ///
 /// It also reads the records of open and aborted transactions. To leave them out, as a copy of a topic must, add
 /// `-X isolation.level=read_committed`.
+///
+/// Keys and values with a schema in a schema registry are shown as JSON. With --raw, -D or --format they keep their bytes.
+/// `--output json` has both, so `mainstem produce --json` makes an exact copy.
 #[derive(Debug, Args)]
 #[command(
     before_help = "Examples:
@@ -72,6 +78,7 @@ use terminal::{ForPeople, Interrupt};
 Format:
   %t %p %o          topic, partition, offset
   %k %v             key, value; %s is the same as %v
+  %k{json} %v{json} the same, but as JSON if it has a schema
   %K %V             length of the key, length of the value; -1 for null
   %R                length of the value as 4 bytes, big-endian
   %T                timestamp in milliseconds since 1970
@@ -134,6 +141,13 @@ pub(crate) struct Arguments {
     /// Print NULL for a key or value that is null.
     #[arg(short = 'Z', long)]
     null: bool,
+    /// Write the bytes of keys and values, even if they have a schema.
+    #[arg(long)]
+    raw: bool,
+    /// URL of the schema registry. Default: `$MAINSTEM_REGISTRY_URL`, then `schema.registry.url` of the profile, then the
+    /// registry of the cluster.
+    #[arg(long, value_name = "URL")]
+    registry: Option<String>,
     #[command(flatten)]
     cluster: ClusterArguments,
 }
@@ -202,6 +216,26 @@ impl Arguments {
         Total::Records(bounds.values().map(of).sum::<u64>().min(self.count.unwrap_or(u64::MAX)))
     }
 
+    /// Returns a decoder if the output shows keys or values with a schema as JSON.
+    fn decoder(&self, cluster: &Cluster) -> Result<Option<Decoder>, Failure> {
+        let (wanted, is_plain) = match (&self.format, self.shape()) {
+            _ if self.raw => return Ok(None),
+            (Some(template), _) => (template.decodes(), false),
+            // Whoever chooses a delimiter reads bytes.
+            (None, OutputFormat::Value) if self.delimiter.is_some() => return Ok(None),
+            (None, OutputFormat::Value) => ([self.key_delimiter.is_some(), true], true),
+            (None, OutputFormat::Table | OutputFormat::Json) => ([true, true], false),
+        };
+        if wanted == [false, false] {
+            return Ok(None);
+        }
+        let is_redirected = is_plain && io::stderr().is_terminal() && !io::stdout().is_terminal();
+        let hint =
+            is_redirected.then_some("records with a schema are written as JSON; --raw writes their bytes");
+        let settings = Settings::new(self.registry.as_deref(), &self.cluster)?;
+        Ok(Some(Decoder::new(settings, cluster.config().clone(), wanted, hint)))
+    }
+
     fn renderer(&self) -> Renderer {
         match (&self.format, self.shape()) {
             (Some(template), _) => Renderer::Template(template.clone()),
@@ -255,6 +289,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         cluster: &cluster,
         limit: (!arguments.is_endless(span)).then_some(limit),
         renderer: arguments.renderer(),
+        decoder: arguments.decoder(&cluster)?,
         stops: &stops,
         max_records: arguments.count.unwrap_or(u64::MAX),
         group: arguments.group.is_some().then(|| Group { to_end: arguments.stops_at_end(span) }),
@@ -276,6 +311,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         // Without an end, a signal is the normal way to stop.
         Termination::By(_) if arguments.is_endless(span) => Ok(()),
         Termination::By(exit) => Err(Failure::ended(exit)),
+        Termination::WithoutSchema(failure) => Err(failure),
         Termination::Done => Ok(()),
     }
 }

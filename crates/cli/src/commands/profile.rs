@@ -23,6 +23,7 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem profile create staging -b broker-1:9092,broker-2:9092 --use
   mainstem profile create prod -f client.properties
+  mainstem profile create lab -b lab:9092 -X schema.registry.url=lab:8081
   mainstem profile create cloud -b kafka.example.com:9092 -f client.properties
 
 Put passwords into the file, not on the command line. Other users of this
@@ -226,6 +227,9 @@ fn show(profiles: &Profiles, arguments: Show) -> Result<(), Failure> {
 
 fn profile_document(properties: Properties, profile: String) -> ProfileDocument {
     let visible = |(key, value): (String, String)| {
+        if key == crate::schema_registry::URL {
+            return (key, output::joined(value.split(',').map(web::without_credentials)));
+        }
         // The value of an unknown key may be a secret with a misspelled key.
         let is_known = client::Properties::known_keys().contains(&key.as_str());
         let value = if is_secret(&key) || !is_known { "(hidden)".to_owned() } else { value };

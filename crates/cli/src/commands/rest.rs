@@ -26,6 +26,59 @@ pub(crate) struct LoginArguments {
     client_config: Option<PathBuf>,
 }
 
+impl LoginArguments {
+    /// Returns the settings of `--client-config`.
+    fn file(&self) -> Result<config::Properties, Failure> {
+        Ok(self.client_config.as_deref().map(super::roles::read_settings).transpose()?.unwrap_or_default())
+    }
+
+    /// Returns the login and the certificates as properties of a client of the schema registry.
+    pub(super) fn registry_properties(&self) -> Result<config::Properties, Failure> {
+        let file = self.file()?;
+        let tls = file.iter().filter(|(key, _)| key.starts_with("ssl."));
+        let mut properties: config::Properties =
+            tls.map(|(key, value)| (format!("schema.registry.{key}"), value.clone())).collect();
+        properties.extend(
+            file.clone().into_iter().filter(|(key, _)| crate::schema_registry::is_registry_property(key)),
+        );
+        if let Some(path) = &self.ca_file {
+            properties.retain(|key, _| !key.contains("ssl.truststore.") && !key.contains("ssl.ca."));
+            properties
+                .insert("schema.registry.ssl.truststore.location".to_owned(), path.display().to_string());
+        }
+        let has_own_login = self.user.is_none() && properties.keys().any(|key| key.contains(".auth."));
+        if let Some(credentials) = self.credentials(&file, has_own_login)? {
+            properties.retain(|key, _| !key.contains(".auth."));
+            properties.insert(crate::schema_registry::AUTHORIZATION.to_owned(), credentials.to_header());
+        }
+        Ok(properties)
+    }
+
+    /// `--user` wins over a login that the caller has, and that wins over the file and the environment.
+    fn credentials(
+        &self,
+        file: &config::Properties,
+        has_login: bool,
+    ) -> Result<Option<Credentials>, Failure> {
+        let usage = |message: String| Failure::new(Exit::Usage, message);
+        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+        Ok(match self.user.as_deref().map(|user| (user, user.split_once(':'))) {
+            Some((_, Some((user, password)))) => Some(password_of(user, password)),
+            Some((user, None)) => {
+                let missing = || {
+                    usage(format!("user `{user}` has no password"))
+                        .next_step(format!("set {PASSWORD_VARIABLE}"))
+                };
+                Some(password_of(user, &variable(PASSWORD_VARIABLE).ok_or_else(missing)?))
+            }
+            None if has_login => None,
+            None => credentials_of(file)
+                .map_err(|expected| usage(format!("`sasl.jaas.config` must be {expected}")))?
+                .or_else(|| Credentials::parse(&format!("Bearer {}", variable(TOKEN_VARIABLE)?))),
+        })
+    }
+}
+
 /// A server, and how to reach it.
 #[derive(Debug)]
 pub(super) struct Server {
@@ -37,29 +90,14 @@ pub(super) struct Server {
 impl Server {
     pub(super) fn new(url: Url, login: LoginArguments) -> Result<Self, Failure> {
         let usage = |message: String| Failure::new(Exit::Usage, message);
-        let file =
-            login.client_config.as_deref().map(super::roles::read_settings).transpose()?.unwrap_or_default();
+        let file = login.file()?;
         let mut client = Client::new();
         let tls = Tls::from_settings(file.iter().filter(|(key, _)| key.starts_with("ssl.")));
         (client.tls, _) = tls.map_err(|error| usage(error.to_string()))?;
+        let credentials = login.credentials(&file, url.credentials().is_some())?;
         if let Some(path) = login.ca_file {
             (client.tls.roots, client.tls.roots_opening) = (Roots::Pem(Pem::File(path)), Default::default());
         }
-        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
-        let credentials = match login.user.as_deref().map(|user| (user, user.split_once(':'))) {
-            Some((_, Some((user, password)))) => Some(password_of(user, password)),
-            Some((user, None)) => {
-                let missing = || {
-                    usage(format!("user `{user}` has no password"))
-                        .next_step(format!("set {PASSWORD_VARIABLE}"))
-                };
-                Some(password_of(user, &variable(PASSWORD_VARIABLE).ok_or_else(missing)?))
-            }
-            None if url.credentials().is_some() => None,
-            None => credentials_of(&file)
-                .map_err(|expected| usage(format!("`sasl.jaas.config` must be {expected}")))?
-                .or_else(|| Credentials::parse(&format!("Bearer {}", variable(TOKEN_VARIABLE)?))),
-        };
         Ok(Self { client, url, credentials })
     }
 

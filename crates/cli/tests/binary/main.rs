@@ -23,6 +23,7 @@ mod outage;
 mod pages;
 mod readme;
 mod retried;
+mod schemas;
 mod security;
 mod server;
 mod settings;

@@ -1,5 +1,6 @@
 //! The loop of `consume`: reads batches and writes records, until the end, the count, a signal or a closed pipe.
 use super::{
+    decode::{Decoder, Part},
     format::RecordView,
     outage::{self, OutageDetector, OutageEvent},
     position::Stops,
@@ -20,6 +21,7 @@ const CHUNK: usize = 256 << 10;
 /// The parameters of the loop.
 pub(super) struct ConsumeLoop<'a> {
     pub(super) renderer: Renderer,
+    pub(super) decoder: Option<Decoder>,
     pub(super) stops: &'a Stops,
     /// Maximum number of records to write.
     pub(super) max_records: u64,
@@ -36,10 +38,12 @@ pub(super) struct Group {
     pub(super) to_end: bool,
 }
 
-/// How the loop ended when nothing failed.
+/// How the loop ended when the cluster did not fail.
 pub(super) enum Termination {
     Done,
     By(Exit),
+    /// The schema registry failed.
+    WithoutSchema(Failure),
 }
 
 impl ConsumeLoop<'_> {
@@ -112,8 +116,15 @@ impl ConsumeLoop<'_> {
             };
             is_flushed = false;
             let stop = self.stops.of(&batch.at);
-            if let Some(error) = output.take(&self.renderer, &batch, stop, self.max_records) {
-                self.warn(error, &mut damage, consumer);
+            match output.take(&mut self, &batch, stop) {
+                None => {}
+                Some(Obstacle::Damage(error)) => self.warn(error, &mut damage, consumer),
+                Some(Obstacle::Registry(offset, failure)) => {
+                    // A group must not commit what has not been written.
+                    consumer.seek(&batch.at, offset)?;
+                    ended = Termination::WithoutSchema(failure);
+                    break;
+                }
             }
             if batch.batch().next_offset().0 >= stop {
                 consumer.unassign(&batch.at);
@@ -134,7 +145,7 @@ impl ConsumeLoop<'_> {
         output.write_to(out)?;
         out.flush()?;
         self.progress.records = output.number;
-        if given_up.is_some() || matches!(ended, Termination::By(_)) {
+        if given_up.is_some() || !matches!(ended, Termination::Done) {
             if self.group.is_some() {
                 output.keep_assigned(consumer);
             }
@@ -178,6 +189,13 @@ pub(super) fn fatal(error: Error) -> Failure {
     }
 }
 
+/// Why a record was not written.
+enum Obstacle {
+    Damage(Error),
+    /// The schema of the record at this offset could not be fetched.
+    Registry(i64, Failure),
+}
+
 /// The records that were written, and those that wait in the buffer.
 #[derive(Default)]
 struct Output {
@@ -188,27 +206,37 @@ struct Output {
 }
 
 impl Output {
-    /// Adds the records of a batch to the buffer, up to the offset `stop` and the count `max_records`. Returns the error of a
-    /// record that cannot be read.
+    /// Adds the records of a batch to the buffer, up to the offset `stop` and the loop's maximum count.
     fn take(
         &mut self,
-        renderer: &Renderer,
+        parameters: &mut ConsumeLoop<'_>,
         batch: &FetchedBatch,
         stop: i64,
-        max_records: u64,
-    ) -> Option<Error> {
+    ) -> Option<Obstacle> {
+        let ConsumeLoop { renderer, decoder, max_records, .. } = parameters;
         let mut next = None;
         let mut failure = None;
         for record in batch.records() {
             let record = match record {
                 Ok(record) => record,
                 Err(error) => {
-                    failure = Some(error);
+                    failure = Some(Obstacle::Damage(error));
                     break;
                 }
             };
-            if record.offset.0 >= stop || self.number >= max_records {
+            if record.offset.0 >= stop || self.number >= *max_records {
                 break;
+            }
+            let mut decoded = [None, None];
+            if let Some(decoder) = decoder.as_mut().filter(|_| Decoder::may_decode(&record)) {
+                let mut decode = |part| decoder.decode(&batch.at.topic, &record, part);
+                match decode(Part::Key).and_then(|key| Ok([key, decode(Part::Value)?])) {
+                    Ok(both) => decoded = both,
+                    Err(cause) => {
+                        failure = Some(Obstacle::Registry(record.offset.0, cause));
+                        break;
+                    }
+                }
             }
             self.number += 1;
             next = Some(record.offset.0 + 1);
@@ -219,6 +247,7 @@ impl Output {
                 batch: batch.batch(),
                 record,
                 number: self.number,
+                decoded: [decoded[0].as_ref(), decoded[1].as_ref()],
             };
             renderer.write(&mut self.buffer, &found);
         }

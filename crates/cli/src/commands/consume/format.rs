@@ -6,6 +6,7 @@
 //! | `%p` | partition |
 //! | `%o` | offset |
 //! | `%k` `%s` `%v` | key; value (kcat's and rpk's name for it) |
+//! | `%k{json}` `%v{json}` | key or value, as JSON if it has a schema |
 //! | `%K` `%S` `%V` | length of key or value; -1 for null |
 //! | `%R` | length of the value as four bytes, big endian |
 //! | `%T` | timestamp in milliseconds since 1970 |
@@ -20,6 +21,7 @@
 //! Text can be written as `{hex}`, `{base64}` or `{base64raw}`. Numbers can be written as `{ascii}`, `{hex8}` to
 //! `{hex64}`, `{big8}` to `{big64}`, `{little8}` to `{little64}` or `{byte}`. Where the two tools differ, a verb means
 //! what it means in kcat: rpk's `%T` is the length of the topic.
+use super::decode::Decoded;
 use crate::text;
 use client::consumer::{Record, RecordBatch};
 use jiff::{Timestamp, fmt::strtime};
@@ -39,6 +41,8 @@ pub(crate) struct RecordView<'a> {
     pub(crate) record: Record<'a>,
     /// Number of the record in this run, from 1.
     pub(crate) number: u64,
+    /// The key and the value as JSON, if they have a schema.
+    pub(crate) decoded: [Option<&'a Decoded>; 2],
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +60,8 @@ enum Text {
     Topic,
     Key,
     Value,
+    DecodedKey,
+    DecodedValue,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,6 +191,12 @@ impl Template {
         self.0.iter().any(|piece| matches!(piece, Piece::Literal(bytes) if has(bytes)))
     }
 
+    /// Returns whether it shows the key and the value as JSON.
+    pub(super) fn decodes(&self) -> [bool; 2] {
+        [Text::DecodedKey, Text::DecodedValue]
+            .map(|field| self.0.contains(&Piece::Text(field, Encoding::Raw)))
+    }
+
     pub(crate) fn write(&self, out: &mut Vec<u8>, found: &RecordView<'_>) {
         for piece in &self.0 {
             match piece {
@@ -242,7 +254,20 @@ impl<'a> RecordView<'a> {
             Text::Topic => self.topic.as_bytes(),
             Text::Key => self.record.key.unwrap_or_default(),
             Text::Value => self.record.value.unwrap_or_default(),
+            Text::DecodedKey => self.shown_key().unwrap_or_default(),
+            Text::DecodedValue => self.shown_value().unwrap_or_default(),
         }
+    }
+
+    /// Returns the key as JSON if it has a schema, and else its bytes.
+    #[inline]
+    pub(super) fn shown_key(&self) -> Option<&'a [u8]> {
+        self.decoded[0].map_or(self.record.key, |decoded| Some(decoded.json.as_bytes()))
+    }
+
+    #[inline]
+    pub(super) fn shown_value(&self) -> Option<&'a [u8]> {
+        self.decoded[1].map_or(self.record.value, |decoded| Some(decoded.json.as_bytes()))
     }
 
     fn number(&self, field: Number) -> i64 {
@@ -350,6 +375,8 @@ impl FromStr for Template {
             let text = |field| Ok::<_, String>(Piece::Text(field, Encoding::parse(modifier)?));
             pieces.push(match verb {
                 't' => text(Text::Topic)?,
+                'k' if modifier == Some("json") => Piece::Text(Text::DecodedKey, Encoding::Raw),
+                's' | 'v' if modifier == Some("json") => Piece::Text(Text::DecodedValue, Encoding::Raw),
                 'k' => text(Text::Key)?,
                 's' | 'v' => text(Text::Value)?,
                 'p' => number(Number::Partition)?,
@@ -439,8 +466,15 @@ mod tests {
         let batch = RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
         let record = records.iter().next().unwrap().unwrap();
-        let found =
-            RecordView { topic: "tt", partition: 3, high_watermark: 258, batch: &batch, record, number: 9 };
+        let found = RecordView {
+            topic: "tt",
+            partition: 3,
+            high_watermark: 258,
+            batch: &batch,
+            record,
+            number: 9,
+            decoded: [None; 2],
+        };
         let mut out = Vec::new();
         format.parse::<Template>().unwrap().write(&mut out, &found);
         out

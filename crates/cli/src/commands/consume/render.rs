@@ -7,7 +7,7 @@ use terminal::visible;
 /// The output format of a run.
 #[derive(Clone, Debug)]
 pub(super) enum Renderer {
-    /// The value, byte for byte. Lines that were produced come back unchanged.
+    /// The value, byte for byte unless it has been decoded. Lines that were produced come back unchanged.
     Value {
         key_delimiter: Option<Vec<u8>>,
         delimiter: Vec<u8>,
@@ -41,10 +41,10 @@ impl Renderer {
         match self {
             Self::Value { key_delimiter, delimiter, null } => {
                 if let Some(key_delimiter) = key_delimiter {
-                    out.extend_from_slice(found.record.key.unwrap_or(null));
+                    out.extend_from_slice(found.shown_key().unwrap_or(null));
                     out.extend_from_slice(key_delimiter);
                 }
-                out.extend_from_slice(found.record.value.unwrap_or(null));
+                out.extend_from_slice(found.shown_value().unwrap_or(null));
                 out.extend_from_slice(delimiter);
             }
             Self::Table { topic_width } => {
@@ -71,7 +71,7 @@ fn table_row(out: &mut Vec<u8>, found: &RecordView<'_>) {
     };
     let (partition, offset) = (found.partition, record.offset);
     let time = time(record.timestamp).unwrap_or_else(|| "-".to_owned());
-    let (key, value) = (cell(record.key), cell(record.value));
+    let (key, value) = (cell(found.shown_key()), cell(found.shown_value()));
     let line = format!("{partition:>9}  {offset:>8}  {time:<24}  {key:<12}  {headers:<16}  {value}\n");
     out.extend_from_slice(line.as_bytes());
 }
@@ -89,6 +89,8 @@ fn time(timestamp: i64) -> Option<String> {
 
 /// Writes one object and a newline. Bytes that are not UTF-8 are written as base64, in the fields `key_base64` and
 /// `value_base64`. `mainstem produce --json` reads the line back.
+///
+/// A key or value with a schema also has the fields `…_schema_id` and `…_decoded`.
 fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
     let record = &found.record;
     out.extend_from_slice(b"{\"topic\":");
@@ -106,6 +108,12 @@ fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
     }
     json_bytes(out, b",\"key", record.key);
     json_bytes(out, b",\"value", record.value);
+    for (name, decoded) in ["key", "value"].into_iter().zip(found.decoded) {
+        if let Some(decoded) = decoded {
+            let (id, json) = (serde_json::json!(decoded.id), terminal::json(&decoded.json));
+            out.extend_from_slice(format!(",\"{name}_schema_id\":{id},\"{name}_decoded\":{json}").as_bytes());
+        }
+    }
     out.extend_from_slice(b",\"headers\":[");
     for (nth, header) in record.headers.enumerate() {
         out.extend_from_slice(if nth == 0 { b"{\"key\":" } else { b",{\"key\":" });
@@ -154,7 +162,15 @@ mod tests {
         let batch = RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
         let record = records.iter().next().unwrap().unwrap();
-        let found = RecordView { topic, partition: 3, high_watermark: 1, batch: &batch, record, number: 1 };
+        let found = RecordView {
+            topic,
+            partition: 3,
+            high_watermark: 1,
+            batch: &batch,
+            record,
+            number: 1,
+            decoded: [None; 2],
+        };
         let mut out = Vec::new();
         renderer.write(&mut out, &found);
         out

@@ -50,6 +50,15 @@ struct Line<'a> {
     timestamp: Option<&'a RawValue>,
     #[serde(borrow)]
     headers: Option<&'a RawValue>,
+    // What `consume -o json` adds for a schema. Only `--schema` and `--key-schema` read it.
+    #[serde(borrow, default, deserialize_with = "present")]
+    key_decoded: Option<&'a RawValue>,
+    #[serde(borrow, default, deserialize_with = "present")]
+    value_decoded: Option<&'a RawValue>,
+    #[serde(rename = "key_schema_id")]
+    _key_schema_id: Option<IgnoredAny>,
+    #[serde(rename = "value_schema_id")]
+    _value_schema_id: Option<IgnoredAny>,
     // Where the record was found, in the words of `consume -o json`, kcat and rpk.
     #[serde(rename = "topic")]
     _topic: Option<IgnoredAny>,
@@ -107,7 +116,8 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
 /// The next step for a line of JSON that was not meant as a record in this form.
 const SEND_LINE: &str = "to send the line itself, remove --json";
 
-pub(super) fn parse(line: &[u8]) -> Result<ParsedRecord<'_>, String> {
+/// `have_schemas` tells for the key and the value whether they will be encoded. A string then keeps its quotes.
+pub(super) fn parse(line: &[u8], have_schemas: [bool; 2]) -> Result<ParsedRecord<'_>, String> {
     match line.trim_ascii_start().first() {
         Some(b'{') => {}
         Some(b'[') => {
@@ -117,16 +127,44 @@ pub(super) fn parse(line: &[u8]) -> Result<ParsedRecord<'_>, String> {
         _ => return Err(format!("it is not an object such as {{\"value\":\"text\"}}; {SEND_LINE}")),
     }
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| explain(&error))?;
-    if line.value.is_none() && line.value_base64.is_none() {
+    if line.value.is_none()
+        && line.value_base64.is_none()
+        && !(have_schemas[1] && line.value_decoded.is_some())
+    {
         return Err(format!("it has no `value`; write `\"value\":null` for a tombstone; {SEND_LINE}"));
     }
+    let key = if have_schemas[0] {
+        json_text("key", line.key_decoded, line.key, line.key_base64)
+    } else {
+        bytes("key", line.key, line.key_base64)
+    };
+    let value = if have_schemas[1] {
+        json_text("value", line.value_decoded, line.value, line.value_base64)
+    } else {
+        bytes("value", line.value, line.value_base64)
+    };
     Ok(ParsedRecord {
-        key: bytes("key", line.key, line.key_base64)?,
-        value: bytes("value", line.value, line.value_base64)?,
+        key: key?,
+        value: value?,
         partition: line.partition.map(|raw| number("partition", raw)).transpose()?,
         timestamp: line.timestamp.map(|raw| number("timestamp", raw)).transpose()?,
         headers: line.headers.map_or(Ok(Vec::new()), |raw| headers(raw.get()))?,
     })
+}
+
+/// Returns the JSON that a schema will encode. Only a plain `null` is a tombstone, and not a decoded one.
+fn json_text<'a>(
+    name: &str,
+    decoded: Option<&'a RawValue>,
+    raw: Option<&'a RawValue>,
+    base64: Option<&'a RawValue>,
+) -> Result<Option<Cow<'a, [u8]>>, String> {
+    if decoded.is_none() && base64.is_some() {
+        return Err(format!(
+            "it has `{name}_base64`, and a schema needs JSON in `{name}` or `{name}_decoded`"
+        ));
+    }
+    Ok(decoded.or(raw.filter(|raw| raw.get() != "null")).map(|json| json.get().as_bytes().into()))
 }
 
 /// Returns the bytes to send. If there is `base64`, they come from there.
@@ -229,7 +267,7 @@ mod tests {
 
     /// Key, value and headers as text.
     fn shown(line: &str) -> Result<String, String> {
-        let parsed = parse(line.as_bytes())?;
+        let parsed = parse(line.as_bytes(), [false; 2])?;
         let text = |bytes: &Option<Cow<'_, [u8]>>| {
             bytes.as_ref().map_or("null".to_owned(), |bytes| bytes.escape_ascii().to_string())
         };

@@ -1,0 +1,89 @@
+//! Finds the schema registry of a cluster.
+//!
+//! The servers of a registry elect their leader in a group, and each names its address there. So a command finds the
+//! registry of `mainstem dev` on any port, and never takes that of another cluster, whose ids mean other schemas.
+use crate::failure::{Exit, Failure};
+use client::{Cluster, Config};
+use protocol::DescribeGroupsRequest;
+use serde_json::Value;
+use std::{thread, time::Duration};
+use tokio::{task::JoinSet, time};
+use web::{Method, Url};
+
+const GROUP: &str = "schema-registry";
+/// How long to wait for brokers, and for the end of an election, during which the members have no addresses.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Returns the comma-separated URLs of the registry's servers. If the group has none, returns `candidate` if the server
+/// there says that it belongs to this cluster.
+///
+/// It blocks, and has a thread and a connection of its own, so the caller may be in the middle of a batch.
+pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option<String>, Failure> {
+    let search = async || {
+        let cluster = Cluster::connect(config).await?;
+        if let Ok(Some(urls)) = time::timeout(TIMEOUT, members(&cluster)).await {
+            return Ok(Some(urls));
+        }
+        let (Some(candidate), Some(id)) = (candidate, cluster.metadata().cluster_id.clone()) else {
+            return Ok(None);
+        };
+        Ok((cluster_id_of(candidate).await == Some(id)).then(|| candidate.to_owned()))
+    };
+    let run = || {
+        let runtime = crate::commands::runtime()?;
+        let found = runtime.block_on(search());
+        runtime.shutdown_background();
+        found
+    };
+    let found = thread::scope(|scope| thread::Builder::new().spawn_scoped(scope, run).ok()?.join().ok());
+    found.ok_or_else(|| Failure::new(Exit::Other, "cannot start a thread to look for the schema registry"))?
+}
+
+/// Asks all brokers, because asking for the coordinator would make a cluster without groups create its offsets topic.
+async fn members(cluster: &Cluster) -> Option<String> {
+    loop {
+        let mut responses = JoinSet::new();
+        for id in cluster.metadata().brokers.keys().copied() {
+            let cluster = cluster.clone();
+            responses.spawn(async move {
+                let request = DescribeGroupsRequest {
+                    groups: vec![GROUP.into()],
+                    include_authorized_operations: false,
+                };
+                let connection = cluster.node(id).await.ok()?;
+                connection.request(&request).await.ok()?.groups.pop()
+            });
+        }
+        let group = loop {
+            match responses.join_next().await? {
+                Ok(Some(group)) if group.protocol_type == "sr" && !group.members.is_empty() => break group,
+                _ => {}
+            }
+        };
+        let urls: Vec<String> =
+            group.members.iter().filter_map(|member| url_of(&member.member_metadata)).collect();
+        if !urls.is_empty() {
+            return Some(urls.join(","));
+        }
+        time::sleep(PAUSE).await;
+    }
+}
+
+fn url_of(metadata: &[u8]) -> Option<String> {
+    let member: Value = serde_json::from_slice(metadata).ok()?;
+    let (host, port) = (member["host"].as_str()?, member["port"].as_u64()?);
+    let host =
+        if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() };
+    let url = Url::parse(&format!("{}://{host}:{port}", member["scheme"].as_str().unwrap_or("http"))).ok()?;
+    Some(url.to_string())
+}
+
+async fn cluster_id_of(url: &str) -> Option<String> {
+    let mut client = web::Client::new();
+    client.timeout = Some(TIMEOUT);
+    let response =
+        client.request(Method::GET, &Url::parse(url).ok()?, "/v1/metadata/id").send().await.ok()?;
+    let metadata: Value = serde_json::from_slice(&response.body).ok()?;
+    metadata["scope"]["clusters"]["kafka-cluster"].as_str().map(str::to_owned)
+}
