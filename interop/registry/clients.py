@@ -29,7 +29,10 @@ from confluent_kafka.schema_registry import (
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.error import SchemaRegistryError
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
-from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
+from confluent_kafka.schema_registry.protobuf import (
+    ProtobufDeserializer,
+    ProtobufSerializer,
+)
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
@@ -74,7 +77,7 @@ def record(name: str, fields: list[Any]) -> str:
     return json.dumps({"type": "record", "name": name, "fields": fields})
 
 
-def order_class() -> Any:  # noqa: ANN401
+def order_class() -> Any:
     """Return a Protobuf message whose file imports another one."""
     pool, field = descriptor_pool.DescriptorPool(), descriptor_pb2.FieldDescriptorProto
     price = descriptor_pb2.FileDescriptorProto(name="shop/price.proto", package="shop", syntax="proto3")
@@ -101,7 +104,7 @@ def produce(brokers: str, topic: str, serializer: Callable[..., bytes], value: o
     expect(producer.flush(TIMEOUT_S), 0)
 
 
-def consume(brokers: str, topic: str, deserializer: Callable[..., Any]) -> Any:  # noqa: ANN401
+def consume(brokers: str, topic: str, deserializer: Callable[..., Any]) -> Any:
     """Read the first record."""
     consumer = Consumer({"bootstrap.servers": brokers, "group.id": "none", "enable.auto.commit": False})
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
@@ -198,7 +201,7 @@ def parts(brokers: str, url: str, connect_url: str, sql_url: str) -> None:
         statements = f"""
             CREATE STREAM in_{name} WITH (KAFKA_TOPIC='in_{name}', VALUE_FORMAT='{name}');
             CREATE STREAM out_{name} WITH (KAFKA_TOPIC='out_{name}', VALUE_FORMAT='AVRO')
-                AS SELECT item, count * 2 AS twice FROM in_{name};"""  # noqa: S608
+                AS SELECT item, count * 2 AS twice FROM in_{name};"""
         post(f"{sql_url}/ksql", {"ksql": statements, "streamsProperties": {"auto.offset.reset": "earliest"}})
         expect(consume(brokers, f"out_{name}", AvroDeserializer(connect(url))), {"ITEM": "green tea", "TWICE": 6})
     with tempfile.TemporaryDirectory() as folder:

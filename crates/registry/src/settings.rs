@@ -397,6 +397,10 @@ impl<'a> Reader<'a> {
         });
         let security = SecuritySettings::read(Dialect::Ksql, self.0)?;
         notices.extend_from_slice(security.notices());
+        let unused = self.0.keys().filter(|key| !listener.is_https && key.starts_with("ssl."));
+        notices.extend(unused.map(|key| {
+            Notice::new(key, "the port has no TLS, and those of the cluster begin with `kafkastore.`")
+        }));
         let mut options = web::ServerOptions::new("schema registry");
         options.security = security.open(users)?;
         let limit = self.number("size.limit.filter.max.request.body.size", 1 << 20)?;

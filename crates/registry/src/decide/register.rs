@@ -313,7 +313,7 @@ impl<'a> Decider<'a> {
             contract.text = parsed.normalized_text();
             contract.references.sort();
             contract.references.dedup();
-        } else {
+        } else if !keeps_text(proposal, &contract) {
             contract.text = parsed.canonical_text();
         }
         Ok(Candidate { contract, parsed })
@@ -349,7 +349,13 @@ impl<'a> Decider<'a> {
     }
 }
 
-/// An imported schema is stored as it comes.
+/// An imported `.proto` file stays as its former registry has printed it, because its GUID depends on each byte. A descriptor in
+/// Base64 has no semicolon.
+fn keeps_text(proposal: &Proposal, contract: &Contract) -> bool {
+    proposal.request.id().is_some() && contract.schema_type == "PROTOBUF" && contract.text.contains(';')
+}
+
+/// An imported schema is never normalized.
 fn is_normalized(proposal: &Proposal, config: &Fields) -> bool {
     proposal.request.id().is_none()
         && (proposal.normalize || config.get("normalize") == Some(&Value::Bool(true)))

@@ -234,10 +234,14 @@ fn modes_contexts_and_aliases() {
     );
     server.refuses("POST /subjects/s/versions", imported("y", 101, 7), 42205, "has the id 100");
     server.refuses("POST /subjects/s/versions", record("y"), 42205, "not in read-write mode");
+    server.check("PUT /mode/p", mode("IMPORT"), json!({}));
+    let file = json!({ "schemaType": "PROTOBUF", "schema": "syntax=\"proto3\";message A{}" });
+    server.check("POST /subjects/p/versions", with(file.clone(), json!({ "id": 50 })), file.clone());
     server.check("PUT /mode", mode("READONLY_OVERRIDE"), json!({}));
     server.refuses("POST /subjects/s/versions", imported("y", 101, 8), 42205, "read-only mode");
     server.check("DELETE /mode?recursive=true", Null, mode("READONLY_OVERRIDE"));
     server.check("POST /subjects/s/versions", record("zB"), json!({ "id": 101, "version": 8 }));
+    server.register("p", with(file, json!({ "schema": "syntax = \"proto3\";\nmessage A {}" })), 50);
 }
 
 #[test]
