@@ -34,6 +34,8 @@ pub(crate) struct OpenTask {
     pub(crate) task: Task,
     /// Where to read each input.
     pub(crate) starts: Vec<(TopicPartition, Start)>,
+    /// Whether a start depends on the time at which the task was opened, so that it must be committed at once.
+    pub(crate) has_new_start: bool,
     pub(crate) committed: BTreeMap<TopicPartition, i64>,
     pub(crate) ownership: Ownership,
 }
@@ -57,6 +59,9 @@ pub(crate) async fn open(
         first_offsets.insert(at, start);
     }
     forget_inputs(&shared, id, &first_offsets).await?;
+    let has_new_start =
+        first_offsets.iter().any(|(at, start)| start.is_some() && !committed.contains_key(at));
+    let log_starts = log_starts(&shared, &first_offsets).await;
     let config = &shared.config;
     let options = TaskOptions {
         state: config.state.clone(),
@@ -72,10 +77,27 @@ pub(crate) async fn open(
         let position = Position::decode(committed.get(&at).map_or("", |committed| &committed.metadata));
         task.seek(&at, start, position.time)?;
         task.set_closed(&position.closed);
+        let start = start.or_else(|| log_starts.get(&at).copied());
         starts.push((at, start.map_or(Start::Earliest, Start::Offset)));
     }
     let committed = committed.into_iter().map(|(at, committed)| (at, committed.offset)).collect();
-    Ok(OpenTask { task, starts, committed, ownership })
+    Ok(OpenTask { task, starts, has_new_start, committed, ownership })
+}
+
+/// Looks up the log start offsets of the inputs without a first offset. If that fails, the consumer looks them up.
+///
+/// The consumer's request waits behind its fetch, so that each new task would hold up the stream thread for
+/// `fetch.max.wait.ms`.
+async fn log_starts(
+    shared: &Shared,
+    first_offsets: &BTreeMap<TopicPartition, Option<i64>>,
+) -> BTreeMap<TopicPartition, i64> {
+    let inputs: Vec<_> =
+        first_offsets.iter().filter(|(_, start)| start.is_none()).map(|(at, _)| at.clone()).collect();
+    if inputs.is_empty() {
+        return BTreeMap::new();
+    }
+    offsets(shared, &inputs, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await.unwrap_or_default()
 }
 
 /// Returns where to begin in an input without a committed offset (`auto.offset.reset`). `None` is the log start offset.

@@ -18,10 +18,7 @@ use crate::{
         shared::now_ms,
     },
 };
-use client::{
-    OnUnknownTopic, TopicPartition,
-    consumer::{End, Start},
-};
+use client::{OnUnknownTopic, consumer::End};
 use std::{
     collections::BTreeSet,
     sync::Arc,
@@ -256,7 +253,7 @@ impl StreamThread {
         {
             return Err(client::Error::UnknownTopic(topic.to_string()).into());
         }
-        let OpenTask { mut task, starts, committed, ownership } = opened?;
+        let OpenTask { mut task, starts, has_new_start, committed, ownership } = opened?;
         task.attach(self.task_host().await?);
         let is_outdated = |layout: &Layout| starts.iter().any(|(at, _)| !layout.inputs.contains(&at.topic));
         tokio::select! {
@@ -266,10 +263,6 @@ impl StreamThread {
                 return Err(client::Error::Awaited { what: "a task without the deleted topic".to_owned() }.into());
             }
         }
-        // A start that depends on the time is committed at once.
-        let is_new_start =
-            |(at, start): &(TopicPartition, Start)| *start != Start::Earliest && !committed.contains_key(at);
-        let has_new_start = starts.iter().any(is_new_start);
         if has_new_start {
             self.commit_at = Instant::now();
         }
