@@ -24,7 +24,7 @@ use std::{
 use streams::InputRecord;
 
 /// Cases mostly wait for commits.
-const THREADS: usize = 4;
+const THREADS: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The cases were recorded with one task, so results that depend on a stream time or a position need one partition.
 const NEEDS_ONE_TASK: [&str; 5] = ["GRACE", "EMIT FINAL", "RETENTION ", "ROWPARTITION", "ROWOFFSET"];
@@ -54,7 +54,13 @@ fn run_every(nth: usize) {
     let cases: Vec<&Case> = cases.iter().step_by(nth).filter(|case| passes_on_bench(case)).collect();
     let next = AtomicUsize::new(0);
     let work = || {
-        let cases = std::iter::from_fn(|| cases.get(next.fetch_add(1, Ordering::Relaxed)));
+        let cases = std::iter::from_fn(|| {
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            if number % 100 == 99 {
+                println!("case {} of {}", number + 1, cases.len());
+            }
+            cases.get(number)
+        });
         let failures =
             cases.filter_map(|case| Some(format!("{} ({}): {}", case.id, case.name, run(case).err()?)));
         failures.inspect(|failure| println!("{failure}")).collect::<Vec<_>>()
@@ -89,6 +95,7 @@ fn run(case: &Case) -> Result<(), String> {
     let own = [
         ("cache.max.bytes.buffering", "0"),
         ("commit.interval.ms", "10"),
+        ("fetch.max.wait.ms", "100"),
         ("processing.guarantee", "at_least_once"),
     ];
     settings.extend(own.map(|(name, value)| (format!("ksql.streams.{name}"), value.to_owned())));
@@ -114,8 +121,10 @@ fn run(case: &Case) -> Result<(), String> {
             client.create_topic(&source.topic, partitions(&source.topic));
         }
         server.execute(&parsed.text, &mut session)?;
-        queries = client.running_queries();
-        settle(&client, &queries)?;
+        if !matches!(parsed.statement, Statement::CreateSource(_)) {
+            queries = client.running_queries();
+            settle(&client, &queries)?;
+        }
     }
     for input in list(&case.json["inputs"]) {
         let topic = input["topic"].as_str().unwrap();
@@ -137,7 +146,7 @@ fn wait(mut check: impl FnMut() -> Result<(), String>) -> Result<(), String> {
     loop {
         match check() {
             Err(_) if began.elapsed() < TIMEOUT => {
-                thread::sleep(Duration::from_millis(10) + began.elapsed() / 10);
+                thread::sleep(Duration::from_millis(25) + began.elapsed() / 4);
             }
             result => return result,
         }
@@ -146,6 +155,9 @@ fn wait(mut check: impl FnMut() -> Result<(), String>) -> Result<(), String> {
 
 /// Waits until each query has committed all records of its sources and repartition topics.
 fn settle(client: &Client, queries: &Queries) -> Result<(), String> {
+    if queries.is_empty() {
+        return Ok(());
+    }
     let admin = client.admin();
     let reads = |(id, sources): (&String, &Vec<String>), topic: &str| {
         sources.iter().any(|source| source == topic)
