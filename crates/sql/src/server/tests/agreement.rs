@@ -149,6 +149,22 @@ fn aggregates_give_totals_and_not_steps() {
 }
 
 #[test]
+fn the_tombstone_of_a_session_over_a_join_has_its_bounds() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("STREAM visits", "id STRING KEY, page STRING", 1));
+    node.must(&create("TABLE people", "id STRING PRIMARY KEY, name STRING", 1));
+    node.write("people", [(None, 1, "1".to_owned(), r#"{"name":"Ada"}"#.to_owned())]);
+    node.write("visits", [10, 20].map(|time| (None, time, "1".to_owned(), "{}".to_owned())));
+    let query =
+        "SELECT name, WINDOWSTART, WINDOWEND, COUNT(*) FROM visits JOIN people ON visits.id = people.id
+        WINDOW SESSION (1 SECOND) GROUP BY name";
+    let mut steps =
+        node.push(query, &[("auto.offset.reset", "earliest"), ("cache.max.bytes.buffering", "0")]);
+    assert_eq!(steps.take(3), ["Ada 10 10 1", "Ada 10 10 null", "Ada 10 20 2"]);
+}
+
+#[test]
 fn a_query_that_starts_at_the_latest_offset_has_all_that_follows_its_statement() {
     let broker = quick_broker();
     let node = Node::start(&broker);

@@ -166,11 +166,11 @@ fn without_sink(
 
 /// Returns which bound of the key's window a selected column is.
 fn window_bound(selected: &Expression, names: &Names) -> Option<KeyPart> {
-    let (Expression::Column { source, name, .. }, [only]) = (selected, names.sources.as_slice()) else {
-        return None;
-    };
-    match (&only.subquery, name.as_str()) {
-        (Some(subquery), _) if source.is_some() => {
+    let Expression::Column { source, name, .. } = selected else { return None };
+    // The bounds of the query's own window have no source.
+    let alias = names.sources.iter().find(|alias| source.as_ref() == Some(&alias.name));
+    match (alias.and_then(|alias| alias.subquery.as_ref()), name.as_str()) {
+        (Some(subquery), _) => {
             let index = subquery.columns.iter().position(|column| column.name == *name)?;
             subquery.key_parts[index].filter(|part| !matches!(part, KeyPart::Column(_)))
         }
