@@ -12,11 +12,12 @@ pub(super) struct Node {
     _state: tempfile::TempDir,
 }
 
-/// A broker whose groups form at once.
+/// A broker whose groups form at once, and which keeps records of any age.
 pub(super) fn quick_broker() -> TestBroker {
     TestBroker::with(&[
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.min.session.timeout.ms", "100"),
+        ("log.retention.ms", "-1"),
         ("transaction.state.log.num.partitions", "2"),
     ])
 }

@@ -12,6 +12,7 @@ pub(super) fn broker() -> TestBroker {
     TestBroker::with(&[
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.min.session.timeout.ms", "100"),
+        ("log.retention.ms", "-1"),
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
     ])
