@@ -28,6 +28,8 @@ use tokio::sync::watch;
 
 /// While the group's offsets take longer than this, the state follows its changelogs.
 const SLOW_OFFSETS: Duration = Duration::from_millis(200);
+/// The request for log start offsets is retried for long if a topic was deleted meanwhile.
+const LOG_START_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A task that can begin.
 pub(crate) struct OpenTask {
@@ -97,7 +99,8 @@ async fn log_starts(
     if inputs.is_empty() {
         return BTreeMap::new();
     }
-    offsets(shared, &inputs, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await.unwrap_or_default()
+    let found = offsets(shared, &inputs, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted);
+    tokio::time::timeout(LOG_START_TIMEOUT, found).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// Returns where to begin in an input without a committed offset (`auto.offset.reset`). `None` is the log start offset.
