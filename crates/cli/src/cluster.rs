@@ -5,6 +5,7 @@
 use crate::{
     failure::{BootstrapState, Exit, Failure},
     profiles::Profiles,
+    schema_registry::is_registry_property,
     text::key_value,
 };
 use clap::Args;
@@ -60,6 +61,34 @@ impl Sources<'_> {
 impl ClusterArguments {
     /// Returns the client properties of all sources.
     pub(crate) fn merged(&self) -> Result<Properties, Failure> {
+        Ok(self.sources()?.merged())
+    }
+
+    /// Returns the properties for the schema registry.
+    ///
+    /// Those of the default profile do not count for another cluster, whose schema ids mean other schemas.
+    pub(crate) fn registry_properties(&self) -> Result<Properties, Failure> {
+        let mut sources = self.sources()?;
+        if self.profile.is_none() && sources.profile.get(BOOTSTRAP) != self.merged()?.get(BOOTSTRAP) {
+            sources.profile.clear();
+        }
+        Ok(sources.merged().into_iter().filter(|(key, _)| is_registry_property(key)).collect())
+    }
+
+    /// Whether the cluster is the one that commands use if no source names another.
+    pub(crate) fn is_default(&self) -> Result<bool, Failure> {
+        Ok(self.merged()?[BOOTSTRAP] == DEFAULT_BOOTSTRAP)
+    }
+
+    /// Returns the settings of a connection that only looks something up.
+    pub(crate) fn config(&self) -> Result<Config, Failure> {
+        let mut config = interactive_config();
+        client_properties(self.merged()?).apply(&mut config).map_err(|error| unusable(&error))?;
+        let _ = BOOTSTRAP_ADDRESSES.set(config.bootstrap.clone());
+        Ok(config)
+    }
+
+    fn sources(&self) -> Result<Sources<'_>, Failure> {
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
         let profiles = Profiles::of_user();
         let chosen = match self.profile.clone().or_else(|| variable("MAINSTEM_PROFILE")) {
@@ -77,13 +106,12 @@ impl ClusterArguments {
             }
             (None, _) => Properties::new(),
         };
-        let sources = Sources {
+        Ok(Sources {
             profile,
             environment: variable("MAINSTEM_BOOTSTRAP_SERVER"),
             properties: &self.properties,
             bootstrap: self.bootstrap_server.as_deref(),
-        };
-        Ok(sources.merged())
+        })
     }
 
     /// Connects, and tries each address once: whoever types a command wants to know at once.
@@ -168,7 +196,10 @@ pub(crate) fn check(properties: &Properties) -> Result<(), Failure> {
 
 fn client_properties(properties: Properties) -> client::Properties {
     let mut all = client::Properties::default();
-    properties.into_iter().for_each(|(key, value)| all.set(key, value));
+    properties
+        .into_iter()
+        .filter(|(key, _)| !is_registry_property(key))
+        .for_each(|(key, value)| all.set(key, value));
     all
 }
 

@@ -49,7 +49,7 @@ impl Settings {
         let variable = || env::var(URL_VARIABLE).ok().filter(|url| !url.trim().is_empty());
         Ok(Self {
             named: url.map(str::to_owned).or_else(variable),
-            properties: cluster.merged()?.into_iter().filter(|(key, _)| is_registry_property(key)).collect(),
+            properties: cluster.registry_properties()?,
         })
     }
 
@@ -80,15 +80,8 @@ impl Settings {
             return self.open(url);
         }
         // Without any address, all is on this machine. Its registry may run without a broker beside it.
-        let is_local = cluster.merged()?["bootstrap.servers"] == "localhost:9092";
-        let mut properties = client::Properties::default();
-        cluster.merged()?.into_iter().for_each(|(key, value)| properties.set(key, value));
-        let mut config = client::Config {
-            bootstrap_timeout: std::time::Duration::ZERO,
-            ..client::Config::new(Vec::new())
-        };
-        properties.apply(&mut config).map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
-        match discover(config, Some(DEFAULT_URL)) {
+        let is_local = cluster.is_default()?;
+        match cluster.config().and_then(|config| discover(config, Some(DEFAULT_URL))) {
             Ok(Some(urls)) => self.open(&urls),
             _ if is_local => self.open(DEFAULT_URL),
             Ok(None) => Err(Failure::new(Exit::Connection, "no schema registry was found for the cluster")
