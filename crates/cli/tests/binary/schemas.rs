@@ -182,7 +182,7 @@ fn other_bytes_and_a_missing_registry_change_no_record() {
     let input = values.join(&b'\n');
     shop.run_with("produce binary", &input).ok();
     let read = shop.dev.run("consume binary -e");
-    assert_eq!(read.errors.matches("seems to have the schema 99").count(), 1, "{read:?}");
+    assert_eq!(read.errors.matches("seems to have the schema").count(), 1, "{read:?}");
     assert_eq!(read.ok(), [&input[..], b"\n"].concat());
 
     let away = broken_registry();

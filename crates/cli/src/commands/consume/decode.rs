@@ -19,6 +19,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_MISSES: usize = 20;
 /// Bytes with a higher id are most likely other data, so nothing is said if they cannot be decoded.
 const MAX_LIKELY_ID: i32 = 1 << 20;
+/// The same for eight bytes. A timestamp begins like an id above 100,000.
+const MAX_LIKELY_ID_OF_LONG: i32 = 10_000;
 
 /// A key or a value as JSON.
 #[derive(Clone, Debug)]
@@ -85,8 +87,16 @@ impl Candidate<'_> {
         self.header.is_none() && self.bytes.len() == size_of::<i64>()
     }
 
+    fn has_likely_id(&self) -> bool {
+        self.header.is_some() || matches!(self.id, SchemaId::Id(..=MAX_LIKELY_ID))
+    }
+
     fn is_likely(&self) -> bool {
-        self.header.is_some() || (!self.may_be_long() && matches!(self.id, SchemaId::Id(..=MAX_LIKELY_ID)))
+        if self.may_be_long() {
+            matches!(self.id, SchemaId::Id(..=MAX_LIKELY_ID_OF_LONG))
+        } else {
+            self.has_likely_id()
+        }
     }
 }
 
@@ -153,7 +163,7 @@ impl Decoder {
             return Ok(None);
         }
         // In strict mode, only a failure for unlikely bytes gets here, and it must not hide one for likely bytes.
-        if is_recent(self.failed_at) && !(self.is_strict && candidate.is_likely()) {
+        if is_recent(self.failed_at) && !(self.is_strict && candidate.has_likely_id()) {
             return self.stay_raw(candidate, "the schema registry cannot be asked");
         }
         self.connect().and_then(|()| self.convert(candidate)).or_else(|failure| self.fail(candidate, failure))
@@ -189,7 +199,7 @@ impl Decoder {
                     self.hint.take().into_iter().for_each(|hint| note!("{hint}"));
                     return Ok(Some(Decoded { id, json }));
                 }
-                return Ok(None);
+                "it may be a `long`, since that schema is not registered for the topic".to_owned()
             }
             Err(Error::Data(reason)) => {
                 self.fetched.insert(id);
@@ -208,7 +218,7 @@ impl Decoder {
     }
 
     fn fail(&mut self, candidate: &Candidate<'_>, failure: Failure) -> Result<Option<Decoded>, Failure> {
-        if self.is_strict && candidate.is_likely() {
+        if self.is_strict && candidate.has_likely_id() {
             return Err(failure.next_step("--raw writes the bytes without a registry"));
         }
         let is_first = self.failed_at.replace(Instant::now()).is_none();
@@ -220,7 +230,11 @@ impl Decoder {
     /// Says once for the keys and once for the values of a topic why they are not decoded.
     fn stay_raw(&mut self, candidate: &Candidate<'_>, problem: &str) -> Result<Option<Decoded>, Failure> {
         let findings = findings(&mut self.topics, candidate);
-        if candidate.is_likely() && !std::mem::replace(&mut findings.is_warned, true) {
+        // A registry that exists and fails could have had any schema.
+        let is_away =
+            self.registry.is_some() && self.failed_at.is_some_and(|at| at.elapsed() < RETRY_INTERVAL);
+        let is_notable = if is_away { candidate.has_likely_id() } else { candidate.is_likely() };
+        if is_notable && !std::mem::replace(&mut findings.is_warned, true) {
             let Candidate { topic, offset, id, .. } = candidate;
             let (part, problem) = (candidate.part.name(), terminal::visible(problem));
             note!(

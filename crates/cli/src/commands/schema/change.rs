@@ -110,7 +110,12 @@ fn reason(message: &str) -> Option<String> {
     let text = message.strip_prefix('{').and_then(|it| it.strip_suffix('}')).unwrap_or(message);
     let is_context =
         ["oldSchema:", "validateFields:", "compatibility:"].iter().any(|it| text.starts_with(it));
-    (!is_context).then(|| text.to_owned())
+    let parts = || {
+        let (kind, rest) = text.strip_prefix("errorType:'")?.split_once("', description:'")?;
+        let (description, advice) = rest.strip_suffix('\'')?.rsplit_once("', additionalInfo:'")?;
+        Some(format!("{kind}: {description}; {advice}"))
+    };
+    (!is_context).then(|| parts().unwrap_or_else(|| text.to_owned()))
 }
 
 fn config_path(subject: Option<&str>) -> String {

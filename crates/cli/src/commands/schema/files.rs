@@ -169,7 +169,10 @@ pub(crate) fn register(
     let path = format!("{}/versions{}", subject_path(subject), query(normalize));
     let response = api.send(&Method::POST, &path, Some(&body(schema))).map_err(|error| match error {
         Error::Refused { code: 409 | 40_901, message } => {
-            Failure::new(Exit::Other, format!("subject `{subject}` refuses the schema: {message}"))
+            // The message ends with the whole old schema.
+            let reasons = message.split(", {oldSchema:").next().unwrap_or_default();
+            let reasons = reasons.split_once(", details: [").map_or(reasons, |(_, details)| details);
+            Failure::new(Exit::Other, format!("subject `{subject}` refuses the schema: {reasons}"))
         }
         error => error.into(),
     })?;
