@@ -23,6 +23,8 @@ enum Generator {
     Int(i32, i32),
     Long(i64, i64),
     Double(f64, f64),
+    /// A price with two decimals, between these numbers of cents.
+    Cents(i32, i32),
     /// A text with a number behind it.
     Numbered(&'static str, i32, i32),
     OneOf(&'static [&'static str]),
@@ -39,7 +41,8 @@ enum Generator {
 }
 
 use Generator::{
-    Address, Count, Double, InTurn, Int, Lists, Long, Maps, NumberInTurn, Numbered, OneOf, Round, Struct,
+    Address, Cents, Count, Double, InTurn, Int, Lists, Long, Maps, NumberInTurn, Numbered, OneOf, Round,
+    Struct,
 };
 
 /// Times between February 2017 and February 2018, as in ksql-datagen.
@@ -68,13 +71,15 @@ const PATHS: &[&str] = &[
     "GET /images/logo-small.png HTTP/1.1",
 ];
 
-pub(super) const NAMES: [&str; 9] = [
+pub(super) const NAMES: [&str; 11] = [
     "clickstream",
     "clickstream_codes",
     "clickstream_users",
     "orders",
     "pageviews",
     "ratings",
+    "shop_customers",
+    "shop_orders",
     "stock_trades",
     "users",
     "users_",
@@ -161,6 +166,32 @@ const QUICKSTARTS: &[Quickstart] = &[
             ("rating_time", Count(1, 10)),
             ("channel", OneOf(&["android", "iOS", "iOS-test", "web"])),
             ("message", OneOf(&["thank you", "it was late", "meh", "would fly again", "the food was cold"])),
+        ],
+    },
+    Quickstart {
+        name: "shop_customers",
+        record: "shop.Customer",
+        key: 0,
+        fields: &[
+            ("id", Round(1, 40)),
+            (
+                "name",
+                InTurn(&["Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret", "Radia"]),
+            ),
+            ("city", InTurn(&["Berlin", "Lagos", "Lima", "Mumbai", "Osaka", "Paris", "Toronto"])),
+            ("level", OneOf(&["Bronze", "Silver", "Gold"])),
+        ],
+    },
+    Quickstart {
+        name: "shop_orders",
+        record: "shop.Order",
+        key: 1,
+        fields: &[
+            ("order_id", Count(1000, 1)),
+            ("customer_id", Int(1, 40)),
+            ("item", OneOf(&["coffee", "grinder", "kettle", "mug", "scale", "tea", "teapot"])),
+            ("quantity", Int(1, 5)),
+            ("price", Cents(250, 4999)),
         ],
     },
     Quickstart {
@@ -254,7 +285,7 @@ impl Generator {
         Ok(match self {
             Count(..) | Long(..) => Schema::int64(),
             Round(..) | Int(..) | NumberInTurn(_) => Schema::int32(),
-            Double(..) => Schema::float64(),
+            Double(..) | Cents(..) => Schema::float64(),
             Numbered(..) | OneOf(_) | Address | InTurn(_) => Schema::string(),
             Lists(_) => Schema::array(Schema::string()),
             Maps(..) => Schema::map(Schema::string(), Schema::string()),
@@ -272,6 +303,7 @@ impl Generator {
             Int(min, max) => Value::Int32(random.random_range(*min..=*max)),
             Long(min, max) => Value::Int64(random.random_range(*min..=*max)),
             Double(min, max) => Value::Float64(random.random_range(*min..*max)),
+            Cents(min, max) => Value::Float64(f64::from(random.random_range(*min..=*max)) / 100.0),
             Numbered(text, min, max) => Value::string(format!("{text}{}", random.random_range(*min..=*max))),
             OneOf(texts) => Value::string(texts[random.random_range(0..texts.len())]),
             Lists(lists) => Value::array(
