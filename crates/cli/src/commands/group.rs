@@ -18,13 +18,17 @@ use client::{
         OffsetSpec, StreamsMember, StreamsTasks,
     },
 };
-use inspect::{PartitionSelection, groups};
+use inspect::{PartitionSelection, groups, time_lag};
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
     str::FromStr,
+    time::Duration,
 };
 use terminal::counted;
+
+/// Maximum time to fetch the records whose age is the time lag.
+const TIME_LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// List, describe and delete consumer, share and streams groups, and change their offsets.
 #[derive(Debug, Subcommand)]
@@ -41,6 +45,7 @@ pub(crate) enum Command {
     List(List),
     /// Show the members, offsets and lag of groups.
     ///
+    /// The time lag is the age of the oldest record that the group has not processed. It needs the right to read the topics.
     /// The offset of a share group is that of its first record that is not finished. A streams group also shows its tasks.
     #[command(before_help = "Examples:
   mainstem group describe billing
@@ -249,6 +254,8 @@ struct Partition {
     current_offset: Option<i64>,
     log_end_offset: Option<i64>,
     lag: Option<i64>,
+    /// The age of the record at the committed offset.
+    lag_ms: Option<i64>,
     member: Option<String>,
 }
 
@@ -282,6 +289,7 @@ impl Document for GroupDocument {
             ("members", self.members.len().to_string()),
             ("lag", total_lag(&self.partitions)),
         ];
+        fields.extend(longest_time_lag(&self.partitions).map(|lag| ("time lag", lag)));
         if let (Some(epoch), Some(assignment)) = (self.epoch, self.assignment_epoch) {
             fields.push(("epoch", format!("{epoch} (assignment {assignment})")));
         }
@@ -306,6 +314,17 @@ fn total_lag(partitions: &[Partition]) -> String {
         0 => known,
         some => format!("{known} (no committed offset in {})", counted(some as u64, "partition")),
     }
+}
+
+/// Returns `None` for a group without lag.
+fn longest_time_lag(partitions: &[Partition]) -> Option<String> {
+    let lagging = || partitions.iter().filter(|partition| partition.lag.is_some_and(|lag| lag > 0));
+    lagging().next()?;
+    let Some(ms) = lagging().filter_map(|partition| partition.lag_ms).max() else {
+        return Some("unknown".to_owned());
+    };
+    let prefix = if lagging().any(|partition| partition.lag_ms.is_none()) { "at least " } else { "" };
+    Some(format!("{prefix}{:#}", jiff::SignedDuration::from_secs(ms / 1000)))
 }
 
 #[derive(Debug, Serialize)]
@@ -439,6 +458,10 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
     }
     let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect();
     let ends = log_ends(admin, known.iter().copied()).await?;
+    let lag = |at: &TopicPartition| positions.get(at)?.lag(ends.get(at).copied());
+    let lagging = positions.iter().filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
+    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect();
+    let ages = time_lag::measure(admin.cluster(), &lagging, TIME_LAG_TIMEOUT).await;
     let partition = |at: &TopicPartition| {
         let (position, end) = (positions.get(at), ends.get(at).copied());
         Partition {
@@ -446,7 +469,8 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
             partition: at.partition,
             current_offset: position.map(|position| position.offset),
             log_end_offset: end,
-            lag: position.and_then(|position| position.lag(end)),
+            lag: lag(at),
+            lag_ms: if lag(at) == Some(0) { Some(0) } else { ages.get(at).copied() },
             member: owners.get(at).map(|members| members.join(",")),
         }
     };
@@ -556,6 +580,7 @@ mod tests {
             current_offset,
             log_end_offset: Some(9),
             lag: current_offset.map(|current| 9 - current),
+            lag_ms: current_offset.map(|_| 125_400),
             member: member.map(str::to_owned),
         };
         let member = Member {
@@ -587,6 +612,7 @@ mod tests {
             panic!("{sections:?}")
         };
         assert!(fields.contains(&("lag", "5 (no committed offset in 1 partition)".to_owned())), "{fields:?}");
+        assert!(fields.contains(&("time lag", "2m 5s".to_owned())), "{fields:?}");
         assert_eq!(
             partitions.draw(false),
             "TOPIC  PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG  MEMBER\n\
