@@ -22,8 +22,8 @@ use tokio::{
 
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a sample is at least this many times as long as the sample took, so a large cluster is sampled less often.
-const PAUSE_FACTOR: u32 = 10;
-const MAX_INTERVAL: Duration = Duration::from_secs(60);
+const PAUSE_FACTOR: u32 = 5;
+const MAX_INTERVAL: Duration = Duration::from_secs(30);
 /// Minimum time between two samples, also if one is requested.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_UNUSED: Duration = Duration::from_secs(3600);
@@ -75,7 +75,7 @@ impl Sampler {
 async fn run(console: Weak<Console>, wake: Arc<Notify>) {
     let mut time_lags = sample::TimeLags::default();
     // Rates need two samples, so the second comes soon.
-    let mut interval = MIN_INTERVAL / 4;
+    let mut is_first = true;
     while let Some(console) = console.upgrade().filter(|console| !console.sampler.stop_if_unused()) {
         let started = Instant::now();
         let sampled = async { sample::fetch(&console.cluster(None).await?, &mut time_lags, now_ms()).await };
@@ -93,8 +93,9 @@ async fn run(console: Weak<Console>, wake: Arc<Notify>) {
         console.sampler.has_sampled.send_replace(true);
         drop(console);
         sleep(MIN_PAUSE).await;
-        let pause = (cost * PAUSE_FACTOR).clamp(interval, MAX_INTERVAL);
+        let pause =
+            if is_first { 2 * MIN_PAUSE } else { (cost * PAUSE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL) };
         let _ = timeout(pause - MIN_PAUSE, wake.notified()).await;
-        interval = MIN_INTERVAL;
+        is_first = false;
     }
 }

@@ -15,7 +15,7 @@ import { loadFlow } from "./load.js";
 
 const MAX_VERTICES = 120;
 /** In pixels. Vertices are as wide as the room allows. */
-const [HEIGHT, ROW, GAP, MIN_WIDTH, MAX_WIDTH] = [76, 100, 32, 132, 200];
+const [HEIGHT, ROW, GAP, MIN_WIDTH, MAX_WIDTH] = [76, 100, 32, 152, 200];
 
 /** @param {Vertex} vertex */
 function facts({ topic, pace, state }) {

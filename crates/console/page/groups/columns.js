@@ -2,8 +2,14 @@
 /** @import { GroupSummary, Pace } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
 import { UNKNOWN, count, duration, rate } from "../ui/format.js";
-import { link, stateBadge } from "../ui/layout.js";
+import { badge, link, stateBadge } from "../ui/layout.js";
 import { numberColumn } from "../ui/table.js";
+
+/** The group of a SQL query is shown by the id of the query. @param {string} id */
+export function groupLink(id) {
+  const query = /^_confluent-ksql-.*?query_(.+)$/.exec(id)?.[1];
+  return query ? [link(["groups", id], {}, query), badge("Query")] : link(["groups", id]);
+}
 
 /** Says when a group will have caught up, or why it will not. @param {Pace} pace */
 export function outlook({ lag, lagMs, rate, trend, catchUpMs }) {
@@ -19,7 +25,7 @@ export function outlook({ lag, lagMs, rate, trend, catchUpMs }) {
 /** @template {GroupSummary} Row @param {Column<Row>[]} [more] Columns after the state. @returns {Column<Row>[]} */
 export function groupColumns(more = []) {
   return [
-    { title: "Group", value: ({ id }) => id, cell: ({ id }) => link(["groups", id]) },
+    { title: "Group", value: ({ id }) => id, cell: ({ id }) => groupLink(id) },
     { title: "State", value: ({ state }) => state, cell: ({ state }) => stateBadge(state) },
     ...more,
     numberColumn("Members", ({ members }) => members, count, "minor"),

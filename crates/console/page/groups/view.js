@@ -16,13 +16,17 @@ const SHOWN_TOPICS = 2;
 const TOPICS = {
   title: "Topics",
   value: ({ topics }) => topics.map(({ name }) => name).join(" "),
-  cell: ({ topics }) =>
-    h(
+  cell: ({ id, topics }) => {
+    // An application's own topics begin with its id, and say little.
+    const shown = topics.filter(({ name }) => !name.startsWith(`${id}-`)).slice(0, SHOWN_TOPICS);
+    const more = topics.length > shown.length && h("small", {}, `+${topics.length - shown.length}`);
+    return h(
       "div",
       { class: "chips" },
-      topics.slice(0, SHOWN_TOPICS).map(({ name }) => link(["topics", name])),
-      topics.length > SHOWN_TOPICS && h("small", {}, `+${topics.length - SHOWN_TOPICS}`),
-    ),
+      shown.map(({ name }) => link(["topics", name])),
+      more,
+    );
+  },
   kind: "minor",
 };
 

@@ -1,6 +1,7 @@
 /** The cluster at a glance: what is wrong, what flows, and who is behind. */
 /** @import { Finding, Overview, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
+import { groupLink } from "../groups/columns.js";
 import { address } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
 import { fill, h } from "../ui/dom.js";
@@ -25,7 +26,7 @@ export function view({ signal }) {
   ];
   /** @type {Column<Overview["slowest"][0]>[]} */
   const groupColumns = [
-    { title: "Group", cell: ({ id }) => link(["groups", id]) },
+    { title: "Group", cell: ({ id }) => groupLink(id) },
     numberColumn("Lag", (group) => group.pace.lag),
     numberColumn("Behind by", (group) => group.pace.lagMs, duration),
   ];
@@ -90,6 +91,6 @@ function findingView({ severity, subject, what, next_step }) {
   return callout(
     /** @type {const} */ ({ broken: "bad", warning: "warning", note: "plain" })[severity],
     h("p", { class: "sentence" }, h("strong", {}, about), " ", withCode(what), "."),
-    h("p", { class: "sentence quiet" }, withCode(next_step), "."),
+    h("p", { class: "sentence quiet" }, withCode(next_step), !next_step.endsWith("`") && "."),
   );
 }

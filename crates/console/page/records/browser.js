@@ -131,6 +131,7 @@ export function recordBrowser(topic, { query, signal }) {
   return {
     element: h("div", { class: "card" }, controls.element, bar, notices, table, footer),
     setPartitions: controls.setPartitions,
+    firstRecord: () => search.records.at(0),
   };
 }
 

@@ -28,11 +28,11 @@ function encodingOf(field) {
 /** @param {"Key" | "Value"} name @param {boolean} hasSchema @param {Field | null | undefined} original */
 function part(name, hasSchema, original) {
   const encodings = [...ENCODINGS];
-  if (hasSchema) encodings.unshift(["schema", "JSON, with the topic's schema"]);
+  if (hasSchema) encodings.unshift(["schema", "JSON with schema"]);
   const wanted = original === undefined ? encodings[0][0] : encodingOf(original);
   const format = select(encodings, wanted, { onchange: () => showField(text, format.value !== "null") });
   const initial = wanted === "schema" ? pretty(original?.text ?? "") : (original?.text ?? "");
-  const text = textArea("", { rows: name === "Key" ? 1 : 7, autofocus: name === "Value" });
+  const text = textArea("", { rows: name === "Key" ? 1 : 8, autofocus: name === "Value" });
   text.value = initial;
   const isOptional = name === "Key" && original === undefined;
   const element = h(
@@ -51,6 +51,10 @@ function part(name, hasSchema, original) {
           `The ${name.toLowerCase()} of the original is ${original?.format}, which this form cannot write.`,
         ),
     ],
+    /** Offers a text to begin with. @param {string} example */
+    suggest(example) {
+      if (text.value === "") text.value = example;
+    },
     read() {
       if (format.value === "null" || (isOptional && !text.value)) return null;
       // A text area turns CRLF into LF.
@@ -59,12 +63,18 @@ function part(name, hasSchema, original) {
   };
 }
 
-/** @param {string} topic @param {KafkaRecord} [original] The record that fills the form. */
-export async function produceRecord(topic, original) {
+/**
+ * @param {string} topic
+ * @param {KafkaRecord} [original] The record that fills the form.
+ * @param {KafkaRecord} [newest] An example of the topic's records.
+ */
+export async function produceRecord(topic, original, newest) {
   /** @type {string[]} */
   const subjects = setup.hasRegistry ? await get(url`registry/subjects?subjectPrefix=${topic}-`).catch(() => []) : [];
   const key = part("Key", subjects.includes(`${topic}-key`), original?.key);
   const value = part("Value", subjects.includes(`${topic}-value`), original?.value);
+  // People rarely know a schema by heart.
+  if (!original && newest?.value?.schemaId && !newest.value.isCut) value.suggest(pretty(newest.value.text));
   const all = original?.headers ?? [];
   const copied = all.filter(
     ({ key, value }) =>

@@ -1,5 +1,5 @@
 /** One topic: its records, partitions, groups and settings. */
-/** @import { Partition, Topic, Visit } from "../types.js" */
+/** @import { KafkaRecord, Partition, Topic, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
 import { url } from "../api.js";
 import { groupColumns } from "../groups/columns.js";
@@ -71,7 +71,10 @@ export function topicView(visit) {
     h("a", { class: "button", href: address(["flow"], { q: name }) }, "Show in flow"),
     action("Empty", () => emptyTopic(name), { class: "danger" }),
     action("Delete", () => latest && deleteTopic(latest), { class: "danger" }),
-    action("Produce record", () => produceRecord(name), { class: "main", icon: "plus" }),
+    action("Produce record", () => produceRecord(name, undefined, tab.firstRecord?.()), {
+      class: "main",
+      icon: "plus",
+    }),
   ];
   return page(
     [name, ["Topics", "topics"]],
@@ -82,7 +85,7 @@ export function topicView(visit) {
 
 /**
  * @param {string} tab @param {string} name @param {Visit} visit @param {() => unknown} grow
- * @returns {{ element: HTMLElement, update?: (topic: Topic) => void }}
+ * @returns {{ element: HTMLElement, update?: (topic: Topic) => void, firstRecord?: () => KafkaRecord | undefined }}
  */
 function tabView(tab, name, visit, grow) {
   if (tab === "Partitions") {
@@ -103,5 +106,5 @@ function tabView(tab, name, visit, grow) {
   }
   if (tab === "Settings") return { element: configsView(visit, url`api/topics/${name}/configs`, name) };
   const browser = recordBrowser(name, visit);
-  return { element: browser.element, update: (topic) => browser.setPartitions(topic.partitions.length) };
+  return { ...browser, update: (topic) => browser.setPartitions(topic.partitions.length) };
 }

@@ -61,8 +61,9 @@ export function time(ms) {
 /** Returns the value of a setting in a unit that people use, or "" if it has none. @param {string} name @param {string | null} value */
 export function settingInWords(name, value) {
   const unit = /\.(ms|bytes)$/.exec(name)?.[1];
+  if (value === "9223372036854775807") return "Unlimited";
   if (!unit || !/^-?\d+$/.test(value ?? "")) return "";
-  if (value === "9223372036854775807" || (value === "-1" && /^(log\.)?retention\./.test(name))) return "Unlimited";
+  if (value === "-1" && /^(log\.)?retention\./.test(name)) return "Unlimited";
   if (Number(value) < 1000) return "";
   return unit === "ms" ? duration(Number(value)) : bytes(Number(value));
 }
