@@ -1,4 +1,4 @@
-//! Starts and stops the roles of a process: broker, schema registry, Connect and SQL.
+//! Starts and stops the roles of a process: broker, schema registry, Connect, SQL and the console.
 //!
 //! Every role has a module of the same form:
 //!
@@ -17,6 +17,7 @@
 
 pub mod broker;
 pub mod connect;
+pub mod console;
 mod error;
 mod listener;
 pub mod registry;

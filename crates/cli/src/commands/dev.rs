@@ -8,7 +8,7 @@ use client::{
 };
 use config::ServerConfig;
 use metadata::feature::OF_COORDINATORS;
-use node::{Listener, broker, connect, registry, sql};
+use node::{Listener, broker, connect, console, registry, sql};
 use serde_json::json;
 use std::{
     env, fs,
@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Start a broker for development, with a schema registry, a Kafka Connect worker and a server for SQL.
+/// Start a broker for development, with a schema registry, a Kafka Connect worker, a server for SQL and a console.
 ///
 /// Only programs on this machine can connect to it. It keeps its data when it stops, unless you use --ephemeral.
 #[derive(Debug, Default, Args)]
@@ -52,6 +52,9 @@ pub(crate) struct Arguments {
     /// Port for SQL, with ksqlDB's REST interface. 0 uses any free port. Default: 8088, or the next free port.
     #[arg(long, value_name = "PORT")]
     sql_port: Option<u16>,
+    /// Port for the console in a browser. 0 uses any free port. Default: 8080, or the next free port.
+    #[arg(long, value_name = "PORT")]
+    console_port: Option<u16>,
     /// Print log lines on the terminal instead of writing them to a file in the data directory.
     #[arg(long)]
     logs: bool,
@@ -59,7 +62,8 @@ pub(crate) struct Arguments {
 
 const KAFKA_PORT: u16 = 9092;
 const ADMIN_PORT: u16 = 9644;
-const HTTP_PORTS: &[u16] = &[registry::DEFAULT_PORT, connect::DEFAULT_PORT, sql::DEFAULT_PORT];
+const HTTP_PORTS: &[u16] =
+    &[console::DEFAULT_PORT, registry::DEFAULT_PORT, connect::DEFAULT_PORT, sql::DEFAULT_PORT];
 /// Maximum number of ports that are tried if the user chose none.
 const MAX_PORT_ATTEMPTS: u16 = 100;
 const LOG_FILE: &str = "mainstem.log";
@@ -82,14 +86,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         let connect =
             listener(connect::NAME, arguments.connect_port, connect::DEFAULT_PORT, "--connect-port")?;
         let sql = listener(sql::NAME, arguments.sql_port, sql::DEFAULT_PORT, "--sql-port")?;
-        // Its search for a free port comes last, because it passes the ports of the others.
+        // Their search for a free port comes last, because it passes the ports of the others.
         let registry =
             listener(registry::NAME, arguments.registry_port, registry::DEFAULT_PORT, "--registry-port")?;
+        let console =
+            listener(console::NAME, arguments.console_port, console::DEFAULT_PORT, "--console-port")?;
         let registry = node.add(registry::start(registry::Settings::embedded(kafka)?, registry)?);
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
         let connect = node.add(connect::start(&settings.with_registry(registry), connect)?);
         let settings = sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
         let sql = node.add(sql::start(settings.with_registry(registry), sql, sql::Mode::OnDemand)?);
+        let settings = console::Settings::embedded(console::Neighbours { kafka, registry, connect, sql })?;
+        let console = node.add(console::start(settings, console)?);
         node.ready().await?;
         let banner = Banner {
             kafka,
@@ -97,6 +105,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             registry,
             connect,
             sql,
+            console,
             data_dir: data_dir.path(),
             is_kept: !arguments.ephemeral,
             has_log_file: !arguments.logs,
@@ -287,6 +296,7 @@ struct Banner<'a> {
     registry: SocketAddr,
     connect: SocketAddr,
     sql: SocketAddr,
+    console: SocketAddr,
     data_dir: &'a Path,
     is_kept: bool,
     has_log_file: bool,
@@ -302,6 +312,7 @@ impl Banner<'_> {
             "connect": format!("http://{}", self.connect),
             "sql": format!("http://{}", self.sql),
             "registry": format!("http://{}", self.registry),
+            "console": format!("http://{}", self.console),
             "data_dir": self.data_dir.to_string_lossy(),
         });
         format!("{line}\n")
@@ -311,6 +322,7 @@ impl Banner<'_> {
         let mut lines = vec![
             format!("Mainstem {}  ready in {:.2} s", env!("CARGO_PKG_VERSION"), self.after.as_secs_f64()),
             String::new(),
+            format!("  Console  http://{}", self.console),
             format!("  Kafka    {}", self.kafka),
         ];
         if let Some(admin) = self.admin {
@@ -331,7 +343,7 @@ impl Banner<'_> {
         };
         lines.extend([
             String::new(),
-            "Try this in another terminal:".to_owned(),
+            "Open the console in a browser, or try this in another terminal:".to_owned(),
             format!("  mainstem produce greetings 'hello, world'{at}"),
             format!("  mainstem consume greetings{at}"),
             String::new(),
@@ -374,6 +386,7 @@ mod tests {
             registry: SocketAddr::from(([127, 0, 0, 1], 8081)),
             connect: SocketAddr::from(([127, 0, 0, 1], 8083)),
             sql: SocketAddr::from(([127, 0, 0, 1], 8088)),
+            console: SocketAddr::from(([127, 0, 0, 1], 8080)),
             data_dir: Path::new("/d"),
             is_kept: true,
             has_log_file: true,
@@ -393,7 +406,7 @@ mod tests {
 
     #[test]
     fn json_is_one_line_of_addresses() {
-        let expected = r#"{"kafka":"127.0.0.1:9092","admin":"127.0.0.1:9644","connect":"http://127.0.0.1:8083","sql":"http://127.0.0.1:8088","registry":"http://127.0.0.1:8081","data_dir":"/d"}"#;
+        let expected = r#"{"kafka":"127.0.0.1:9092","admin":"127.0.0.1:9644","connect":"http://127.0.0.1:8083","sql":"http://127.0.0.1:8088","registry":"http://127.0.0.1:8081","console":"http://127.0.0.1:8080","data_dir":"/d"}"#;
         assert_eq!(banner(9092).json().trim_end(), expected);
     }
 

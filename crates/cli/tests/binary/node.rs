@@ -87,6 +87,8 @@ impl Dev {
             "0",
             "--sql-port",
             "0",
+            "--console-port",
+            "0",
         ]);
         command.args(arguments);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -87,7 +87,9 @@ fn python(tools: &Tools, arguments: &[&str]) -> Result<()> {
 pub(crate) fn start_dev(log: &Path) -> Result<(Process, Value)> {
     let mut command = process::command(broker::binary());
     command.args(["dev", "--ephemeral", "--json"]);
-    command.args(["kafka", "admin", "registry", "connect", "sql"].map(|role| format!("--{role}-port=0")));
+    command.args(
+        ["kafka", "admin", "registry", "connect", "sql", "console"].map(|role| format!("--{role}-port=0")),
+    );
     let mut dev = Process::start("mainstem dev", &mut command, log)?;
     dev.until("its addresses", START_TIMEOUT, |said| said.contains("}\n"))?;
     let addresses = serde_json::from_str(&dev.output())?;

@@ -1,0 +1,129 @@
+//! The console role: the platform in a browser.
+use crate::{
+    Error, Listener, Role, RoleFuture,
+    service::{Service, Shutdown, Threads},
+};
+use config::{
+    Properties,
+    policy::{Notice, Refusals},
+};
+use std::{
+    io,
+    net::{Ipv4Addr, SocketAddr},
+};
+
+/// The name of the role in messages.
+pub const NAME: &str = "the console";
+/// The port unless another is chosen.
+pub const DEFAULT_PORT: u16 = console::DEFAULT_PORT;
+/// Searches run on threads for blocking work, so few are enough.
+const THREADS: usize = 2;
+
+/// Settings with which a console may run.
+#[derive(Debug)]
+pub struct Settings {
+    server: console::Settings,
+    address: SocketAddr,
+}
+
+/// The addresses of the other roles in a process.
+#[derive(Clone, Copy, Debug)]
+pub struct Neighbours {
+    /// The broker's listener.
+    pub kafka: SocketAddr,
+    /// The schema registry.
+    pub registry: SocketAddr,
+    /// The Connect worker.
+    pub connect: SocketAddr,
+    /// The SQL server.
+    pub sql: SocketAddr,
+}
+
+impl Settings {
+    /// Checks the settings of a console on this address, and the certificates that they name.
+    pub fn review(properties: &Properties, address: SocketAddr) -> Result<Self, Error> {
+        let server = console::Settings::review(properties)?;
+        server.security().check(address).map_err(|refusal| Refusals(vec![refusal]))?;
+        Ok(Self { server, address })
+    }
+
+    /// Returns the settings for a development cluster in the same process. Its console offers a demo.
+    pub fn embedded(Neighbours { kafka, registry, connect, sql }: Neighbours) -> Result<Self, Error> {
+        let properties = [
+            ("bootstrap.servers", kafka.to_string()),
+            ("schema.registry.url", format!("http://{registry}")),
+            ("mainstem.console.connect.url.default", format!("http://{connect}")),
+            ("mainstem.console.sql.url", format!("http://{sql}")),
+        ];
+        let server =
+            console::Settings::review(&properties.map(|(key, value)| (key.to_owned(), value)).into())?;
+        Ok(Self { server: server.with_demo(), address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into() })
+    }
+
+    /// Returns the settings without effect, which the caller must show.
+    pub fn notices(&self) -> &[Notice] {
+        self.server.notices()
+    }
+
+    /// Returns `http` or `https`.
+    pub fn scheme(&self) -> &'static str {
+        self.server.security().scheme()
+    }
+
+    /// Whether callers must log in.
+    pub fn has_login(&self) -> bool {
+        self.server.security().login.is_some()
+    }
+
+    /// Opens the port.
+    pub fn bind(&self) -> Result<Listener, Error> {
+        Listener::bind(NAME, self.address)
+    }
+}
+
+/// A running console.
+#[derive(Debug)]
+pub struct Handle {
+    address: SocketAddr,
+    service: Service,
+}
+
+/// Starts a console in the background. It is ready at once, and does nothing until a browser connects.
+pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
+    let (address, threads) = (listener.address(), Threads::start(NAME, "console", Some(THREADS))?);
+    let service = Service::spawn(NAME, threads, |shutdown| {
+        Box::pin(async {
+            run(settings.server, listener, shutdown)
+                .await
+                .map_err(|source| Error::Serve { role: NAME, source })
+        })
+    });
+    Ok(Handle { address, service })
+}
+
+async fn run(settings: console::Settings, listener: Listener, shutdown: Shutdown) -> io::Result<()> {
+    tokio::select! {
+        connected = listener.wait_for_client() => connected?,
+        () = shutdown.clone().requested() => return Ok(()),
+    }
+    Box::pin(console::serve(settings, listener.into_tokio()?, shutdown.requested())).await
+}
+
+impl Role for Handle {
+    fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    fn ready(&mut self) -> RoleFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn failed(&mut self) -> RoleFuture<'_, Error> {
+        Box::pin(self.service.failed())
+    }
+
+    /// Ends all live tails.
+    fn stop(self: Box<Self>) -> RoleFuture<'static, Result<(), Error>> {
+        Box::pin(self.service.stop())
+    }
+}
