@@ -3,6 +3,7 @@ pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod connect;
+pub(crate) mod console;
 pub(crate) mod consume;
 pub(crate) mod dev;
 pub(crate) mod doctor;
@@ -53,6 +54,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::LogDirs(command) => block_on(log_dirs::run(command)),
         Command::Registry(command) => registry::run(command),
         Command::Schema(command) => schema::run(command),
+        Command::Console(arguments) => console::run(&arguments),
         Command::Connect(command) => connect::run(command),
         Command::Sql(arguments) => sql::run(arguments),
         Command::Streams(command) => block_on(streams::run(command)),

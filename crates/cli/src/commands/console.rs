@@ -1,0 +1,84 @@
+//! `mainstem console`: serves the console for any cluster.
+use super::roles;
+use crate::{
+    cluster::ClusterArguments,
+    failure::{Exit, Failure},
+    schema_registry::{self, is_registry_property},
+};
+use clap::Args;
+use config::Properties;
+use node::console::{self, Settings};
+use std::net::{IpAddr, Ipv4Addr};
+
+/// Serve the console, which shows a cluster in a browser.
+///
+/// It works with every Kafka cluster. If the cluster is reached with SASL, people log in as its users, and see and do what
+/// their ACLs allow. `mainstem dev` has a console of its own.
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem console                             # for a cluster at localhost:9092
+  mainstem console -b kafka:9092 --registry http://kafka:8081
+  mainstem console --connect http://kafka:8083 --sql http://kafka:8088
+  mainstem console --profile production --read-only --port 9000")]
+pub(crate) struct Arguments {
+    /// Port for browsers. 0 uses any free port.
+    #[arg(long, alias = "console-port", value_name = "PORT", default_value_t = console::DEFAULT_PORT)]
+    port: u16,
+    /// IP address to listen on. 0.0.0.0 lets other machines connect.
+    #[arg(long, value_name = "ADDRESS", default_value_t = Ipv4Addr::LOCALHOST.into())]
+    listen: IpAddr,
+    /// Schema registry. Default: `schema.registry.url` of the profile.
+    #[arg(long, value_name = "URL")]
+    registry: Option<String>,
+    /// REST API of a Connect cluster. Repeatable, with a name for each.
+    #[arg(long, value_name = "[NAME=]URL")]
+    connect: Vec<String>,
+    /// Mainstem's server for SQL.
+    #[arg(long, value_name = "URL")]
+    sql: Option<String>,
+    /// Refuse every change, also for users who have the right to make it.
+    #[arg(long)]
+    read_only: bool,
+    #[command(flatten)]
+    cluster: ClusterArguments,
+}
+
+pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    let settings = Settings::review(&properties(arguments)?, (arguments.listen, arguments.port).into())?;
+    roles::warn(settings.notices());
+    if !settings.has_login() && !arguments.listen.is_loopback() {
+        note!("warning: the console has no login, so everybody who reaches its port can use the cluster");
+    }
+    roles::start_logging(None)?;
+    let aborted =
+        || Failure::new(Exit::Other, "a second signal stopped the console before all requests were finished");
+    roles::run(aborted, async move |node| {
+        let (listener, scheme) = (settings.bind()?, settings.scheme());
+        let address = node.add(console::start(settings, listener)?);
+        Ok(format!("The console is ready at {scheme}://{address}\n"))
+    })
+}
+
+fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
+    let mut properties = arguments.cluster.merged()?;
+    if let Some(url) = &arguments.registry {
+        // The credentials of one registry must not go to another.
+        if properties.get(schema_registry::URL).is_some_and(|other| other != url) {
+            properties.retain(|key, _| !is_registry_property(key));
+        }
+        properties.insert(schema_registry::URL.to_owned(), url.clone());
+    }
+    properties.extend(arguments.sql.clone().map(|url| ("mainstem.console.sql.url".to_owned(), url)));
+    if arguments.read_only {
+        properties.insert("mainstem.console.read.only".to_owned(), "true".to_owned());
+    }
+    for text in &arguments.connect {
+        let (name, url) =
+            text.split_once('=').filter(|(name, _)| !name.contains(':')).unwrap_or(("default", text));
+        if properties.insert(format!("mainstem.console.connect.url.{name}"), url.to_owned()).is_some() {
+            return Err(Failure::new(Exit::Usage, format!("two Connect clusters have the name `{name}`"))
+                .next_step("write each as --connect NAME=URL"));
+        }
+    }
+    Ok(properties)
+}
