@@ -4,7 +4,7 @@ const globals = require("globals");
 
 module.exports = [
   js.configs.recommended,
-  { languageOptions: { globals: globals.node } },
-  // These tests hand functions to the browser.
-  { files: ["page/**"], languageOptions: { globals: globals.browser } },
+  { ignores: ["crates/**"], languageOptions: { globals: globals.node } },
+  // The pages, and the tests that hand functions to the browser.
+  { files: ["**/{page,console}/**/*.{js,mjs}"], languageOptions: { globals: globals.browser } },
 ];

@@ -1,11 +1,14 @@
-//! Runs Ruff on the Python and ESLint on the JavaScript in `interop/`.
+//! Runs Ruff on the Python in `interop/`, ESLint on all JavaScript, and TypeScript's checker on the pages.
 
 use crate::{steps, workspace};
 use anyhow::Result;
-use std::process::Command;
+use std::{path::PathBuf, process::Command};
 
 const RUFF: &str = "0.17.8";
 const ESLINT: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1"];
+const TYPESCRIPT: &str = "typescript@5.9.3";
+/// Each has a `tsconfig.json`.
+const PAGES: [&str; 2] = ["crates/console/page", "crates/sql/page"];
 
 pub(crate) fn run() -> Result<()> {
     python()?;
@@ -26,15 +29,24 @@ fn python() -> Result<()> {
 }
 
 fn javascript() -> Result<()> {
-    let folder = workspace::target().join("tools").join(ESLINT[0]);
+    let modules = node_modules(&ESLINT, "eslint")?;
+    let mut lint = Command::new(modules.join(".bin/eslint"));
+    lint.args(["--max-warnings=0", "--config", "interop/eslint.config.cjs", "interop"]).args(PAGES);
+    steps::run(lint.env("NODE_PATH", modules).current_dir(workspace::root()))?;
+    let tsc = node_modules(&[TYPESCRIPT], "tsc")?.join(".bin/tsc");
+    PAGES.into_iter().try_for_each(|page| {
+        steps::run(Command::new(&tsc).args(["--checkJs", "--project", page]).current_dir(workspace::root()))
+    })
+}
+
+/// Installs the packages unless their program is there, and returns their folder.
+fn node_modules(packages: &[&str], program: &str) -> Result<PathBuf> {
+    let folder = workspace::target().join("tools").join(packages[0]);
     let modules = folder.join("node_modules");
-    let eslint = modules.join(".bin/eslint");
-    if !eslint.exists() {
+    if !modules.join(".bin").join(program).exists() {
         let mut npm = Command::new("npm");
         npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
-        steps::quiet(npm.arg(&folder).args(ESLINT))?;
+        steps::quiet(npm.arg(&folder).args(packages))?;
     }
-    let mut lint = Command::new(eslint);
-    lint.args(["--max-warnings=0", "."]).env("NODE_PATH", modules);
-    steps::run(lint.current_dir(workspace::root().join("interop")))
+    Ok(modules)
 }
