@@ -12,6 +12,7 @@ mod client;
 mod cluster;
 mod compaction;
 mod connect;
+mod console;
 mod coordinators;
 mod failover;
 mod http;
@@ -224,6 +225,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("cluster", rest)) => cluster::run(&cluster::Options::parse(rest)?),
         Some(("compaction", rest)) => compaction::run(&compaction::Options::parse(rest)?),
         Some(("connect", rest)) => connect::run(&connect::Options::parse(rest)?),
+        Some(("console", rest)) => console::run(rest),
         Some(("coordinators", rest)) => coordinators::run(&Options::parse(rest)?),
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),

@@ -46,6 +46,8 @@ cargo xtask COMMAND
           --gib N  --codec none|gzip|snappy|lz4|zstd
   bench connect          our Connect worker beside Apache Kafka Connect's
           --runs N  --lines N
+  bench console          how soon its pages show a large cluster, and the memory of a search
+          --topics N  --groups N  --records N
   bench coordinators     transactions, a large rebalance and idle members, ours beside Apache Kafka
           --runs N  --durability os|flush  --broker mainstem|kafka|both  --only transactions|rebalance|idle
   bench moves            the latency of producers while replicas move under a throttle

@@ -1,7 +1,7 @@
-//! The page for SQL in a real Chromium: the tests in `interop/page`, each a check.
+//! The page for SQL and the console in a real Chromium: the tests in `interop/page` and `interop/console`, each a check.
 
 use super::{
-    broker,
+    broker::{self, Kind},
     process::{self, Outcome},
     session::Session,
 };
@@ -10,16 +10,38 @@ use anyhow::{Result, anyhow, ensure};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(170);
+const LONG_TIMEOUT: Duration = Duration::from_secs(480);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker(&[])?;
-    let tests = workspace::root().join("interop/page");
-    for file in ["modules.test.mjs", "page.test.mjs"] {
+    run_files(session, &["page/modules", "page/page"], &[("BOOTSTRAP", &broker.address)], TIMEOUT)
+}
+
+pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
+    let broker = session.broker(&[])?;
+    let files = ["console/modules", "console/cluster", "console/rights", "console/pages"];
+    run_files(session, &files, &[("BOOTSTRAP", &broker.address)], TIMEOUT)
+}
+
+/// Adds Apache Kafka, all screens, an outage, and thousands of topics.
+pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
+    let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
+    run_files(session, &["console/cluster"], &[("BOOTSTRAP", &kafka.address)], TIMEOUT)?;
+    drop(kafka);
+    run_files(session, &["console/rights", "console/pages", "console/large"], &[("LONG", "1")], LONG_TIMEOUT)
+}
+
+fn run_files(
+    session: &mut Session<'_>,
+    files: &[&str],
+    variables: &[(&str, &str)],
+    timeout: Duration,
+) -> Result<()> {
+    for file in files {
         let mut node = process::command("node");
-        node.args(["--test-reporter", "tap"]).arg(tests.join(file));
-        node.env("MAINSTEM", broker::binary()).env("BOOTSTRAP", &broker.address);
-        node.env("PACKAGES", session.tools.browser_tools());
-        report(session, &process::capture(&mut node, b"", TIMEOUT)?)?;
+        node.args(["--test-reporter", "tap"]).arg(workspace::root().join(format!("interop/{file}.test.mjs")));
+        node.env("MAINSTEM", broker::binary()).env("PACKAGES", session.tools.browser_tools());
+        report(session, &process::capture(node.envs(variables.iter().copied()), b"", timeout)?)?;
     }
     Ok(())
 }

@@ -1,0 +1,73 @@
+// A Chromium that notes whatever a page must not do.
+import assert from "node:assert/strict";
+import { SOON, axe, browser } from "../page/server.mjs";
+
+/** @param {string} address The console. @param {object} [options] Those of Playwright's contexts. */
+export async function openBrowser(address, options = {}) {
+  const chromium = await browser();
+  const context = await chromium.newContext({
+    viewport: { width: 1440, height: 900 },
+    reducedMotion: "reduce",
+    ...options,
+  });
+  context.setDefaultTimeout(SOON);
+  const page = await context.newPage();
+  const complaints = [];
+  page.on("request", (request) => {
+    if (new URL(request.url()).origin !== new URL(address).origin) complaints.push(`a request to ${request.url()}`);
+  });
+  page.on("pageerror", (error) => complaints.push(error.stack));
+  page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
+  page.on(
+    "console",
+    (message) => message.type() === "error" && complaints.push(`${message.text()} ${message.location().url}`),
+  );
+
+  const dialog = page.getByRole("dialog");
+  return {
+    page,
+    dialog,
+    close: () => chromium.close(),
+    /** @param {string} path */
+    visit: (path) => page.goto(`${address}/${path}`),
+    /** Waits for a text. @param {string | RegExp} text */
+    seen: (text, within = page) => within.getByText(text).filter({ visible: true }).first().waitFor(),
+    /** Presses a button with the keyboard, as soon as it is enabled. @param {string} name */
+    press: (name, within = page) => within.getByRole("button", { name, exact: true, disabled: false }).press("Enter"),
+    /** Follows a link with the keyboard. @param {string} name */
+    follow: (name, within = page) => within.getByRole("link", { name, exact: true }).first().press("Enter"),
+    /** Types into the open dialog, and presses Tab for each tab. @param {string} text */
+    async type(text) {
+      await dialog.waitFor();
+      for (const part of text.split(/(\t)/))
+        await (part === "\t" ? page.keyboard.press("Tab") : page.keyboard.type(part));
+    },
+    /** Confirms the open dialog, and waits until it has closed. @param {string} name */
+    async confirm(name) {
+      await dialog.getByRole("button", { name, exact: true, disabled: false }).press("Enter");
+      await dialog.waitFor({ state: "detached" }).catch(async () => assert.fail(await dialog.innerText()));
+    },
+    /** Fails if the browser has complained since the last call. @param {RegExp} [expected] */
+    assertQuiet(expected) {
+      assert.deepEqual(
+        complaints.splice(0).filter((complaint) => !expected?.test(complaint)),
+        [],
+      );
+    },
+    /** Fails if axe finds something serious, or the page is wider than the screen. */
+    async assertUsable() {
+      if (await page.evaluate(() => !window.axe)) await page.evaluate(axe);
+      const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
+      const serious = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
+      assert.deepEqual(
+        serious.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`),
+        [],
+        page.url(),
+      );
+      assert.ok(
+        await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
+        `${page.url()} is too wide`,
+      );
+    },
+  };
+}

@@ -1,0 +1,66 @@
+// The console's modules that need no browser.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { build, lineage } from "../../crates/console/page/flow/graph.js";
+import { layOut } from "../../crates/console/page/flow/layout.js";
+import { diff } from "../../crates/console/page/schemas/diff.js";
+import { bytes, csvLine, duration, settingInWords, shell, time } from "../../crates/console/page/ui/format.js";
+import { parse, pretty, print } from "../../crates/console/page/ui/json.js";
+
+test("JSON keeps its digits, its order and its duplicates", () => {
+  const text = '{"b":9007199254740993,"1":[1.10,-0,1e400,{}],"b":"\\"]\\\\","":[]}';
+  assert.equal(print(parse(pretty(text))), text);
+  assert.equal(pretty('{ "a" : [ 1 ] }'), '{\n  "a": [\n    1\n  ]\n}');
+  for (const other of ["", "{", "[1,]", "tea", "[".repeat(5000) + "]".repeat(5000)]) assert.equal(parse(other), null);
+});
+
+test("a cell of a CSV file is never a formula", () => {
+  const cells = ["=1+1", "@a", " +1", "-a", "\t1", -1.5, "9007199254740993", 'a,"b"\nc', null];
+  assert.equal(csvLine(cells), `"'=1+1","'@a","' +1","'-a","'\t1",-1.5,9007199254740993,"a,""b""\nc",\r\n`);
+});
+
+test("values are in the units that people use", () => {
+  assert.deepEqual([0, 999, 1500, 90_000, 1_209_600_000].map(duration), [
+    "0 s",
+    "999 ms",
+    "1.5 s",
+    "1.5 min",
+    "14 days",
+  ]);
+  assert.deepEqual([0, 1023, 2 ** 30, null].map(bytes), ["0 B", "1023 B", "1 GiB", "–"]);
+  assert.equal(settingInWords("flush.ms", "9223372036854775807"), "Unlimited");
+  assert.deepEqual(["-1", "9223372036854775807"].map(time), ["-1", "9223372036854775807"]);
+  assert.equal(shell(["group", "it's $x", ""]), `group 'it'\\''s $x' ''`);
+});
+
+test("a difference has only the lines that changed", () => {
+  const shown = (before, after) =>
+    diff(before.replaceAll(" ", "\n"), after.replaceAll(" ", "\n"))
+      .map((line) => line.join(""))
+      .join("");
+  assert.equal(shown("a b c d e", "a x c e f"), " a-b+x c-d e+f");
+  assert.equal(shown("a b", "a b, c"), " a b,+c");
+});
+
+test("a flow has a place for each vertex, also with a cycle", () => {
+  const topics = ["in", "out", "other", "unused"].map((name) => ({ name, isInternal: false, rate: 1 }));
+  const group = (id, name) => ({ id, state: "Stable", pace: { lag: 7 }, topics: [{ name, pace: { rate: 0 } }] });
+  const graph = build({
+    topics,
+    groups: [group("_confluent-ksql-a_query_Q", "in"), group("reader", "other")],
+    connectors: [
+      { cluster: "c", name: "source", isSink: false, state: "RUNNING", topics: ["in", "deleted"], queue: null },
+    ],
+    queries: [
+      { id: "Q", state: "RUNNING", sources: ["in"], sinks: ["out"] },
+      { id: "BACK", state: "PAUSED", sources: ["out"], sinks: ["in"] },
+    ],
+  });
+  const names = ({ vertices }) => vertices.map(({ name }) => name).sort();
+  assert.deepEqual(names(graph), ["BACK", "Q", "in", "other", "out", "reader", "source"]);
+  assert.equal(graph.vertices.find(({ name }) => name === "Q").pace.lag, 7);
+  assert.deepEqual(names(lineage(graph, "READER")), ["other", "reader"]);
+  const { places, omitted } = layOut(graph, 100);
+  assert.equal(new Set(Array.from(places.values(), ({ column, row }) => `${column} ${row}`)).size, 7);
+  assert.deepEqual([omitted, layOut(graph, 3).omitted], [0, 4]);
+});

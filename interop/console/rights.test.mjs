@@ -1,0 +1,211 @@
+// A console on a cluster with users and ACLs, a read-only console, and a broker that goes away.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { openBrowser } from "./browser.mjs";
+import { Client, eventually, freePort, mainstem, scratch, start, startConsole } from "./platform.mjs";
+
+const settings = join(scratch, "server.properties");
+/** Stands for a Connect worker, with or without a login, and notes the requests that pass it. */
+const requests = [];
+const worker = createServer((request, response) => {
+  const isRefused = request.url.startsWith("/closed") && !request.headers.authorization;
+  if (request.method !== "GET") requests.push([request.method, request.url, request.headers.authorization]);
+  response.writeHead(isRefused ? 401 : 200, { "Content-Type": "text/html" }).end("{}");
+});
+let broker, server, cluster, workers, admin, ui;
+
+before(async () => {
+  const port = await freePort();
+  const module = "org.apache.kafka.common.security";
+  writeFileSync(
+    settings,
+    `listeners=SASL_PLAINTEXT://127.0.0.1:${port}
+    mainstem.admin.listener=127.0.0.1:${await freePort()}
+    log.dirs=${join(scratch, "data")}
+    sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512
+    sasl.mechanism.inter.broker.protocol=PLAIN
+    security.inter.broker.protocol=SASL_PLAINTEXT
+    listener.name.sasl_plaintext.plain.sasl.jaas.config=${module}.plain.PlainLoginModule required username="admin" password="secret" user_admin="secret";
+    listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=${module}.scram.ScramLoginModule required;
+    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+    super.users=User:admin
+    offsets.topic.num.partitions=1
+    offsets.topic.replication.factor=1`,
+  );
+  broker = await start(["server", settings]);
+  const login = [
+    "security.protocol=SASL_PLAINTEXT",
+    "sasl.mechanism=PLAIN",
+    "sasl.username=admin",
+    "sasl.password=secret",
+  ];
+  cluster = ["-b", `127.0.0.1:${port}`, ...login.flatMap((setting) => ["-X", setting])];
+  await eventually("the broker serves", async () => (await mainstem(["topic", "list", ...cluster])) !== undefined);
+  await once(worker.listen(0, "127.0.0.1"), "listening");
+  workers = ["open", "closed"].flatMap((name) => [
+    "--connect",
+    `${name}=http://127.0.0.1:${worker.address().port}/${name}`,
+  ]);
+  server = await startConsole([...cluster, ...workers]);
+  admin = new Client(server.console, "admin:secret");
+  for (const name of ["shop-orders", "salaries"]) {
+    await admin.send("POST", "api/topics", { name });
+    await admin.send("POST", `api/topics/${name}/records`, { value: { format: "text", text: `in ${name}` } });
+  }
+  const offsets = ["shop-orders", "salaries"].map((topic) => ({ topic, partition: 0, offset: "0" }));
+  for (const id of ["shop", "payroll"]) await admin.send("POST", `api/group/offsets?id=${id}`, offsets);
+  ui = await openBrowser(server.console, { httpCredentials: { username: "admin", password: "secret" } });
+});
+
+after(async () => {
+  await Promise.all([ui?.close(), server?.stop(), broker?.stop()]);
+  worker.close();
+});
+
+test("an administrator creates a user, ACLs and a quota", async () => {
+  const { page, dialog, visit, seen, press, follow, confirm } = ui;
+  await visit("security");
+  await seen("Signed in as admin");
+  await press("Create user");
+  await ui.type("alice\twonder");
+  await confirm("Create user");
+  await follow("alice");
+  await press("Create ACLs");
+  await ui.type("alice\t\tshop-*\tshop");
+  await seen("Allow User:alice to read: Each topic that begins with shop-", dialog);
+  await confirm("Create ACLs");
+  await page.getByRole("cell", { name: "Group shop", exact: true }).waitFor();
+  await page.getByLabel("User", { exact: true }).fill("alice");
+  await page.getByLabel("Resource name").fill("salaries");
+  await press("Check");
+  await seen("Denied.");
+  await ui.assertUsable();
+  await follow("Quotas");
+  await press("Set quota");
+  await ui.type("\talice\t1048576");
+  await confirm("Save");
+  await seen("Produce 1 MiB/s");
+  assert.match(await mainstem(["quota", "list", ...cluster]), /alice.*producer_byte_rate.*1048576/);
+  ui.assertQuiet();
+});
+
+test("a stranger gets nothing", async () => {
+  for (const path of [
+    "",
+    "topics",
+    "api/console",
+    "api/topics",
+    "api/topics/salaries/records",
+    "metrics",
+    "connect/open/connectors",
+  ]) {
+    assert.equal(await new Client(server.console).status("GET", path), 401, path);
+  }
+  assert.equal(await new Client(server.console, "admin:wrong").status("GET", "api/topics"), 401);
+});
+
+test("a user sees and does only what the ACLs allow", async () => {
+  const alice = new Client(server.console, "alice:wonder");
+  await eventually("the lag is sampled", async () =>
+    (await admin.get("api/groups")).groups.every(({ pace }) => pace.lag === 2),
+  );
+  const { topics } = await alice.get("api/topics");
+  assert.deepEqual(
+    topics.map(({ name, records, size, groups }) => [name, records, size, groups]),
+    [["shop-orders", 1, null, 1]],
+  );
+  assert.equal((await alice.get("api/groups")).groups[0].pace.lag, 1);
+  assert.equal((await alice.records("shop-orders"))[0].value.text, "in shop-orders");
+  for (const path of ["overview", "groups", "group?id=shop", "topics/shop-orders", "findings", "brokers"]) {
+    assert.doesNotMatch(JSON.stringify(await alice.get(`api/${path}`)), /salaries|payroll/, path);
+  }
+  for (const [method, path, body] of [
+    ["GET", "api/topics/salaries"],
+    ["GET", "api/topics/salaries/records"],
+    ["GET", "api/group?id=payroll"],
+    ["GET", "api/acls"],
+    ["GET", "api/users"],
+    ["GET", "metrics"],
+    ["POST", "api/topics", { name: "shop-new" }],
+    ["POST", "api/topics/shop-orders/records", {}],
+    ["POST", "api/topics/shop-orders/empty", { 0: "1" }],
+    ["POST", "api/topics/shop-orders/configs", { "retention.ms": "1" }],
+    ["POST", "api/users", { name: "admin", password: "mine", mechanisms: ["SCRAM-SHA-512"] }],
+    ["DELETE", "api/topics/shop-orders"],
+    ["DELETE", "connect/open/connectors/a"],
+  ]) {
+    assert.equal(await alice.status(method, path, body), 403, `${method} ${path}`);
+  }
+  // A server with a login judges the caller itself. One without gets no password.
+  await alice.send("DELETE", "connect/closed/connectors/a%2Fb");
+  const response = await admin.fetch("DELETE", "connect/open/connectors/c");
+  assert.equal(response.headers.get("Content-Type"), "application/json");
+  assert.deepEqual(requests.splice(0), [
+    ["DELETE", "/closed/connectors/a%2Fb", alice.headers.Authorization],
+    ["DELETE", "/open/connectors/c", undefined],
+  ]);
+  for (const path of ["connect/other/connectors", "registry/subjects", "sql/info"])
+    assert.equal(await admin.status("GET", path), 404);
+});
+
+test("a read-only console changes nothing, and offers no change", async (context) => {
+  const readOnly = await startConsole([...cluster, ...workers, "--read-only"]);
+  context.after(() => readOnly.stop());
+  const client = new Client(readOnly.console, "admin:secret");
+  assert.equal((await client.records("salaries")).length, 1);
+  for (const [method, path, body] of [
+    ["DELETE", "api/topics/salaries"],
+    ["POST", "api/topics/salaries/records", {}],
+    ["DELETE", "api/group?id=shop"],
+    ["PUT", "connect/open/connectors/a/pause"],
+  ]) {
+    assert.equal(await client.status(method, path, body), 403, path);
+  }
+  assert.deepEqual(requests, []);
+  await ui.page.goto(`${readOnly.console}/topics/salaries`);
+  await ui.seen("in salaries");
+  assert.equal(await ui.page.getByRole("button", { name: /Delete|Empty|Produce/ }).count(), 0);
+  await ui.page.goto("about:blank");
+  ui.assertQuiet(new RegExp(`a request to ${readOnly.console}`));
+});
+
+test("an administrator deletes an ACL and a user", async () => {
+  await ui.visit("security?tab=acls");
+  await ui.press("Delete: Allow User:alice to read: Group shop");
+  await ui.confirm("Delete ACL");
+  await ui.follow("Users");
+  await ui.press("Password of alice");
+  await ui.type("other");
+  await ui.confirm("Change password");
+  await ui.press("Delete alice");
+  await ui.confirm("Delete user");
+  await ui.seen("No users with passwords");
+  assert.deepEqual(
+    (await admin.get("api/acls")).acls.map(({ name }) => name),
+    ["shop-"],
+  );
+  ui.assertQuiet();
+});
+
+// It waits for timeouts.
+const longTest = process.env.LONG ? test : () => {};
+
+longTest("a page says that the broker is away, and continues when it is back", async () => {
+  await ui.visit("topics/salaries");
+  await ui.seen("in salaries");
+  await broker.stop();
+  await ui.seen("This is the last known state");
+  broker = await start(["server", settings]);
+  await eventually(
+    "the broker takes a record",
+    async () => (await mainstem(["produce", "salaries", "afterwards", ...cluster])) !== undefined,
+  );
+  await ui.seen("afterwards");
+  await ui.page.getByRole("alert").first().waitFor({ state: "detached" });
+  assert.equal(await ui.page.getByText("in salaries").count(), 1);
+  ui.assertQuiet(/status of 503|ERR_INCOMPLETE_CHUNKED/);
+});
