@@ -189,7 +189,9 @@ test("a connector is validated, previewed and created, and its dead letters are 
   await page.getByLabel("errors.tolerance").fill("none");
   await press("Save and restart");
   await seen("was changed");
+  assert.equal((await api.get("connect/default/connectors/%3Cscript%3E/config"))["errors.tolerance"], "none");
   await press("Resume");
+  await run(["produce", "feed", "no JSON again"]);
   await seen("Task 0 has failed.");
   await press("Restart task 0");
   await press("Delete");

@@ -1,6 +1,7 @@
 /** The dialog that saves records in a file. */
 /** @import { KafkaRecord } from "../types.js" */
 /** @import { Search } from "./search.js" */
+import { explain } from "../api.js";
 import { ask } from "../ui/dialog.js";
 import { download, fill, h } from "../ui/dom.js";
 import { field, fieldRow, select } from "../ui/form.js";
@@ -11,10 +12,12 @@ import { events } from "./search.js";
 /** The file is built in the browser's memory. */
 const MAX_LENGTH = 200 * 2 ** 20;
 
-/** @param {Search} search @param {AbortSignal} signal @returns {AsyncGenerator<KafkaRecord>} */
-async function* allMatches({ topic, parameters }, signal) {
+/** @param {Search} search @param {AbortSignal} signal @param {Set<string>} notes Gets the search's notes. @returns {AsyncGenerator<KafkaRecord>} */
+async function* allMatches({ topic, parameters }, signal, notes) {
   /** @type {string | undefined} */
   let cursor;
+  /** @type {string[]} */
+  let latest = [];
   while (cursor !== "") {
     for await (const event of events(
       topic,
@@ -22,6 +25,8 @@ async function* allMatches({ topic, parameters }, signal) {
       signal,
     )) {
       if (event.warning) throw new Error(`the file would not be complete: ${event.warning}`);
+      if (event.progress) latest = event.progress.notes;
+      if (event.end) latest.forEach((note) => notes.add(note));
       if (event.record) yield event.record;
       cursor = event.cursor ?? cursor;
     }
@@ -46,9 +51,9 @@ export function exportRecords(search) {
     confirm: "Export",
     run: async (signal) => {
       const [write, extension] = [format.value === "csv" ? asCsv : asJson, format.value];
-      const lines = [];
+      const [lines, notes] = [/** @type {string[]} */ ([]), new Set()];
       let length = 0;
-      for await (const record of scope.value === "all" ? allMatches(search, signal) : shown) {
+      for await (const record of scope.value === "all" ? allMatches(search, signal, notes) : shown) {
         const line = write(await search.whole(record, signal));
         length += line.length;
         if (length > MAX_LENGTH)
@@ -56,7 +61,7 @@ export function exportRecords(search) {
         if (lines.push(line) % 500 === 0) fill(progress, `${counted(lines.length, "record")} so far.`);
       }
       download(`${search.topic}.${extension}`, extension === "csv" ? [CSV_HEAD].concat(lines) : lines);
-      return `Exported ${counted(lines.length, "record")}.`;
+      return [`Exported ${counted(lines.length, "record")}`, ...[...notes].slice(0, 2)].map(explain).join(" ");
     },
   });
 }

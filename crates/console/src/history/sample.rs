@@ -72,7 +72,10 @@ async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<Strin
         found.insert(group_id.clone(), group);
     }
     for (id, offsets) in admin.list_group_offsets(&with_offsets, false).await {
-        let Some((group, offsets)) = found.get_mut(&id).zip(offsets.ok()) else { continue };
+        let Some((group, offsets)) = found.get_mut(&id).zip(offsets.ok().filter(|it| it.failed.is_empty()))
+        else {
+            continue;
+        };
         let positions = offsets.committed.into_iter();
         group.positions = Some(
             positions.map(|(at, it)| (at, Position { offset: it.offset, lag: None, lag_ms: None })).collect(),
