@@ -156,7 +156,11 @@ pub(crate) fn lookup(
     schema: &Definition,
     normalize: bool,
 ) -> Result<Option<Value>, Error> {
-    api.send(&Method::POST, &format!("{}{}", subject_path(subject), query(normalize)), Some(&body(schema)))
+    let path = format!("{}{}", subject_path(subject), query(normalize));
+    let stored = api.send(&Method::POST, &path, Some(&body(schema)))?;
+    // For a subject without a context, a registry also looks into the subjects of that name in other contexts.
+    let has_context = |name: &str| name.starts_with(":.");
+    Ok(stored.filter(|stored| has_context(subject) || !stored["subject"].as_str().is_some_and(has_context)))
 }
 
 /// Registers a schema, and returns its version.
