@@ -6,6 +6,9 @@ import { announce, ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { button, callout } from "../ui/layout.js";
 
+/** In milliseconds. */
+const SCHEMA_TIMEOUT = 60_000;
+
 /** Each has a topic of its own name. */
 const CONNECTORS = {
   demo_customers: { quickstart: "shop_customers", "max.interval": "0", iterations: "40" },
@@ -59,9 +62,20 @@ async function create() {
       ...settings,
     });
   }
+  await awaitSchemas();
   await runSql(
     SOURCES.map(([kind, name, definition]) => `CREATE ${kind} IF NOT EXISTS ${name} ${definition};`).join("\n"),
   );
+}
+
+/** SQL would register schemas of its own, and those of the connectors would then be refused. */
+async function awaitSchemas() {
+  for (const deadline = Date.now() + SCHEMA_TIMEOUT; Date.now() < deadline;) {
+    const subjects = await get("registry/subjects");
+    if (Object.keys(CONNECTORS).every((name) => subjects.includes(`${name}-value`))) return;
+    await new Promise((resolve) => setTimeout(resolve, 100));
+  }
+  throw new Error("the connectors of the demo write no records; the page Connectors says why");
 }
 
 async function remove() {
