@@ -47,10 +47,10 @@ export async function openBrowser(address, options = {}) {
       await dialog.getByRole("button", { name, exact: true, disabled: false }).press("Enter");
       await dialog.waitFor({ state: "detached" }).catch(async () => assert.fail(await dialog.innerText()));
     },
-    /** Fails if the browser has complained since the last call. @param {RegExp} [expected] */
-    assertQuiet(expected) {
+    /** Fails if the browser has complained since the last call. @param {...(RegExp | undefined)} expected */
+    assertQuiet(...expected) {
       assert.deepEqual(
-        complaints.splice(0).filter((complaint) => !expected?.test(complaint)),
+        complaints.splice(0).filter((complaint) => !expected.some((pattern) => pattern?.test(complaint))),
         [],
       );
     },

@@ -13,6 +13,8 @@ const BIG = "9007199254740993";
 let dev, api, ui, page, dialog, visit, seen, press, follow, confirm;
 /** Responses that a test provokes, and the browser logs. */
 let refusals;
+/** Those of the test before, because its last responses can arrive late. */
+let earlier;
 
 before(async () => {
   dev = await startDev();
@@ -20,8 +22,9 @@ before(async () => {
   ({ page, dialog, visit, seen, press, follow, confirm } = ui = await openBrowser(dev.console));
 });
 afterEach(() => {
-  ui.assertQuiet(refusals);
-  refusals = undefined;
+  const expected = [refusals, earlier];
+  [refusals, earlier] = [undefined, refusals];
+  ui.assertQuiet(...expected);
 });
 after(() => Promise.all([ui?.close(), dev?.stop()]));
 

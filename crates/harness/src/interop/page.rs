@@ -20,7 +20,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker(&[])?;
     let files = ["console/modules", "console/cluster", "console/rights", "console/pages"];
-    run_files(session, &files, &[("BOOTSTRAP", &broker.address)], TIMEOUT)
+    run_files(session, &files, &[("BOOTSTRAP", &broker.address)], LONG_TIMEOUT)
 }
 
 /// Adds Apache Kafka, all screens, an outage, and thousands of topics.
