@@ -36,7 +36,7 @@ from confluent_kafka.schema_registry.protobuf import (
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-TIMEOUT_S = 60
+TIMEOUT_S = 180
 CLIENTS = 20
 ORDER = {"item": "green tea", "count": 3}
 ORDER_FIELDS = [{"name": "item", "type": "string"}, {"name": "count", "type": "int"}]

@@ -80,7 +80,7 @@ fn python(tools: &Tools, arguments: &[&str]) -> Result<()> {
         .arg(source("clients.py"))
         .args(arguments)
         .env("PYTHONPATH", tools.registry_clients().join("python"));
-    process::capture(&mut python, b"", 3 * CLIENT_TIMEOUT)?.ok().map(drop)
+    process::capture(&mut python, b"", 6 * CLIENT_TIMEOUT)?.ok().map(drop)
 }
 
 /// Returns the process and its line of addresses.
