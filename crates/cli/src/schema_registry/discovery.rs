@@ -12,7 +12,7 @@ use web::{Method, Url};
 
 const GROUP: &str = "schema-registry";
 /// How long to wait for brokers, and for the end of an election, during which the members have no addresses.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Returns the comma-separated URLs of the registry's servers. If the group has none, returns `candidate` if the server

@@ -111,7 +111,7 @@ impl Decoder {
         if is_strict {
             settings.set_default("max.retries", "4");
         } else {
-            settings.set_default("http.read.timeout.ms", "5000");
+            settings.set_default("http.read.timeout.ms", "10000");
         }
         let (fetched, topics) = Default::default();
         Self { settings, cluster, wanted, is_strict, registry: None, failed_at: None, fetched, topics, hint }
