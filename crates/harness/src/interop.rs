@@ -36,6 +36,7 @@ pub(crate) mod process;
 pub(crate) mod provision;
 pub(crate) mod registry;
 mod released;
+mod schemas;
 pub(crate) mod security;
 mod session;
 mod shells;
@@ -149,6 +150,24 @@ const SUITES: &[Suite] = &[
         minutes: 2,
         waits: true,
         run: registry::run,
+    },
+    Suite {
+        name: "schemas",
+        about: "records with schemas between confluent-kafka's serializers, Connect and SQL",
+        always: true,
+        needs: &[Need::RegistryClients],
+        minutes: 1,
+        waits: true,
+        run: schemas::run,
+    },
+    Suite {
+        name: "avro",
+        about: "generated pairs of Avro schemas beside Avro's Java library; records its answers",
+        always: false,
+        needs: &[Need::Avro],
+        minutes: 1,
+        waits: false,
+        run: schemas::run_avro,
     },
     Suite {
         name: "files",

@@ -66,6 +66,8 @@ pub(crate) enum Need {
     SecurityClients,
     /// Clients of a schema registry for Python and Go.
     RegistryClients,
+    /// Avro's library for Java.
+    Avro,
     /// Google's Python libraries for Firestore and the Realtime Database.
     FirebaseClients,
     /// Libraries for Parquet, Avro and S3, and a server for S3.
@@ -99,6 +101,7 @@ impl Need {
             | Self::KafkaStreams
             | Self::SmokeTest
             | Self::Flink
+            | Self::Avro
             | Self::Hadoop
             | Self::TieredStorage => &[("/usr/bin/javac", "default-jdk-headless"), ("/usr/bin/mvn", "maven")],
             Self::Kcat => &[("/usr/bin/kcat", "kcat")],
@@ -162,6 +165,7 @@ impl Need {
             Self::Hadoop => super::files::fetch_hadoop(tools),
             Self::SecurityClients => security_clients(tools),
             Self::RegistryClients => super::registry::install(tools),
+            Self::Avro => super::schemas::install_avro(tools),
             Self::SqlClients => sql_clients(tools),
             Self::Browser => browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),

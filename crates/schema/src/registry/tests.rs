@@ -79,8 +79,14 @@ fn schemas_are_registered_under_their_subject() {
 fn guids_lead_to_schemas_and_back() {
     let schema = r#"{"schema":"\"int\"","guid":"00000000-0000-0000-0000-0000000000ff"}"#;
     let no_path = r#"{"error_code":404,"message":"HTTP 404 Not Found"}"#;
-    let (address, requests) =
-        server(vec![(200, schema), (200, schema), (404, no_path), (200, "[]"), (404, no_path), (404, no_path)]);
+    let (address, requests) = server(vec![
+        (200, schema),
+        (200, schema),
+        (404, no_path),
+        (200, "[]"),
+        (404, no_path),
+        (404, no_path),
+    ]);
     let client = client(address);
     let guid = client.guid(7).unwrap();
     assert_eq!(client.schema_by_guid(guid), client.schema(7));
@@ -88,14 +94,18 @@ fn guids_lead_to_schemas_and_back() {
     assert!(matches!(client.schema_by_guid(Guid([1; 16])), Err(Error::NotFound(_))));
     assert!(matches!(client.schema_by_guid(Guid([1; 16])), Err(Error::Refused { code: 404, .. })));
     let request = requests.iter().nth(1).unwrap();
-    assert!(request.starts_with("GET /base/schemas/guids/00000000-0000-0000-0000-0000000000ff "), "{request}");
+    assert!(
+        request.starts_with("GET /base/schemas/guids/00000000-0000-0000-0000-0000000000ff "),
+        "{request}"
+    );
 }
 
 #[test]
 fn the_registry_is_asked_to_normalise() {
     let (address, requests) = server(vec![(200, r#"{"id":3}"#)]);
     let url = format!("http://{address}");
-    let config = Config::read([("schema.registry.url", &*url), ("normalize.schemas", "TRUE")]).unwrap().unwrap();
+    let config =
+        Config::read([("schema.registry.url", &*url), ("normalize.schemas", "TRUE")]).unwrap().unwrap();
     assert_eq!(Client::new(config).register("s", &Definition::new(Format::Json, "{}")), Ok(3));
     assert!(requests.recv().unwrap().starts_with("POST /subjects/s/versions?normalize=true "));
 }
