@@ -2,7 +2,7 @@
 
 use connect_api::{
     Error, Result,
-    config_def::{Config, ConfigDef, Importance, Key, Policy, Type, Value},
+    config_def::{Config, ConfigDef, Importance, Key, Notice, Policy, Type, Value, Verdict},
     connector::Finding,
 };
 use jiff::tz::TimeZone;
@@ -10,6 +10,35 @@ use std::fmt::Display;
 
 pub(crate) fn define(keys: Vec<Key>, policy: Policy) -> ConfigDef {
     keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(policy)
+}
+
+/// Settings with these prefixes have an effect only if the setting with this key has one of these values.
+pub(crate) type Condition = (&'static [&'static str], &'static str, &'static [&'static str]);
+
+/// Names the settings that have no effect beside the others.
+pub(crate) fn with_conditions(definition: ConfigDef, conditions: &'static [Condition]) -> ConfigDef {
+    let default = |key: &str| match &definition.get(key)?.default {
+        connect_api::config_def::Default::Text(text) => Some(text.clone()),
+        _ => None,
+    };
+    let defaults: Vec<_> = conditions.iter().map(|(_, key, _)| default(key)).collect();
+    definition.with_review(move |settings| {
+        let mut verdicts = Vec::new();
+        for ((prefixes, key, values), default) in conditions.iter().zip(&defaults) {
+            let Some(value) = settings.get(*key).or(default.as_ref()).map(|value| simple_name(value.trim()))
+            else {
+                continue;
+            };
+            if values.iter().any(|it| it.eq_ignore_ascii_case(value)) {
+                continue;
+            }
+            let unused =
+                settings.keys().filter(|name| prefixes.iter().any(|prefix| name.starts_with(prefix)));
+            verdicts
+                .extend(unused.map(|name| Verdict::NoEffect(Notice::new(name, format!("{key} is {value}")))));
+        }
+        verdicts
+    })
 }
 
 pub(crate) fn required(name: &str, doc: &str) -> Key {

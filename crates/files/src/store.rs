@@ -8,7 +8,14 @@ pub(crate) mod hdfs;
 pub(crate) mod s3;
 
 use bytes::Bytes;
-use std::{fmt, io::Read, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    io::Read,
+    ops::Range,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 /// Maximum time for one request to HDFS or S3.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,6 +42,11 @@ pub(crate) trait Store: Send + Sync {
 
     /// Deletes a file, if it is there.
     fn delete(&self, path: &str) -> Result<()>;
+
+    /// Whether the store knows that somebody has the file open for writing. It takes the right to change the folder.
+    fn is_being_written(&self, _path: &str) -> Result<bool> {
+        Ok(false)
+    }
 
     /// Whether files appear only when they are whole.
     fn has_atomic_writes(&self) -> bool {
@@ -186,6 +198,14 @@ impl Access {
 /// Returns a name beside `path` that nobody else uses.
 pub(crate) fn temporary(path: &str) -> String {
     format!("{path}.{:016x}.tmp", rand::random::<u64>())
+}
+
+/// Logs that a listing leaves something out, once for each reason.
+fn warn_skipped(reason: &str) {
+    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if LOGGED.lock().is_ok_and(|mut logged| !logged.contains(reason) && logged.insert(reason.to_owned())) {
+        tracing::warn!(reason, "skipping part of a listing");
+    }
 }
 
 /// Reads up to `size` bytes of what is to be written. Fewer mean the end.

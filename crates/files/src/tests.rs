@@ -67,7 +67,8 @@ impl Source {
             }
             Err(mut error) => {
                 self.seen.push(format!("!{error}"));
-                offsets.extend(error.take_record().map(|record| (record.partition, record.offset.unwrap())));
+                offsets
+                    .extend(error.take_record().and_then(|record| Some((record.partition, record.offset?))));
             }
         }
         self.task.delivered(&offsets).await.unwrap();

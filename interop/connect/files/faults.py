@@ -9,12 +9,13 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pyarrow.parquet as pq
 import topics
-from formats import PLAIN_JSON, source
-from servers import S3, Folder, Proxy, Settings, Worker, firestore, until
+from formats import PLAIN_JSON, source, values
+from servers import S3, Folder, Hdfs, Proxy, Settings, Worker, firestore, http, until
 
 PARTITIONS = 3
 MAX_MEMORY_MIB = 600
@@ -116,6 +117,23 @@ def an_outage_of_s3(worker: Worker, store: S3) -> None:
             until(f"clean status of {name}", lambda name=name: "503" not in str(worker.tasks(name)))
             worker.delete(name)
         proxy.shutdown()
+
+
+def an_open_file_is_not_deleted(worker: Worker, hdfs: Hdfs) -> None:
+    def slowly() -> Iterator[bytes]:
+        yield b"n\n1\n"
+        for name in ("b.csv", "c.csv"):
+            hdfs.put(f"open/{name}", b"n\n")
+            until("cleanup of the closed file", lambda: hdfs.paths("open") == ["open/a.csv"])
+        yield b"2\n"
+
+    topics.create("open")
+    worker.create("open", source(hdfs, "open") | PLAIN_JSON | {"policy.cleanup": "delete", "file.settle.ms": "0"})
+    _, answer = hdfs.call("PUT", "open/a.csv", "CREATE&noredirect=true")
+    assert http("PUT", json.loads(answer)["Location"], slowly())[0] == 201
+    until("cleanup", lambda: not hdfs.paths("open"))
+    assert values("open", 2) == [{"n": "1"}, {"n": "2"}]
+    worker.delete("open")
 
 
 def measure(folder: Path, topic: str, config: Settings, records: int) -> None:

@@ -31,7 +31,7 @@ def check(function: Callable[..., None], *arguments: object) -> None:
     if all(part in name for part in sys.argv[3:]):
         try:
             function(*arguments)
-        except Exception:
+        except Exception:  # noqa: BLE001 (the other checks go on)
             error = traceback.format_exc()
         print(json.dumps({"name": name, "seconds": time.monotonic() - started, "error": error}), flush=True)
 
@@ -55,6 +55,7 @@ def main(is_long: bool, folder: Path) -> None:
         if is_long:
             if "FIRESTORE_EMULATOR_JAR" in os.environ:
                 check(faults.hadoop_to_firestore, folder, stores[0])
+            check(faults.an_open_file_is_not_deleted, worker, stores[0])
             check(faults.many_files, folder, local)
             if s3:
                 check(faults.an_outage_of_s3, worker, s3)

@@ -35,7 +35,7 @@ def until(what: str, is_done: Callable[[], object], timeout_s: float = TIMEOUT_S
         time.sleep(0.2)
 
 
-def http(method: str, url: str, body: bytes | None = None) -> tuple[int, bytes]:
+def http(method: str, url: str, body: bytes | Iterator[bytes] | None = None) -> tuple[int, bytes]:
     """Returns the status, which is 0 if the server is not there, and the body."""
     headers = {"Content-Type": "application/json"} if body else {}
     try:

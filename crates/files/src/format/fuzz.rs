@@ -36,7 +36,7 @@ pub fn avro(bytes: &[u8]) {
     read(&ReadFormat::Avro, bytes);
 }
 
-/// Reads the bytes as a Parquet file.
+/// Reads the bytes as a Parquet file. A page may claim 2 GiB, which is more than the fuzzers allow, so only tests use this.
 pub fn parquet(bytes: &[u8]) {
     read(&ReadFormat::Parquet(Precision::Milliseconds), bytes);
 }

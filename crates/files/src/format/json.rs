@@ -77,7 +77,7 @@ impl JsonReader {
             match (self.text.rest().first().copied(), self.framing) {
                 (Some(b'\n'), _) => self.text.consume(1, 1),
                 (Some(b' ' | b'\t' | b'\r'), _) | (Some(b','), Framing::Array { is_open: true }) => {
-                    self.text.consume(1, 0)
+                    self.text.consume(1, 0);
                 }
                 (Some(b'['), Framing::Array { is_open: is_open @ false })
                 | (Some(b']'), Framing::Array { is_open: is_open @ true }) => {

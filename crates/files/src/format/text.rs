@@ -21,6 +21,8 @@ pub(crate) enum Charset {
     Windows1252,
     Utf16Be,
     Utf16Le,
+    /// The bytes stay as they are, whatever they begin with.
+    Binary,
 }
 
 impl Charset {
@@ -52,7 +54,7 @@ impl Charset {
         ];
         let pairs = raw.as_chunks::<2>().0.iter();
         let mut units: Vec<u16> = match self {
-            Self::Utf8 => return out.append(raw),
+            Self::Utf8 | Self::Binary => return out.append(raw),
             Self::Latin1 => raw.iter().map(|byte| (*byte).into()).collect(),
             Self::Windows1252 => {
                 let unit = |byte: &u8| {
@@ -106,6 +108,7 @@ impl TextInput {
         let mut raw = Vec::new();
         source.by_ref().take(4).read_to_end(&mut raw)?;
         let (charset, mark) = match raw[..] {
+            _ if charset == Charset::Binary => (charset, 0),
             [0xef, 0xbb, 0xbf, ..] => (Charset::Utf8, 3),
             [0xff, 0xfe, ..] => (Charset::Utf16Le, 2),
             [0xfe, 0xff, ..] => (Charset::Utf16Be, 2),

@@ -8,8 +8,8 @@ use super::{
 use crate::{
     format::{WriteFormat, avro},
     settings::{
-        choice, chosen, count, define, flag, given, number, optional, refusal, required, simple_name, text,
-        tolerates_errors,
+        Condition, choice, chosen, count, define, flag, given, number, optional, refusal, required,
+        simple_name, text, tolerates_errors, with_conditions,
     },
     store::{Access, Location},
 };
@@ -24,6 +24,21 @@ use schema::avro::Style;
 const DAY_MS: i64 = 86_400_000;
 const MAX_OPEN_FILES: usize = 2000;
 const FORMATS: &str = "`JsonFormat`, `AvroFormat`, `ParquetFormat`, `ByteArrayFormat`, `StringFormat` or `CsvFormat`, with or without a package.";
+
+const CONDITIONS: &[Condition] = &[
+    (&["partition.field.name"], "partitioner.class", &["FieldPartitioner"]),
+    (&["partition.duration.ms", "path.format"], "partitioner.class", &["TimeBasedPartitioner"]),
+    (&["timestamp.field"], "timestamp.extractor", &["RecordField"]),
+    (
+        &["avro.codec", "enhanced.avro.", "connect.meta.data", "allow.optional.map.keys"],
+        "format.class",
+        &["AvroFormat"],
+    ),
+    (&["parquet.codec"], "format.class", &["ParquetFormat"]),
+    (&["json.decimal.format"], "format.class", &["JsonFormat"]),
+    (&["format.bytearray."], "format.class", &["ByteArrayFormat"]),
+    (&["s3.compression.level"], "s3.compression.type", &["gzip"]),
+];
 
 pub(super) struct Plan {
     pub(super) target: Target,
@@ -131,7 +146,7 @@ pub(super) fn definition(target: Target) -> ConfigDef {
             "use behavior.on.null.values=fail with errors.tolerance=all",
         )
         .refuse(["topic.capture.groups.regex"], "rename topics with RegexRouter");
-    define(keys, policy)
+    with_conditions(define(keys, policy), CONDITIONS)
 }
 
 pub(crate) fn unknown_format(name: &str) -> Error {

@@ -74,7 +74,7 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
         (false, pairs) => Selection::Topics(pairs.iter().map(|pair| topic(pair)).collect::<Result<_>>()?),
     };
     let lines =
-        |schema: Schema| ReadFormat::Lines(lines::Options { charset: Charset::Utf8, schema: schema.into() });
+        |charset, schema: Schema| ReadFormat::Lines(lines::Options { charset, schema: schema.into() });
     let format = match simple_name(config.string("format.class")) {
         "JsonFormat" => ReadFormat::Json(json::Options {
             charset: Charset::Utf8,
@@ -83,8 +83,8 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
         }),
         "AvroFormat" => ReadFormat::Avro,
         "ParquetFormat" => ReadFormat::Parquet(Precision::new(config)),
-        "ByteArrayFormat" => lines(Schema::bytes()),
-        "StringFormat" => lines(Schema::string()),
+        "ByteArrayFormat" => lines(Charset::Binary, Schema::bytes()),
+        "StringFormat" => lines(Charset::Utf8, Schema::string()),
         "CsvFormat" => {
             ReadFormat::Csv(csv::Options { detects_separator: !is_backup, ..csv::Options::default() }.into())
         }

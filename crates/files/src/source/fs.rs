@@ -10,8 +10,8 @@ use crate::{
         text::Charset,
     },
     settings::{
-        choice, chosen, count, define, flag, given, list, number, optional, refusal, required, simple_name,
-        text,
+        Condition, choice, chosen, count, define, flag, given, list, number, optional, refusal, required,
+        simple_name, text, with_conditions,
     },
     store::{Access, Location, hdfs, s3},
 };
@@ -56,6 +56,21 @@ const EXTENSIONS: [(&str, &str); 5] = [
     ("json", "JsonFileReader"),
 ];
 
+const CONDITIONS: &[Condition] = &[
+    (
+        &["file_reader.delimited."],
+        "file_reader.class",
+        &["CsvFileReader", "TsvFileReader", "AgnosticFileReader"],
+    ),
+    (&["file_reader.json."], "file_reader.class", &["JsonFileReader", "AgnosticFileReader"]),
+    (&["file_reader.text."], "file_reader.class", &["TextFileReader", "AgnosticFileReader"]),
+    (&["time.precision.mode"], "file_reader.class", &["ParquetFileReader", "AgnosticFileReader"]),
+    (&["file_reader.agnostic."], "file_reader.class", &["AgnosticFileReader"]),
+    (&["policy.sleepy."], "policy.class", &["SleepyPolicy"]),
+    (&["policy.hdfs_file_watcher."], "policy.class", &["HdfsFileWatcherPolicy"]),
+    (&["policy.cleanup.move"], "policy.cleanup", &["move"]),
+];
+
 pub(super) fn plugin() -> ConnectorPlugin {
     let mut keys = vec![
         Key::new("fs.uris", Type::List).non_empty().doc(
@@ -92,7 +107,7 @@ pub(super) fn plugin() -> ConnectorPlugin {
     ));
     super::plugin(
         "com.github.mmolimar.kafka.connect.fs.FsSourceConnector",
-        define(keys, policy()),
+        with_conditions(define(keys, policy()), CONDITIONS),
         Arc::new(plan),
     )
 }

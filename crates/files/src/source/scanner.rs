@@ -12,7 +12,7 @@ use crate::{
 };
 use connect_api::{
     Error, Result,
-    record::{Document, SourceOffsets, SourcePartition, SourceRecord},
+    record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord},
 };
 use schema::data::{Data, Schema};
 use std::{
@@ -51,6 +51,7 @@ pub(super) struct Scanner {
     halt_at: Option<String>,
     /// What the next poll returns, since the records before it had to go first.
     error: Option<Error>,
+    is_shown: bool,
     pub(super) positions: SourceOffsets,
 }
 
@@ -101,6 +102,7 @@ impl Scanner {
             set_aside: VecDeque::new(),
             halt_at: None,
             error: None,
+            is_shown: false,
             positions: SourceOffsets::new(),
         }
     }
@@ -117,8 +119,9 @@ impl Scanner {
         Ok(())
     }
 
-    /// Makes the task read at once what is there, and change nothing.
+    /// Makes the task read at once what is there, change nothing, and return what its status would name.
     pub(super) fn only_show(&mut self) {
+        (self.is_shown, self.plan.tolerates_errors) = (true, true);
         (self.plan.cleanup, self.plan.error_cleanup) = (Cleanup::Keep, Cleanup::Keep);
         (self.plan.min_age, self.plan.settle_time) = (Duration::ZERO, Duration::ZERO);
     }
@@ -163,7 +166,7 @@ impl Scanner {
                 match file.read(&self.plan, &mut batch) {
                     None => self.open = Some((root, file)),
                     Some(Stop::BadRecord(error)) => {
-                        (self.open, self.error) = (Some((root, file)), Some(error))
+                        (self.open, self.error) = (Some((root, file)), Some(error));
                     }
                     Some(Stop::End) => self.close(file, None),
                     Some(Stop::Fault(fault)) => self.close(file, Some(fault)),
@@ -175,6 +178,17 @@ impl Scanner {
             if let Err(error) = if_found(self.take_up(&name, queued)) {
                 self.attempt_failed(&name, &error);
             }
+        }
+        if self.is_shown
+            && self.error.is_none()
+            && let Some((name, reason)) = self.problems.pop_first()
+        {
+            let (record, partition) = (Record::new("", Data::null()), self.partition(&name));
+            self.error = Some(Error::new(format!("{name}: {reason}")).about(SourceRecord {
+                record,
+                partition,
+                offset: None,
+            }));
         }
         self.error.take_if(|_| batch.records.is_empty()).map_or(Ok(batch.records), Err)
     }
@@ -319,10 +333,10 @@ impl Scanner {
                     reason,
                     "cannot read the rest of a file"
                 );
-                if self.plan.tolerates_errors {
+                if self.plan.tolerates_errors && !self.is_shown {
                     self.error = Some(file.dead_letter(&reason, Data::new(Schema::string(), &file.name)));
                 }
-                self.halt_at = self.plan.halts_on_error.then(|| file.name.clone());
+                self.halt_at = (self.plan.halts_on_error && !self.is_shown).then(|| file.name.clone());
                 self.problems.insert(file.name, reason);
             }
         }
@@ -342,7 +356,9 @@ impl Scanner {
 
     fn clean_up(&mut self, name: &str, root: usize, entry: &Entry) -> store::Result<()> {
         let (store, tracked) = (&self.stores[root], &self.files[name]);
-        if store.stat(&entry.path)? != *entry {
+        // A writer can close the file between the first two requests.
+        let is_unchanged = || store.stat(&entry.path).map(|now| now == *entry);
+        if !is_unchanged()? || store.is_being_written(&entry.path)? || !is_unchanged()? {
             return Ok(());
         }
         match tracked.cleanup(&self.plan) {

@@ -15,7 +15,8 @@ use crate::{
         typed::Dates,
     },
     settings::{
-        choice, chosen, count, define, flag, given, list, number, optional, refusal, required, text, zone,
+        Condition, choice, chosen, count, define, flag, given, list, number, optional, refusal, required,
+        text, with_conditions, zone,
     },
     store::{Entry, Location},
 };
@@ -38,11 +39,21 @@ enum Class {
     Avro,
 }
 
+const CONDITIONS: &[Condition] = &[
+    (&["finished.path"], "cleanup.policy", &["MOVE", "MOVEBYDATE"]),
+    (&["timestamp.field"], "timestamp.mode", &["FIELD"]),
+    (&["csv.escape.char"], "csv.rfc.4180.parser.enabled", &["false"]),
+];
+
 pub(super) fn plugins() -> Vec<ConnectorPlugin> {
     let plugin = |class: Class| {
         let name =
             format!("com.github.jcustenborder.kafka.connect.spooldir.SpoolDir{class:?}SourceConnector");
-        super::plugin(&name, define(keys(class), policy()), Arc::new(move |config| plan(config, class)))
+        super::plugin(
+            &name,
+            with_conditions(define(keys(class), policy()), CONDITIONS),
+            Arc::new(move |config| plan(config, class)),
+        )
     };
     [Class::Csv, Class::Json, Class::SchemaLessJson, Class::LineDelimited, Class::Avro].map(plugin).into()
 }

@@ -1,6 +1,6 @@
 //! The worker's own file system.
 
-use super::{Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, temporary};
+use super::{Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, temporary, warn_skipped};
 use bytes::Bytes;
 use std::{
     fs::{self, File, Metadata},
@@ -26,7 +26,7 @@ impl Store for Folder {
             match list_one(&folder, &mut folders, found) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                    tracing::warn!(folder = %folder.display(), "skipping a folder that the worker may not list");
+                    warn_skipped(&format!("cannot list {}: {error}", folder.display()));
                 }
                 listed => listed.map_err(failed("list", &folder.to_string_lossy()))?,
             }
@@ -96,7 +96,7 @@ fn list_one(folder: &Path, folders: &mut Vec<PathBuf>, found: &mut dyn FnMut(Ent
         let Some(metadata) = fs::metadata(&path).ok().filter(Metadata::is_file) else { continue };
         match path.into_os_string().into_string() {
             Ok(path) => found(entry(path, &metadata)),
-            Err(path) => tracing::warn!(?path, "skipping a file whose name is not UTF-8"),
+            Err(path) => warn_skipped(&format!("the name {path:?} is not UTF-8")),
         }
     }
     Ok(())

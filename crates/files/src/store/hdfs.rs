@@ -1,6 +1,8 @@
 //! HDFS, through its own protocol. The library loads `libgssapi_krb5` only if Kerberos is configured.
 
-use super::{Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary};
+use super::{
+    Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary, warn_skipped,
+};
 use crate::settings::{flag, given, optional, refusal};
 use bytes::Bytes;
 use connect_api::{
@@ -123,7 +125,7 @@ impl Store for Hdfs {
                     Ok(Some(status)) => folders.extend(is_recursive.then_some(status.path)),
                     Err(error) if is_below && error.kind == ErrorKind::NotFound => break,
                     Err(error) if is_below && error.kind == ErrorKind::Refused => {
-                        tracing::warn!(%error, "skipping a folder that the worker may not list");
+                        warn_skipped(&error.to_string());
                         break;
                     }
                     Err(error) => return Err(error),
@@ -168,6 +170,18 @@ impl Store for Hdfs {
             self.caller.call("create", folder, Box::pin(self.client.mkdirs(folder, 0o755, true)))?;
         }
         self.caller.call("move", from, Box::pin(self.client.rename(from, to, true)))
+    }
+
+    /// An open file keeps its time, and mostly its size. But the name node names the lease when it refuses to create the file again.
+    fn is_being_written(&self, path: &str) -> Result<bool> {
+        let create = async {
+            match self.client.create(path, WriteOptions::default()).await {
+                Err(HdfsError::AlreadyExists(reason)) => Ok(reason.starts_with("Failed to CREATE_FILE")),
+                // It was gone, and is an empty file now, which is cleaned up in its turn.
+                created => created?.close().await.map(|()| true),
+            }
+        };
+        self.caller.call("remove", path, Box::pin(create))
     }
 
     fn delete(&self, path: &str) -> Result<()> {

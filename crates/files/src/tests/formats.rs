@@ -192,3 +192,20 @@ fn damage_to_any_byte_causes_no_panic() {
         }
     }
 }
+
+#[test]
+fn text_with_any_byte_replaced_is_read_the_same_after_a_restart() {
+    let csv = "Sales\r\na;b\n1;\"é\"\"\r\n\"\n# x\n\"\\\"\";¦\r2;3";
+    let (lines, array) =
+        ("{\"a\":[{\"b\":1}]}\n{\"a\":null,\"c\":\"\\\"\"} {}\n", "[{\"a\":1},\n{\"a\":1.5}, 2] [3]");
+    for (text, fuzz) in [csv, lines, array].into_iter().zip([fuzz::csv, fuzz::json, fuzz::json]) {
+        for (index, byte) in
+            (0..text.len()).flat_map(|index| b"\"\\\n\r,;{}[]\0\xff".map(|byte| (index, byte)))
+        {
+            let mut changed = text.as_bytes().to_vec();
+            changed[index] = byte;
+            fuzz(&changed);
+            fuzz(&changed[..=index]);
+        }
+    }
+}

@@ -59,3 +59,16 @@ fn what_cannot_be_obeyed_is_refused_by_its_name() {
         }
     }
 }
+
+#[test]
+fn settings_without_effect_beside_others_are_named() {
+    let settings = settings(
+        Path::new("/"),
+        &[S3, &[("path.format", "YYYY"), ("avro.codec", "snappy"), ("parquet.codec", "gzip")]],
+    );
+    let notices = plugin("S3Sink").connector.definition.review(&settings).unwrap();
+    assert_eq!(
+        notices.iter().map(|notice| &notice.key).collect::<Vec<_>>(),
+        ["path.format", "parquet.codec"]
+    );
+}

@@ -37,7 +37,7 @@ fn files(folder: &Path) -> Vec<(String, String)> {
         match (fs::read_dir(&path), fs::read_to_string(&path)) {
             (Ok(children), _) => paths.extend(children.map(|child| child.unwrap().path())),
             (_, Ok(text)) => {
-                found.push((path.strip_prefix(folder.join("topics")).unwrap().display().to_string(), text))
+                found.push((path.strip_prefix(folder.join("topics")).unwrap().display().to_string(), text));
             }
             _ => {}
         }

@@ -199,3 +199,14 @@ async fn a_declared_schema_gives_types_and_guesses_nothing() {
         assert!(seen.contains(reason), "{seen}");
     }
 }
+
+#[tokio::test]
+async fn a_preview_shows_what_is_wrong() {
+    let folder = folder(&[("a.csv", "n\n1,1\n"), ("b.avro", "x,y,z")]);
+    let settings = settings(folder.path(), &[FS, &[("fs.uris", "DIR/in,DIR/typo")]]);
+    let mut source = Source::start("FsSource", &settings, SourceOffsets::new()).await;
+    source.task.will_be_shown();
+    for reason in ["a.csv: line 2", "b.avro: the file is no Avro", "typo: there is no such folder"] {
+        source.until(|it| it.seen.concat().contains(reason)).await;
+    }
+}

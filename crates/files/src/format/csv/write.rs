@@ -71,7 +71,10 @@ fn row(out: &mut String, cells: &mut dyn Iterator<Item = (Option<&Schema>, &Valu
         }
         let text = match or_default(schema, value) {
             Value::Null => continue,
-            Value::String(text) => text.to_string(),
+            Value::String(text) => {
+                cell(out, text);
+                continue;
+            }
             Value::Decimal(number) => number.to_plain_string(),
             Value::Date(days) => java::time::date(*days).map_err(|error| error.to_string())?.to_string(),
             Value::Time(millis) => {
@@ -82,15 +85,23 @@ fn row(out: &mut String, cells: &mut dyn Iterator<Item = (Option<&Schema>, &Valu
             }
             value => json::to_text(schema, value)?.trim_matches('"').to_owned(),
         };
-        if text.is_empty()
-            || text.contains([',', ';', '|', '\t', '"', '\n', '\r'])
-            || text.trim().len() < text.len()
-        {
-            out.extend(["\"", &text.replace('"', "\"\""), "\""]);
-        } else {
-            out.push_str(&text);
-        }
+        cell(out, &text);
     }
     out.push('\n');
     Ok(())
+}
+
+/// Quotes a text with any separator that a reader may detect.
+fn cell(out: &mut String, text: &str) {
+    let has = |[a, b, c]: [u8; 3]| memchr::memchr3(a, b, c, text.as_bytes()).is_some();
+    if text.is_empty()
+        || has(*b",;|")
+        || has(*b"\t\n\r")
+        || text.contains('"')
+        || text.trim().len() < text.len()
+    {
+        out.extend(["\"", &text.replace('"', "\"\""), "\""]);
+    } else {
+        out.push_str(text);
+    }
 }

@@ -81,7 +81,7 @@ impl Shape {
             | (Self::String, Value::String(_)) => {}
             (Self::Integer | Self::Float, Value::Float64(_)) => *self = Self::Float,
             (Self::Array(items), Value::Array(values)) => {
-                values.iter().try_for_each(|value| items.widen(value))?
+                values.iter().try_for_each(|value| items.widen(value))?;
             }
             (Self::Object(fields), Value::Map(members)) => {
                 for (index, (name, value)) in members.iter().enumerate() {

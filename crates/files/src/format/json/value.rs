@@ -89,7 +89,7 @@ impl JsonWriter {
                 out.object(fields.iter().zip(values), |out, (field, value)| {
                     out.key(&field.name);
                     self.value(out, Some(&field.schema), value)
-                })?
+                })?;
             }
             (_, Value::Struct(_)) => return Err("a struct without a schema has no names to write".to_owned()),
             (kind, Value::Array(values)) => {

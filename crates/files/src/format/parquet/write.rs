@@ -173,7 +173,7 @@ fn shred(
     columns: &mut [Column],
 ) -> Result<(), String> {
     let mut mark = |definition| {
-        columns[node.columns.clone()].iter_mut().for_each(|column| column.mark(definition, levels.1))
+        columns[node.columns.clone()].iter_mut().for_each(|column| column.mark(definition, levels.1));
     };
     let element =
         |index: usize, repetition: i16| (node.definition + 1, if index == 0 { levels.1 } else { repetition });
