@@ -7,6 +7,7 @@ mod config_changes;
 pub(crate) mod controller_handlers;
 pub(crate) mod dispatch;
 mod error_codes;
+mod grants;
 mod handlers;
 pub(crate) mod invocation;
 mod log_levels;

@@ -47,10 +47,21 @@ impl<'a> Access<'a> {
     /// Checks a permission that the request needs. A denial goes to the audit log.
     pub(crate) fn require(&self, permission: Permission, name: &str) -> Result<(), ErrorCode> {
         self.assert_is_declared(permission);
-        match self.verdict(permission, name) {
-            verdict if verdict.is_allowed() => Ok(()),
-            verdict => Err(self.deny(permission, name, verdict)),
+        let Some((_, image)) = &self.judge else { return Ok(()) };
+        // A forwarded request has another principal than its connection.
+        let is_own = self.context.forwarded_for.is_none();
+        let mut grants = is_own.then(|| self.context.connection.grants.lock());
+        if grants.as_ref().is_some_and(|grants| grants.contains(image, permission, name)) {
+            return Ok(());
         }
+        let verdict = self.verdict(permission, name);
+        if !verdict.is_allowed() {
+            return Err(self.deny(permission, name, verdict));
+        }
+        if let Some(grants) = &mut grants {
+            grants.insert(image, permission, name);
+        }
+        Ok(())
     }
 
     /// Like [`Self::require`], for a permission on the cluster.

@@ -82,6 +82,7 @@ mod tests {
         let connection = Arc::new(ConnectionContext {
             services: server.services().clone(),
             principal: Principal::anonymous(),
+            grants: Default::default(),
             listener: 0,
             peer: ([127, 0, 0, 1], 1).into(),
             counters: server.node().metrics.shards[0].clone(),

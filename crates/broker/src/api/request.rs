@@ -1,6 +1,6 @@
 //! One request on its way: what its handler sees of it, and what the handler gives back.
 use crate::{
-    api::{authorization::Authorization, services::Services, throttle::Throttle},
+    api::{authorization::Authorization, grants::Grants, services::Services, throttle::Throttle},
     context::{
         NodeContext,
         metrics::ShardCounters,
@@ -40,6 +40,8 @@ pub(crate) struct ConnectionContext {
     pub listener: usize,
     pub peer: SocketAddr,
     pub principal: Principal,
+    /// What `principal` was allowed so far.
+    pub grants: Mutex<Grants>,
     pub counters: Arc<ShardCounters>,
     /// Whether the listener is for controllers, and not for clients.
     pub is_for_controllers: bool,

@@ -199,6 +199,7 @@ impl ListeningSocket {
                     listener: index,
                     peer,
                     principal: Principal::anonymous(),
+                    grants: Mutex::default(),
                     counters,
                     is_for_controllers,
                     served,

@@ -160,7 +160,7 @@ impl Connection<'_> {
         }
         let context =
             Arc::get_mut(&mut self.context).expect("no handler runs before the authentication is complete");
-        context.principal = principal;
+        (context.principal, context.grants) = (principal, Default::default());
     }
 
     fn report_failure(&self, name: &str, mechanism: &str, reason: &str) {
