@@ -4,6 +4,7 @@
 //! earlier one.
 use crate::{
     failure::{BootstrapState, Exit, Failure},
+    output::OutputArguments,
     profiles::Profiles,
     schema_registry::is_registry_property,
     text::key_value,
@@ -34,6 +35,15 @@ pub(crate) struct ClusterArguments {
     /// see it, so put passwords into a profile.
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(crate::completion::client_properties))]
     properties: Vec<(String, String)>,
+}
+
+// The arguments of a verb that lists something of a cluster, and has no filter.
+#[derive(Debug, Args)]
+pub(crate) struct ListArguments {
+    #[command(flatten)]
+    pub(crate) output: OutputArguments,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArguments,
 }
 
 /// The sources of client properties.

@@ -1,6 +1,6 @@
 //! `mainstem token`: delegation tokens (KIP-48).
 use crate::{
-    cluster::ClusterArguments,
+    cluster::{ClusterArguments, ListArguments},
     failure::{Exit, Failure},
     output::{self, Column, Document, OutputArguments, Row, Section},
     secrets::{self, Login},
@@ -31,7 +31,7 @@ pub(crate) enum Command {
     /// List the tokens that you may see, without their secrets.
     #[command(before_help = "Examples:
   mainstem token list")]
-    List(List),
+    List(ListArguments),
     /// Let a token expire later.
     #[command(before_help = "Examples:
   mainstem token renew 4L6g3nShT-eMCtK--X86sw --for 12h")]
@@ -56,14 +56,6 @@ pub(crate) struct Create {
     /// Write client settings with the token to this new file, and do not print the secret.
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
-    #[command(flatten)]
-    output: OutputArguments,
-    #[command(flatten)]
-    cluster: ClusterArguments,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct List {
     #[command(flatten)]
     output: OutputArguments,
     #[command(flatten)]
@@ -157,7 +149,7 @@ impl Document for TokenRow {
 pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Create(arguments) => create(arguments).await,
-        Command::List(List { output, cluster }) => {
+        Command::List(ListArguments { output, cluster }) => {
             let tokens = Admin::new(&cluster.connect().await?).describe_tokens(None).await?;
             output::list(output.format, &tokens.iter().map(TokenRow::of).collect::<Vec<_>>())
         }

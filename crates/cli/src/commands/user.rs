@@ -1,8 +1,8 @@
 //! `mainstem user`: the users that log in with SCRAM.
 use crate::{
-    cluster::ClusterArguments,
+    cluster::{ClusterArguments, ListArguments},
     failure::{Exit, Failure},
-    output::{self, Column, OutputArguments, Row},
+    output::{self, Column, Row},
     secrets::{self, Login},
 };
 use clap::{Args, Subcommand};
@@ -45,7 +45,7 @@ pub(crate) enum Command {
     /// List users.
     #[command(before_help = "Examples:
   mainstem user list -o name")]
-    List(List),
+    List(ListArguments),
     /// Delete a user's passwords.
     ///
     /// Connections that are open stay until they must log in again. `mainstem acl delete USER` takes their rights at once.
@@ -68,14 +68,6 @@ pub(crate) struct SetPassword {
     /// SCRAM-SHA-256 or SCRAM-SHA-512. Default: those that the user has, or SCRAM-SHA-512.
     #[arg(long)]
     mechanism: Option<ScramMechanism>,
-    #[command(flatten)]
-    cluster: ClusterArguments,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct List {
-    #[command(flatten)]
-    output: OutputArguments,
     #[command(flatten)]
     cluster: ClusterArguments,
 }
@@ -204,7 +196,7 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
     Ok(())
 }
 
-async fn list(arguments: List) -> Result<(), Failure> {
+async fn list(arguments: ListArguments) -> Result<(), Failure> {
     let users = Admin::new(&arguments.cluster.connect().await?).list_scram_credentials().await?;
     let row = |(user, found): (String, Vec<ScramCredential>)| UserRow {
         user,

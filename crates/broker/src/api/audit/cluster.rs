@@ -1,5 +1,5 @@
 //! Changes of settings, replicas, nodes and features.
-use super::{Auditor, change, group, list, partition, set_all, set_by_resource, topic, unless};
+use super::{Auditor, Change, change, group, list, partition, set_all, set_by_resource, topic, unless};
 use ::metadata::{ConfigResourceType, controller::config_operation};
 use config::Scope;
 use protocol::*;
@@ -16,6 +16,11 @@ fn config_resource(resource_type: i8, name: &str) -> String {
         Some(ConfigResourceType::BrokerLogger) => format!("BROKER_LOGGER:{name}"),
         Some(ConfigResourceType::ClientMetrics) | None => format!("CLIENT_METRICS:{name}"),
     }
+}
+
+/// Each result has the type and the name of its resource, and its error code.
+fn set_config_results<'a>(changes: &mut [Change], results: impl Iterator<Item = (i8, &'a Text, i16)>) {
+    set_by_resource(changes, 0, results.map(|(kind, name, code)| (config_resource(kind, name), code)));
 }
 
 /// Shows a setting. Its value is shown only if the key is known not to be sensitive.
@@ -51,13 +56,7 @@ pub(crate) const ALTER_CONFIGS: Auditor<AlterConfigsRequest> = Auditor {
     },
     results: |response, changes| {
         let results = response.responses.iter();
-        set_by_resource(
-            changes,
-            0,
-            results.map(|result| {
-                (config_resource(result.resource_type, &result.resource_name), result.error_code)
-            }),
-        );
+        set_config_results(changes, results.map(|it| (it.resource_type, &it.resource_name, it.error_code)));
     },
 };
 
@@ -79,13 +78,7 @@ pub(crate) const INCREMENTAL_ALTER_CONFIGS: Auditor<IncrementalAlterConfigsReque
     },
     results: |response, changes| {
         let results = response.responses.iter();
-        set_by_resource(
-            changes,
-            0,
-            results.map(|result| {
-                (config_resource(result.resource_type, &result.resource_name), result.error_code)
-            }),
-        );
+        set_config_results(changes, results.map(|it| (it.resource_type, &it.resource_name, it.error_code)));
     },
 };
 

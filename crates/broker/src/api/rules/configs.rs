@@ -26,51 +26,30 @@ fn require(
     }
 }
 
-impl Rule for DescribeConfigsRequest {
-    fn check(&mut self, access: &Access<'_>) -> Ruling<DescribeConfigsResponse> {
-        each(
-            &mut self.resources,
-            |response: &mut DescribeConfigsResponse| &mut response.results,
-            |resource| {
-                let (kind, name) = (resource.resource_type, &resource.resource_name);
-                let code = require(access, Operation::DescribeConfigs, kind, name).err()?;
-                Some(refused!(describe_configs::response::DescribeConfigsResult, code,
-                error_message: message(code), resource_type: kind, resource_name: name.clone()))
-            },
-        )
-    }
+/// The rule of a request that needs one operation on each of its resources. Their results are in the field `$list` of the response.
+macro_rules! rule {
+    ($request:ident, $operation:ident, $auditor:expr, $list:ident: $($result:ident)::+) => {
+        impl Rule for $request {
+            const AUDITOR: Option<Auditor<Self>> = $auditor;
+
+            fn check(&mut self, access: &Access<'_>) -> Ruling<Self::Response> {
+                each(
+                    &mut self.resources,
+                    |response: &mut Self::Response| &mut response.$list,
+                    |resource| {
+                        let (kind, name) = (resource.resource_type, &resource.resource_name);
+                        let code = require(access, Operation::$operation, kind, name).err()?;
+                        Some(refused!($($result)::+, code,
+                            error_message: message(code), resource_type: kind, resource_name: name.clone()))
+                    },
+                )
+            }
+        }
+    };
 }
 
-impl Rule for AlterConfigsRequest {
-    const AUDITOR: Option<Auditor<Self>> = Some(audit::ALTER_CONFIGS);
-
-    fn check(&mut self, access: &Access<'_>) -> Ruling<AlterConfigsResponse> {
-        each(
-            &mut self.resources,
-            |response: &mut AlterConfigsResponse| &mut response.responses,
-            |resource| {
-                let (kind, name) = (resource.resource_type, &resource.resource_name);
-                let code = require(access, Operation::AlterConfigs, kind, name).err()?;
-                Some(refused!(alter_configs::response::AlterConfigsResourceResponse, code,
-                error_message: message(code), resource_type: kind, resource_name: name.clone()))
-            },
-        )
-    }
-}
-
-impl Rule for IncrementalAlterConfigsRequest {
-    const AUDITOR: Option<Auditor<Self>> = Some(audit::INCREMENTAL_ALTER_CONFIGS);
-
-    fn check(&mut self, access: &Access<'_>) -> Ruling<IncrementalAlterConfigsResponse> {
-        each(
-            &mut self.resources,
-            |response: &mut IncrementalAlterConfigsResponse| &mut response.responses,
-            |resource| {
-                let (kind, name) = (resource.resource_type, &resource.resource_name);
-                let code = require(access, Operation::AlterConfigs, kind, name).err()?;
-                Some(refused!(incremental_alter_configs::response::AlterConfigsResourceResponse, code,
-                error_message: message(code), resource_type: kind, resource_name: name.clone()))
-            },
-        )
-    }
-}
+rule!(DescribeConfigsRequest, DescribeConfigs, None, results: describe_configs::response::DescribeConfigsResult);
+rule!(AlterConfigsRequest, AlterConfigs, Some(audit::ALTER_CONFIGS),
+    responses: alter_configs::response::AlterConfigsResourceResponse);
+rule!(IncrementalAlterConfigsRequest, AlterConfigs, Some(audit::INCREMENTAL_ALTER_CONFIGS),
+    responses: incremental_alter_configs::response::AlterConfigsResourceResponse);

@@ -13,52 +13,43 @@ use wire::Text;
 const SEVERAL_GROUPS_FROM_VERSION: i16 = 8;
 const FETCH_BY_ID_FROM_VERSION: i16 = 10;
 
-impl Rule for OffsetCommitRequest {
-    fn check(&mut self, access: &Access<'_>) -> Ruling<OffsetCommitResponse> {
-        use offset_commit::response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-        let group = access.require(permission!(Read on Group), &self.group_id);
+/// Rules on the topics of a commit. If `$allowed` is an error, all of them get it.
+macro_rules! committed_topics {
+    ($request:ident, $access:ident, $allowed:ident, $handler:ident, $topic:ident, $partition:ident) => {{
         let ruling = each(
-            &mut self.topics,
-            |response: &mut OffsetCommitResponse| &mut response.topics,
+            &mut $request.topics,
+            |response: &mut Self::Response| &mut response.topics,
             |topic| {
-                let (read, ids_from) = (permission!(Read on Topic), commit_handler::TOPIC_IDS_FROM_VERSION);
-                let code = group
-                    .and_then(|()| require_topic(access, read, ids_from, (&topic.name, topic.topic_id)))
-                    .err()?;
-                let partitions = topic.partitions.iter().map(|sent| refused!(OffsetCommitResponsePartition, code, partition_index: sent.partition_index));
-                Some(OffsetCommitResponseTopic {
-                    name: topic.name.clone(),
-                    topic_id: topic.topic_id,
-                    partitions: partitions.collect(),
-                })
+                let (read, ids_from) = (permission!(Read on Topic), $handler::TOPIC_IDS_FROM_VERSION);
+                let named = (&*topic.name, topic.topic_id);
+                let code = $allowed.and_then(|()| require_topic($access, read, ids_from, named)).err()?;
+                let partitions = topic.partitions.iter();
+                let partitions = partitions.map(|sent| refused!($partition, code, partition_index: sent.partition_index));
+                Some($topic { name: topic.name.clone(), topic_id: topic.topic_id, partitions: partitions.collect() })
             },
         );
-        unless_denied(group, ruling)
+        unless_denied($allowed, ruling)
+    }};
+}
+
+impl Rule for OffsetCommitRequest {
+    fn check(&mut self, access: &Access<'_>) -> Ruling<OffsetCommitResponse> {
+        use offset_commit::response::{
+            OffsetCommitResponsePartition as Partition, OffsetCommitResponseTopic as Topic,
+        };
+        let group = access.require(permission!(Read on Group), &self.group_id);
+        committed_topics!(self, access, group, commit_handler, Topic, Partition)
     }
 }
 
 impl Rule for TxnOffsetCommitRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<TxnOffsetCommitResponse> {
-        use txn_offset_commit::response::{TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic};
+        use txn_offset_commit::response::{
+            TxnOffsetCommitResponsePartition as Partition, TxnOffsetCommitResponseTopic as Topic,
+        };
         let transaction = access.require(permission!(Write on TransactionalId), &self.transactional_id);
         let both = transaction.and_then(|()| access.require(permission!(Read on Group), &self.group_id));
-        let ruling = each(
-            &mut self.topics,
-            |response: &mut TxnOffsetCommitResponse| &mut response.topics,
-            |topic| {
-                let (read, ids_from) = (permission!(Read on Topic), txn_handler::TOPIC_IDS_FROM_VERSION);
-                let code = both
-                    .and_then(|()| require_topic(access, read, ids_from, (&topic.name, topic.topic_id)))
-                    .err()?;
-                let partitions = topic.partitions.iter().map(|sent| refused!(TxnOffsetCommitResponsePartition, code, partition_index: sent.partition_index));
-                Some(TxnOffsetCommitResponseTopic {
-                    name: topic.name.clone(),
-                    topic_id: topic.topic_id,
-                    partitions: partitions.collect(),
-                })
-            },
-        );
-        unless_denied(both, ruling)
+        committed_topics!(self, access, both, txn_handler, Topic, Partition)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Each topic of a request is charged before the controller sees it, so that requests in parallel cannot all pass. What the controller
 //! then refuses is given back.
-use super::{client, millis};
+use super::{ThrottleTime, client, millis};
 use crate::{
     api::request::RequestContext,
     context::{NodeContext, quotas::QuotaType},
@@ -22,14 +22,15 @@ const EXCEEDED: ErrorCode = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
 /// A topic as a request names it: by its name, or by its id.
 type Name = (Option<Text>, Uuid);
 
-pub(crate) trait Mutation: Request {
+pub(crate) trait Mutation: Request<Response: ThrottleTime> {
     /// The first version whose clients know THROTTLING_QUOTA_EXCEEDED. Older ones are only muted.
     const REFUSABLE_FROM_VERSION: i16;
 
     /// Keeps the topics for which `admit` returns true. It gets the number of partitions that change.
     fn retain(&mut self, node: &NodeContext, admit: &mut dyn FnMut(Name, usize) -> bool);
-    fn failed_topics(response: &Self::Response) -> HashSet<Name>;
-    fn add_refused(response: &mut Self::Response, refused: Vec<Name>, throttle_time_ms: i32);
+    /// Returns each topic of a response with its error code, under every name that a request can have for it.
+    fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)>;
+    fn add_refused(response: &mut Self::Response, refused: Vec<Name>);
 }
 
 /// Lets `handle` see the topics of a request that are within the client's quota, and refuses the others.
@@ -63,14 +64,18 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
     if charged.is_empty() && refused.is_empty() {
         return response;
     }
-    let failed = R::failed_topics(&response);
+    let failed: HashSet<Name> =
+        R::results(&response).filter_map(|(name, code)| has_failed(code).then_some(name)).collect();
     let refund: f64 = charged.iter().filter(|(name, _)| failed.contains(name)).map(|(_, cost)| cost).sum();
     quotas.add(QuotaType::Mutation, client, -refund);
     if !is_refusable || refund > 0.0 && !refused.is_empty() {
         wait = quotas.charge(QuotaType::Mutation, client, 0.0);
     }
     context.connection.throttle.mute(wait);
-    R::add_refused(&mut response, refused, millis(wait));
+    if let Some(throttle_time_ms) = response.throttle_time_ms() {
+        *throttle_time_ms = millis(wait).max(*throttle_time_ms);
+    }
+    R::add_refused(&mut response, refused);
     response
 }
 
@@ -103,17 +108,11 @@ impl Mutation for CreateTopicsRequest {
         });
     }
 
-    fn failed_topics(response: &Self::Response) -> HashSet<Name> {
-        response
-            .topics
-            .iter()
-            .filter(|topic| has_failed(topic.error_code))
-            .map(|topic| named(&topic.name))
-            .collect()
+    fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)> {
+        response.topics.iter().map(|topic| (named(&topic.name), topic.error_code))
     }
 
-    fn add_refused(response: &mut Self::Response, refused: Vec<Name>, throttle_time_ms: i32) {
-        response.throttle_time_ms = response.throttle_time_ms.max(throttle_time_ms);
+    fn add_refused(response: &mut Self::Response, refused: Vec<Name>) {
         response.topics.extend(refused.into_iter().map(|(name, _)| CreatableTopicResult {
             name: name.unwrap_or_default(),
             error_code: EXCEEDED.0,
@@ -135,17 +134,11 @@ impl Mutation for CreatePartitionsRequest {
         });
     }
 
-    fn failed_topics(response: &Self::Response) -> HashSet<Name> {
-        response
-            .results
-            .iter()
-            .filter(|topic| has_failed(topic.error_code))
-            .map(|topic| named(&topic.name))
-            .collect()
+    fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)> {
+        response.results.iter().map(|topic| (named(&topic.name), topic.error_code))
     }
 
-    fn add_refused(response: &mut Self::Response, refused: Vec<Name>, throttle_time_ms: i32) {
-        response.throttle_time_ms = response.throttle_time_ms.max(throttle_time_ms);
+    fn add_refused(response: &mut Self::Response, refused: Vec<Name>) {
         response.results.extend(refused.into_iter().map(|(name, _)| CreatePartitionsTopicResult {
             name: name.unwrap_or_default(),
             error_code: EXCEEDED.0,
@@ -168,13 +161,13 @@ impl Mutation for DeleteTopicsRequest {
         self.topics.retain(|topic| admit((topic.name.clone(), topic.topic_id)));
     }
 
-    fn failed_topics(response: &Self::Response) -> HashSet<Name> {
-        let failed = response.responses.iter().filter(|topic| has_failed(topic.error_code));
-        failed.flat_map(|topic| [(topic.name.clone(), Uuid::nil()), (None, topic.topic_id)]).collect()
+    fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)> {
+        response.responses.iter().flat_map(|topic| {
+            [(topic.name.clone(), Uuid::nil()), (None, topic.topic_id)].map(|name| (name, topic.error_code))
+        })
     }
 
-    fn add_refused(response: &mut Self::Response, refused: Vec<Name>, throttle_time_ms: i32) {
-        response.throttle_time_ms = response.throttle_time_ms.max(throttle_time_ms);
+    fn add_refused(response: &mut Self::Response, refused: Vec<Name>) {
         response.responses.extend(refused.into_iter().map(|(name, topic_id)| DeletableTopicResult {
             name,
             topic_id,
