@@ -30,7 +30,7 @@ fn with_window(seconds: &str) -> TestBroker {
 }
 
 /// Sets a quota, or removes it, and waits until it is in force.
-fn set(broker: &TestBroker, entity: &[(&str, Option<&str>)], key: &str, value: Option<f64>) {
+pub(crate) fn set(broker: &TestBroker, entity: &[(&str, Option<&str>)], key: &str, value: Option<f64>) {
     let part = |&(kind, name): &(&str, Option<&str>)| EntityData {
         entity_type: text(kind),
         entity_name: name.map(text),

@@ -6,7 +6,7 @@
 //! | quota | charged | above it |
 //! |---|---|---|
 //! | produce | the size of the request, when it starts | the request is carried out |
-//! | fetch | the records of a consumer's response | a Fetch gets an empty response |
+//! | fetch | the records of a consumer's response | a Fetch or ShareFetch gets no records |
 //! | request time | the time that the connection has kept its thread busy, when its next request starts | the request is carried out |
 //! | mutations | the partitions of each topic of a request | further topics are refused, if the client's version allows it |
 //!

@@ -1,6 +1,6 @@
 //! Who gets which records.
 use super::*;
-use crate::{compaction, metrics::scrape};
+use crate::{compaction, metrics::scrape, quotas};
 use base::{ProducerEpoch, ProducerId};
 use protocol::{
     EndTxnRequest, InitProducerIdRequest, ProduceRequest, share_fetch::request::AcknowledgementBatch,
@@ -40,6 +40,27 @@ fn a_group_begins_where_its_setting_says_and_stores_that_at_once() {
         broker.restart();
         assert_eq!(Consumer::on(broker.connect(), "a").fetch(), [(first, 2, 1)], "{reset}");
     }
+}
+
+#[test]
+fn a_member_gets_what_is_left_of_its_quota_and_then_nothing() {
+    // A burst may use 1,000 times the quota.
+    let (broker, mut wire) = start(&[("quota.window.size.seconds", "100")], &[EARLIEST]);
+    for _ in 0..5 {
+        wire.append("t", 0, &["x".repeat(4000).as_str()]);
+    }
+    let [mut a, mut b] = ["a", "b"].map(|member| Consumer::join(&broker, member));
+    let set_quota = |value| quotas::set(&broker, &[("client-id", None)], "consumer_byte_rate", value);
+    set_quota(Some(10.0));
+    assert_eq!(a.fetch(), [(0, 1, 1)]);
+    for (consumer, expected) in [(&mut a, vec![(2, 2, 1)]), (&mut b, vec![])] {
+        let request = consumer.next_fetch();
+        let response = consumer.wire.latest(&request);
+        assert!(response.throttle_time_ms > 0);
+        assert_eq!(consumer.read(response), Ok(expected));
+    }
+    set_quota(None);
+    assert_eq!(Consumer::join(&broker, "c").fetch(), [(3, 4, 1)], "nothing was acquired for `b`");
 }
 
 #[test]

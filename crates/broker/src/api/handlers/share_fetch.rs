@@ -122,11 +122,16 @@ fn limits(context: &RequestContext, request: &ShareFetchRequest) -> Result<Fetch
     };
     let bytes = |count: i32| usize::try_from(count).unwrap_or(0);
     let max_bytes = bytes(request.max_bytes).min(context.node().config.network.fetch_max_bytes.as_usize());
+    // Above its quota a member acquires nothing, also on a new connection. Its acknowledgements still count.
+    let (max_bytes, max_records, max_wait_ms) = match throttling::admit_fetch(context, false) {
+        Ok(allowance) => (max_bytes.min(allowance), request.max_records, request.max_wait_ms),
+        Err(_) => (0, 0, 0),
+    };
     Ok(FetchLimits {
-        max_wait: Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)),
+        max_wait: Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0)),
         min_bytes: bytes(request.min_bytes).min(max_bytes),
         max_bytes,
-        max_records: request.max_records.into(),
+        max_records: max_records.into(),
         batch_size: request.batch_size.into(),
         mode,
     })
