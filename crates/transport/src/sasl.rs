@@ -1,8 +1,10 @@
 //! Authentication with SASL: the mechanisms and their credentials. The module `login` sends the requests.
 mod jaas;
+mod java_options;
 
 use crate::chain::Chain;
 pub use jaas::Jaas;
+pub use java_options::JavaOptions;
 use protocol::ErrorCode;
 use security::Client;
 pub use security::{

@@ -7,12 +7,9 @@ pub use settings::{Dialect, SecuritySettings};
 use crate::{Authenticator, Login, ServerTls, UserFile};
 use config::policy::Refusal;
 use settings::{AUTHENTICATION, JAAS_FILE, Users};
-use std::{env, net::SocketAddr, path::PathBuf};
+use std::{net::SocketAddr, path::PathBuf};
 use telemetry::{Encoder, Kind};
-use transport::{Chain, Tls};
-
-/// The variables in which the scripts of Kafka and ksqlDB take options for Java.
-const JAVA_OPTIONS: [&str; 3] = ["KAFKA_OPTS", "KSQL_OPTS", "JAVA_TOOL_OPTIONS"];
+use transport::{Chain, Tls, sasl::JavaOptions};
 
 /// How a port is protected. The default has neither TLS nor a login.
 #[derive(Clone, Debug, Default)]
@@ -117,9 +114,5 @@ impl SecuritySettings {
 }
 
 fn jaas_file_of_environment() -> Option<PathBuf> {
-    let prefix = "-Djava.security.auth.login.config=";
-    JAVA_OPTIONS.iter().filter_map(|name| env::var(name).ok()).find_map(|options| {
-        let path = options.split_whitespace().rev().find_map(|option| option.strip_prefix(prefix))?;
-        Some(path.trim_matches(['"', '\'', '=']).into())
-    })
+    JavaOptions::of_kafka_or_ksql().jaas_file().map(PathBuf::from)
 }

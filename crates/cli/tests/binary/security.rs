@@ -16,6 +16,7 @@ use testkit::{eventually, free_port};
 struct Site {
     folder: TempDir,
     nodes: Vec<Child>,
+    environment: Vec<(&'static str, &'static str)>,
 }
 
 impl Drop for Site {
@@ -38,7 +39,7 @@ fn node_address() -> String {
 
 impl Site {
     fn new() -> Self {
-        Self { folder: tempfile::tempdir().unwrap(), nodes: Vec::new() }
+        Self { folder: tempfile::tempdir().unwrap(), nodes: Vec::new(), environment: Vec::new() }
     }
 
     /// Starts a cluster, with the administrator as the default profile.
@@ -77,6 +78,7 @@ impl Site {
         let mut command = binary();
         command.args(line.split(' ').map(|word| word.trim_matches('\'')));
         command.current_dir(self.folder.path()).env("XDG_CONFIG_HOME", self.folder.path());
+        command.envs(self.environment.iter().copied());
         command
     }
 
@@ -244,4 +246,22 @@ fn a_formatted_directory_has_its_first_user() {
     let mut command = site.command("user list -o name --profile old");
     command.args(["-X", login]);
     assert_eq!(finish(command, b"").text(), "admin\n");
+}
+
+#[test]
+fn a_jaas_file_is_found_in_the_heap_options_of_kafka() {
+    const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    let (mut site, address) = (Site::new(), node_address());
+    let settings = format!(
+        "listeners=SASL_PLAINTEXT://{address}\nlog.dirs=data\nsasl.enabled.mechanisms=PLAIN\n\
+         security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.mechanism.inter.broker.protocol=PLAIN\n"
+    );
+    let jaas = format!("KafkaServer {{ {MODULE} username=eve password=own user_eve=own; }};");
+    fs::create_dir_all(site.folder.path().join("secure/node-1")).unwrap();
+    fs::write(site.folder.path().join("secure/node-1/server.properties"), settings).unwrap();
+    fs::write(site.folder.path().join("jaas.conf"), jaas).unwrap();
+    site.environment.push(("KAFKA_HEAP_OPTS", "-Xmx1G -Djava.security.auth.login.config=jaas.conf"));
+    site.start(1);
+    let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=eve -X sasl.password=own";
+    site.run(&format!("topic list -b {address} {login}")).ok();
 }

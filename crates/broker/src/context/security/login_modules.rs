@@ -7,8 +7,8 @@
 use super::providers::fill;
 use config::ServerConfig;
 use security::Mechanism;
-use std::{collections::BTreeMap, env, fs};
-use transport::sasl::Jaas;
+use std::{collections::BTreeMap, fs};
+use transport::sasl::{Jaas, JavaOptions};
 
 const PACKAGE: &str = "org.apache.kafka.common.security";
 
@@ -22,7 +22,7 @@ pub(super) struct LoginModules(Vec<(Mechanism, Options)>);
 impl LoginModules {
     pub(super) fn read(settings: &ServerConfig, listener: &str) -> Result<Self, String> {
         let general = settings.sasl(listener, None);
-        let java_options = env::var("KAFKA_OPTS").unwrap_or_default();
+        let java_options = JavaOptions::of_kafka();
         let mut in_file = None;
         let mut modules = Vec::new();
         let in_use =
@@ -86,11 +86,10 @@ fn class(mechanism: Mechanism) -> String {
 }
 
 /// Returns the modules that the JAAS file has for a listener.
-fn section(path: Option<&str>, java_options: &str, listener: &str) -> Result<Vec<Jaas>, String> {
-    let of_java = || system_property(java_options, "java.security.auth.login.config");
-    // A second `=` tells Java to read no other file.
-    let of_java = || of_java().map(|path| path.trim_start_matches('=').trim_start_matches("file:"));
-    let Some(path) = path.filter(|path| !path.is_empty()).or_else(of_java) else { return Ok(Vec::new()) };
+fn section(path: Option<&str>, java_options: &JavaOptions, listener: &str) -> Result<Vec<Jaas>, String> {
+    let Some(path) = path.filter(|path| !path.is_empty()).or_else(|| java_options.jaas_file()) else {
+        return Ok(Vec::new());
+    };
     let text =
         fs::read_to_string(path).map_err(|error| format!("cannot read the JAAS file {path}: {error}"))?;
     let mut sections = Jaas::parse_file(&text).map_err(|expected| format!("{path} must have {expected}"))?;
@@ -98,16 +97,11 @@ fn section(path: Option<&str>, java_options: &str, listener: &str) -> Result<Vec
     let mut modules = own.or_else(|| sections.remove("KafkaServer")).unwrap_or_default();
     for value in modules.iter_mut().flat_map(|module| module.options.values_mut()) {
         *value = fill(value, "${", |name| {
-            let value = system_property(java_options, name).map(str::to_owned);
+            let value = java_options.property(name).map(str::to_owned);
             value.ok_or_else(|| format!("{path} has `${{{name}}}`, but KAFKA_OPTS has no -D{name}"))
         })?;
     }
     Ok(modules)
-}
-
-fn system_property<'a>(java_options: &'a str, name: &str) -> Option<&'a str> {
-    let mut options = java_options.split_whitespace().rev();
-    options.find_map(|option| option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('='))
 }
 
 #[cfg(test)]
@@ -124,11 +118,12 @@ mod tests {
         )
         .unwrap();
         let options = format!("-Xmx1g -Djava.security.auth.login.config={}", path.display());
-        let value =
-            |options: &str, listener| section(None, options, listener).map(|all| all[0].options["a"].clone());
+        let value = |options: &str, listener| {
+            section(None, &JavaOptions::new(options), listener).map(|all| all[0].options["a"].clone())
+        };
         assert_eq!(value(&options, "INNER").as_deref(), Ok("b"));
         assert_eq!(value(&format!("{options} -Dsecret=x"), "OUTER").as_deref(), Ok("x!"));
         assert!(value(&options, "OUTER").unwrap_err().ends_with("KAFKA_OPTS has no -Dsecret"));
-        assert!(section(None, "", "OUTER").unwrap().is_empty());
+        assert!(section(None, &JavaOptions::default(), "OUTER").unwrap().is_empty());
     }
 }
