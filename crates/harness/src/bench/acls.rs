@@ -1,29 +1,26 @@
 //! What 10,000 ACLs add to the smallest requests: a produce of one record and a fetch of one batch, one at a time.
 //!
 //! All ACLs are for the client's principal, half of them with prefixes, which is the worst case for the index. One broker has them and
-//! another has no authorizer. They take turns, and the cost is the processor time of their processes.
+//! another has no authorizer. They take short turns, so that other load on the machine meets both alike. The cost is the
+//! processor time of their threads.
 //!
 //! Not here: assertions. A metric that falls short is for a person to look at.
 
 use super::{
     Options,
     probe::{self, TOPIC, request, text},
-    processor_seconds,
 };
 use crate::interop::{
     broker::{self, Broker, Kind},
     provision,
 };
-use anyhow::{Result, ensure};
-use std::{
-    fs,
-    net::TcpStream,
-    time::{Duration, Instant},
-};
+use anyhow::{Context, Result, ensure};
+use std::{fs, net::TcpStream, time::Instant};
 
 const ACLS: i32 = 10_000;
-/// Processor time comes in ticks of 10 ms, so one turn needs hundreds of them.
-const TURN: Duration = Duration::from_secs(5);
+/// Each broker has so many turns in a run, with so many requests each.
+const TURNS: u32 = 200;
+const REQUESTS: u32 = 100;
 /// The cluster has no ACL, so the client may create the others. Its topic has some, so they decide there.
 const AUTHORIZER: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
@@ -45,7 +42,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let brokers = [start("without", &[])?, start("with", AUTHORIZER)?];
     create_acls(&brokers[1])?;
     let mut page = format!(
-        "{} Processor time of the broker for one request, medians of {} runs.\n\n\
+        "{} Processor time of the broker for one request, in the median of {} runs.\n\n\
          | request | without an authorizer | with 10,000 ACLs | difference |\n|---|---:|---:|---:|\n",
         broker::which_build(),
         options.runs
@@ -53,16 +50,10 @@ pub(super) fn run(options: &Options) -> Result<()> {
     for (name, key, version, body, code_at) in
         [("Produce", 0, 7, probe::produce(), 0), ("Fetch", 1, 4, fetch(), 4)]
     {
-        let mut costs = [Vec::new(), Vec::new()];
-        for run in 0..options.runs as usize {
-            for side in [run % 2, 1 - run % 2] {
-                costs[side].push(cost(&brokers[side], (key, version, &body), code_at)?);
-            }
-        }
-        let [without, with] = costs.map(|mut costs| {
-            costs.sort_by(f64::total_cmp);
-            costs[costs.len() / 2]
-        });
+        let runs = (0..options.runs).map(|_| costs(&brokers, (key, version, &body), code_at));
+        let mut runs = runs.collect::<Result<Vec<_>>>()?;
+        runs.sort_by(|a, b| (a[1] / a[0]).total_cmp(&(b[1] / b[0])));
+        let [without, with] = runs[runs.len() / 2];
         page += &format!(
             "| {name} | {without:.2} µs | {with:.2} µs | {:+.1} % |\n",
             100.0 * (with / without - 1.0)
@@ -72,17 +63,32 @@ pub(super) fn run(options: &Options) -> Result<()> {
     Ok(fs::write(tools.logs("bench")?.join("acls.md"), page)?)
 }
 
-/// Returns microseconds for each request. The list of topics begins `skipped` bytes into a response.
-fn cost(broker: &Broker, (key, version, body): (i16, i16, &[u8]), skipped: usize) -> Result<f64> {
-    let mut stream = TcpStream::connect(&broker.address)?;
-    stream.set_nodelay(true)?;
-    let (before, started, mut requests) = (processor_seconds(broker.pid())?, Instant::now(), 0.0);
-    while started.elapsed() < TURN {
-        let code = probe::produced(&request(&mut stream, key, version, body)?[skipped..]);
-        ensure!(code == Some(0), "the request has failed with the error code {code:?}");
-        requests += 1.0;
+/// Returns each broker's microseconds for one request. The list of topics begins `skipped` bytes into a response.
+fn costs(brokers: &[Broker; 2], (key, version, body): (i16, i16, &[u8]), skipped: usize) -> Result<[f64; 2]> {
+    let mut streams = [TcpStream::connect(&brokers[0].address)?, TcpStream::connect(&brokers[1].address)?];
+    streams.iter().try_for_each(|stream| stream.set_nodelay(true))?;
+    let before = [microseconds(&brokers[0])?, microseconds(&brokers[1])?];
+    for turn in 0..2 * TURNS as usize {
+        for _ in 0..REQUESTS {
+            let code = probe::produced(&request(&mut streams[turn % 2], key, version, body)?[skipped..]);
+            ensure!(code == Some(0), "the request has failed with the error code {code:?}");
+        }
     }
-    Ok(1e6 * (processor_seconds(broker.pid())? - before) / requests)
+    let cost = |side: usize| {
+        anyhow::Ok((microseconds(&brokers[side])? - before[side]) / f64::from(TURNS * REQUESTS))
+    };
+    Ok([cost(0)?, cost(1)?])
+}
+
+/// Returns how long the threads of a broker have run. The figure of its process comes in ticks of 10 ms.
+fn microseconds(broker: &Broker) -> Result<f64> {
+    let mut nanoseconds = 0.0;
+    for thread in fs::read_dir(format!("/proc/{}/task", broker.pid()))? {
+        // It may have ended just now.
+        let Ok(times) = fs::read_to_string(thread?.path().join("schedstat")) else { continue };
+        nanoseconds += times.split(' ').next().context("an empty schedstat")?.parse::<f64>()?;
+    }
+    Ok(nanoseconds / 1000.0)
 }
 
 /// CreateAcls v1. One prefix allows the topic, and the other names sort on both sides of it.
