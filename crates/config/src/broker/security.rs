@@ -161,6 +161,10 @@ impl ServerConfig {
 
 /// Whether a setting names Java code whose work is not built in.
 pub(crate) fn names_java_code(key: &str, value: &str) -> bool {
+    // Settings of topics come here, too, and a lookup that fails searches for a similar key.
+    if !JAVA_CODE.iter().any(|(known, _)| key.ends_with(known)) {
+        return false;
+    }
     let Ok(setting) = lookup(Scope::Broker, key) else { return false };
     let Some((_, built_in)) = JAVA_CODE.iter().find(|(key, _)| *key == setting.key) else { return false };
     let value = value.trim();
