@@ -9,6 +9,8 @@
 #![warn(missing_docs)]
 
 pub mod files;
+#[cfg(target_os = "linux")]
+mod linux;
 pub mod network;
 pub mod threads;
 

@@ -1,6 +1,8 @@
 //! Connections to other machines: the system's, or those of a simulation.
+mod low_water_mark;
 mod simulated;
 
+pub use low_water_mark::LowWaterMark;
 pub use simulated::{Listener as SimulatedListener, Member, SimulatedNetwork, Stream as SimulatedStream};
 
 use std::{

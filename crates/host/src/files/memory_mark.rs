@@ -5,12 +5,10 @@
 //! the file system was unmounted. A copy of the file has none. The hint changes nothing about a file that is hardly written to.
 //!
 //! ZFS can go back to a snapshot without forgetting any file, so nothing is marked there.
-#![allow(unsafe_code)]
-use std::{fs::File, io, os::fd::AsRawFd};
+use crate::linux;
+use std::{fs::File, io, os::fd::AsFd};
 
 // From `linux/fcntl.h`.
-const GET_HINT: libc::c_int = 1024 + 11;
-const SET_HINT: libc::c_int = 1024 + 12;
 const NOT_SET: u64 = 0;
 const MEDIUM: u64 = 3;
 
@@ -19,18 +17,10 @@ pub(super) fn set(file: &File, is_marked: bool) -> io::Result<()> {
     if is_on_zfs {
         return Err(io::ErrorKind::Unsupported.into());
     }
-    let hint = if is_marked { MEDIUM } else { NOT_SET };
-    // SAFETY: the file is open, and the system reads eight bytes from where `hint` is.
-    match unsafe { libc::fcntl(file.as_raw_fd(), SET_HINT, &raw const hint) } {
-        -1 => Err(io::Error::last_os_error()),
-        _ => Ok(()),
-    }
+    linux::set_write_hint(file.as_fd(), if is_marked { MEDIUM } else { NOT_SET })
 }
 
 /// False also where the system does not say it.
 pub(super) fn is_set(file: &File) -> bool {
-    let mut hint = NOT_SET;
-    // SAFETY: the file is open, and the system writes eight bytes to where `hint` is.
-    let result = unsafe { libc::fcntl(file.as_raw_fd(), GET_HINT, &raw mut hint) };
-    result != -1 && hint == MEDIUM
+    linux::write_hint(file.as_fd()).is_ok_and(|hint| hint == MEDIUM)
 }

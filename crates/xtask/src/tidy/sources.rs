@@ -5,8 +5,7 @@ use crate::workspace::Workspace;
 use std::fs;
 
 /// Crates with one module of `unsafe`, and that module. All others forbid it in their root.
-const UNSAFE_MODULES: &[(&str, &str)] =
-    &[("host", "src/files/memory_mark.rs"), ("simulation", "src/system.rs")];
+const UNSAFE_MODULES: &[(&str, &str)] = &[("host", "src/linux.rs"), ("simulation", "src/system.rs")];
 
 /// Words that a pure core does not say outside its tests.
 const IMPURE: &[&str] = &[

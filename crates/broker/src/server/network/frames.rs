@@ -62,6 +62,13 @@ impl Frames {
         Ok(Some(self.buffer.split_to(length).freeze()))
     }
 
+    /// Bytes that the next frame is known to lack.
+    pub(crate) fn expected(&self) -> Result<usize, Error> {
+        Ok(self
+            .announced_length()?
+            .map_or(0, |length| (LENGTH_PREFIX + length).saturating_sub(self.buffer.len())))
+    }
+
     /// Whether nothing is there, not even a part of a frame.
     pub(crate) fn is_empty(&self) -> bool {
         self.buffer.is_empty()

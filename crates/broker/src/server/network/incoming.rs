@@ -79,7 +79,7 @@ impl Incoming {
             return Ok(0);
         }
         loop {
-            stream.readable().await?;
+            stream.readable(self.frames.expected()?).await?;
             // A buffer is taken only once there is something to put into it.
             let buffer = self.frames.room()?;
             let room = buffer.capacity() - buffer.len();

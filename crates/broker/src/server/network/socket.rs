@@ -1,13 +1,23 @@
 //! A client's connection, with or without TLS.
-use super::tls::TlsSession;
+use super::{outbox::now_or_never, tls::TlsSession};
 use host::network::Stream;
 use std::{
     future::poll_fn,
     io::{self, IoSlice},
     pin::Pin,
     task::{Context, Poll},
+    time::Duration,
 };
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::timeout,
+};
+
+/// How many bytes of a request may gather in the socket before they are read.
+const MIN_AWAITED: usize = 4 << 10;
+const MAX_AWAITED: usize = 256 << 10;
+/// After this time, fewer are read, so that a slow client is not taken for an idle one.
+const MAX_DELAY: Duration = Duration::from_millis(20);
 
 /// What is written with TLS may stay here until it is flushed.
 pub(crate) struct Socket {
@@ -16,12 +26,22 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// Waits until there may be something to read, or an end.
-    pub(super) async fn readable(&self) -> io::Result<()> {
-        match &self.tls {
-            Some(tls) if tls.is_readable() => Ok(()),
-            _ => self.stream.readable().await,
+    /// Waits until there may be something to read, or an end. `expected` bytes are known to come, and fewer are of no use.
+    pub(super) async fn readable(&self, expected: usize) -> io::Result<()> {
+        let Some(tls) = &self.tls else { return self.stream.readable().await };
+        if tls.is_readable() {
+            return Ok(());
         }
+        // Clients write each TLS record by itself, and those of librdkafka can have a few bytes. Waking for each would cost more than all else.
+        let expected = expected.saturating_sub(tls.undecrypted());
+        if expected >= MIN_AWAITED
+            && now_or_never(self.stream.readable()).await.is_none()
+            && let Some(_mark) = self.stream.low_water_mark(expected.min(MAX_AWAITED))
+            && let Ok(readable) = timeout(MAX_DELAY, self.stream.readable()).await
+        {
+            return readable;
+        }
+        self.stream.readable().await
     }
 
     /// Waits until something can be written.

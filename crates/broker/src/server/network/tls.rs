@@ -15,6 +15,8 @@ use std::{
 };
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+/// Of a record: its type, its version and its length.
+const HEADER: usize = 5;
 /// The longest record, with its header and its tag.
 const RECORD: usize = (16 << 10) + 256;
 /// Most bytes for one system call, in either direction.
@@ -30,6 +32,7 @@ pub(super) struct TlsSession {
     ahead: BytesMut,
     /// Bytes of the last write.
     written: usize,
+    incoming: IncomingRecord,
     has_received: bool,
     is_at_end: bool,
 }
@@ -38,7 +41,14 @@ impl TlsSession {
     pub(super) fn new(config: Arc<ServerConfig>) -> io::Result<Self> {
         let mut connection = ServerConnection::new(config).map_err(io::Error::other)?;
         connection.set_buffer_limit(Some(BATCH));
-        Ok(Self { connection, ahead: BytesMut::new(), written: 0, has_received: false, is_at_end: false })
+        Ok(Self {
+            connection,
+            ahead: BytesMut::new(),
+            written: 0,
+            incoming: IncomingRecord::default(),
+            has_received: false,
+            is_at_end: false,
+        })
     }
 
     /// After an error, an alert may wait to be flushed.
@@ -65,6 +75,11 @@ impl TlsSession {
     /// Whether a read needs nothing from the socket.
     pub(super) fn is_readable(&self) -> bool {
         !self.ahead.is_empty() || self.is_at_end
+    }
+
+    /// Bytes of a record that is not whole yet.
+    pub(super) fn undecrypted(&self) -> usize {
+        self.incoming.taken
     }
 
     pub(super) fn unsent(&self) -> usize {
@@ -106,7 +121,9 @@ impl TlsSession {
             self.has_received |= !rest.is_empty();
             self.is_at_end = rest.is_empty();
             while !rest.is_empty() && !self.is_at_end {
-                self.connection.read_tls(&mut rest)?;
+                let count = self.connection.read_tls(&mut &rest[..self.incoming.next_piece(rest)])?;
+                self.incoming.advance(&rest[..count]);
+                rest = &rest[count..];
                 let state = self.connection.process_new_packets();
                 self.is_at_end = state.map_err(io::Error::other)?.peer_has_closed();
                 let mut reader = self.connection.reader();
@@ -163,6 +180,46 @@ impl TlsSession {
     }
 }
 
+/// Follows the borders of the records that come in.
+///
+/// After each record, rustls moves all that it holds behind it to the front of its buffer. librdkafka sends many records of a few
+/// bytes, so rustls is given one at a time.
+#[derive(Debug, Default)]
+struct IncomingRecord {
+    header: [u8; HEADER],
+    /// How much of it rustls has.
+    taken: usize,
+}
+
+impl IncomingRecord {
+    /// Returns how many of these bytes rustls should get: the rest of this record, and the header of the next. Without that header its
+    /// buffer would be empty and shrink.
+    fn next_piece(&self, bytes: &[u8]) -> usize {
+        (self.missing() + HEADER).min(bytes.len())
+    }
+
+    /// The bytes up to the end of the record, or of its header while the length is not known.
+    fn missing(&self) -> usize {
+        let [.., high, low] = self.header;
+        let length = if self.taken < HEADER { 0 } else { usize::from(u16::from_be_bytes([high, low])) };
+        HEADER + length - self.taken
+    }
+
+    fn advance(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let count = self.missing().min(bytes.len());
+            if self.taken < HEADER {
+                self.header[self.taken..][..count].copy_from_slice(&bytes[..count]);
+            }
+            self.taken += count;
+            bytes = &bytes[count..];
+            if self.missing() == 0 {
+                self.taken = 0;
+            }
+        }
+    }
+}
+
 /// Lets rustls write to a socket that does not block.
 struct PollingWriter<'a, 'b> {
     stream: &'a mut Stream,
@@ -183,5 +240,24 @@ impl Write for PollingWriter<'_, '_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_borders_of_records_are_found_however_the_bytes_arrive() {
+        let record =
+            |length: u16| [&[23, 3, 3][..], &length.to_be_bytes(), &vec![0xff; length.into()]].concat();
+        let stream = [300, 0, 1, 27, 16_401, 0].map(record).concat();
+        for step in [1, 2, 5, 7, 4096, stream.len()] {
+            let mut incoming = IncomingRecord::default();
+            stream.chunks(step).for_each(|bytes| incoming.advance(bytes));
+            assert_eq!(incoming.taken, 0, "in steps of {step}");
+            incoming.advance(&stream[..100]);
+            assert_eq!(incoming.next_piece(&stream[100..]), 205 + HEADER);
+        }
     }
 }
