@@ -19,7 +19,7 @@ pub use waiting::{cached_only, has_missed, may_wait};
 use std::{
     fmt::Debug,
     io::{self, IoSlice},
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
@@ -55,6 +55,11 @@ pub trait FileSystem: Send + Sync + Debug {
     fn remove_folder(&self, folder: &Path) -> io::Result<()>;
     /// Makes names created, renamed and removed in the folder durable.
     fn sync_folder(&self, folder: &Path) -> io::Result<()>;
+    /// Makes all files and names durable on the file system that has this folder, also those of other programs. Where that cannot be
+    /// relied on, it fails with [`io::ErrorKind::Unsupported`].
+    fn sync_all(&self, _folder: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// `None` if another process or another owner in this one has the lock, which lasts as long as what is returned.
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>>;
     /// Returns the size and the free space of the file system that has this folder.
@@ -186,12 +191,17 @@ pub fn sync_file(fs: &dyn FileSystem, path: &Path) -> io::Result<()> {
 
 /// Replaces `path` by `content` so that after a crash it has its old or its new content and no mixture.
 pub fn replace_file(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::Result<()> {
+    let temporary = temporary_path(path);
+    write_file(fs, &temporary, content)?;
+    fs.rename(&temporary, path)?;
+    fs.sync_folder(path.parent().expect("a file lies in a folder"))
+}
+
+/// Returns where the new content of a file lies until it [replaces](replace_file) the file.
+pub fn temporary_path(path: &Path) -> PathBuf {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
-    let temporary = Path::new(&temporary);
-    write_file(fs, temporary, content)?;
-    fs.rename(temporary, path)?;
-    fs.sync_folder(path.parent().expect("a file lies in a folder"))
+    temporary.into()
 }
 
 /// Whether something is there, also if that cannot be found out.

@@ -109,6 +109,10 @@ impl FileSystem for ReclaimingFileSystem {
         self.with_room(|| self.inner.sync_folder(folder))
     }
 
+    fn sync_all(&self, folder: &Path) -> io::Result<()> {
+        self.with_room(|| self.inner.sync_all(folder))
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         self.with_room(|| self.inner.lock(path))
     }

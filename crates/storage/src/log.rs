@@ -12,6 +12,7 @@
 //! removed while it reads looks again at what is there then; only for a truncation, it waits.
 mod append;
 mod cleaning;
+mod closing;
 mod correct;
 mod find;
 mod flush;
@@ -28,6 +29,7 @@ mod scrub;
 mod transactions;
 mod truncate;
 
+pub(crate) use closing::close_all;
 pub use known_damage::DamageSummary;
 pub(crate) use open::OpenLog;
 pub use repair::Gap;
@@ -442,26 +444,6 @@ impl Log {
             tracing::warn!(partition = %self.partition, %error, "a new log of this name may be compacted late");
         }
         Ok(to)
-    }
-
-    /// Flushes everything and closes the log, so that it opens without recovery.
-    pub(crate) fn close(&self) -> Result<(), Error> {
-        if self.is_closed() {
-            return Ok(());
-        }
-        self.flush()?;
-        let _flush = self.flush_lock.lock();
-        let mut writer = self.writer.lock();
-        self.closed.store(true, Release);
-        let (active, size, written) = {
-            let view = self.view.read();
-            (view.active.base, view.active.size, view.active.written)
-        };
-        self.give_back_room(&mut writer, active, size)?;
-        self.files.trim_indexes(active, written)?;
-        self.files.open.remove_log(self.files.log);
-        self.tail.clear();
-        Ok(())
     }
 
     fn write_epochs(&self, epochs: &LeaderEpochs) -> Result<(), Error> {

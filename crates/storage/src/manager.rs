@@ -20,7 +20,7 @@ use crate::{
     fs::{self, Lock},
     home::{Directories, Home},
     last_run::common_epoch,
-    log::{OpenLog, Settings},
+    log::{OpenLog, Settings, close_all},
     names,
     open_files::OpenFiles,
     parallel, policy, properties,
@@ -814,7 +814,7 @@ impl LogManager {
         let logs = self.logs();
         self.on_each(|place| {
             let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == place.directory.id()).collect();
-            let closed = close_all(&here, self.at_once(PARALLEL_CLOSES)).and_then(|()| self.leave_in_order(place, broker_epoch));
+            let closed = close_all(&place.directory, &here, self.at_once(PARALLEL_CLOSES)).and_then(|()| self.leave_in_order(place, broker_epoch));
             place.directory.close();
             *place.lock.lock() = None;
             match closed {
@@ -843,19 +843,6 @@ impl LogManager {
             .and_then(|()| directory.fs.sync_folder(&directory.path))
             .map_err(|error| directory.failed(&path, &error))
     }
-}
-
-/// Flushes and closes logs, also those after one that fails.
-fn close_all(logs: &[&Arc<Log>], threads: usize) -> Result<(), Error> {
-    let failure = Mutex::new(None);
-    parallel::for_each(logs.to_vec(), threads, |log| {
-        // Closing meets the same failure.
-        let _ = log.update_damage();
-        if let Err(error) = log.close() {
-            failure.lock().get_or_insert(error);
-        }
-    });
-    failure.into_inner().map_or(Ok(()), Err)
 }
 
 impl Drop for LogManager {

@@ -1,6 +1,7 @@
 //! All tests of logs and log directories in one program, because linking many costs more than running them.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
+mod closing;
 mod compaction;
 mod damage;
 mod faults;

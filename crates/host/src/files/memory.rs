@@ -474,6 +474,17 @@ impl FileSystem for MemoryFileSystem {
         Ok(())
     }
 
+    fn sync_all(&self, folder: &Path) -> io::Result<()> {
+        let mut state = enter(&self.0);
+        state.check(Operation::Sync, folder)?;
+        state.syncs += 1;
+        state.inodes.values_mut().for_each(|inode| inode.synced.clone_from(&inode.data));
+        for change in std::mem::take(&mut state.journal) {
+            apply(&mut state.durable, &change);
+        }
+        Ok(())
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         let free = enter(&self.0).locks.insert(path.to_owned());
         Ok(free.then(|| {

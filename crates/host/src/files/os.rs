@@ -95,6 +95,17 @@ impl FileSystem for OsFileSystem {
         File::open(folder)?.sync_all()
     }
 
+    #[cfg(target_os = "linux")]
+    fn sync_all(&self, folder: &Path) -> io::Result<()> {
+        // ext4, XFS and Btrfs. On others, such as those of FUSE, the call can return before anything is durable.
+        const RELIABLE: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+        let folder = File::open(folder)?;
+        if !RELIABLE.contains(&(rustix::fs::fstatfs(&folder)?.f_type as u32)) {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        Ok(rustix::fs::syncfs(&folder)?)
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         // The JVM takes the second kind, which knows processes; the first also tells two owners in one process apart.

@@ -97,21 +97,27 @@ impl Log {
     }
 
     fn sync_data(&self, state: &mut super::FlushState) -> Result<(), Error> {
-        let flushed = self.flushed_offset();
-        let (end, segments) = {
-            let view = self.view.read();
-            let closed = view.closed.values().rev().take_while(|segment| segment.end > flushed);
-            let mut segments: Vec<_> = closed.map(|segment| segment.base).collect();
-            segments.push(view.active.base);
-            (self.log_end_offset(), segments)
-        };
+        // Before the names, so that these include every segment that it has.
+        let unflushed = self.unflushed();
         if self.offsets.folder_unsynced.swap(false, AcqRel)
             && let Err(error) = self.sync_names(state)
         {
             self.offsets.folder_unsynced.store(true, Release);
             return Err(error);
         }
-        if end == flushed {
+        self.sync_segments(unflushed)
+    }
+
+    /// Returns the log end offset, and the segments with records that may not be on the disk.
+    pub(super) fn unflushed(&self) -> (Offset, Vec<Offset>) {
+        let flushed = self.flushed_offset();
+        let view = self.view.read();
+        let closed = view.closed.values().rev().take_while(|segment| segment.end > flushed);
+        (self.log_end_offset(), closed.map(|segment| segment.base).chain([view.active.base]).collect())
+    }
+
+    pub(super) fn sync_segments(&self, (end, segments): (Offset, Vec<Offset>)) -> Result<(), Error> {
+        if end == self.flushed_offset() {
             return Ok(());
         }
         let begun = Instant::now();
@@ -206,27 +212,45 @@ impl Log {
         if has_new_names {
             self.sync_folder()?;
         }
-        self.offsets.recovery_point.store(end.0, Release);
-        directory.note_recovery_point(&self.partition, end);
+        self.set_recovery_point(end);
         self.remove_passed_snapshots(end);
         Ok(())
+    }
+
+    /// Writes the same files for a log that is closed, and syncs none. Returns whether the epochs are among them, which then have their
+    /// temporary name.
+    pub(super) fn write_checkpoint_unsynced(&self, writer: &mut super::Writer) -> Result<bool, Error> {
+        let Checkpoint { end, active, indexes, written, epochs, snapshot, .. } = self.checkpoint(writer);
+        let directory = self.directory();
+        let write = |path: &Path, content: &[u8]| {
+            fs::write_unsynced(&*directory.fs, path, content).map_err(|error| directory.failed(path, &error))
+        };
+        let written = self.files.write_indexes(active, &indexes, written)?;
+        self.view.write().active.written = written;
+        if let Some(snapshot) = snapshot {
+            write(&self.files.path(end, suffix::SNAPSHOT), &snapshot)?;
+            writer.snapshots.insert(end.0);
+        }
+        let Some((epochs, _)) = epochs.map(|epochs| self.epochs_with_records(epochs, end)) else {
+            return Ok(false);
+        };
+        if self.file_has_epochs(&epochs)? {
+            return Ok(false);
+        }
+        write(&fs::temporary_path(&self.files.named(names::LEADER_EPOCHS)), epochs.encode().as_bytes())?;
+        Ok(true)
+    }
+
+    pub(super) fn set_recovery_point(&self, end: Offset) {
+        self.offsets.recovery_point.store(end.0, Release);
+        self.directory().note_recovery_point(&self.partition, end);
     }
 
     /// Writes the epochs that have records, if the file says otherwise. Each start of a server begins a new epoch in every
     /// log; where nothing is appended, that is nothing to remember.
     fn write_changed_epochs(&self, epochs: &LeaderEpochs, end: Offset) -> Result<(), Error> {
-        let mut with_records = epochs.clone();
-        // Where records were deleted, the first epoch also tells where the log starts.
-        let tells_start = self.log_start_offset() > self.first_segment();
-        let has_empty = !tells_start && with_records.truncate_end(end);
-        let path = self.files.named(names::LEADER_EPOCHS);
-        let present = fs::read_if_exists(&*self.directory().fs, &path)
-            .map_err(|error| self.directory().failed(&path, &error))?;
-        let is_known = match present {
-            Some(present) => present == with_records.encode().as_bytes(),
-            None => with_records == LeaderEpochs::default(),
-        };
-        if !is_known {
+        let (with_records, has_empty) = self.epochs_with_records(epochs.clone(), end);
+        if !self.file_has_epochs(&with_records)? {
             self.write_epochs(&with_records)?;
         }
         let mut view = self.view.write();
@@ -235,8 +259,26 @@ impl Log {
         Ok(())
     }
 
+    /// Also returns whether any were left out.
+    fn epochs_with_records(&self, mut epochs: LeaderEpochs, end: Offset) -> (LeaderEpochs, bool) {
+        // Where records were deleted, the first epoch also tells where the log starts.
+        let tells_start = self.log_start_offset() > self.first_segment();
+        let has_empty = !tells_start && epochs.truncate_end(end);
+        (epochs, has_empty)
+    }
+
+    fn file_has_epochs(&self, epochs: &LeaderEpochs) -> Result<bool, Error> {
+        let path = self.files.named(names::LEADER_EPOCHS);
+        let present = fs::read_if_exists(&*self.directory().fs, &path)
+            .map_err(|error| self.directory().failed(&path, &error))?;
+        Ok(match present {
+            Some(present) => present == epochs.encode().as_bytes(),
+            None => *epochs == LeaderEpochs::default(),
+        })
+    }
+
     /// Between the starts of segments, only the latest snapshot is of use.
-    fn remove_passed_snapshots(&self, latest: Offset) {
+    pub(super) fn remove_passed_snapshots(&self, latest: Offset) {
         let mut writer = self.writer.lock();
         let bases: Vec<i64> = {
             let view = self.view.read();

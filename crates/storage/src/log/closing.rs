@@ -1,0 +1,116 @@
+//! Closes the logs of a directory, so that they open without recovery.
+//!
+//! A log that has changed needs about nine syncs by itself. Where many have, three syncs of the whole file system take their place. They
+//! keep the order that one log keeps: first the records, then the files that describe them, then the renames. So a loss of power in
+//! between leaves nothing that a flush could not have left.
+use super::{Log, Writer};
+use crate::{Error, directory::Directory, fs, names, parallel};
+use base::Offset;
+use parking_lot::Mutex;
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering::Release},
+};
+
+/// For fewer changed logs it is not worth waiting for all that other programs have written to the file system.
+const MIN_LOGS_FOR_ONE_SYNC: usize = 100;
+
+/// A log that is closed, and whose files are written but not durable.
+struct UnsyncedLog<'a> {
+    log: &'a Log,
+    end: Offset,
+    /// Its leader epochs wait under their temporary name.
+    has_new_epochs: bool,
+}
+
+/// Flushes and closes logs, also those after one that fails.
+pub(crate) fn close_all(directory: &Directory, logs: &[&Arc<Log>], threads: usize) -> Result<(), Error> {
+    let logs: Vec<&Log> = logs.iter().map(|log| &***log).filter(|log| !log.is_closed()).collect();
+    let changed = logs.iter().filter(|log| log.log_end_offset() > log.recovery_point()).count();
+    if changed < MIN_LOGS_FOR_ONE_SYNC || !sync_all(directory)? {
+        return try_each(logs, threads, Log::close);
+    }
+    let unsynced = Mutex::new(Vec::new());
+    let written = try_each(logs, threads, |log| log.close_unsynced().map(|log| unsynced.lock().push(log)));
+    let unsynced = unsynced.into_inner();
+    sync_all(directory)?;
+    try_each(unsynced.iter().collect(), threads, UnsyncedLog::rename_and_remove)?;
+    sync_all(directory)?;
+    unsynced.iter().for_each(|closed| closed.log.set_recovery_point(closed.end));
+    written
+}
+
+/// Returns false if the file system cannot do it.
+fn sync_all(directory: &Directory) -> Result<bool, Error> {
+    directory.check()?;
+    match directory.fs.sync_all(&directory.path) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(false),
+        Err(error) => Err(directory.failed_to_sync(&directory.path, &error)),
+    }
+}
+
+/// Works on all items, and returns the first error.
+fn try_each<T: Send>(
+    items: Vec<T>,
+    threads: usize,
+    work: impl Fn(T) -> Result<(), Error> + Sync,
+) -> Result<(), Error> {
+    let failure = Mutex::new(None);
+    parallel::for_each(items, threads, |item| {
+        if let Err(error) = work(item) {
+            failure.lock().get_or_insert(error);
+        }
+    });
+    failure.into_inner().map_or(Ok(()), Err)
+}
+
+impl Log {
+    fn close(&self) -> Result<(), Error> {
+        // The flush meets the same failure.
+        let _ = self.update_damage();
+        self.flush()?;
+        let _flush = self.flush_lock.lock();
+        let mut writer = self.writer.lock();
+        self.closed.store(true, Release);
+        self.release_files(&mut writer)
+    }
+
+    fn close_unsynced(&self) -> Result<UnsyncedLog<'_>, Error> {
+        let _ = self.update_damage();
+        let _flush = self.flush_lock.lock();
+        let mut writer = self.writer.lock();
+        self.check_usable()?;
+        self.closed.store(true, Release);
+        // The records are on the disk, so this is quick. But only the sync of a file is sure to report that a write of it has failed.
+        self.sync_segments(self.unflushed())?;
+        let has_new_epochs = self.write_checkpoint_unsynced(&mut writer)?;
+        self.release_files(&mut writer)?;
+        Ok(UnsyncedLog { log: self, end: self.log_end_offset(), has_new_epochs })
+    }
+
+    fn release_files(&self, writer: &mut Writer) -> Result<(), Error> {
+        let (active, size, written) = {
+            let view = self.view.read();
+            (view.active.base, view.active.size, view.active.written)
+        };
+        self.give_back_room(writer, active, size)?;
+        self.files.trim_indexes(active, written)?;
+        self.files.open.remove_log(self.files.log);
+        self.tail.clear();
+        Ok(())
+    }
+}
+
+impl UnsyncedLog<'_> {
+    fn rename_and_remove(&self) -> Result<(), Error> {
+        if self.has_new_epochs {
+            let path = self.log.files.named(names::LEADER_EPOCHS);
+            let directory = self.log.directory();
+            let renamed = directory.fs.rename(&fs::temporary_path(&path), &path);
+            renamed.map_err(|error| directory.failed(&path, &error))?;
+        }
+        self.log.remove_passed_snapshots(self.end);
+        Ok(())
+    }
+}
