@@ -103,6 +103,19 @@ fn a_file_may_be_cut_at_any_time() {
     }
 }
 
+/// Otherwise, a long batch that is still cached would be sent without another check.
+#[test]
+fn a_broker_that_verifies_every_read_notices_a_change_of_a_cached_file() {
+    let broker =
+        TestBroker::with(&[("mainstem.tail.cache.bytes", "0"), ("mainstem.verify.every.read", "true")]);
+    let mut wire = broker.connect();
+    wire.create("t", 1);
+    wire.append("t", 0, &["a".repeat(100_000).as_str()]);
+    flip(&broker.data().join("t-0/00000000000000000000.log"), 50_000);
+    assert!(broker.connect().try_ask(12, &fetch_request(&[("t", 0, 0)])).is_err());
+    assert_eq!(ErrorCode(wire.fetch("t", 0, 0).error_code), ErrorCode::CORRUPT_MESSAGE);
+}
+
 /// What is gone is gone, but its offsets are not given out again.
 #[test]
 fn a_missing_segment_costs_no_offsets() {

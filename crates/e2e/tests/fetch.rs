@@ -384,6 +384,35 @@ fn batches_are_returned_as_they_are() {
     }
 }
 
+/// With `sendfile` and without, through a socket that takes little at a time, before a restart and twice after it.
+#[test]
+fn long_batches_leave_their_files_unchanged() {
+    for verifies in ["false", "true"] {
+        let mut broker = TestBroker::with(&[
+            ("mainstem.tail.cache.bytes", "0"),
+            ("mainstem.verify.every.read", verifies),
+            ("socket.send.buffer.bytes", "100000"),
+        ]);
+        let mut wire = broker.connect();
+        wire.create("t", 2);
+        let values = [40_000, 3, 700_001]
+            .map(|size| (0..size).map(|at| char::from(b'a' + (at % 23) as u8)).collect::<String>());
+        for (partition, value) in
+            [0, 1].into_iter().flat_map(|partition| values.iter().map(move |value| (partition, value)))
+        {
+            wire.append("t", partition, &[value]);
+        }
+        for round in 0..3 {
+            if round == 1 {
+                broker.restart();
+            }
+            let parts = parts(broker.connect().ask(12, &fetch_request(&[("t", 0, 0), ("t", 1, 1)])));
+            let read = parts.into_iter().flat_map(|part| values_in(part.records)).map(|(_, value)| value);
+            assert!(read.eq(values.iter().chain(&values[1..]).cloned()), "{verifies} {round}");
+        }
+    }
+}
+
 /// A damaged batch is CORRUPT_MESSAGE, in every version; what lies before and behind it can be read.
 #[test]
 fn a_damaged_batch_is_told_and_can_be_passed_over() {

@@ -19,6 +19,7 @@ pub use waiting::{cached_only, has_missed, may_wait};
 use std::{
     fmt::Debug,
     io::{self, IoSlice},
+    os::fd::BorrowedFd,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -77,6 +78,11 @@ pub trait LogFile: Send + Sync + Debug {
         self.read_at(&mut bytes, buffer.len(), position)?;
         buffer[..bytes.len()].copy_from_slice(&bytes);
         Ok(bytes.len())
+    }
+    /// Hands at most `length` bytes from the page cache to a socket, without a copy, and returns how many that is. Fails with
+    /// [`io::ErrorKind::WouldBlock`] if the socket is full, and with [`io::ErrorKind::Unsupported`] unless all bytes are known to be cached.
+    fn send_cached(&self, _socket: BorrowedFd<'_>, _position: u64, _length: usize) -> io::Result<usize> {
+        Err(io::ErrorKind::Unsupported.into())
     }
     /// Says that this part will be read soon, so that the disk can begin.
     fn read_ahead(&self, _position: u64, _length: u64) {}

@@ -58,6 +58,11 @@ impl BatchCheck {
         }
     }
 
+    /// Returns the position up to which it has seen everything.
+    pub(crate) fn seen(&self) -> u32 {
+        self.seen
+    }
+
     /// Takes in the bytes at `position`. Once there was damage, it stays.
     pub(crate) fn take(&mut self, bytes: &[u8], position: u32) -> Result<(), Damage> {
         let again = ((self.seen - position) as usize).min(bytes.len());

@@ -32,6 +32,7 @@
 #![warn(missing_docs)]
 mod api;
 mod batch_check;
+mod checked;
 mod checkpoint;
 pub mod cleaner;
 mod combining;

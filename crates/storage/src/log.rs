@@ -38,6 +38,7 @@ pub(crate) use scrub::ScrubCursor;
 use crate::{
     ActiveProducer, Append, AppendInfo, DirectoryId, Durability, EpochEndOffset, Error, LogConfig,
     TopicPartition,
+    checked::CheckedRanges,
     combining::Combiner,
     damaged_places::report,
     directory::Directory,
@@ -84,6 +85,7 @@ pub struct Log {
     tail: Arc<Tail>,
     /// Counted before anything is changed: who is sending records from a file must notice.
     truncations: AtomicU64,
+    pub(crate) checked: CheckedRanges,
     offsets: Offsets,
     /// Memory only.
     known_damage: Mutex<known_damage::KnownDamage>,

@@ -6,7 +6,12 @@ use mainstem_storage::{
     fs::{Access, FileSystem, MemoryFileSystem, cached_only},
 };
 use records::BatchHeader;
-use std::{sync::Arc, time::Duration};
+use std::{
+    io::{ErrorKind, Read as _},
+    os::{fd::AsFd, unix::net::UnixStream},
+    sync::Arc,
+    time::Duration,
+};
 
 const FIRST: &str = "00000000000000000000.log";
 
@@ -208,4 +213,90 @@ fn who_must_not_wait_finds_nothing_on_a_cold_disk_and_breaks_nothing() {
     assert!(cached_only(|| records.read(&mut [0; 100])).is_none());
     assert_eq!(found(RecordLocation::File(records)), expected);
     assert!(!manager.describe()[0].offline);
+}
+
+/// A log with one batch of ten records, which is more than a socket takes at once.
+fn with_long_batch(fs: &MemoryFileSystem) -> (LogManager, Arc<Log>) {
+    let config = mainstem_storage::LogConfig::default();
+    let manager = try_open(StorageOptions { tail_cache: ByteCount(0), ..options(fs) }, config).unwrap();
+    let log = create(&manager, config);
+    if log.log_end_offset() == Offset(0) {
+        append(&log, Batch { records: 10, value_bytes: 100_000, ..Batch::default() }).unwrap();
+    }
+    (manager, log)
+}
+
+/// Finds records as a thread does that serves connections.
+fn find_cached(log: &Log) -> FileRecords {
+    cached_only(|| find(log, 0)).unwrap()
+}
+
+/// Returns what one call sends to a new socket without reading it.
+fn send_piece(records: &mut FileRecords) -> Option<Vec<u8>> {
+    let (socket, mut peer) = UnixStream::pair().unwrap();
+    socket.set_nonblocking(true).unwrap();
+    rustix::net::sockopt::set_socket_send_buffer_size(&socket, 100_000).unwrap();
+    let mut sent = vec![0; records.send(socket.as_fd()).unwrap()?];
+    if !records.is_empty() {
+        assert_eq!(records.send(socket.as_fd()).unwrap_err().kind(), ErrorKind::WouldBlock);
+    }
+    peer.read_exact(&mut sent).unwrap();
+    Some(sent)
+}
+
+#[test]
+fn only_what_this_process_has_appended_or_read_is_sent_without_a_check() {
+    let fs = MemoryFileSystem::new();
+    let (manager, log) = with_long_batch(&fs);
+    let send_all = |log: &Log| {
+        let (mut records, mut sent) = (find_cached(log), Vec::new());
+        while !records.is_empty() {
+            sent.extend(send_piece(&mut records)?);
+        }
+        Some(sent == content(&fs, FIRST))
+    };
+    assert_eq!(send_all(&log), Some(true));
+    manager.shutdown(base::BrokerEpoch(1)).unwrap();
+    let (_manager, log) = with_long_batch(&fs);
+    find_cached(&log).read(&mut [0; 100]).unwrap();
+    assert_eq!(send_all(&log), None);
+    find_cached(&log).read_all().unwrap();
+    assert_eq!(send_all(&log), Some(true));
+    find(&log, 0);
+    assert_eq!(send_all(&log), None, "somebody has had to wait for the disk");
+}
+
+#[test]
+fn what_has_left_the_cache_is_checked_again_even_within_a_batch() {
+    for is_damaged in [false, true] {
+        let fs = MemoryFileSystem::new();
+        let (_manager, log) = with_long_batch(&fs);
+        let (mut records, mut other, mut bytes) = (find_cached(&log), find_cached(&log), content(&fs, FIRST));
+        let front = send_piece(&mut records).unwrap();
+        fs.set_cold(true);
+        bytes[900_000] ^= u8::from(is_damaged);
+        overwrite(&fs, FIRST, &bytes);
+        assert_eq!(send_piece(&mut records), None);
+        assert!(cached_only(|| records.read(&mut [0; 100])).is_none());
+        fs.set_cold(false);
+        assert_eq!(send_piece(&mut other), None, "what is cached now is from the disk");
+        match records.read_all() {
+            Ok(rest) => assert!(!is_damaged && [&front, &rest[..]].concat() == bytes),
+            Err(error) => {
+                assert!(is_damaged && matches!(error, Error::Corrupt { position: 0, .. }), "{error}");
+            }
+        }
+    }
+}
+
+#[test]
+fn nothing_is_sent_from_a_file_that_was_truncated() {
+    let (_manager, log) = with_long_batch(&MemoryFileSystem::new());
+    append_many(&log, 2);
+    let mut records = find_cached(&log);
+    assert!(log.truncate_to(Offset(11)).unwrap());
+    append_many(&log, 1);
+    let (socket, _peer) = UnixStream::pair().unwrap();
+    socket.set_nonblocking(true).unwrap();
+    assert!(records.send(socket.as_fd()).is_err());
 }

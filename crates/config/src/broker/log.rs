@@ -35,6 +35,9 @@ config! {
         /// Memory for the newest batches of partitions that are being read. Consumers that keep up are served from
         /// it, without reading files.
         "mainstem.tail.cache.bytes" => mainstem_tail_cache_bytes: ByteCount = ByteCount::mib(16), at_least(0);
+        /// Whether every fetch checks the batches that it reads from a file against their checksums. Otherwise, batches that were
+        /// checked before and are in the page cache go to connections without TLS by `sendfile`, which takes less processor time.
+        "mainstem.verify.every.read" => mainstem_verify_every_read: bool = false;
         /// Number of logs in each log directory that are opened, recovered or flushed at the same time, at the start
         /// and the stop.
         "num.recovery.threads.per.data.dir" => num_recovery_threads_per_data_dir: i32 = 2,

@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     io::{self, IoSlice},
+    os::fd::BorrowedFd,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -520,6 +521,13 @@ impl LogFile for MemoryFile {
         buffer.extend_from_slice(&data[from..data.len().min(from.saturating_add(length))]);
         state.bytes_read += (buffer.len() - before) as u64;
         Ok(())
+    }
+
+    fn send_cached(&self, socket: BorrowedFd<'_>, position: u64, length: usize) -> io::Result<usize> {
+        let state = enter(&self.state);
+        let from = usize::try_from(position).expect("test files are small");
+        let cached = state.inodes[&self.inode].data.get(from..from + length).filter(|_| !state.is_cold);
+        Ok(rustix::io::write(socket, cached.ok_or(io::ErrorKind::Unsupported)?)?)
     }
 
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<usize> {

@@ -182,6 +182,21 @@ impl LogFile for OsFile {
         Ok(filled)
     }
 
+    #[cfg(target_os = "linux")]
+    fn send_cached(
+        &self,
+        socket: std::os::fd::BorrowedFd<'_>,
+        mut position: u64,
+        length: usize,
+    ) -> io::Result<usize> {
+        use std::os::fd::AsFd;
+        // `sendfile` itself would wait for the disk.
+        if length == 0 || !crate::linux::is_cached(self.0.as_fd(), position, length as u64).unwrap_or(false) {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        Ok(rustix::fs::sendfile(socket, &self.0, Some(&mut position), length)?)
+    }
+
     fn read_ahead(&self, position: u64, length: u64) {
         // Only a hint.
         let _ = rustix::fs::fadvise(&self.0, position, NonZeroU64::new(length), Advice::WillNeed);
@@ -279,5 +294,32 @@ mod tests {
         open(&path, Access::ReadOnly).mark(false).unwrap();
         assert!(!open(&path, Access::ReadOnly).is_marked());
         fs::remove_dir_all(&folder).unwrap();
+    }
+
+    #[test]
+    fn only_what_is_cached_is_sent() {
+        use std::{
+            io::Read,
+            os::{fd::AsFd, unix::net::UnixStream},
+        };
+        let path = std::env::temp_dir().join(format!("mainstem-host-sent-{}", std::process::id()));
+        let file = OsFileSystem.open(&path, Access::Fresh).unwrap();
+        fs::remove_file(&path).unwrap();
+        file.write_at(&[IoSlice::new(b"0123456789")], 0).unwrap();
+        // Nothing has read the hole, so it has no pages.
+        file.set_len(64 << 20).unwrap();
+        let (socket, mut peer) = UnixStream::pair().unwrap();
+        socket.set_nonblocking(true).unwrap();
+        let send = |position, length| {
+            file.send_cached(socket.as_fd(), position, length).map_err(|error| error.kind())
+        };
+        assert_eq!(send(0, 64 << 20), Err(io::ErrorKind::Unsupported));
+        // Older systems cannot tell what is cached.
+        if send(3, 4) != Err(io::ErrorKind::Unsupported) {
+            drop(socket);
+            let mut received = String::new();
+            peer.read_to_string(&mut received).unwrap();
+            assert_eq!(received, "3456");
+        }
     }
 }

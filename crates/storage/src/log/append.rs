@@ -356,7 +356,9 @@ impl Log {
             let failed = self.files.failed(base, FileKind::Log, &error);
             self.cut_off(&*file, base, position);
             failed
-        })
+        })?;
+        self.checked.add(&file, self.truncations(), position..position + group.bytes as u32);
+        Ok(())
     }
 
     /// After a failed write, so that the file ends where the log does.

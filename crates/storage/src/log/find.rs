@@ -78,6 +78,10 @@ impl Log {
         };
         let base = segment.base();
         let file = self.files.open_to_read(base, FileKind::Log)?;
+        if crate::fs::may_wait() {
+            // The headers may have come from the disk, and more with them.
+            self.checked.forget(&file);
+        }
         if first.size_in_bytes() > read.max_bytes {
             self.check_long_batch(&*file, base, position)?;
         }
@@ -222,6 +226,7 @@ impl Log {
     pub(crate) fn read_piece(&self, records: &FileRecords, buffer: &mut [u8]) -> Result<usize, Error> {
         let (base, position) = (records.segment, records.position);
         if crate::fs::may_wait() {
+            self.checked.forget(&records.file);
             let ahead = records.len().min(READ_AHEAD) as u64;
             records.file.read_ahead(u64::from(position), ahead);
         }
@@ -229,14 +234,19 @@ impl Log {
             .file
             .read_into(buffer, u64::from(position))
             .map_err(|error| self.files.failed(base, FileKind::Log, &error))?;
-        if self.truncations() != records.truncations {
-            let (start, end) = (self.log_start_offset(), self.log_end_offset());
-            return Err(Error::OffsetOutOfRange { requested: records.base_offset, start, end });
-        }
+        self.check_not_truncated(records)?;
         if count == 0 {
             return Err(self.note_damage(records, Damage::Cut));
         }
         Ok(count)
+    }
+
+    pub(crate) fn check_not_truncated(&self, records: &FileRecords) -> Result<(), Error> {
+        if self.truncations() == records.truncations {
+            return Ok(());
+        }
+        let (start, end) = (self.log_start_offset(), self.log_end_offset());
+        Err(Error::OffsetOutOfRange { requested: records.base_offset, start, end })
     }
 
     fn batch_at(

@@ -161,6 +161,7 @@ impl Log {
                 folder_unsynced: AtomicBool::new(!open.clean || begins_segment),
                 removals: AtomicU64::new(0),
             },
+            checked: Default::default(),
             known_damage: Mutex::default(),
             verifications: Mutex::default(),
             closed: AtomicBool::new(false),

@@ -76,7 +76,7 @@ pub(crate) async fn serve(
     let (node, throttle) = (context.services.node.clone(), context.throttle.clone());
     let mut connection = Connection {
         incoming: Incoming::new(longest, request_memory, idle),
-        outbox: Outbox::default(),
+        outbox: Outbox::new(config.log.mainstem_verify_every_read),
         due: DueReplies::new(context.counters.clone()),
         unsent: Vec::new(),
         idle,

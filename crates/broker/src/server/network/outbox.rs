@@ -2,26 +2,31 @@
 //!
 //! Records that lie in a file are read when the socket can take them, a piece at a time, into a buffer that the next
 //! connection uses again. What the socket does not take after all is forgotten and read once more, so an answer that waits
-//! for its reader holds no records.
+//! for its reader holds no records. Without TLS, records that need no check go from the page cache to the socket by `sendfile`.
 use super::socket::Socket;
 use crate::{api::request::Part, context::read_threads::on_read_thread};
 use bytes::Buf;
+use host::network::Stream;
 use std::{
     cell::RefCell,
     collections::VecDeque,
     future::{Future, poll_fn},
     io::{self, IoSlice},
+    os::fd::AsFd,
     pin::pin,
     task::Poll,
 };
 use storage::fs::cached_only;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, Interest};
 
 /// Segments handed to one system call.
 const SLICES: usize = 64;
 /// Most bytes read from a file at once.
 const MAX_READ_BYTES: usize = 256 << 10;
 const MIN_READ_BYTES: usize = 32 << 10;
+/// Where a piece begins in its buffer. rustls copies it to five bytes behind the start of a page, and AMD's Zen 3 copies many times more
+/// slowly if the source lies just before that place in another page.
+const PIECE_AT: usize = 2 << 10;
 /// Of a short answer: the room that its buffer had to spare, and places in lists.
 const PART_OVERHEAD: usize = 512;
 /// Buffers that a thread keeps for the next piece.
@@ -35,15 +40,15 @@ pub(crate) struct Outbox {
     files: usize,
     /// What the socket is likely to take.
     piece: usize,
-}
-
-impl Default for Outbox {
-    fn default() -> Self {
-        Self { parts: VecDeque::new(), size: 0, files: 0, piece: MAX_READ_BYTES }
-    }
+    verifies_every_read: bool,
 }
 
 impl Outbox {
+    /// With `verifies_every_read`, no record leaves a file without being read.
+    pub(crate) fn new(verifies_every_read: bool) -> Self {
+        Self { parts: VecDeque::new(), size: 0, files: 0, piece: MAX_READ_BYTES, verifies_every_read }
+    }
+
     pub(crate) fn push(&mut self, parts: impl IntoIterator<Item = Part>) {
         for part in parts {
             match &part {
@@ -81,7 +86,10 @@ impl Outbox {
     /// Writes what the socket takes, if it takes anything. Returns how many bytes that was.
     pub(crate) async fn write_some_to(&mut self, stream: &mut Socket) -> io::Result<u64> {
         let written = match self.parts.front() {
-            Some(Part::File(_)) => self.write_piece_to(stream).await?,
+            Some(Part::File(_)) => match self.send_file_to(stream).await? {
+                Some(sent) => sent,
+                None => self.write_piece_to(stream).await?,
+            },
             _ => self.write_memory_to(stream).await?,
         };
         if written == 0 {
@@ -118,6 +126,21 @@ impl Outbox {
         }
     }
 
+    /// Returns `None` if the records must be read.
+    async fn send_file_to(&mut self, stream: &Socket) -> io::Result<Option<usize>> {
+        let (Socket { stream: Stream::Tcp(socket), tls: None }, Some(Part::File(records)), false) =
+            (stream, self.parts.front_mut(), self.verifies_every_read)
+        else {
+            return Ok(None);
+        };
+        let sent = socket.async_io(Interest::WRITABLE, || records.send(socket.as_fd())).await?;
+        if records.is_empty() {
+            self.parts.pop_front();
+            self.files -= 1;
+        }
+        Ok(sent)
+    }
+
     async fn write_piece_to(&mut self, stream: &mut Socket) -> io::Result<usize> {
         loop {
             // Nothing is read before it can be written.
@@ -125,12 +148,12 @@ impl Outbox {
             let Some(Part::File(mut records)) = self.parts.pop_front() else { return Ok(0) };
             let wanted = records.len().min(self.piece);
             let mut buffer = take_buffer();
-            let read = match cached_only(|| records.read(&mut buffer[..wanted])) {
+            let read = match cached_only(|| records.read(&mut buffer[PIECE_AT..][..wanted])) {
                 Some(read) => read,
                 None => {
                     // Only the disk has it, and this thread has others to serve.
                     let reading = move || {
-                        let read = records.read(&mut buffer[..wanted]);
+                        let read = records.read(&mut buffer[PIECE_AT..][..wanted]);
                         (records, buffer, read)
                     };
                     let read;
@@ -139,7 +162,7 @@ impl Outbox {
                 }
             };
             let count = read.map_err(io::Error::other)?;
-            let written = now_or_never(stream.write(&buffer[..count])).await.transpose()?;
+            let written = now_or_never(stream.write(&buffer[PIECE_AT..][..count])).await.transpose()?;
             give_back(buffer);
             records.unread(count - written.unwrap_or(0));
             if records.is_empty() {
@@ -173,7 +196,7 @@ thread_local! {
 }
 
 fn take_buffer() -> Vec<u8> {
-    SPARE.with_borrow_mut(Vec::pop).unwrap_or_else(|| vec![0; MAX_READ_BYTES])
+    SPARE.with_borrow_mut(Vec::pop).unwrap_or_else(|| vec![0; PIECE_AT + MAX_READ_BYTES])
 }
 
 fn give_back(buffer: Vec<u8>) {
