@@ -232,16 +232,22 @@ impl File {
 
 fn source(text: &str) -> Result<Source, ParseError> {
     crate::parsed::check_size(text)?;
-    if text.trim().is_empty() {
-        return Err(error(None, "the schema is empty"));
-    }
-    parser::parse(text).or_else(|text_error| {
+    let source = parser::parse(text).or_else(|text_error| {
         let fields = STANDARD.decode(text.trim()).ok().filter(|bytes| wire::Input(bytes).fields().is_ok());
         descriptor::read(&fields.ok_or(text_error)?)
-    })
+    })?;
+    if source.is_empty() { Err(error(None, "the schema is empty")) } else { Ok(source) }
 }
 
 impl Source {
+    fn is_empty(&self) -> bool {
+        let syntax::Definitions { messages, enums, extends } = &self.definitions;
+        let imports = self.imports.len() + self.public_imports.len();
+        let statements =
+            imports + self.options.len() + self.services.len() + messages.len() + enums.len() + extends.len();
+        statements == 0 && self.package.is_empty() && !self.is_proto3()
+    }
+
     pub(super) fn is_proto3(&self) -> bool {
         self.syntax == Some(Syntax::Proto3)
     }

@@ -45,11 +45,7 @@ fn file(bytes: &[u8]) -> Result<Source> {
         if public.contains(&index) { &mut source.public_imports } else { &mut source.imports }.push(import);
     }
     // A registry stores the text, so that must be a schema too.
-    let text = printer::print(&source, None);
-    if text.is_empty() {
-        return Err(Error::data("it defines nothing"));
-    }
-    parser::parse(&text).map_err(|cause| Error::data(cause.message))?;
+    parser::parse(&printer::print(&source, None)).map_err(|cause| Error::data(cause.message))?;
     Ok(source)
 }
 

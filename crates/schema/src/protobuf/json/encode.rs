@@ -256,7 +256,10 @@ fn special_string(kind: WellKnown, token: &Token<'_>, bytes: &mut Vec<u8>) -> Re
         }
         WellKnown::Duration => (text.and_then(time::duration), "a duration such as \"1.5s\""),
         _ => {
-            let paths = text.ok_or_else(|| unexpected("a string with paths", token))?.split_terminator(',');
+            let paths = text
+                .ok_or_else(|| unexpected("a string with paths", token))?
+                .split(',')
+                .filter(|path| !path.is_empty());
             paths.for_each(|path| Encoded::Bytes(snake_case(path).as_bytes()).write(1, bytes));
             return Ok(());
         }

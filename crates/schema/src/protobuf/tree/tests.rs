@@ -189,7 +189,7 @@ fn errors_have_a_position_and_a_reason() {
 }
 
 #[test]
-fn huge_and_deep_schemas_are_refused() {
+fn huge_deep_and_empty_schemas_are_refused() {
     let wrap = |inner: Vec<u8>, number| {
         let mut outer = b"\x0a\x01M".to_vec();
         super::wire::Encoded::Bytes(&inner).write(number, &mut outer);
@@ -204,6 +204,7 @@ fn huge_and_deep_schemas_are_refused() {
         (format!("package {}; message M {{}}", "a".repeat(10_000)), "longer than"),
         (STANDARD.encode(descriptor), "levels"),
         (" ".repeat(10 << 20), "maximum"),
+        ("// nothing\n;".to_owned(), "empty"),
     ] {
         let error = File::parse(&text, &[]).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
