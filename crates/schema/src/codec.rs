@@ -277,7 +277,8 @@ impl Codec {
                     (_, path) => MessageSelector::At(path),
                 };
                 let nulls = if self.unwraps_primitives { Nulls::Wrapper } else { self.options.nulls };
-                Protobuf::parse(&definition.text, used, message, nulls).map(Form::Protobuf)
+                let message = Protobuf::parse(&definition.text, used, message, nulls)?;
+                Ok(Form::Protobuf(message.with_unwrapped_records(self.mapping.wrapper_for_raw_primitives)))
             }
         }
     }

@@ -24,6 +24,9 @@ pub struct Mapping {
     pub additional_properties: bool,
     /// Whether JSON that is read or written must meet all constraints of its schema (`json.fail.invalid.schema`).
     pub validate_json: bool,
+    /// Whether a key or value that is a Protobuf wrapper, such as `google.protobuf.StringValue`, is a primitive and not a
+    /// struct (`wrapper.for.raw.primitives`). Unlike in Confluent's converter, the default is `false`.
+    pub wrapper_for_raw_primitives: bool,
 }
 
 impl Default for Mapping {
@@ -34,6 +37,7 @@ impl Default for Mapping {
             optional_for_nonrequired: false,
             additional_properties: true,
             validate_json: false,
+            wrapper_for_raw_primitives: false,
         }
     }
 }

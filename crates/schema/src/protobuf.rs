@@ -8,7 +8,6 @@
 //! - A field that is left out has the default of Protobuf, unless the file says `optional`.
 //! - Connect's schemas cannot contain themselves. So a message inside one of its own type is a string with JSON, and so
 //!   are `google.protobuf.Struct`, `Value` and `ListValue`.
-//! - A record that is a wrapper, such as `google.protobuf.StringValue`, is its value.
 
 mod descriptor;
 mod differences;
@@ -76,6 +75,8 @@ pub use self::MessageSelector as Which;
 pub struct Protobuf {
     message: Arc<Message>,
     /// The schema of its only field, if the message is a wrapper.
+    wrapped: Option<Arc<Schema>>,
+    /// The same, if records are that field's value.
     unwrapped: Option<Arc<Schema>>,
     /// Where the message is in its file: the number of the outermost one, and of those inside.
     path: Vec<usize>,
@@ -113,6 +114,11 @@ impl Protobuf {
             Some(_) => write::message(&self.message, &Value::Struct([value.clone()].into()), bytes),
             None => write::message(&self.message, value, bytes),
         }
+    }
+
+    /// Chooses whether a record that is a wrapper, such as `google.protobuf.StringValue`, is its value or a struct.
+    pub(crate) fn with_unwrapped_records(self, unwraps: bool) -> Self {
+        Self { unwrapped: self.wrapped.clone().filter(|_| unwraps), ..self }
     }
 
     /// Where the message is in its file.

@@ -176,7 +176,8 @@ fn a_decimal_has_the_scale_of_its_record() {
 fn a_primitive_is_written_as_its_wrapper() {
     let text = from_connect(&Schema::string(), Nulls::Default).unwrap();
     let message = Protobuf::parse(&text, [], MessageSelector::At(&[0]), Nulls::Default).unwrap();
-    let mut bytes = Vec::new();
+    assert!(message.schema().field("value").is_some());
+    let (message, mut bytes) = (message.with_unwrapped_records(true), Vec::new());
     message.write(&"k".into(), &mut bytes).unwrap();
     assert_eq!((&bytes[..], &**message.schema()), (&b"\x0a\x01k"[..], &Schema::string()));
     assert_eq!(message.read(&Arc::new(bytes.into()), 0), Ok("k".into()));

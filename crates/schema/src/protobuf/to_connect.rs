@@ -25,13 +25,13 @@ pub(super) fn convert(file: &Arc<File>, message: MessageSelector<'_>, nulls: Nul
     };
     let mut converter = Converter { file, known: HashMap::new(), open: Vec::new(), enum_values: 0, nulls };
     let message = converter.message(index)?;
-    let unwrapped = match &*message.fields {
+    let wrapped = match &*message.fields {
         [Field { shape: Shape::Plain(type_), .. }] if json::is_wrapper(&file.messages[index]) => {
             Some(schema_of(type_).into())
         }
         _ => None,
     };
-    Ok(Protobuf { message, unwrapped, path })
+    Ok(Protobuf { message, wrapped, unwrapped: None, path })
 }
 
 struct Converter<'a> {

@@ -186,6 +186,11 @@ fn protobuf_definition() -> ConfigDef {
             false,
             "Whether fields that can be null are messages such as `google.protobuf.StringValue`.",
         ))
+        .define(flag(
+            "wrapper.for.raw.primitives",
+            true,
+            "Whether a key or value that is a primitive is a message such as `google.protobuf.StringValue`.",
+        ))
         .define(scrub_invalid_names())
         .with_policy(policy::protobuf())
         .with_review(policy::review_nullables)
@@ -244,6 +249,8 @@ impl RegistryConverter {
             Format::Protobuf if config.boolean("optional.for.nullables") => options.nulls = Nulls::Optional,
             Format::Protobuf => {}
         }
+        mapping.wrapper_for_raw_primitives =
+            format == Format::Protobuf && config.boolean("wrapper.for.raw.primitives");
         mapping.scrub_invalid_names = format != Format::Json && config.boolean("scrub.invalid.names");
         mapping.ignore_default_for_nullables =
             format != Format::Protobuf && config.boolean("ignore.default.for.nullables");

@@ -122,11 +122,6 @@ pub(super) fn protobuf() -> Policy {
             TRUE,
             "an absent optional field of proto2 is read as null; remove it",
         )
-        .refuse_unless(
-            "wrapper.for.raw.primitives",
-            FALSE,
-            "a key or value must be a struct; remove it, and wrap a primitive with `HoistField`",
-        )
         .refuse_unless("generate.struct.for.nulls", FALSE, "an absent message is read as null; remove it")
         .refuse_unless(
             "generate.index.for.unions",
