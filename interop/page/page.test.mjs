@@ -141,8 +141,8 @@ test("what was typed and what ran survive a reload", async () => {
   assert.equal(await editor().inputValue(), "-- a draft");
   await page.getByRole("button", { name: "History" }).press("Enter");
   await page.getByRole("dialog").getByRole("button", { name: "LIST TOPICS;", exact: true }).press("Enter");
-  // The statement is written when the dialog goes, a moment later.
-  await page.getByRole("dialog").waitFor({ state: "detached" });
+  // The statement is written when the dialog goes, a moment after it has lost its role.
+  await page.locator("dialog").waitFor({ state: "detached" });
   assert.equal(await editor().inputValue(), "-- a draft\n\nLIST TOPICS;");
 });
 
