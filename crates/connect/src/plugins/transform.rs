@@ -7,6 +7,7 @@
 
 mod cast;
 mod convert_timestamp;
+mod debezium;
 mod extract;
 mod flatten;
 mod headers;
@@ -54,6 +55,7 @@ pub fn all() -> Vec<Plugin<dyn Transformation>> {
     both(pair("ReplaceField", &replace::definition(), replace::Replace::new));
     both(pair("SetSchemaMetadata", &metadata::definition(), metadata::SetMetadata::new));
     both(pair("TimestampConverter", &convert_timestamp::definition(), convert_timestamp::Convert::new));
+    all.extend(debezium::all());
     all
 }
 

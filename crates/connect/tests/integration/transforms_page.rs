@@ -94,6 +94,18 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ("TimestampRouter", "Puts the record's timestamp into the name of the topic."),
     ("SetSchemaMetadata", "Changes the name or version of the schema."),
     ("Filter", "Drops every record. Use it with a predicate."),
+    (
+        "ExtractNewRecordState",
+        "`io.debezium.transforms.ExtractNewRecordState` replaces a [change event](change-data-capture.md) by its row. It drops truncate events.",
+    ),
+    (
+        "EventRouter",
+        "`io.debezium.transforms.outbox.EventRouter` makes a record of each new row in an outbox table. It drops deletes.",
+    ),
+    (
+        "ByLogicalTableRouter",
+        "`io.debezium.transforms.ByLogicalTableRouter` sends the change events of several tables to one topic.",
+    ),
 ];
 
 const PREDICATES: &[(&str, &str)] = &[
