@@ -11,6 +11,7 @@
 //! the module `database`.
 
 mod absent;
+mod change_event;
 mod gate;
 mod plan;
 mod position;
@@ -22,6 +23,7 @@ mod transactions;
 mod write;
 
 use connect_api::plugin::ConnectorPlugin;
+use settings::Vendor;
 
 /// Returns the source and the sink.
 pub fn plugins() -> [ConnectorPlugin; 2] {
@@ -30,10 +32,16 @@ pub fn plugins() -> [ConnectorPlugin; 2] {
         settings::source_definition(),
         source::Task::new,
     );
-    let sink = ConnectorPlugin::sink(
-        "io.confluent.connect.jdbc.JdbcSinkConnector",
-        settings::sink_definition(),
-        sink::Task::new,
-    );
-    [source.with_connector(source::SourceConnector::new), sink.with_connector(sink::SinkConnector::new)]
+    [source.with_connector(source::SourceConnector::new), sink("io.confluent.connect", Vendor::Confluent)]
+}
+
+/// Returns the sink under the class names of Debezium and Aiven, with their settings.
+pub fn other_sinks() -> [ConnectorPlugin; 2] {
+    [sink("io.debezium.connector", Vendor::Debezium), sink("io.aiven.connect", Vendor::Aiven)]
+}
+
+fn sink(package: &str, vendor: Vendor) -> ConnectorPlugin {
+    let class = format!("{package}.jdbc.JdbcSinkConnector");
+    ConnectorPlugin::sink(class, vendor.definition(), move |config| sink::Task::new(config, vendor))
+        .with_connector(move |config| sink::SinkConnector::new(config, vendor))
 }

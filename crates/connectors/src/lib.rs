@@ -7,6 +7,11 @@
     not(feature = "databases"),
     allow(dead_code, unused_imports, reason = "only the drivers use some of it")
 )]
+pub mod cdc;
+#[cfg_attr(
+    not(feature = "databases"),
+    allow(dead_code, unused_imports, reason = "only the drivers use some of it")
+)]
 mod database;
 pub mod datagen;
 pub mod file;
@@ -27,6 +32,9 @@ use connect_api::plugin::ConnectorPlugin;
 pub fn all() -> Vec<ConnectorPlugin> {
     let mut all = vec![file::source(), file::sink(), datagen::source()];
     all.extend(jdbc::plugins());
+    all.extend(jdbc::other_sinks());
+    all.push(cdc::postgres());
+    all.extend(cdc::mysql());
     all.extend([
         firebase::firestore_sink(),
         firebase::realtime_sink(),

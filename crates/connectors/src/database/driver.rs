@@ -4,9 +4,9 @@
 //! connection ends what it does, and an open transaction is rolled back.
 
 #[cfg(feature = "mariadb")]
-mod mysql;
+pub(crate) mod mysql;
 #[cfg(feature = "postgres")]
-mod postgres;
+pub(crate) mod postgres;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 #[cfg(any(feature = "mariadb", feature = "postgres"))]

@@ -4,11 +4,14 @@
 #[cfg(test)]
 mod tests;
 
-use super::write::{Change, NewColumn, Shape};
+use super::{
+    change_event::{self, ChangeEvent, Operation},
+    write::{Change, NewColumn, Shape},
+};
 use crate::database::{
     address::Dialect,
     cell::{Cell, Zone, fit, fit_epoch, keep_digits},
-    column::Column,
+    column::{Column, Kind},
     names::{TableName, is_simple},
     table::Table,
 };
@@ -62,6 +65,13 @@ pub(crate) struct Rules {
     pub(crate) delete: bool,
     pub(crate) zone: Zone,
     pub(crate) epoch_fields: EpochFields,
+    /// Whether the connector has the class of Debezium's sink. Its records are change events, whole or flattened.
+    pub(crate) is_debezium: bool,
+    pub(crate) truncate: bool,
+    /// `field.include.list` and `field.exclude.list`. A field without a topic counts for all.
+    pub(crate) included: Vec<(Option<String>, String)>,
+    pub(crate) excluded: Vec<(Option<String>, String)>,
+    pub(crate) tables_of_topics: Vec<(String, String)>,
 }
 
 /// `timestamp.fields.list`: fields that count the time since 1970, and are written as timestamps.
@@ -135,6 +145,8 @@ pub(crate) struct Row<'a> {
     pub(crate) table: &'a TableName,
     rules: &'a Rules,
     change: Change,
+    /// Whether it comes from a change event, whose schemas name the types of the source's columns.
+    is_event: bool,
     keys: Vec<FieldValue<'a>>,
     others: Vec<FieldValue<'a>>,
 }
@@ -167,7 +179,11 @@ impl Coordinates {
 impl Rules {
     /// The table for the records of a topic.
     pub(crate) fn table(&self, topic: &str) -> Result<TableName, Reason> {
-        let mut name = self.table_format.replace("${topic}", topic);
+        let mut name = match self.tables_of_topics.iter().find(|(known, _)| known == topic) {
+            Some((_, table)) => table.clone(),
+            None if self.is_debezium => self.table_format.replace("${topic}", &topic.replace('.', "_")),
+            None => self.table_format.replace("${topic}", topic),
+        };
         if self.normalize {
             name = name
                 .chars()
@@ -207,27 +223,76 @@ impl Rules {
         [missing("pk.fields", keys), missing("fields.whitelist", &self.fields)].into_iter().flatten()
     }
 
+    /// Returns the change event in a record, unless the table is one that stores whole events.
+    pub(crate) fn event<'a>(&self, record: &'a SinkRecord, table: Option<&Table>) -> Option<ChangeEvent<'a>> {
+        let is_stored = |name: &str| self.fields.iter().any(|field| field == name);
+        let stores_events = table
+            .is_some_and(|table| table.column("after").is_some() && table.column("op").is_some())
+            || ["op", "after", "before", "source"].into_iter().any(is_stored);
+        ChangeEvent::of(record.record.value.view()).filter(|_| self.is_debezium || !stores_events)
+    }
+
+    /// Returns the setting because of which a record is skipped, as Debezium's sink skips it.
+    pub(crate) fn skips(&self, record: &SinkRecord, event: Option<ChangeEvent<'_>>) -> Option<&'static str> {
+        let operation = event.map(|event| event.operation);
+        let is_delete = operation == Some(Operation::Delete) || record.record.value.value.is_null();
+        match operation {
+            _ if !self.is_debezium => None,
+            Some(Operation::Truncate) => (!self.truncate).then_some("truncate.enabled"),
+            _ => (is_delete && !self.delete).then_some("delete.enabled"),
+        }
+    }
+
+    fn is_written(&self, topic: &str, name: &str) -> bool {
+        let of_topic =
+            |(scope, _): &&(Option<String>, String)| scope.as_ref().is_none_or(|scope| scope == topic);
+        let mut included = self.included.iter().filter(of_topic).peekable();
+        (self.fields.is_empty() || self.fields.iter().any(|field| field == name))
+            && (included.peek().is_none() || included.any(|(_, field)| field == name))
+            && !self.excluded.iter().filter(of_topic).any(|(_, field)| field == name)
+    }
+
     /// Decides what a record does to the table of its topic.
     pub(crate) fn row<'a>(
         &'a self,
         table: &'a TableName,
         record: &'a SinkRecord,
+        event: Option<ChangeEvent<'a>>,
         place: &'a Coordinates,
     ) -> Result<Row<'a>, Reason> {
         let (key, value) = (record.record.key.view(), record.record.value.view());
+        let (operation, is_event) = (event.map(|event| event.operation), event.is_some() || self.is_debezium);
         let refuse = |text: &str| Reason::Record(text.to_owned());
-        if value.value.is_null() {
+        let row = |change, keys, others| Row { table, rules: self, change, is_event, keys, others };
+        if operation == Some(Operation::Truncate) {
+            let advice =
+                "the record is a truncate event; use Debezium's sink class with truncate.enabled=true";
+            return self
+                .truncate
+                .then(|| row(Change::Delete, Vec::new(), Vec::new()))
+                .ok_or_else(|| refuse(advice));
+        }
+        if value.value.is_null() || operation == Some(Operation::Delete) {
             return match (self.delete, self.key_mode) {
                 (true, KeyMode::RecordKey) => {
-                    let keys = self.keys_of_record(key)?;
-                    Ok(Row { table, rules: self, change: Change::Delete, keys, others: Vec::new() })
+                    let keys = Some(self.keys_of_record(key)?).filter(|keys| !keys.is_empty());
+                    Ok(row(
+                        Change::Delete,
+                        keys.ok_or_else(|| refuse("the record's key has no fields"))?,
+                        Vec::new(),
+                    ))
                 }
+                _ if event.is_some() => Err(refuse(
+                    "the record is a delete event; set delete.enabled=true and pk.mode=record_key to delete its row",
+                )),
                 _ => Err(refuse(
                     "the record has no value; set delete.enabled=true and pk.mode=record_key to delete its row, \
                      or drop such records with a Filter and the predicate RecordIsTombstone",
                 )),
             };
         }
+        // In a change event, a null is what the source has.
+        let values = event.map_or_else(|| self.fields_of_value(value), |event| fields(event.row, "value"))?;
         let keys: Vec<FieldValue<'_>> = match self.key_mode {
             KeyMode::None => Vec::new(),
             KeyMode::Kafka => {
@@ -238,14 +303,28 @@ impl Rules {
                 names.zip(values).map(|(name, value)| FieldValue { name, value }).collect()
             }
             KeyMode::RecordKey => self.keys_of_record(key)?,
-            KeyMode::RecordValue => self.chosen(self.fields_of_value(value)?, "value")?,
+            KeyMode::RecordValue => self.chosen(values.clone(), "value")?,
         };
-        let others = self.fields_of_value(value)?.into_iter();
-        let others = others
-            .filter(|field| self.fields.is_empty() || self.fields.iter().any(|name| name == field.name))
+        let others = values
+            .into_iter()
+            .filter(|field| self.is_written(&record.record.topic, field.name))
             .filter(|field| keys.iter().all(|key| key.name != field.name));
-        let others: Vec<_> = others.collect();
+        let (unchanged, others): (Vec<_>, Vec<_>) =
+            others.partition(|field| is_event && change_event::is_placeholder(field.value.value));
+        if let Some(field) = unchanged
+            .first()
+            .filter(|_| operation == Some(Operation::Create) && self.insert_mode != InsertMode::Insert)
+        {
+            return Err(Reason::Record(format!(
+                "the key of a row has changed, and its event lacks the large value of `{}`; give the source table REPLICA IDENTITY FULL",
+                field.name
+            )));
+        }
         let change = match self.insert_mode {
+            // The row is there, and keeps the values that the event lacks.
+            InsertMode::Upsert if !unchanged.is_empty() && !others.is_empty() && event.is_some() => {
+                Change::Update
+            }
             InsertMode::Insert if self.key_mode == KeyMode::Kafka => Change::InsertOnce,
             InsertMode::Insert => Change::Insert,
             InsertMode::Upsert => Change::Upsert,
@@ -254,7 +333,7 @@ impl Rules {
         if keys.is_empty() && others.is_empty() || others.is_empty() && change == Change::Update {
             return Err(refuse("the record has no fields to write"));
         }
-        Ok(Row { table, rules: self, change, keys, others })
+        Ok(row(change, keys, others))
     }
 
     fn fields_of_value<'a>(&'a self, value: View<'a>) -> Result<Vec<FieldValue<'a>>, Reason> {
@@ -324,11 +403,21 @@ fn fields<'a>(data: View<'a>, part: &str) -> Result<Vec<FieldValue<'a>>, Reason>
 }
 
 impl<'a> Row<'a> {
+    pub(crate) fn is_delete(&self) -> bool {
+        self.change == Change::Delete
+    }
+
     /// The columns that a new table needs. A record without a schema has none.
     pub(crate) fn columns(&self) -> Option<Vec<NewColumn<'a>>> {
         let column = |field: &FieldValue<'a>, key| {
             let is_epoch = self.rules.epoch_fields.contains(field.name);
-            Some(NewColumn { name: field.name, schema: field.value.schema?, key, is_epoch })
+            Some(NewColumn {
+                name: field.name,
+                schema: field.value.schema?,
+                key,
+                is_epoch,
+                is_event: self.is_event,
+            })
         };
         let keys = self.keys.iter().map(|field| column(field, true));
         keys.chain(self.others.iter().map(|field| column(field, false))).collect()
@@ -372,8 +461,13 @@ impl<'a> Row<'a> {
         }
         let cell = |(field, column): (&FieldValue<'_>, &&Column)| {
             let epoch = &self.rules.epoch_fields;
+            let is_plain = !self.is_event && column.kind == Kind::String;
             let cell = if epoch.contains(field.name) {
                 fit_epoch(field.value, epoch.per_microsecond, column, zone)
+            } else if let Some(cell) =
+                change_event::meaning(field.value, column, self.rules.dialect).filter(|_| !is_plain)
+            {
+                Ok(cell)
             } else {
                 fit(field.value, column, zone)
             };

@@ -4,6 +4,7 @@ mod sink;
 mod source;
 #[cfg(test)]
 mod tests;
+mod vendors;
 
 use crate::database::{address::Address, cell::Zone, names::Quoting};
 use connect_api::{
@@ -15,6 +16,7 @@ use jiff::tz::TimeZone;
 pub(crate) use sink::Sink;
 pub(crate) use source::{Mode, Source};
 use std::time::Duration;
+pub(crate) use vendors::Vendor;
 
 /// How to reach the database.
 #[derive(Clone, Debug)]
@@ -54,7 +56,10 @@ const CONNECTION: [&str; 5] = ["url", "user", "password", "attempts", "backoff.m
 
 /// Returns the parameters for the driver that are settings of the connector.
 fn driver_settings(settings: &Settings) -> impl Iterator<Item = (String, String)> {
-    with_prefix(settings, "connection.").into_iter().filter(|(key, _)| !CONNECTION.contains(&key.as_str()))
+    let is_debezium = settings.get("connector.class").is_some_and(|class| class.starts_with("io.debezium."));
+    let is_own =
+        move |key: &str| CONNECTION.contains(&key) || is_debezium && vendors::is_own_connection_setting(key);
+    with_prefix(settings, "connection.").into_iter().filter(move |(key, _)| !is_own(key))
 }
 
 fn finding(key: &str, message: impl Into<String>) -> Finding {

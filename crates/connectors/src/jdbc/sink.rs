@@ -5,8 +5,9 @@
 //! fails, so nothing after the first rejected record is written: it would come again at each restart.
 
 use super::{
+    change_event::ChangeEvent,
     plan::{Coordinates, Group, InsertMode, KeyMode, Reason, Row, Tables, append},
-    settings::Sink,
+    settings::{Sink, Vendor},
     source::{explain, finding},
     write::{NewColumn, Shape, add_column, create_table, rows_at_once},
 };
@@ -45,8 +46,8 @@ pub(crate) struct SinkConnector {
 }
 
 impl SinkConnector {
-    pub(crate) fn new(config: &Config) -> Result<Self> {
-        Ok(Self { settings: Sink::new(config)?, written: config.settings().clone() })
+    pub(crate) fn new(config: &Config, vendor: Vendor) -> Result<Self> {
+        Ok(Self { settings: vendor.sink(config)?, written: config.settings().clone() })
     }
 
     /// Connects, and looks for the tables that the topics need.
@@ -93,7 +94,12 @@ impl Connector for SinkConnector {
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
         let (rules, place) = (&self.settings.rules, Coordinates::new(record));
         let Ok(table) = rules.table(&record.record.topic) else { return Vec::new() };
-        let Err(reason) = rules.row(&table, record, &place) else { return Vec::new() };
+        let event = rules.event(record, None);
+        // Without the table, it is not known whether an event is stored whole.
+        let fits = rules.skips(record, event).is_some() || rules.row(&table, record, None, &place).is_ok();
+        let (Err(reason), false) = (rules.row(&table, record, event, &place), fits) else {
+            return Vec::new();
+        };
         let key = if rules.key_mode == KeyMode::None { "topics" } else { "pk.fields" };
         vec![Finding { key: key.to_owned(), message: reason.to_string() }]
     }
@@ -116,6 +122,8 @@ pub(crate) struct Task {
     written: HashMap<TopicPartition, i64>,
     /// Records that can never be written, by partition and offset, until the worker hears of them.
     refused: HashMap<(TopicPartition, i64), Error>,
+    /// The settings because of which records were skipped. Each is logged once.
+    skipping: BTreeSet<&'static str>,
 }
 
 /// What some records do.
@@ -139,9 +147,9 @@ impl From<DatabaseError> for Failure {
 }
 
 impl Task {
-    pub(crate) fn new(config: &Config) -> Result<Self> {
+    pub(crate) fn new(config: &Config, vendor: Vendor) -> Result<Self> {
         Ok(Self {
-            settings: Sink::new(config)?,
+            settings: vendor.sink(config)?,
             is_tolerant: config.settings().get("errors.tolerance").is_some_and(|value| value == "all"),
             database: None,
             tables: Tables::new(),
@@ -150,6 +158,7 @@ impl Task {
             pause: None,
             written: HashMap::new(),
             refused: HashMap::new(),
+            skipping: BTreeSet::new(),
         })
     }
 
@@ -270,7 +279,27 @@ impl Task {
                 );
             }
             let coordinates = Coordinates::new(record);
-            let fitted = match rules.row(&names[topic], record, &coordinates) {
+            let (table, value) = (&names[topic], record.record.value.view());
+            if (value.value.is_null() || ChangeEvent::of(value).is_some()) && !self.tables.contains_key(table)
+            {
+                self.tables.extend(database.describe(table).await?.map(|found| (table.clone(), found)));
+            }
+            let event = rules.event(record, self.tables.get(table));
+            if let Some(setting) = rules.skips(record, event) {
+                if self.skipping.insert(setting) {
+                    tracing::warn!(
+                        "records of `{topic}` that remove rows are skipped, because {setting} is false"
+                    );
+                }
+                continue;
+            }
+            let fitted = match rules.row(table, record, event, &coordinates) {
+                // A table that the sink has yet to create has no rows. The key of a delete does not say which columns it needs.
+                Ok(row)
+                    if row.is_delete() && self.settings.auto_create && !self.tables.contains_key(table) =>
+                {
+                    continue;
+                }
                 Ok(row) => self.fit(database, &row, groups.last().map(|group| &group.shape)).await?,
                 Err(reason) => Err(reason),
             };

@@ -1,6 +1,6 @@
 //! Pure: the statements with which a sink writes rows, and makes and changes tables.
 
-use super::select::placeholder;
+use super::{change_event, select::placeholder};
 use crate::database::{
     address::Dialect,
     names::{Quoting, TableName},
@@ -48,6 +48,7 @@ impl Shape {
             pairs.collect::<Vec<_>>().join(between)
         };
         match self.change {
+            Change::Delete if self.keys.is_empty() => return format!("DELETE FROM {table}"),
             Change::Delete => return format!("DELETE FROM {table} WHERE {}", equals(&self.keys, 1, " AND ")),
             Change::Update => {
                 let set = equals(&self.others, 1, ", ");
@@ -140,6 +141,8 @@ pub(crate) struct NewColumn<'a> {
     pub(crate) key: bool,
     /// Whether `timestamp.fields.list` names it.
     pub(crate) is_epoch: bool,
+    /// Whether it is a field of a change event.
+    pub(crate) is_event: bool,
 }
 
 /// A type that no column of this database can hold.
@@ -195,6 +198,9 @@ fn type_name(dialect: Dialect, column: &NewColumn<'_>, texts: usize) -> Result<S
     use Dialect::{Mysql, Postgres, Sqlite};
     let schema = column.schema;
     let no_type = || NoType { name: column.name.to_owned(), kind: schema.kind().name() };
+    if let Some(name) = change_event::column_type(schema, dialect).filter(|_| column.is_event) {
+        return Ok(name.to_owned());
+    }
     let name = match (schema.logical(), dialect) {
         (Some(Logical::Decimal { scale }), Mysql) => {
             return Ok(format!("DECIMAL(65,{})", scale.clamp(0, 30)));
@@ -348,8 +354,8 @@ mod tests {
     fn tables_are_made_from_schemas() {
         let (id, name) = (Schema::string(), Schema::decimal(2).optional());
         let columns = [
-            NewColumn { name: "id", schema: &id, key: true, is_epoch: false },
-            NewColumn { name: "price", schema: &name, key: false, is_epoch: false },
+            NewColumn { name: "id", schema: &id, key: true, is_epoch: false, is_event: false },
+            NewColumn { name: "price", schema: &name, key: false, is_epoch: false, is_event: false },
         ];
         let table = TableName { catalog: None, schema: None, name: "t".to_owned() };
         let check = |dialect, expected: &str| {
@@ -370,7 +376,8 @@ mod tests {
         );
         for (scale, expected) in [(15, "NUMERIC"), (16, "TEXT"), (UNDECLARED_SCALE, "TEXT")] {
             let decimal = Schema::decimal(scale);
-            let decimal = NewColumn { name: "a", schema: &decimal, key: false, is_epoch: false };
+            let decimal =
+                NewColumn { name: "a", schema: &decimal, key: false, is_epoch: false, is_event: false };
             let added = add_column(quoting(Dialect::Sqlite), &table, &decimal);
             assert_eq!(added, Ok(format!(r#"ALTER TABLE "t" ADD "a" {expected} NULL"#)));
         }
@@ -378,14 +385,14 @@ mod tests {
         let error = add_column(
             quoting(Dialect::Postgres),
             &table,
-            &NewColumn { name: "a", schema: &inner, key: false, is_epoch: false },
+            &NewColumn { name: "a", schema: &inner, key: false, is_epoch: false, is_event: false },
         );
         assert!(error.is_err_and(|error| error.to_string().contains("`a` has the type STRUCT")));
         let list = Schema::array(Schema::int32());
         let added = add_column(
             quoting(Dialect::Postgres),
             &table,
-            &NewColumn { name: "a", schema: &list, key: false, is_epoch: false },
+            &NewColumn { name: "a", schema: &list, key: false, is_epoch: false, is_event: false },
         );
         assert_eq!(added.as_deref(), Ok(r#"ALTER TABLE "t" ADD "a" INT[] NULL"#));
     }

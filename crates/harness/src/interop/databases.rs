@@ -19,10 +19,10 @@ pub(super) fn run_setups(session: &mut Session<'_>) -> Result<()> {
         run_with(
             session,
             Some(("MAINSTEM_TEST_DATABASES", setup.as_ref())),
-            &["mariadb", "sqlite", "sessions::"],
+            &["mariadb", "sqlite", "sessions::", "capture::"],
         )?;
     }
-    run_with(session, Some(("MAINSTEM_TEST_DATABASES", "unusual".as_ref())), &["sqlite"])?;
+    run_with(session, Some(("MAINSTEM_TEST_DATABASES", "unusual".as_ref())), &["sqlite", "capture::"])?;
     let Some(mysqld) = session.tools.mysqld() else {
         session.skip("MySQL", "micromamba is not installed");
         return Ok(());
@@ -34,7 +34,7 @@ fn run_with(session: &mut Session<'_>, variable: Option<(&str, &OsStr)>, skipped
     let program = built::program("databases")?;
     let mut command = process::command(&program);
     command
-        .args(["--test-threads", "4"])
+        .args(["--test-threads", "4", "--skip", "capture::long::"])
         .args(skipped.iter().flat_map(|name| ["--skip", name]))
         .envs(variable);
     if let Some((name, value)) = variable {

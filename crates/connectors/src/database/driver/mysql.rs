@@ -4,6 +4,7 @@
 //! other clients. `TIMESTAMP` and `DATETIME` columns both show what a clock shows.
 mod columns;
 mod login;
+pub(crate) mod text;
 mod tunnel;
 
 use super::{Database, Error, ErrorClass, Part, Row, RowStream, Statement, Step, Write, size};
@@ -40,7 +41,7 @@ struct Server {
 impl Connection {
     pub(super) async fn open(address: &Address) -> Result<Self, Error> {
         let (zero, place) = (ZeroDay::new(address)?, address.to_string());
-        let mut client = login::connect(address).await?;
+        let mut client = login::connect(address, None).await?;
         let limit = client
             .query_first("SELECT @@max_allowed_packet")
             .await

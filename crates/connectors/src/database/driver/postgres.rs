@@ -4,6 +4,7 @@
 mod columns;
 mod login;
 mod session;
+pub(crate) mod text;
 
 use super::{Database, Error, ErrorClass, Part, Row, RowStream, Statement, Step, Write};
 use crate::database::{
@@ -45,7 +46,7 @@ struct Server {
 impl Connection {
     pub(super) async fn open(address: &Address) -> Result<Self, Error> {
         let (session, is_read_only) =
-            (login::connect(address).await?, address.flag("readOnly") == Some(true));
+            (login::connect(address, false).await?, address.flag("readOnly") == Some(true));
         Ok(Self { server: Arc::new(Mutex::new(Server { session, types: Types::default(), is_read_only })) })
     }
 }

@@ -18,6 +18,11 @@ fn rules() -> Rules {
         replace_null: true,
         plain_column: None,
         delete: false,
+        is_debezium: false,
+        truncate: false,
+        included: Vec::new(),
+        excluded: Vec::new(),
+        tables_of_topics: Vec::new(),
         zone: Zone::new(jiff::tz::TimeZone::UTC),
         epoch_fields: EpochFields { names: Vec::new(), per_microsecond: 1 },
     }
@@ -46,7 +51,7 @@ fn record(key: Value, value: Value) -> SinkRecord {
 /// Shows the change, its columns and its values, or why there is none.
 fn plan(rules: &Rules, record: &SinkRecord) -> String {
     let (table, place) = (rules.table("users").expect("it is a name"), Coordinates::new(record));
-    match rules.row(&table, record, &place).and_then(|row| row.fit(Some(&users()), &rules.zone, None)) {
+    match rules.row(&table, record, None, &place).and_then(|row| row.fit(Some(&users()), &rules.zone, None)) {
         Ok((shape, values)) => {
             let shape = shape.expect("it is the first row");
             let values: Vec<String> = values.iter().map(ToString::to_string).collect();
@@ -192,7 +197,7 @@ fn neighbours_are_written_together() {
 fn rows_of_the_same_shape_are_recognised() {
     let (rules, record) = (rules(), record(Value::Null, person()));
     let (table, place) = (rules.table("users").expect("it is a name"), Coordinates::new(&record));
-    let row = rules.row(&table, &record, &place).expect("it has fields");
+    let row = rules.row(&table, &record, None, &place).expect("it has fields");
     let fit = |last: Option<&Shape>| row.fit(Some(&users()), &rules.zone, last).expect("it fits").0;
     let first = fit(None);
     assert!(first.is_some() && fit(first.as_ref()).is_none());

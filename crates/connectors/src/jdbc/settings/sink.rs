@@ -77,6 +77,11 @@ impl Sink {
                         1
                     },
                 },
+                is_debezium: false,
+                truncate: false,
+                included: Vec::new(),
+                excluded: Vec::new(),
+                tables_of_topics: Vec::new(),
                 zone: access.zone.clone(),
             }),
             auto_create: config.boolean("auto.create"),

@@ -32,8 +32,8 @@ enum SslMode {
     VerifyIdentity,
 }
 
-/// Connects to the first host that lets the user in.
-pub(super) async fn connect(address: &Address) -> Result<Conn, Error> {
+/// Connects to the first host that lets the user in. `max_packet` replaces the server's `max_allowed_packet` as the limit of the client.
+pub(super) async fn connect(address: &Address, max_packet: Option<usize>) -> Result<Conn, Error> {
     let mode = ssl_mode(address)?;
     let verification = match mode {
         SslMode::VerifyIdentity if address.flag("disableSslHostnameVerification") != Some(true) => {
@@ -48,7 +48,7 @@ pub(super) async fn connect(address: &Address) -> Result<Conn, Error> {
     let limit = Duration::from_millis(millis.filter(|millis| *millis > 0).unwrap_or(10_000));
     let mut last = Error::unreachable(address, "the URL names no server");
     for host in &address.hosts {
-        match tokio::time::timeout(limit, connect_to(address, host, mode, &tls)).await {
+        match tokio::time::timeout(limit, connect_to(address, host, mode, &tls, max_packet)).await {
             Ok(Ok(server)) => return Ok(server),
             Ok(Err(error)) => last = error,
             Err(_) => last = Error::unreachable(address, format!("no response in {limit:?}")),
@@ -62,6 +62,7 @@ async fn connect_to(
     host: &(String, u16),
     mode: SslMode,
     tls: &Tls,
+    max_packet: Option<usize>,
 ) -> Result<Conn, Error> {
     let unreachable = |error| Error::unreachable(address, error);
     let tunnel =
@@ -74,6 +75,7 @@ async fn connect_to(
         .user(address.user.as_ref())
         .pass(address.password.as_ref())
         .db_name(Some(&address.database).filter(|name| !name.is_empty()))
+        .max_allowed_packet(max_packet)
         .prefer_socket(false)
         .client_found_rows(true)
         .setup(setup(address));

@@ -5,7 +5,7 @@ use super::{
         Error, ErrorClass, dial,
         tls::{Stream, Tls, Verification},
     },
-    session::{self, Session},
+    session::{self, Event, Session},
 };
 use crate::database::address::Address;
 use bytes::{Buf, BytesMut};
@@ -24,7 +24,7 @@ use tokio::{
 };
 
 /// Connects to the first host that has the role which `targetServerType` asks for.
-pub(super) async fn connect(address: &Address) -> Result<Session, Error> {
+pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<Session, Error> {
     let (attempts, tls) = encryption(address)?;
     let (wants_primary, is_required) = target(address)?;
     let seconds = |name| address.parameter(name)?.parse().ok().filter(|seconds| *seconds > 0);
@@ -37,7 +37,7 @@ pub(super) async fn connect(address: &Address) -> Result<Session, Error> {
     let mut outcome = Err(Error::unreachable(&place, "the URL names no server"));
     for host in &hosts {
         let attempt = async {
-            let mut session = Login { address, host, tls: &tls }.try_each(attempts).await?;
+            let mut session = Login { address, host, tls: &tls, is_replication }.try_each(attempts).await?;
             let fits = wants_primary.is_none() || wants_primary == Some(is_primary(&mut session).await?);
             Ok((session, fits))
         };
@@ -71,9 +71,17 @@ fn target(address: &Address) -> Result<(Option<bool>, bool), Error> {
 }
 
 async fn is_primary(session: &mut Session) -> Result<bool, Error> {
-    session.statement("SHOW transaction_read_only", &[])?;
-    let results = session.run().await?;
-    Ok(results.iter().flat_map(|result| &result.rows).flatten().flatten().any(|value| value == "off"))
+    // A connection for replication takes only simple queries.
+    frontend::query("SHOW transaction_read_only", &mut session.requests).expect("it has no zero byte");
+    session.send().await?;
+    let mut is_primary = false;
+    loop {
+        match session.event().await? {
+            Event::Row(row) => is_primary = row.iter().flatten().any(|value| value == "off"),
+            Event::Ready => return Ok(is_primary),
+            _ => {}
+        }
+    }
 }
 
 /// Reads `sslmode`, `ssl`, `sslrootcert`, `sslcert` and `sslkey`. Returns for each attempt whether it uses TLS.
@@ -100,6 +108,7 @@ struct Login<'a> {
     address: &'a Address,
     host: &'a (String, u16),
     tls: &'a Tls,
+    is_replication: bool,
 }
 
 impl Login<'_> {
@@ -139,7 +148,7 @@ impl Login<'_> {
         let address = self.address;
         let failed = |error: io::Error| Error::refused(format!("cannot log in to {address}: {error}"));
         let user = address.user.clone().or_else(|| std::env::var("USER").ok());
-        let user = user.ok_or_else(|| failed(io::Error::other("set connection.user")))?;
+        let user = user.ok_or_else(|| failed(io::Error::other("no user is set")))?;
         let mut options = address.parameter("options").unwrap_or_default().to_owned();
         if let Some(schema) = address.parameter("currentSchema") {
             options += &format!(" -c search_path={}", schema.replace('\\', "\\\\").replace(' ', "\\ "));
@@ -150,6 +159,7 @@ impl Login<'_> {
             ("client_encoding", "UTF8"),
             ("application_name", address.parameter("ApplicationName").unwrap_or("mainstem")),
             ("options", options.trim()),
+            ("replication", if self.is_replication { "database" } else { "" }),
         ];
         let mut session = Session::new(stream, address.to_string());
         // A pooler refuses even empty options.
@@ -199,7 +209,7 @@ impl Authentication<'_> {
         const SASL: i32 = 10;
         const SASL_CONTINUE: i32 = 11;
         const SASL_FINAL: i32 = 12;
-        let missing = || io::Error::other("the server asks for a password; set connection.password");
+        let missing = || io::Error::other("the server asks for a password, and none is set");
         let password = self.password.map(str::as_bytes).ok_or_else(missing);
         match (request.try_get_i32()?, &mut self.scram) {
             (OK, _) => Ok(()),

@@ -39,7 +39,7 @@ pub(super) struct Field {
 }
 
 /// The values of a row, as the server sent them.
-pub(super) type RawRow = Vec<Option<Bytes>>;
+pub(crate) type RawRow = Vec<Option<Bytes>>;
 
 /// What the server says about the requests before a `Sync`.
 pub(super) enum Event {

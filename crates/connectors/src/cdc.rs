@@ -1,0 +1,47 @@
+//! Change data capture: reads the log of a database, with the class names, settings, events and offsets of Debezium.
+//!
+//! Invariants: each change behind the connector's first start is sent in the order of the commits, and once if the worker writes
+//! transactions. The database may release its log only up to an offset that the worker has committed. A gap fails the task.
+//!
+//! `reader` decides what is read next, from a `database`. `snapshot` and `incremental` read rows, `table` and `field` convert them, and
+//! `events` makes the records.
+
+mod database;
+mod events;
+mod field;
+mod flavor;
+#[doc(hidden)]
+pub mod fuzz;
+mod incremental;
+mod mask;
+mod mysql;
+mod names;
+mod postgres;
+mod reader;
+mod scan;
+mod settings;
+mod snapshot;
+mod table;
+mod task;
+
+use connect_api::plugin::ConnectorPlugin;
+pub(crate) use field::PLACEHOLDER_UUID;
+use flavor::Flavor;
+
+/// Returns the connector for PostgreSQL.
+pub fn postgres() -> ConnectorPlugin {
+    plugin(Flavor::Postgres, "PostgresConnector")
+}
+
+/// Returns the connector for MySQL, and the one for MariaDB. Each reads both kinds of servers.
+pub fn mysql() -> [ConnectorPlugin; 2] {
+    [plugin(Flavor::Mysql, "MySqlConnector"), plugin(Flavor::Mariadb, "MariaDbConnector")]
+}
+
+fn plugin(flavor: Flavor, name: &str) -> ConnectorPlugin {
+    let class = format!("io.debezium.connector.{}.{name}", flavor.name());
+    ConnectorPlugin::source(class, settings::definition(flavor), move |config| {
+        task::Task::new(config, flavor)
+    })
+    .with_connector(move |config| task::CaptureConnector::new(config, flavor))
+}

@@ -1,0 +1,68 @@
+//! Reads PostgreSQL's text forms of arrays, `hstore`, `money`, bits and bytes.
+
+use schema::data::Decimal;
+
+pub(crate) fn to_hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+}
+
+pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let digit = |byte: u8| u8::try_from(char::from(byte).to_digit(16)?).ok();
+    let byte = |pair: &[u8]| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?);
+    text.as_bytes().chunks(2).map(byte).collect()
+}
+
+/// Returns little-endian bytes, without zeros at the end.
+pub(super) fn bits(digits: &str) -> Vec<u8> {
+    let byte = |digits: &[u8]| digits.iter().fold(0, |byte, digit| byte << 1 | u8::from(*digit == b'1'));
+    digits.trim_start_matches('0').as_bytes().rchunks(8).map(byte).collect()
+}
+
+/// Reads an amount in any locale. It always has `scale` digits behind the decimal point.
+pub(super) fn money(text: &str, scale: i32) -> Option<Decimal> {
+    let units: i128 = text.chars().filter(char::is_ascii_digit).collect::<String>().parse().ok()?;
+    Some(Decimal::new(if text.contains(['-', '(']) { -units } else { units }, scale))
+}
+
+/// Returns the items of an array. `None` if it has several dimensions.
+pub(super) fn array(text: &str) -> Option<Vec<Option<String>>> {
+    let text = if text.starts_with('[') { text.split_once('=')?.1 } else { text };
+    let mut rest = text.strip_prefix('{')?.strip_suffix('}').filter(|rest| !rest.starts_with('{'))?;
+    let mut items = Vec::new();
+    while !rest.is_empty() {
+        items.push(item(&mut rest)?);
+        rest = rest.strip_prefix(',').unwrap_or(rest);
+    }
+    Some(items)
+}
+
+pub(super) fn hstore(mut rest: &str) -> Option<Vec<(String, Option<String>)>> {
+    let mut entries = Vec::new();
+    while !rest.is_empty() {
+        let key = item(&mut rest)??;
+        rest = rest.strip_prefix("=>")?;
+        entries.push((key, item(&mut rest)?));
+        rest = rest.trim_start_matches([',', ' ']);
+    }
+    Some(entries)
+}
+
+/// Takes a text in quotes, or a word up to the next comma.
+fn item(rest: &mut &str) -> Option<Option<String>> {
+    let Some(quoted) = rest.strip_prefix('"') else {
+        let word;
+        (word, *rest) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
+        return (!word.is_empty()).then(|| (word != "NULL").then(|| word.to_owned()));
+    };
+    let (mut text, mut characters) = (String::new(), quoted.chars());
+    loop {
+        match characters.next()? {
+            '"' => break,
+            '\\' => text.push(characters.next()?),
+            other => text.push(other),
+        }
+    }
+    *rest = characters.as_str();
+    Some(Some(text))
+}

@@ -1,0 +1,286 @@
+//! Reads tables and columns from `information_schema`, and checks the server and the user.
+
+use super::{
+    super::{
+        database::{finding, records, rows},
+        field::{Kind, Shape},
+        flavor::Flavor,
+        names::TableId,
+        settings::{SnapshotMode, word},
+        table::{Column, Description},
+    },
+    connection::Mysql,
+    table_map::{Server, integer_kind},
+    values::Charset,
+};
+use connect_api::{Result, connector::Finding};
+
+const SQL: Flavor = Flavor::Mysql;
+
+/// Each variable with the value that the connector needs, if the server has it.
+const VARIABLES: [(&str, &str); 5] = [
+    ("binlog_format", "ROW"),
+    ("binlog_row_image", "FULL"),
+    ("binlog_row_metadata", "FULL"),
+    ("binlog_row_value_options", ""),
+    ("log_bin_compress", "OFF"),
+];
+
+impl Mysql {
+    pub(super) async fn server(&mut self) -> Result<Server> {
+        // Newer versions of MariaDB number some collations only in the second table.
+        let mut collations =
+            records(self, "SELECT id, character_set_name FROM information_schema.collations").await?;
+        if collations.iter().any(|[id, _]| id.is_empty()) {
+            collations = records(
+                self,
+                "SELECT id, character_set_name FROM information_schema.collation_character_set_applicability",
+            )
+            .await?;
+        }
+        let charsets =
+            collations.into_iter().filter_map(|[id, name]| Some((id.parse().ok()?, Charset::named(&name))));
+        Ok(Server { is_mariadb: self.is_mariadb, charsets: charsets.collect() })
+    }
+
+    pub(super) async fn all_tables(&mut self) -> Result<Vec<TableId>> {
+        const TABLES: &str = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')";
+        Ok(records(self, TABLES)
+            .await?
+            .into_iter()
+            .map(|[database, name]| TableId::new(&database, &name))
+            .collect())
+    }
+
+    pub(super) async fn describe_table(&mut self, id: &TableId) -> Result<Option<Description>> {
+        let place =
+            format!("table_schema = {} AND table_name = {}", SQL.text(&id.namespace), SQL.text(&id.name));
+        let sql = format!(
+            "SELECT column_name, data_type, column_type, is_nullable, column_default IS NULL, column_default, extra, \
+             COALESCE(datetime_precision, numeric_precision, character_maximum_length), numeric_scale, column_key \
+             FROM information_schema.columns WHERE {place} ORDER BY ordinal_position"
+        );
+        let mut description = Description { id: id.clone(), from: SQL.table(id), ..Description::default() };
+        for [name, type_name, full_type, is_nullable, has_no_default, default, extra, length, scale, key] in
+            records(self, &sql).await?
+        {
+            let kind = kind(
+                &type_name,
+                &full_type,
+                length.parse().unwrap_or(0),
+                scale.parse().unwrap_or(0),
+                self.is_mariadb,
+            );
+            let is_expression = extra.contains("DEFAULT_GENERATED");
+            let default = (has_no_default == "0")
+                .then(|| default_value(&kind, &default, self.is_mariadb, is_expression))
+                .flatten();
+            let length = length.parse().ok().filter(|_| type_name.ends_with("char"));
+            description.primary_key.extend((key == "PRI").then_some(description.columns.len()));
+            description.columns.push(Column {
+                name,
+                kind,
+                optional: is_nullable == "YES",
+                default,
+                type_name,
+                length,
+            });
+        }
+        if description.primary_key.len() > 1 {
+            // Without a primary key, the first unique index without nulls takes its place.
+            let sql = format!(
+                "SELECT index_name, column_name FROM information_schema.statistics WHERE {place} AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index"
+            );
+            let indexes: Vec<[String; 2]> = records(self, &sql).await?;
+            let columns = |index: &[[String; 2]]| {
+                index.iter().map(|[_, name]| description.position(name)).collect::<Option<Vec<_>>>()
+            };
+            let key = &description.primary_key;
+            let is_key = |found: &Vec<usize>| {
+                found.len() == key.len() && found.iter().all(|index| key.contains(index))
+            };
+            let ordered = indexes.chunk_by(|a, b| a[0] == b[0]).filter_map(columns).find(is_key);
+            description.primary_key = ordered.unwrap_or(description.primary_key);
+        }
+        Ok((!description.columns.is_empty()).then_some(description))
+    }
+
+    pub(super) async fn variable(&mut self, name: &str) -> Result<Option<String>> {
+        Ok(records(self, &format!("SHOW GLOBAL VARIABLES LIKE '{name}'"))
+            .await?
+            .pop()
+            .map(|[_, value]| value))
+    }
+
+    /// Checks what the log needs of the server.
+    pub(super) async fn check_server(&mut self) -> Result<Vec<Finding>> {
+        let mut problems = Vec::new();
+        if self.variable("log_bin").await?.as_deref() != Some("ON") {
+            problems.push(
+                "without a binary log; put log_bin and server_id into its option file, and restart it"
+                    .to_owned(),
+            );
+        }
+        let scope = if self.is_mariadb { "GLOBAL" } else { "PERSIST" };
+        let keep = if self.is_mariadb { "put it into the option file, and " } else { "" };
+        for (name, wanted) in VARIABLES {
+            match self.variable(name).await? {
+                Some(value) if value != wanted => {
+                    problems
+                        .push(format!("with {name}={value}; {keep}run: SET {scope} {name} = '{wanted}';"));
+                }
+                None if name == "binlog_row_metadata" => {
+                    problems.push("that is older than MySQL 8.0 or MariaDB 10.5".to_owned());
+                }
+                _ => {}
+            }
+        }
+        Ok(problems
+            .into_iter()
+            .map(|problem| finding("database.hostname", format!("names a server {problem}")))
+            .collect())
+    }
+
+    pub(super) async fn check_all(&mut self) -> Result<Vec<Finding>> {
+        let settings = self.settings.clone();
+        let mut findings = if settings.follows_log() { self.check_server().await? } else { Vec::new() };
+        let grants = rows(self, "SHOW GRANTS").await?.concat();
+        let has = |names: &[&str], is_global: bool| {
+            let grants = grants
+                .iter()
+                .filter_map(|grant| grant.split_once(" ON "))
+                .filter(|(_, on)| !is_global || on.starts_with("*.*"));
+            grants.into_iter().any(|(granted, _)| {
+                granted.contains("ALL PRIVILEGES") || names.iter().any(|name| granted.contains(name))
+            })
+        };
+        let has_snapshot = settings.snapshot_mode != SnapshotMode::NoData;
+        let locks =
+            has_snapshot && !self.is_mariadb && word(&settings.config, "snapshot.locking.mode") != "none";
+        let needs = [
+            ("SELECT", has(&["SELECT"], false)),
+            (
+                "REPLICATION SLAVE",
+                !settings.follows_log() || has(&["REPLICATION SLAVE", "REPLICATION REPLICA"], true),
+            ),
+            (
+                "REPLICATION CLIENT",
+                !settings.follows_log() || has(&["REPLICATION CLIENT", "BINLOG MONITOR", "SUPER"], true),
+            ),
+            (
+                "RELOAD",
+                !settings.follows_log() || !locks || has(&["RELOAD", "FLUSH_TABLES", "LOCK TABLES"], false),
+            ),
+        ];
+        let missing: Vec<_> = needs.into_iter().filter(|(_, is_met)| !is_met).map(|(name, _)| name).collect();
+        if !missing.is_empty() {
+            let [account] = records(self, "SELECT CURRENT_USER()").await?.pop().unwrap_or_default();
+            let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
+            let sql =
+                format!("GRANT {} ON *.* TO {}@{}", missing.join(", "), SQL.quote(user), SQL.quote(host));
+            findings.push(finding("database.user", format!("lacks privileges; run: {sql};")));
+        }
+        if self.variable("server_id").await? == Some(self.server_id.to_string()) {
+            findings.push(finding("database.server.id", "is the id of the server itself; choose another"));
+        }
+        if let Some(id) = &settings.signal_table
+            && self.describe_table(id).await?.is_none()
+        {
+            findings.push(SQL.missing_signal_table(id));
+        }
+        const CHARSETS: &str = "SELECT table_schema, table_name, column_name, character_set_name FROM information_schema.columns \
+                                WHERE character_set_name NOT LIKE 'utf8%'";
+        for [database, table, column, charset] in records(self, CHARSETS).await? {
+            let id = TableId::new(&database, &table);
+            if Charset::named(&charset) == Charset::Other
+                && settings.captures(&id)
+                && settings.columns.allows(&format!("{id}.{column}"))
+            {
+                let sql = format!("ALTER TABLE {} CONVERT TO CHARACTER SET utf8mb4", SQL.table(&id));
+                let message = format!(
+                    "must name `{id}.{column}`, whose character set {charset} cannot be read; or run: {sql};"
+                );
+                findings.push(finding("column.exclude.list", message));
+            }
+        }
+        Ok(findings)
+    }
+}
+
+fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) -> Kind {
+    let (digits, is_unsigned) = (u8::try_from(length).unwrap_or(0), full_type.contains("unsigned"));
+    match name {
+        "tinyint" => integer_kind(1, is_unsigned),
+        "smallint" => integer_kind(2, is_unsigned),
+        "mediumint" => integer_kind(3, is_unsigned),
+        "int" => integer_kind(4, is_unsigned),
+        "bigint" => integer_kind(8, is_unsigned),
+        "float" => Kind::Float32,
+        "double" => Kind::Float64,
+        "decimal" => Kind::Decimal { precision: length, scale },
+        "bit" => Kind::BitBytes(length),
+        "year" => Kind::Year,
+        "date" => Kind::Date,
+        "time" => Kind::Time(digits),
+        "datetime" => Kind::Timestamp(digits),
+        "timestamp" => Kind::ZonedTimestamp(digits),
+        "enum" => Kind::Enum(literals(full_type).join(",")),
+        "set" => Kind::Set(literals(full_type).join(",")),
+        "json" => Kind::Named("Json"),
+        "uuid" => Kind::Named("Uuid"),
+        "inet4" | "inet6" => Kind::Text,
+        "point" => Kind::Shape(Shape::MysqlPoint),
+        "vector" if is_mariadb => Kind::Bytes,
+        _ if name.ends_with("char") || name.ends_with("text") => Kind::Text,
+        _ if name.ends_with("binary") || name.ends_with("blob") => Kind::Bytes,
+        _ if ["geom", "multi", "linestring", "polygon"].iter().any(|start| name.starts_with(start)) => {
+            Kind::Shape(Shape::MysqlGeometry)
+        }
+        _ => Kind::Unknown,
+    }
+}
+
+/// Returns the texts in single quotes.
+fn literals(text: &str) -> Vec<String> {
+    let (mut all, mut characters) = (Vec::new(), text.chars().peekable());
+    while characters.any(|character| character == '\'') {
+        let mut literal = String::new();
+        while let Some(character) = characters.next() {
+            literal.push(match character {
+                '\'' if characters.next_if_eq(&'\'').is_none() => break,
+                '\\' => match characters.next() {
+                    Some('n') => '\n',
+                    Some('r') => '\r',
+                    Some('0') => '\0',
+                    other => other.unwrap_or('\\'),
+                },
+                other => other,
+            });
+        }
+        all.push(literal);
+    }
+    all
+}
+
+/// MariaDB shows a default as an expression, and MySQL as its value. As in Debezium, the current time counts as 1970.
+fn default_value(kind: &Kind, shown: &str, is_mariadb: bool, is_expression: bool) -> Option<Vec<u8>> {
+    let is_time = matches!(kind, Kind::Timestamp(_) | Kind::ZonedTimestamp(_));
+    match kind {
+        _ if is_time && shown.to_ascii_lowercase().starts_with("current_timestamp") => {
+            Some(kind.zero().to_vec())
+        }
+        Kind::BitBytes(bits) => {
+            let number = u64::from_str_radix(shown.strip_prefix("b'")?.strip_suffix('\'')?, 2).ok()?;
+            Some(
+                number
+                    .to_be_bytes()
+                    .get(8_usize.checked_sub(usize::try_from(*bits).ok()?.div_ceil(8))?..)?
+                    .to_vec(),
+            )
+        }
+        Kind::Bytes => None,
+        _ if !is_mariadb => (!is_expression).then(|| shown.into()),
+        _ if shown.starts_with('\'') => literals(shown).into_iter().next().map(String::into_bytes),
+        _ => shown.parse::<f64>().is_ok().then(|| shown.into()),
+    }
+}

@@ -1,0 +1,371 @@
+//! A connection for queries, and one that reads the binary log as a replica does.
+
+use super::{
+    super::{
+        database::{Database, Entry, Origin, TextRow, explain, finding, now, records, rows},
+        flavor::Flavor,
+        names::TableId,
+        settings::{Settings, word},
+        table::Description,
+    },
+    gtid::GtidSet,
+    log::{Header, Log, Server},
+    position::Position,
+};
+use crate::database::driver::mysql::text::{Binlog, BinlogStart, LogError, TextSession};
+use connect_api::{
+    Error, Result,
+    connector::{Finding, Step},
+    record::Document,
+};
+use mysql_async::binlog::events::Event;
+use schema::data::Value;
+use std::sync::Arc;
+
+/// The forms of values that the conversion expects, and no limit that would end a snapshot or a paused stream.
+const SESSION: &str = "SET time_zone = '+00:00', sql_mode = '', wait_timeout = 31536000, net_write_timeout = 31536000 \
+    /*M! , max_statement_time = 0 */ /*!80000 , max_execution_time = 0 */";
+
+pub(crate) struct Mysql {
+    pub(super) settings: Arc<Settings>,
+    pub(super) is_mariadb: bool,
+    /// The id of this replica.
+    pub(super) server_id: u32,
+    session: TextSession,
+    stream: Option<Binlog>,
+    /// An event that has arrived.
+    event: Option<Event>,
+    /// An entry that follows the last one, and belongs to the same event.
+    following: Option<Entry>,
+    log: Log,
+    /// The position before the last entry, until [`Database::advance`].
+    done: Position,
+    snapshot_at: Option<Position>,
+}
+
+async fn open(settings: &Settings) -> Result<TextSession> {
+    let mut session = TextSession::connect(&settings.address).await.map_err(explain)?;
+    session.run(SESSION).await.map_err(explain)?;
+    Ok(session)
+}
+
+fn explain_log(error: LogError) -> Error {
+    match error {
+        LogError::Refused(reason) => Error::new(format!("the server cannot send its binary log: {reason}")),
+        LogError::Other(error) => explain(error),
+    }
+}
+
+impl Mysql {
+    pub(crate) async fn connect(settings: &Arc<Settings>) -> Result<Self> {
+        let server_id = settings.config.optional_int("database.server.id").and_then(|id| id.try_into().ok());
+        let mut mysql = Self {
+            settings: Arc::clone(settings),
+            is_mariadb: false,
+            server_id: server_id.unwrap_or_else(|| rand::random_range(1 << 30..1 << 31)),
+            session: open(settings).await?,
+            stream: None,
+            event: None,
+            following: None,
+            log: Log::new(settings, Server::default()),
+            done: Position::default(),
+            snapshot_at: None,
+        };
+        mysql.is_mariadb = rows(&mut mysql, "SELECT VERSION()").await?.concat().concat().contains("MariaDB");
+        mysql.log = Log::new(settings, mysql.server().await?);
+        mysql.log.source.micros = now() / 1_000_000 * 1_000_000;
+        Ok(mysql)
+    }
+
+    async fn open_stream(&self, at: &Position) -> Result<std::result::Result<(Binlog, Event), LogError>> {
+        let mut session = open(&self.settings).await?;
+        // The heartbeats let the server notice a closed connection.
+        let mut setup = "SET @master_heartbeat_period = 5e9, @source_heartbeat_period = 5e9, @mariadb_slave_capability = 4".replace("5e9", "5000000000");
+        let start = match &at.gtids {
+            Some(gtids) if self.is_mariadb && !gtids.is_empty() => {
+                setup += &format!(", @slave_connect_state = '{gtids}'");
+                BinlogStart::File("", 4)
+            }
+            Some(gtids) if !gtids.is_empty() => BinlogStart::After(&gtids.intervals),
+            _ => BinlogStart::File(&at.file, at.pos),
+        };
+        session.run(&setup).await.map_err(explain)?;
+        Ok(session.binlog(self.server_id, start).await)
+    }
+
+    /// Returns the end of the log.
+    async fn end_of_log(&mut self) -> Result<Position> {
+        let status = match records(self, "SHOW BINARY LOG STATUS").await {
+            Err(error) if !error.is_retriable() => records(self, "SHOW MASTER STATUS").await?,
+            status => status?,
+        };
+        let [file, pos, _, _, gtids] = status.into_iter().next().unwrap_or_default();
+        self.position(&file, &pos, gtids).await
+    }
+
+    async fn position(&mut self, file: &str, pos: &str, mut gtids: String) -> Result<Position> {
+        let pos = pos.parse().map_err(|_| Error::new("the server does not say where its binary log ends"))?;
+        if self.is_mariadb {
+            gtids = rows(self, &format!("SELECT BINLOG_GTID_POS({}, {pos})", Flavor::Mariadb.text(file)))
+                .await?
+                .concat()
+                .concat();
+        } else if self.variable("gtid_mode").await?.as_deref() != Some("ON") {
+            gtids.clear();
+        }
+        Ok(Position {
+            file: file.into(),
+            pos,
+            gtids: GtidSet::parse(&gtids).filter(|gtids| !gtids.is_empty()),
+            row: None,
+        })
+    }
+
+    async fn begin_transaction(&mut self) -> Result<()> {
+        rows(self, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
+        rows(self, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY").await.map(drop)
+    }
+
+    /// Begins a snapshot, and returns where in the log it stands.
+    async fn begin_snapshot(&mut self) -> Result<Position> {
+        if self.is_mariadb {
+            self.begin_transaction().await?;
+            let status: Vec<[String; 2]> = records(self, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
+            let value = |end: &str| {
+                status.iter().find(|[name, _]| name.ends_with(end)).map_or("", |[_, value]| value)
+            };
+            return self.position(value("file"), value("position"), String::new()).await;
+        }
+        let is_locked = word(&self.settings.config, "snapshot.locking.mode") != "none";
+        let lock = if is_locked { Some(self.lock().await?) } else { None };
+        let position = self.end_of_log().await?;
+        // Only a transaction in the set of GTIDs is sure to be visible.
+        if !is_locked && position.gtids.is_none() {
+            return Err(
+                finding("snapshot.locking.mode", "can be `none` only with gtid_mode=ON; remove it").into()
+            );
+        }
+        self.begin_transaction().await?;
+        if let Some(mut session) = lock {
+            session.run("UNLOCK TABLES").await.map_err(explain)?;
+        }
+        Ok(position)
+    }
+
+    /// Returns a session that keeps others from writing to the captured tables. Hosted services allow no global lock.
+    async fn lock(&mut self) -> Result<TextSession> {
+        let mut session = open(&self.settings).await?;
+        let seconds = (self.settings.config.int("snapshot.lock.timeout.ms") / 1000).max(1);
+        session.run(&format!("SET lock_wait_timeout = {seconds}")).await.map_err(explain)?;
+        match session.run("FLUSH LOCAL TABLES WITH READ LOCK").await {
+            Err(error) if !error.is_retriable() => {
+                let tables: Vec<_> =
+                    self.tables().await?.iter().map(|id| Flavor::Mysql.table(id) + " READ").collect();
+                if !tables.is_empty() {
+                    session.run(&format!("LOCK TABLES {}", tables.join(", "))).await.map_err(explain)?;
+                }
+            }
+            locked => locked.map_err(explain)?,
+        }
+        Ok(session)
+    }
+
+    async fn start_at(&mut self, offset: Option<&Document>, snapshot: bool) -> Result<()> {
+        let stored = offset.map(Position::of);
+        if self.settings.follows_log()
+            && let Some(finding) = self.check_server().await?.into_iter().next()
+        {
+            return Err(finding.into());
+        }
+        if snapshot && self.settings.follows_log() {
+            self.snapshot_at = Some(self.begin_snapshot().await?);
+        } else if snapshot {
+            self.begin_transaction().await?;
+            self.snapshot_at = Some(stored.clone().unwrap_or_default());
+        }
+        self.done = match stored.or_else(|| self.snapshot_at.clone()) {
+            Some(position) => position,
+            None => self.end_of_log().await?,
+        };
+        self.log.start_at(self.done.clone());
+        Ok(())
+    }
+
+    async fn next_entry(&mut self) -> Result<Entry> {
+        if let Some(entry) = self.following.take() {
+            return Ok(entry);
+        }
+        let entry = match self.event.take() {
+            Some(event) => {
+                let header = event.header();
+                let (kind, seconds, server_id) =
+                    (header.event_type_raw(), header.timestamp(), header.server_id());
+                self.log.read(
+                    Header { kind, seconds, server_id, size: header.event_size(), end: header.log_pos() },
+                    event.data(),
+                )
+            }
+            None => self.log.next_row(),
+        };
+        let (file, pos) = (&self.log.position.file, self.log.source.pos);
+        match entry.map_err(|reason| {
+            Error::new(format!("the binary log cannot be read at {file}:{pos}: {reason}"))
+        })? {
+            Entry::Table(number, mut description) => {
+                if let Some(today) = self.describe_table(&description.id).await? {
+                    self.log.complete(number, &mut description, &today);
+                }
+                Ok(Entry::Table(number, description))
+            }
+            Entry::Truncate(number) => {
+                let Some(id) = self.log.undescribed(number).cloned() else {
+                    return Ok(Entry::Truncate(number));
+                };
+                let description =
+                    self.describe_table(&id).await?.unwrap_or(Description { id, ..Description::default() });
+                self.following = Some(Entry::Truncate(number));
+                Ok(Entry::Table(number, Box::new(description)))
+            }
+            other => Ok(other),
+        }
+    }
+}
+
+impl Database for Mysql {
+    fn query<'a>(&'a mut self, sql: &'a str) -> Step<'a, Result<Vec<String>>> {
+        Box::pin(async move { self.session.query(sql).await.map_err(explain) })
+    }
+
+    fn next_row(&mut self) -> Step<'_, Result<Option<TextRow>>> {
+        Box::pin(async { self.session.next_row().await.map_err(explain) })
+    }
+
+    fn check(&mut self) -> Step<'_, Result<Vec<Finding>>> {
+        Box::pin(self.check_all())
+    }
+
+    fn tables(&mut self) -> Step<'_, Result<Vec<TableId>>> {
+        Box::pin(async {
+            Ok(self.all_tables().await?.into_iter().filter(|id| self.settings.captures(id)).collect())
+        })
+    }
+
+    fn describe<'a>(&'a mut self, table: &'a TableId) -> Step<'a, Result<Option<Description>>> {
+        Box::pin(self.describe_table(table))
+    }
+
+    fn gap<'a>(&'a mut self, offset: &'a Document) -> Step<'a, Result<Option<String>>> {
+        Box::pin(async move {
+            match self.open_stream(&Position::of(offset)).await? {
+                Ok(_) => Ok(None),
+                Err(LogError::Refused(reason)) => {
+                    Ok(Some(format!("the binary log does not have the offset ({reason})")))
+                }
+                Err(error) => Err(explain_log(error)),
+            }
+        })
+    }
+
+    fn start<'a>(&'a mut self, offset: Option<&'a Document>, snapshot: bool) -> Step<'a, Result<()>> {
+        Box::pin(self.start_at(offset, snapshot))
+    }
+
+    fn remembers_start(&self) -> bool {
+        false
+    }
+
+    fn is_before_snapshot(&self) -> bool {
+        self.snapshot_at.as_ref().is_some_and(|at| self.done.is_before(at))
+    }
+
+    fn end_snapshot(&mut self) -> Step<'_, Result<()>> {
+        self.snapshot_at = None;
+        Box::pin(async { rows(self, "COMMIT").await.map(drop) })
+    }
+
+    fn follow(&mut self) -> Step<'_, Result<()>> {
+        Box::pin(async {
+            if self.stream.is_none() {
+                let (stream, event) = self.open_stream(&self.done).await?.map_err(explain_log)?;
+                (self.stream, self.event) = (Some(stream), Some(event));
+            }
+            Ok(())
+        })
+    }
+
+    fn wait(&mut self) -> Step<'_, Result<()>> {
+        Box::pin(async {
+            let has_entry = self.following.is_some() || self.event.is_some() || self.log.has_rows();
+            if let Some(stream) = self.stream.as_mut().filter(|_| !has_entry) {
+                self.event = Some(stream.next().await.map_err(explain_log)?);
+            }
+            Ok(())
+        })
+    }
+
+    fn next(&mut self) -> Step<'_, Result<Entry>> {
+        Box::pin(self.next_entry())
+    }
+
+    fn is_repeated(&self) -> bool {
+        self.log.is_repeated
+    }
+
+    fn advance(&mut self) {
+        let position = self.log.resumed().unwrap_or(&self.log.position);
+        if self.following.is_some() {
+            return;
+        }
+        // Within a transaction only the row changes, and a set of GTIDs is not cheap to copy.
+        if position.pos == self.done.pos && position.row.is_some() && position.file == self.done.file {
+            self.done.row = position.row;
+        } else {
+            self.done.clone_from(position);
+        }
+    }
+
+    fn offset(&self) -> Document {
+        self.done.offset(self.log.source.micros)
+    }
+
+    fn origin(&mut self, table: &TableId, is_read: bool) -> Origin {
+        let (source, position) = (&self.log.source, &self.log.position);
+        let name = Some(table.name.clone()).filter(|name| !name.is_empty()).into();
+        let (file, zero) = (Value::String(position.file.clone()), Value::Int32(0));
+        let rest = match is_read {
+            true => [
+                name,
+                0_i64.into(),
+                Value::Null,
+                file,
+                position.pos.cast_signed().into(),
+                zero,
+                Value::Null,
+                Value::Null,
+            ],
+            false => [
+                name,
+                i64::from(source.server_id).into(),
+                source.gtid.clone().into(),
+                file,
+                source.pos.cast_signed().into(),
+                i32::try_from(source.row).map_or(zero, Value::Int32),
+                source.thread.map(u64::cast_signed).into(),
+                source.query.clone().into(),
+            ],
+        };
+        Origin { micros: source.micros, database: table.namespace.clone(), sequence: Value::Null, rest }
+    }
+
+    fn transaction_id(&self) -> String {
+        let at = || format!("file={},pos={}", self.done.file, self.done.pos);
+        self.log.source.gtid.as_ref().map_or_else(at, |gtid| gtid.to_string())
+    }
+
+    /// The server keeps its log for a time, whoever has read it.
+    fn confirm(&mut self, _: &Document) {}
+
+    fn remove(&mut self) -> Step<'_, Result<Vec<String>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+}

@@ -1,0 +1,415 @@
+//! Pure: turns the events of the binary log into entries, and keeps the position.
+//!
+//! Sources: "Replication Protocol" in the documentation of MySQL's source and of MariaDB.
+
+pub(crate) use super::table_map::Server;
+use super::{
+    super::{
+        database::{Change, Entry},
+        names::TableId,
+        settings::{OnFailure, Settings},
+        table::{Column, Description},
+    },
+    Input,
+    gtid::Gtid,
+    position::{Position, RowId},
+    statement::{Statement, classify},
+    table_map,
+    values::{Charset, Encoding, RowDecoder},
+};
+use schema::data::Text;
+use std::{collections::HashMap, sync::Arc};
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Header {
+    pub(crate) kind: u8,
+    pub(crate) seconds: u32,
+    pub(crate) server_id: u32,
+    pub(crate) size: u32,
+    /// Where the event ends. 0 if it is not in the file.
+    pub(crate) end: u32,
+}
+
+/// Where the last entry comes from.
+#[derive(Debug, Default)]
+pub(super) struct Source {
+    pub(super) micros: i64,
+    pub(super) server_id: u32,
+    pub(super) gtid: Option<Text>,
+    pub(super) pos: u64,
+    pub(super) row: u64,
+    pub(super) thread: Option<u64>,
+    pub(super) query: Option<Text>,
+}
+
+#[derive(Debug)]
+struct KnownTable {
+    /// The event that described it. Empty if it must be read again.
+    described_by: Vec<u8>,
+    encodings: Vec<Encoding>,
+}
+
+#[derive(Debug, Default)]
+struct Transaction {
+    gtid: Option<Gtid>,
+    /// The time of its commit, if the log has it.
+    micros: Option<i64>,
+    /// How many events it has had, with its `BEGIN`. 0 for a single statement.
+    events: u64,
+    end: u64,
+    /// By the log's numbers. `None` for a table that is not captured.
+    tables: HashMap<u64, Option<u32>>,
+}
+
+/// The unread rows of an event.
+#[derive(Debug)]
+struct Rows {
+    table: u32,
+    operation: char,
+    body: Vec<u8>,
+    at: usize,
+    /// The last one that was read.
+    id: RowId,
+}
+
+pub(crate) struct Log {
+    settings: Arc<Settings>,
+    server: Server,
+    /// The position behind the last entry.
+    pub(super) position: Position,
+    pub(super) source: Source,
+    pub(super) is_repeated: bool,
+    /// The position of the start, until its transaction is found.
+    resumed: Option<Position>,
+    transaction: Option<Transaction>,
+    numbers: HashMap<TableId, Option<u32>>,
+    tables: Vec<KnownTable>,
+    rows: Option<Rows>,
+    decoder: RowDecoder,
+    has_format: bool,
+}
+
+type Outcome = Result<Entry, String>;
+
+impl Log {
+    pub(crate) fn new(settings: &Arc<Settings>, server: Server) -> Self {
+        Self {
+            settings: Arc::clone(settings),
+            server,
+            position: Position::default(),
+            source: Source::default(),
+            is_repeated: false,
+            resumed: None,
+            transaction: None,
+            numbers: HashMap::new(),
+            tables: Vec::new(),
+            rows: None,
+            decoder: RowDecoder::default(),
+            has_format: false,
+        }
+    }
+
+    pub(super) fn start_at(&mut self, position: Position) {
+        self.resumed = position.row.is_some().then(|| position.clone());
+        self.position = position;
+    }
+
+    /// Whether [`Log::next_row`] must be called before the next event.
+    pub(crate) fn has_rows(&self) -> bool {
+        self.rows.is_some()
+    }
+
+    /// Returns the position of the start while it lies in a transaction that has not come yet. It is the offset until then.
+    pub(super) fn resumed(&self) -> Option<&Position> {
+        self.resumed.as_ref()
+    }
+
+    pub(crate) fn read(&mut self, header: Header, body: &[u8]) -> Outcome {
+        const HEARTBEATS: [u8; 2] = [27, 41];
+        self.is_repeated = false;
+        if HEARTBEATS.contains(&header.kind) {
+            return Ok(Entry::Nothing);
+        }
+        if header.end != 0 {
+            self.source.pos = header.end.saturating_sub(header.size).into();
+        }
+        let before = self.transaction.as_ref().map_or(0, |transaction| transaction.events);
+        if let Some(transaction) = &mut self.transaction {
+            transaction.end = transaction.end.max(header.end.into());
+            transaction.events += u64::from(before > 0);
+        } else if header.kind != 4 && header.end != 0 {
+            let begins = matches!(header.kind, 2 | 33 | 34 | 42 | 162);
+            self.position.pos =
+                self.position.pos.max(if begins { self.source.pos } else { header.end.into() });
+        }
+        if header.seconds != 0 {
+            let commit = self.transaction.as_ref().and_then(|transaction| transaction.micros);
+            (self.source.micros, self.source.server_id) =
+                (commit.unwrap_or(i64::from(header.seconds) * 1_000_000), header.server_id);
+        }
+        self.decode(header, Input(body), before)
+            .unwrap_or_else(|| Err(format!("an event of the type {} is malformed", header.kind)))
+    }
+
+    /// `index` is the number of the transaction's events before this one.
+    fn decode(&mut self, header: Header, mut input: Input<'_>, index: u64) -> Option<Outcome> {
+        let unreadable = |what: &str, fix: &str| Some(Err(format!("it has {what}; run: SET GLOBAL {fix};")));
+        match header.kind {
+            2 => return self.statement(header, input),
+            4 => self.rotate(input)?,
+            15 => self.has_format = true,
+            16 | 38 => return Some(Ok(self.commit(index))),
+            19 => return self.table(input),
+            23..=25 | 30..=32 => return self.begin_rows(header.kind, input, index),
+            26 => return Some(Err("the server reports that it could not log some changes".to_owned())),
+            29 if self.settings.includes_query => {
+                self.source.query = Some(String::from_utf8_lossy(input.0.get(1..)?).into());
+            }
+            33 | 34 => {
+                let (_, server, number) =
+                    (input.byte()?, u128::from_be_bytes(input.take(16)?.try_into().ok()?), input.little(8)?);
+                let micros = input
+                    .take(17)
+                    .and_then(|_| input.little(7))
+                    .map(|time| (time & ((1 << 55) - 1)).cast_signed());
+                self.open(header, (header.kind == 33).then_some(Gtid::Mysql { server, number }), micros);
+            }
+            // A GTID with a tag
+            42 => self.open(header, None, None),
+            162 => {
+                let (number, domain) = (input.little(8)?, input.little(4)?.try_into().ok()?);
+                self.open(header, Some(Gtid::Mariadb { domain, server: header.server_id, number }), None);
+                if input.byte()? & 1 == 0 {
+                    return Some(Ok(self.begin(header)));
+                }
+            }
+            18 => {
+                return self.refuse(
+                    "it has a `LOAD DATA` in place of its rows; keep binlog_format at ROW in all sessions",
+                );
+            }
+            39 => return unreadable("partial updates of JSON", "binlog_row_value_options = ''"),
+            165..=171 => return unreadable("compressed events", "log_bin_compress = OFF"),
+            _ => {}
+        }
+        Some(Ok(Entry::Nothing))
+    }
+
+    fn rotate(&mut self, mut input: Input<'_>) -> Option<()> {
+        let (pos, mut name) = (input.little(8)?, input.0);
+        // Before the first format description, nobody has removed the checksum.
+        if !self.has_format {
+            if self.position.gtids.is_none() {
+                return Some(());
+            }
+            let (shorter, end) = name.split_last_chunk::<4>()?;
+            if !end.iter().all(u8::is_ascii_digit) {
+                name = shorter;
+            }
+        }
+        (self.position.file, self.position.pos) = (str::from_utf8(name).ok()?.into(), pos);
+        Some(())
+    }
+
+    fn open(&mut self, header: Header, gtid: Option<Gtid>, micros: Option<i64>) {
+        self.transaction =
+            Some(Transaction { gtid, micros, end: header.end.into(), ..Transaction::default() });
+        (self.source.gtid, self.source.thread, self.source.query) =
+            (gtid.map(|gtid| gtid.to_string().into()), None, None);
+        self.position.row = None;
+    }
+
+    fn begin(&mut self, header: Header) -> Entry {
+        self.transaction
+            .get_or_insert_with(|| Transaction { end: header.end.into(), ..Transaction::default() })
+            .events = 1;
+        // Another server can divide the same transaction into other events. Its rows are then sent again.
+        let is_same = |resumed: &Position| {
+            resumed.gtids.is_none()
+                || resumed.file == self.position.file
+                    && [self.position.pos, self.source.pos].contains(&resumed.pos)
+        };
+        self.position.row = self.resumed.take().filter(is_same).and_then(|resumed| resumed.row);
+        Entry::Begin
+    }
+
+    fn commit(&mut self, index: u64) -> Entry {
+        let transaction = self.transaction.take().unwrap_or_default();
+        self.is_repeated = self.position.row.take().is_some_and(|(event, _)| index <= event);
+        self.position.pos = self.position.pos.max(transaction.end);
+        match (&mut self.position.gtids, transaction.gtid) {
+            (Some(gtids), Some(gtid)) => gtids.add(gtid),
+            _ => self.position.gtids = None,
+        }
+        Entry::Commit
+    }
+
+    /// Fails because the log lacks changes, unless the settings say otherwise.
+    fn refuse(&self, reason: &str) -> Option<Outcome> {
+        if self.settings.on_bad_event == OnFailure::Fail {
+            return Some(Err(format!(
+                "{reason}. event.processing.failure.handling.mode=warn goes on without these changes"
+            )));
+        }
+        self.settings.on_bad_event.log(&format!("changes in the binary log are skipped: {reason}"));
+        Some(Ok(Entry::Nothing))
+    }
+
+    fn statement(&mut self, header: Header, mut input: Input<'_>) -> Option<Outcome> {
+        let (thread, _duration, name_length, _error) =
+            (input.little(4)?, input.take(4)?, input.size(1)?, input.take(2)?);
+        let (_variables, database, _) =
+            (input.prefixed(2)?, String::from_utf8_lossy(input.take(name_length)?), input.byte()?);
+        let sql = String::from_utf8_lossy(input.0);
+        self.source.thread = (!self.server.is_mariadb).then_some(thread);
+        let index = self.transaction.as_ref().map_or(0, |transaction| transaction.events);
+        let entry = match classify(&database, &sql) {
+            Statement::Begin if index == 0 => return Some(Ok(self.begin(header))),
+            Statement::End => return Some(Ok(self.commit(index.saturating_sub(1)))),
+            Statement::Change(table) if self.settings.captures(&table) => {
+                return self.refuse(&format!("it has a statement on `{table}` in place of its rows; keep binlog_format at ROW in all sessions"));
+            }
+            Statement::Rollback => {
+                tracing::warn!(
+                    connector = self.settings.name,
+                    "`{sql}` takes back changes, whose events stay"
+                );
+                Entry::Nothing
+            }
+            Statement::Truncate(table) if self.settings.captures(&table) => {
+                self.number(&table).map_or(Entry::Nothing, Entry::Truncate)
+            }
+            Statement::Definition(table) => {
+                // Its defaults may have changed, which the log does not have.
+                if let Some(Some(number)) = self.numbers.get(&table) {
+                    self.tables[*number as usize].described_by.clear();
+                }
+                let is_captured = if table.name.is_empty() {
+                    self.settings.namespaces.allows(&table.namespace)
+                } else {
+                    self.settings.captures(&table)
+                };
+                if is_captured && self.settings.schema_changes {
+                    Entry::SchemaChange { table, ddl: sql.into_owned() }
+                } else {
+                    Entry::Nothing
+                }
+            }
+            _ => Entry::Nothing,
+        };
+        if index == 0 {
+            self.transaction
+                .get_or_insert_with(|| Transaction { end: header.end.into(), ..Transaction::default() });
+            self.commit(0);
+        } else {
+            self.is_repeated = self.position.row.is_some_and(|last| (index - 1, 0) <= last);
+            self.position.row = self.position.row.max(Some((index - 1, 0)));
+        }
+        Some(Ok(entry))
+    }
+
+    /// Returns the number of a table in entries, or `None` if it is not captured.
+    fn number(&mut self, id: &TableId) -> Option<u32> {
+        *self.numbers.entry(id.clone()).or_insert_with(|| {
+            let number = u32::try_from(self.tables.len()).ok().filter(|_| self.settings.reads(id))?;
+            self.tables.push(KnownTable { described_by: Vec::new(), encodings: Vec::new() });
+            Some(number)
+        })
+    }
+
+    /// Returns the name of a table whose columns the last entries have not described.
+    pub(super) fn undescribed(&self, number: u32) -> Option<&TableId> {
+        let (id, _) = self.numbers.iter().find(|(_, known)| **known == Some(number))?;
+        self.tables[number as usize].described_by.is_empty().then_some(id)
+    }
+
+    fn table(&mut self, mut input: Input<'_>) -> Option<Outcome> {
+        let (logged, _flags, id) = (input.little(6)?, input.take(2)?, table_map::name(&mut input)?);
+        let number = self.number(&id);
+        self.transaction.as_mut()?.tables.insert(logged, number);
+        let Some(number) = number.filter(|number| self.tables[*number as usize].described_by != input.0)
+        else {
+            return Some(Ok(Entry::Nothing));
+        };
+        Some(match table_map::columns(&id, input, &self.server) {
+            Ok((description, encodings)) => {
+                self.tables[number as usize] = KnownTable { described_by: input.0.to_vec(), encodings };
+                Ok(Entry::Table(number, Box::new(description)))
+            }
+            Err(problem) => Err(format!("the table `{id}` {problem}")),
+        })
+    }
+
+    /// Adds to a table of the log what only the catalog has, for the columns that are still of the same type.
+    pub(super) fn complete(&mut self, number: u32, logged: &mut Description, today: &Description) {
+        for (column, encoding) in logged.columns.iter_mut().zip(&mut self.tables[number as usize].encodings) {
+            let Some(known) = today.position(&column.name).map(|index| &today.columns[index]) else {
+                continue;
+            };
+            if let Encoding::String { charset: charset @ Charset::Binary, padded: 4 | 16, .. } = encoding
+                && matches!(known.type_name.as_str(), "uuid" | "inet4" | "inet6")
+            {
+                *charset = if known.type_name == "uuid" { Charset::Uuid } else { Charset::Address };
+                column.kind = known.kind.clone();
+            }
+            if known.kind == column.kind {
+                *column = Column { optional: column.optional, ..known.clone() };
+            }
+        }
+    }
+
+    fn begin_rows(&mut self, kind: u8, mut input: Input<'_>, index: u64) -> Option<Outcome> {
+        /// The number of the table in an event that only ends a statement.
+        const NO_TABLE: u64 = 0xff_ffff;
+        let (logged, _flags) = (input.little(6)?, input.take(2)?);
+        let table = self
+            .transaction
+            .as_ref()?
+            .tables
+            .get(&logged)
+            .copied()
+            .or((logged == NO_TABLE).then_some(None))?;
+        let Some(table) = table else { return Some(Ok(Entry::Nothing)) };
+        if kind >= 30 {
+            let extra = input.size(2)?.checked_sub(2)?;
+            input.take(extra)?;
+        }
+        let operation = ['c', 'u', 'd'][usize::from(if kind >= 30 { kind - 30 } else { kind - 23 })];
+        let count = input
+            .packed()
+            .filter(|count| *count > 0 && *count == self.tables[table as usize].encodings.len())?;
+        for _ in 0..=u8::from(operation == 'u') {
+            let present = input.take(count.div_ceil(8))?;
+            if (0..count).any(|index| present[index / 8] >> (index % 8) & 1 == 0) {
+                return self.refuse(
+                    "it has rows without all of their columns; keep binlog_row_image at FULL in all sessions",
+                );
+            }
+        }
+        self.rows = (!input.0.is_empty()).then(|| Rows {
+            table,
+            operation,
+            body: input.0.to_vec(),
+            at: 0,
+            id: (index, 0),
+        });
+        Some(Ok(Entry::Nothing))
+    }
+
+    pub(crate) fn next_row(&mut self) -> Outcome {
+        let Some(rows) = &mut self.rows else { return Ok(Entry::Nothing) };
+        let (encodings, mut input) =
+            (&self.tables[rows.table as usize].encodings, Input(&rows.body[rows.at..]));
+        let mut row = |is_there: bool| {
+            is_there.then(|| self.decoder.row(encodings, &mut input).ok_or("a row is malformed")).transpose()
+        };
+        let (before, after) = (row(rows.operation != 'c')?, row(rows.operation != 'd')?);
+        let change = Change { table: rows.table, operation: rows.operation, before, after };
+        (self.source.row, rows.at) = (rows.id.1, rows.body.len() - input.0.len());
+        rows.id.1 += 1;
+        self.is_repeated = self.position.row >= Some(rows.id);
+        self.position.row = self.position.row.max(Some(rows.id));
+        self.rows.take_if(|rows| rows.at == rows.body.len());
+        Ok(Entry::Change(change))
+    }
+}

@@ -1,0 +1,105 @@
+//! Pure: tells from its first words what a statement in the binary log is about.
+
+use super::super::names::TableId;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Statement {
+    Begin,
+    End,
+    /// It takes back changes that the log has already.
+    Rollback,
+    Truncate(TableId),
+    /// It defines a table, or a database if the name is empty.
+    Definition(TableId),
+    /// It changes rows, which the log then does not have.
+    Change(TableId),
+    Other,
+}
+
+const MAX_WORDS: usize = 12;
+
+/// `database` is the default one of the statement's session.
+pub(super) fn classify(database: &str, sql: &str) -> Statement {
+    let words = words(sql);
+    let is = |index: usize, keywords: &str| {
+        words.get(index).is_some_and(|(word, is_quoted)| {
+            !is_quoted && keywords.split(' ').any(|it| it.eq_ignore_ascii_case(word))
+        })
+    };
+    let skip = |from: usize, keywords: &str| {
+        (from..MAX_WORDS).find(|index| !is(*index, keywords)).unwrap_or(MAX_WORDS)
+    };
+    let word = |index: usize| words.get(index).map_or("", |(word, _)| word.as_str());
+    let table = |at: usize| match is(at + 1, ".") {
+        true => TableId::new(word(at), word(at + 2)),
+        false => TableId::new(database, word(at)),
+    };
+    let object = skip(1, "OR REPLACE UNIQUE FULLTEXT SPATIAL ONLINE IGNORE");
+    let name = skip(object + 1, "IF NOT EXISTS");
+    match () {
+        () if is(0, "BEGIN") || is(0, "XA") && is(1, "START") => Statement::Begin,
+        () if is(0, "ROLLBACK") && is(1, "TO") || is(0, "XA") && is(1, "ROLLBACK") => Statement::Rollback,
+        () if is(0, "COMMIT ROLLBACK") => Statement::End,
+        () if is(0, "TRUNCATE") => Statement::Truncate(table(skip(1, "TABLE"))),
+        () if is(0, "INSERT REPLACE UPDATE DELETE") => {
+            Statement::Change(table(skip(1, "LOW_PRIORITY HIGH_PRIORITY DELAYED QUICK IGNORE INTO FROM")))
+        }
+        () if !is(0, "CREATE ALTER DROP RENAME") => Statement::Other,
+        () if is(object, "TABLE") => Statement::Definition(table(name)),
+        () if is(object, "INDEX") => Statement::Definition(table(skip(name + 1, "USING BTREE HASH ON"))),
+        () if is(object, "DATABASE SCHEMA") => Statement::Definition(TableId::new(word(name), "")),
+        () => Statement::Other,
+    }
+}
+
+/// Returns the first words and signs without comments, and whether each was in quotes.
+fn words(mut rest: &str) -> Vec<(String, bool)> {
+    let mut words = Vec::new();
+    while words.len() < MAX_WORDS {
+        rest = rest.trim_start();
+        let Some(first) = rest.chars().next() else { break };
+        if let Some(comment) = rest.strip_prefix("/*") {
+            rest = comment.split_once("*/").map_or("", |(_, after)| after);
+        } else if first == '#' || rest.starts_with("-- ") {
+            rest = rest.split_once('\n').map_or("", |(_, after)| after);
+        } else if matches!(first, '`' | '"') {
+            let mut parts = Vec::new();
+            while let Some(quoted) = rest.strip_prefix(first) {
+                let part;
+                (part, rest) = quoted.split_once(first).unwrap_or((quoted, ""));
+                parts.push(part);
+            }
+            words.push((parts.join(&first.to_string()), true));
+        } else {
+            let end = rest
+                .find(|it: char| it.is_ascii() && !it.is_ascii_alphanumeric() && !matches!(it, '_' | '$'));
+            let word;
+            (word, rest) = rest.split_at(end.unwrap_or(rest.len()).max(first.len_utf8()));
+            words.push((word.to_owned(), false));
+        }
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Statement::*, *};
+
+    #[test]
+    fn statements_name_their_table() {
+        let table = TableId::new;
+        for (sql, expected) in [
+            ("/* app */ truncate `a``b`", Truncate(table("db", "a`b"))),
+            ("TRUNCATE TABLE other . \"table\"", Truncate(table("other", "table"))),
+            ("insert ignore into t(a) values (1)", Change(table("db", "t"))),
+            ("-- why\nCREATE TABLE IF NOT EXISTS x.größe(a int)", Definition(table("x", "größe"))),
+            ("CREATE UNIQUE INDEX i ON t (a)", Definition(table("db", "t"))),
+            ("DROP DATABASE IF EXISTS x", Definition(table("x", ""))),
+            ("CREATE USER me IDENTIFIED BY 'secret'", Other),
+            ("XA START X'01'", Begin),
+            ("`", Other),
+        ] {
+            assert_eq!(classify("db", sql), expected, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! PostgreSQL: logical replication with the plug-in `pgoutput`.
+
+#[cfg(feature = "postgres")]
+mod catalog;
+#[cfg(feature = "postgres")]
+pub(super) mod connection;
+pub(super) mod pgoutput;
+mod position;
+#[cfg(feature = "postgres")]
+mod setup;
+mod types;

@@ -1,0 +1,205 @@
+//! Reads tables, columns and types from PostgreSQL's catalog.
+
+use super::{
+    super::{
+        database::{records, rows},
+        flavor::Flavor,
+        names::TableId,
+        table::Description,
+    },
+    connection::Postgres,
+    pgoutput::Relation,
+    types::{Form, Type, Types, default_value},
+};
+use connect_api::{Error, Result};
+
+const SQL: Flavor = Flavor::Postgres;
+
+/// A table that a publication can have.
+#[derive(Debug)]
+pub(super) struct Candidate {
+    pub(super) id: TableId,
+    pub(super) is_partition: bool,
+    pub(super) is_partitioned: bool,
+    pub(super) is_published: bool,
+    pub(super) has_identity: bool,
+    pub(super) may_select: bool,
+    pub(super) is_owned: bool,
+}
+
+struct Attribute {
+    name: String,
+    type_oid: u32,
+    modifier: i32,
+    is_required: bool,
+    default: String,
+    /// Its place in the primary key, or else in the index that is the replica identity.
+    key_order: Option<u32>,
+}
+
+impl Postgres {
+    pub(super) fn publication(&self) -> &str {
+        self.settings.config.string("publication.name")
+    }
+
+    pub(super) async fn candidates(&mut self) -> Result<Vec<Candidate>> {
+        let sql = format!(
+            "SELECT n.nspname, c.relname, c.relispartition, c.relkind = 'p', \
+             (n.nspname, c.relname) IN (SELECT schemaname, tablename FROM pg_catalog.pg_publication_tables WHERE pubname = {}), \
+             c.relreplident = 'f' OR EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid AND indimmediate \
+             AND (indisprimary AND c.relreplident = 'd' OR indisreplident)), \
+             pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND pg_catalog.has_any_column_privilege(c.oid, 'SELECT'), \
+             pg_catalog.pg_has_role(c.relowner, 'USAGE') \
+             FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+             WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND c.oid >= 16384 AND n.nspname <> 'information_schema' ORDER BY 1, 2",
+            SQL.text(self.publication())
+        );
+        let candidate = |[schema, name, flags @ ..]: [String; 8]| {
+            let [is_partition, is_partitioned, is_published, has_identity, may_select, is_owned] =
+                flags.map(|it| it == "t");
+            let id = TableId::new(&schema, &name);
+            Candidate { id, is_partition, is_partitioned, is_published, has_identity, may_select, is_owned }
+        };
+        Ok(records(self, &sql).await?.into_iter().map(candidate).collect())
+    }
+
+    /// Describes a table for a snapshot, with the columns and rows that the publication has of it.
+    pub(super) async fn describe_table(&mut self, id: &TableId) -> Result<Option<Description>> {
+        let (schema, name) = (SQL.text(&id.namespace), SQL.text(&id.name));
+        let sql = format!(
+            "SELECT c.oid, c.relkind, p.facts ->> 'rowfilter', p.facts -> 'attnames' FROM pg_catalog.pg_class c \
+             JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN (SELECT pg_catalog.to_jsonb(p) AS facts \
+             FROM pg_catalog.pg_publication_tables p WHERE pubname = {} AND schemaname = {schema} AND tablename = {name}) p ON true \
+             WHERE n.nspname = {schema} AND c.relname = {name}",
+            SQL.text(self.publication())
+        );
+        let Some([oid, kind, condition, published]) = records(self, &sql).await?.pop() else {
+            return Ok(None);
+        };
+        let from = format!("{}{}", if kind == "p" { "" } else { "ONLY " }, SQL.table(id));
+        let oid = oid.parse().unwrap_or_default();
+        if self.snapshot_at.is_some() {
+            self.pin(oid, id, &from).await?;
+        }
+        let mut attributes = self.attributes(oid).await?;
+        if let Ok(published) = serde_json::from_str::<Vec<String>>(&published) {
+            let generated = format!(
+                "SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = {oid} AND attgenerated <> ''"
+            );
+            let generated = rows(self, &generated).await?.concat();
+            // A publication of all columns does not always list the generated ones.
+            if attributes.iter().any(|it| !published.contains(&it.name) && !generated.contains(&it.name)) {
+                attributes.retain(|attribute| published.contains(&attribute.name));
+            }
+        }
+        let columns: Vec<_> =
+            attributes.iter().map(|it| (it.name.as_str(), it.type_oid, it.modifier)).collect();
+        let condition = Some(condition).filter(|condition| !condition.is_empty());
+        Ok(Some(Description { from, condition, ..self.description(id, &columns, &attributes).await? }))
+    }
+
+    /// Keeps a table as it is until the snapshot ends. A table that was rewritten since the snapshot began would look empty to it.
+    async fn pin(&mut self, oid: u32, id: &TableId, from: &str) -> Result<()> {
+        let changed = || {
+            Error::retriable(format!("the table `{id}` was changed during the snapshot, which is resumed"))
+        };
+        let is_same =
+            format!("SELECT 1 WHERE pg_catalog.to_regclass({})::oid = {oid}", SQL.text(&SQL.table(id)));
+        if rows(self, &is_same).await?.is_empty() {
+            return Err(changed());
+        }
+        rows(self, &format!("SELECT FROM {from} LIMIT 0")).await?;
+        let rewritten = format!(
+            "SELECT 1 FROM pg_catalog.pg_class WHERE relkind = 'r' AND relfilenode IS DISTINCT FROM pg_catalog.pg_relation_filenode(oid) \
+             AND oid IN (SELECT {oid} UNION SELECT relid::oid FROM pg_catalog.pg_partition_tree({oid}))"
+        );
+        if rows(self, &rewritten).await?.is_empty() { Ok(()) } else { Err(changed()) }
+    }
+
+    /// Describes a table of the log. Its columns and types are those of that time. Defaults and `NOT NULL` are those of today.
+    pub(super) async fn describe_relation(&mut self, relation: &Relation) -> Result<Description> {
+        let attributes = self.attributes(relation.oid).await?;
+        let columns: Vec<_> =
+            relation.columns.iter().map(|it| (it.name.as_str(), it.type_oid, it.modifier)).collect();
+        let mut description = self.description(&relation.id, &columns, &attributes).await?;
+        let identity: Vec<usize> =
+            (0..columns.len()).filter(|index| relation.columns[*index].is_identity).collect();
+        let key = &mut description.primary_key;
+        let is_same = key.len() == identity.len() && key.iter().all(|index| identity.contains(index));
+        if relation.identity == b'd' && !identity.is_empty() && !is_same
+            || relation.identity == b'i' && key.is_empty()
+        {
+            identity.iter().for_each(|index| description.columns[*index].optional = false);
+            *key = identity;
+        }
+        Ok(description)
+    }
+
+    async fn description(
+        &mut self,
+        id: &TableId,
+        columns: &[(&str, u32, i32)],
+        attributes: &[Attribute],
+    ) -> Result<Description> {
+        let types = self.types(columns.iter().map(|(_, oid, _)| oid.to_string()).collect()).await?;
+        let mut description = Description { id: id.clone(), ..Description::default() };
+        for (name, type_oid, modifier) in columns {
+            let mut column = types.column(name, *type_oid, *modifier);
+            if let Some(attribute) = attributes.iter().find(|attribute| attribute.name == *name) {
+                column.optional = !attribute.is_required;
+                column.default = default_value(&column, &attribute.default);
+            }
+            description.columns.push(column);
+        }
+        let mut key: Vec<_> = attributes.iter().filter_map(|it| Some((it.key_order?, &it.name))).collect();
+        key.sort();
+        let key: Option<_> = key.into_iter().map(|(_, name)| description.position(name)).collect();
+        Ok(Description { primary_key: key.unwrap_or_default(), ..description })
+    }
+
+    async fn attributes(&mut self, oid: u32) -> Result<Vec<Attribute>> {
+        let sql = format!(
+            "SELECT attname, atttypid, atttypmod, attnotnull, CASE attgenerated WHEN '' THEN pg_catalog.pg_get_expr(adbin, adrelid) END, \
+             (SELECT pg_catalog.array_position((indkey::int2[])[0:indnkeyatts - 1], attnum) FROM pg_catalog.pg_index \
+             WHERE indrelid = attrelid AND (indisprimary OR indisreplident) ORDER BY indisprimary DESC LIMIT 1) \
+             FROM pg_catalog.pg_attribute LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum \
+             WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
+        );
+        let attribute =
+            |[name, type_oid, modifier, is_required, default, key_order]: [String; 6]| Attribute {
+                name,
+                type_oid: type_oid.parse().unwrap_or_default(),
+                modifier: modifier.parse().unwrap_or(-1),
+                is_required: is_required == "t",
+                default,
+                key_order: key_order.parse().ok(),
+            };
+        Ok(records(self, &sql).await?.into_iter().map(attribute).collect())
+    }
+
+    /// Reads these types, and those that they are made of.
+    async fn types(&mut self, oids: Vec<String>) -> Result<Types> {
+        let sql = format!(
+            "WITH RECURSIVE used(oid) AS (SELECT pg_catalog.unnest('{{{}}}'::oid[]) UNION SELECT GREATEST(typbasetype, typelem) \
+             FROM pg_catalog.pg_type JOIN used USING (oid)) \
+             SELECT oid, typname, CASE WHEN typtype = 'b' AND typcategory = 'A' THEN 'A' ELSE typtype END, GREATEST(typbasetype, typelem), typtypmod, \
+             (SELECT pg_catalog.string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_catalog.pg_enum WHERE enumtypid = t.oid), \
+             pg_catalog.scale(0::money::numeric) FROM pg_catalog.pg_type t JOIN used USING (oid)",
+            oids.join(",")
+        );
+        let mut types = Types::default();
+        for [oid, name, form, inner, modifier, labels, money_scale] in records(self, &sql).await? {
+            let inner = inner.parse().unwrap_or_default();
+            let form = match form.as_str() {
+                "b" | "r" => Form::Base,
+                "A" => Form::Array(inner),
+                "d" => Form::Domain(inner, modifier.parse().unwrap_or(-1)),
+                "e" => Form::Enum(labels),
+                _ => Form::Other,
+            };
+            types.by_oid.insert(oid.parse().unwrap_or_default(), Type { name, form });
+            types.money_scale = money_scale.parse().unwrap_or(2);
+        }
+        Ok(types)
+    }
+}

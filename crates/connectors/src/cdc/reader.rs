@@ -1,0 +1,228 @@
+//! Reads the snapshot and the log through one connection. After any error it is dropped, and the next one begins at the last offset.
+
+use super::{
+    database::{self, Change, Database, Entry, rows},
+    events::Events,
+    incremental::{Incremental, is_watermark},
+    settings::{Settings, SnapshotMode},
+    snapshot::{Progress, Snapshot},
+    table::{Raw, Table, size},
+};
+use connect_api::{Error, Result, record::Document};
+use futures_util::FutureExt;
+use std::{collections::HashMap, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// How long a poll waits for a change.
+const MAX_WAIT: Duration = Duration::from_secs(1);
+/// A poll ends after so many entries, also if none of them is captured.
+const MAX_ENTRIES: usize = 50_000;
+
+pub(super) struct Reader {
+    settings: Arc<Settings>,
+    pub(super) database: Box<dyn Database>,
+    pub(super) events: Events,
+    pub(super) snapshot: Option<Snapshot>,
+    incremental: Incremental,
+    /// The tables of the log, by its numbers.
+    tables: HashMap<u32, Table>,
+    heartbeat_at: Option<Instant>,
+    /// The size of the rows in `events`.
+    bytes: usize,
+}
+
+impl Reader {
+    /// `is_restart` says that a task begins, as opposed to one that connects again.
+    pub(super) async fn open(
+        settings: &Arc<Settings>,
+        mut offset: Option<&Document>,
+        is_restart: bool,
+    ) -> Result<Self> {
+        let (mode, mut database) = (settings.snapshot_mode, database::connect(settings).await?);
+        if let Some(stored) = offset.filter(|_| settings.follows_log())
+            && let Some(gap) = database.gap(stored).await?
+        {
+            if !matches!(mode, SnapshotMode::WhenNeeded | SnapshotMode::Always) {
+                return Err(Error::new(format!(
+                    "changes would be lost: {gap}. For a new snapshot, set snapshot.mode=when_needed, or stop the connector and reset its offsets"
+                )));
+            }
+            tracing::warn!(connector = settings.name, "a new snapshot follows, and deletes are lost: {gap}");
+            offset = None;
+        }
+        let progress = match (mode, offset) {
+            (SnapshotMode::NoData, _) => None,
+            (_, None) => Some(Progress::default()),
+            (SnapshotMode::Always, Some(offset)) if is_restart => {
+                Some(Progress::of(offset).unwrap_or_default())
+            }
+            (_, Some(offset)) => Progress::of(offset),
+        };
+        database.start(offset, progress.is_some()).await?;
+        let tables = database.tables().await?;
+        if tables.is_empty() {
+            tracing::warn!(
+                connector = settings.name,
+                "no table is captured so far; check table.include.list"
+            );
+        }
+        Ok(Self {
+            snapshot: progress.map(|progress| Snapshot::new(settings, tables, progress)),
+            database,
+            events: Events::new(settings),
+            incremental: Incremental::new(settings, offset),
+            tables: HashMap::new(),
+            heartbeat_at: settings.heartbeat_interval.map(|_| Instant::now()),
+            bytes: 0,
+            settings: Arc::clone(settings),
+        })
+    }
+
+    /// Returns where to go on after all events so far. `None` in the middle of a table that has no order.
+    pub(super) fn offset(&self) -> Option<Document> {
+        let mut offset = self.database.offset();
+        if let Some(snapshot) = &self.snapshot {
+            if snapshot.indivisible_table().is_some() {
+                return None;
+            }
+            snapshot.store(&mut offset);
+        }
+        self.incremental.store(&mut offset);
+        Some(offset)
+    }
+
+    /// Adds the next events. It waits for a while if there are none.
+    pub(super) async fn fill(&mut self, max_bytes: usize) -> Result<()> {
+        self.bytes = 0;
+        if self.snapshot.is_some() && !self.database.is_before_snapshot() {
+            return self.read_snapshot(max_bytes).await;
+        }
+        let deadline = Instant::now() + MAX_WAIT;
+        if !self.settings.follows_log() {
+            sleep_until(deadline).await;
+            return Ok(());
+        }
+        self.database.follow().await?;
+        self.beat().await?;
+        let deadline =
+            self.heartbeat_at.filter(|_| self.snapshot.is_none()).map_or(deadline, |at| at.min(deadline));
+        for _ in 0..MAX_ENTRIES {
+            if self.is_full(max_bytes) || self.snapshot.is_some() && !self.database.is_before_snapshot() {
+                break;
+            }
+            if self.snapshot.is_none() && self.incremental.wants_chunk() {
+                self.incremental.select_chunk(&mut *self.database).await?;
+            }
+            let arrived = match self.database.wait().now_or_never() {
+                None if self.events.ready.is_empty() => timeout_at(deadline, self.database.wait()).await.ok(),
+                arrived => arrived,
+            };
+            let Some(arrived) = arrived else { break };
+            arrived?;
+            self.read_entry().await?;
+        }
+        Ok(())
+    }
+
+    fn is_full(&self, max_bytes: usize) -> bool {
+        self.events.ready.len() >= self.settings.batch_records || self.bytes > max_bytes
+    }
+
+    async fn read_snapshot(&mut self, max_bytes: usize) -> Result<()> {
+        while !self.is_full(max_bytes)
+            && let Some(snapshot) = &mut self.snapshot
+        {
+            let count = self.events.ready.len();
+            self.bytes += snapshot.read(&mut *self.database, &mut self.events).await?;
+            self.cover_before_failure(count);
+            self.snapshot.iter_mut().for_each(Snapshot::advance);
+            if self.snapshot.take_if(|snapshot| snapshot.is_finished()).is_some() {
+                tracing::info!(connector = self.settings.name, "the snapshot is complete");
+                self.database.end_snapshot().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the first `count` events an offset if a failure follows them. Otherwise each restart would send them again.
+    fn cover_before_failure(&mut self, count: usize) {
+        if count > 0 && self.events.ready.get(count).is_some_and(|event| event.failure.is_some()) {
+            self.events.ready[count - 1].record.offset = self.offset();
+        }
+    }
+
+    async fn beat(&mut self) -> Result<()> {
+        if self.snapshot.is_none() && self.heartbeat_at.is_some_and(|at| at <= Instant::now()) {
+            self.heartbeat_at = self.settings.heartbeat_interval.map(|interval| Instant::now() + interval);
+            if let Some(sql) = &self.settings.heartbeat_query {
+                rows(&mut *self.database, sql).await.map_err(|error| match error.is_retriable() {
+                    true => error,
+                    false => Error::new(format!("heartbeat.action.query has failed: {error}")),
+                })?;
+            }
+            self.events.heartbeat();
+        }
+        Ok(())
+    }
+
+    async fn read_entry(&mut self) -> Result<()> {
+        let (entry, count) = (self.database.next().await?, self.events.ready.len());
+        let database = &mut *self.database;
+        match entry {
+            Entry::Nothing => {}
+            Entry::Table(number, description) => {
+                self.tables.insert(number, Table::new(*description, &self.settings)?);
+            }
+            Entry::Begin => self.events.begin(database),
+            Entry::Commit => self.events.commit(database),
+            Entry::Change(change) => self.change(change).await?,
+            Entry::Truncate(number) => {
+                if let Some(table) =
+                    self.tables.get(&number).filter(|table| self.settings.captures(table.id()))
+                {
+                    self.incremental.truncate(table.id());
+                    self.events.truncate(database, table);
+                }
+            }
+            Entry::Message { prefix, content } => self.events.message(database, &prefix, &content),
+            Entry::SchemaChange { table, ddl } => self.events.schema_change(database, &table, &ddl),
+        }
+        // They were made all the same, so that the events of the transaction are counted.
+        if self.database.is_repeated() {
+            self.events.ready.truncate(count);
+        }
+        self.database.advance();
+        Ok(())
+    }
+
+    async fn change(&mut self, change: Change) -> Result<()> {
+        let Change { table: number, operation, before, mut after } = change;
+        let unknown = || Error::new(format!("the log has a row of the table {number} without its columns"));
+        let table = self.tables.get_mut(&number).ok_or_else(unknown)?;
+        if before.iter().chain(&after).any(|row| row.len() != table.description.columns.len()) {
+            return Err(unknown());
+        }
+        for (new, old) in after.iter_mut().flatten().zip(before.iter().flatten()) {
+            if *new == Raw::Unchanged && matches!(old, Raw::Text(_)) {
+                *new = old.clone();
+            }
+        }
+        let (before, after, count) = (before.as_ref(), after.as_ref(), self.events.ready.len());
+        self.bytes += before.into_iter().chain(after).map(size).sum::<usize>();
+        let is_signal = self.settings.signal_table.as_ref() == Some(table.id());
+        // Without a key, nobody could tell that the snapshot's row is the same one.
+        let is_in_snapshot =
+            !table.has_key() && self.snapshot.as_ref().is_some_and(|it| it.will_read(table.id()));
+        let is_hidden =
+            is_signal && (!self.settings.captures(table.id()) || after.or(before).is_some_and(is_watermark));
+        if !is_hidden && !is_in_snapshot {
+            self.events.change(&mut *self.database, table, before, after, operation)?;
+            self.incremental.replace(&table.description, before, after, self.events.ready.len() > count);
+            self.cover_before_failure(count);
+        }
+        if let Some(row) = after.filter(|_| is_signal && operation == 'c' && !self.database.is_repeated()) {
+            self.incremental.signal(&mut *self.database, &mut self.events, row).await?;
+        }
+        Ok(())
+    }
+}

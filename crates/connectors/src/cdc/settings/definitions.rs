@@ -1,0 +1,372 @@
+//! Declares the settings that the connectors obey.
+
+use super::{super::flavor::Flavor, policy};
+use connect_api::config_def::{ConfigDef, Importance, Key, Type, Value};
+
+pub(crate) fn definition(flavor: Flavor) -> ConfigDef {
+    let groups = [
+        ("Connection", connection(flavor)),
+        ("Replication", if flavor == Flavor::Postgres { postgres() } else { mysql(flavor) }),
+        ("Filters", filters(flavor)),
+        ("Snapshots", snapshots()),
+        ("Events", events()),
+        ("Types", types(flavor)),
+    ];
+    let mut definition = ConfigDef::new();
+    for (name, keys) in groups {
+        for (key, order) in keys.into_iter().zip(1..) {
+            definition = definition.define(key.group(name, order));
+        }
+    }
+    policy::apply(definition, flavor)
+}
+
+fn text(name: &str, default: &str, doc: &str) -> Key {
+    Key::new(name, Type::String).default(default).doc(doc)
+}
+
+fn required(name: &str, doc: &str) -> Key {
+    Key::new(name, Type::String).importance(Importance::High).non_empty().doc(doc)
+}
+
+fn flag(name: &str, default: bool, doc: &str) -> Key {
+    Key::new(name, Type::Boolean).default(default.to_string()).doc(doc)
+}
+
+fn number(name: &str, default: i64, min: i64, doc: &str) -> Key {
+    Key::new(name, Type::Int).default(default.to_string()).at_least(min).doc(doc)
+}
+
+/// A setting that is one of some words, whatever their case. The first is the default.
+fn choice(name: &str, words: &'static [&'static str], doc: &str) -> Key {
+    text(name, words[0], doc).check(move |value| match value {
+        Value::String(text) if !words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
+            Err(format!("String must be one of: {}", words.join(", ")))
+        }
+        _ => Ok(()),
+    })
+}
+
+fn old_name(name: &str, new: &str) -> Key {
+    Key::new(name, Type::String)
+        .optional()
+        .importance(Importance::Low)
+        .doc(format!("The old name of `{new}`."))
+}
+
+fn connection(flavor: Flavor) -> Vec<Key> {
+    let port = if flavor == Flavor::Postgres { 5432 } else { 3306 };
+    vec![
+        text(
+            "topic.prefix",
+            "",
+            "Begins the name of each topic, and names the connector's offset. It must be set.",
+        )
+        .importance(Importance::High),
+        old_name("database.server.name", "topic.prefix"),
+        required("database.hostname", "The host of the database server."),
+        number("database.port", port, 1, "Its port.").at_most(65_535),
+        required("database.user", "The user's name in the database."),
+        Key::new("database.password", Type::Password)
+            .optional()
+            .importance(Importance::High)
+            .doc("The user's password."),
+        text(
+            "database.initial.statements",
+            "",
+            "Statements for each new connection that runs queries, separated by `;`.",
+        ),
+        number(
+            "errors.max.retries",
+            -1,
+            -1,
+            "How often in a row to connect again before the task fails. -1 has no limit.",
+        ),
+        number("max.batch.size", 2048, 1, "Maximum number of records in a poll."),
+        number(
+            "status.update.interval.ms",
+            10_000,
+            1,
+            "How often the position in the log is committed while no captured table changes.",
+        ),
+    ]
+}
+
+fn postgres() -> Vec<Key> {
+    let is_slot_name = |value: &Value| {
+        let name = value.to_string();
+        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
+        let is_valid = (1..64).contains(&name.len()) && name.bytes().all(is_allowed);
+        is_valid.then_some(()).ok_or_else(|| "Must be at most 63 small letters, digits and `_`".to_owned())
+    };
+    vec![
+        required("database.dbname", "The database to capture."),
+        text("slot.name", "debezium", "The replication slot. Each connector needs its own.")
+            .check(is_slot_name),
+        flag("slot.failover", false, "Creates a slot that standbys keep a copy of. Needs PostgreSQL 17."),
+        flag(
+            "slot.drop.on.stop",
+            false,
+            "Drops the slot when the connector is deleted. It stays when a task stops, because changes would be lost.",
+        ),
+        choice(
+            "offset.mismatch.strategy",
+            &["trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"],
+            "`trust_offset` fails if the slot has moved past the connector's offset. `trust_slot`, `trust_greater_lsn` and \
+             `no_validation` go on at the slot, with a warning.",
+        ),
+        text("publication.name", "dbz_publication", "The publication whose changes are read.").non_empty(),
+        choice(
+            "publication.autocreate.mode",
+            &["all_tables", "filtered", "no_tables", "disabled"],
+            "Creates a missing publication for `all_tables`, for the captured ones (`filtered`), for `no_tables`, or not at all \
+             (`disabled`). With `filtered`, each start adds captured tables that it lacks.",
+        ),
+        flag(
+            "publish.via.partition.root",
+            false,
+            "Creates the publication so that the changes of partitions count as those of their partitioned table.",
+        ),
+        text(
+            "message.prefix.include.list",
+            "",
+            "Patterns for the prefixes of the logical decoding messages to capture.",
+        ),
+        text("message.prefix.exclude.list", "", "Patterns for those to leave out."),
+    ]
+}
+
+fn mysql(flavor: Flavor) -> Vec<Key> {
+    let optional = |name, kind, doc: &str| Key::new(name, kind).optional().doc(doc);
+    let mut keys = vec![
+        optional(
+            "database.server.id",
+            Type::Long,
+            "The connector's id as a replica. No other replica may have it. Random if unset.",
+        )
+        .at_least(1)
+        .at_most(u32::MAX.into()),
+        optional(
+            "database.ssl.mode",
+            Type::String,
+            "`disabled`, `preferred` (if unset), `required`, `verify_ca` or `verify_identity`. `database.serverSslCert` names a PEM file to trust.",
+        ),
+        optional(
+            "connect.timeout.ms",
+            Type::String,
+            "How long an attempt to connect may take. Ten seconds if unset.",
+        ),
+        choice(
+            "snapshot.locking.mode",
+            &["minimal", "minimal_percona", "minimal_percona_no_table_locks", "extended", "none"],
+            "On MySQL, writes wait for a moment while a snapshot begins. `none` takes no lock and needs GTIDs; a change of that moment can then \
+             follow a row that has it already. MariaDB needs no lock.",
+        ),
+        number(
+            "snapshot.lock.timeout.ms",
+            10_000,
+            0,
+            "How long to wait for that lock before the next attempt.",
+        ),
+        flag(
+            "include.schema.changes",
+            true,
+            "Sends the DDL statements in the log to the topic that `topic.prefix` names.",
+        ),
+        choice(
+            "bigint.unsigned.handling.mode",
+            &["long", "precise"],
+            "`BIGINT UNSIGNED` as `long`, or as a `precise` decimal.",
+        ),
+    ];
+    if flavor == Flavor::Mysql {
+        keys.push(flag(
+            "include.query",
+            false,
+            "Puts the statement into `source.query`, if `binlog_rows_query_log_events` is on.",
+        ));
+    }
+    keys
+}
+
+fn filters(flavor: Flavor) -> Vec<Key> {
+    let namespaces = match flavor {
+        Flavor::Postgres => {
+            ["schema.include.list", "schema.whitelist", "schema.exclude.list", "schema.blacklist"]
+        }
+        _ => ["database.include.list", "database.whitelist", "database.exclude.list", "database.blacklist"],
+    };
+    let outer = if flavor == Flavor::Postgres { "schema" } else { "database" };
+    let lists = [
+        (namespaces, outer.to_owned()),
+        (
+            ["table.include.list", "table.whitelist", "table.exclude.list", "table.blacklist"],
+            format!("{outer}.table"),
+        ),
+        (
+            ["column.include.list", "column.whitelist", "column.exclude.list", "column.blacklist"],
+            format!("{outer}.table.column"),
+        ),
+    ];
+    let keys = lists.into_iter().flat_map(|([include, old_include, exclude, old_exclude], form)| {
+        [
+            text(
+                include,
+                "",
+                &format!("Regular expressions for the `{form}` names to capture. Empty for all."),
+            ),
+            text(exclude, "", &format!("Regular expressions for the `{form}` names to leave out.")),
+            old_name(old_include, include),
+            old_name(old_exclude, exclude),
+        ]
+    });
+    keys.collect()
+}
+
+fn snapshots() -> Vec<Key> {
+    vec![
+        choice(
+            "snapshot.mode",
+            &[
+                "initial",
+                "initial_only",
+                "no_data",
+                "when_needed",
+                "always",
+                "exported",
+                "never",
+                "schema_only",
+                "recovery",
+                "schema_only_recovery",
+            ],
+            "`initial` reads all rows once, and then the log. `initial_only` reads no log, and `no_data` no rows. `when_needed` also reads \
+             all rows when the log has a gap, and `always` at each start. `exported` is an old name of `initial`. `never`, `schema_only`, \
+             `recovery` and `schema_only_recovery` mean `no_data`.",
+        ),
+        text("snapshot.include.collection.list", "", "Regular expressions for the captured tables that the snapshot reads. Empty for all."),
+        Key::new("snapshot.select.statement.overrides", Type::List).default("").doc(
+            "Tables that the snapshot reads with a query of yours. It stands in this setting's name with `.` and the table behind it.",
+        ),
+        text("signal.data.collection", "", "The table whose new rows start and stop incremental snapshots."),
+        number("incremental.snapshot.chunk.size", 1024, 1, "Rows that an incremental snapshot reads at once."),
+        choice(
+            "incremental.snapshot.watermarking.strategy",
+            &["insert_insert", "insert_delete"],
+            "`insert_insert` leaves two rows in the signal table for each chunk. `insert_delete` deletes them.",
+        ),
+    ]
+}
+
+fn events() -> Vec<Key> {
+    const ADJUSTMENTS: &[&str] = &["none", "avro", "avro_unicode"];
+    const FAILURES: &[&str] = &["fail", "warn", "skip", "ignore"];
+    vec![
+        flag("tombstones.on.delete", true, "Sends a tombstone after each delete."),
+        Key::new("skipped.operations", Type::List).default("t").one_of(&["c", "u", "d", "t", "none"]).doc(
+            "Operations without events: `c` (insert), `u` (update), `d` (delete), `t` (truncate), or `none`.",
+        ),
+        flag(
+            "skip.messages.without.change",
+            false,
+            "Leaves out updates that change no captured column, if the log has the old row.",
+        ),
+        text(
+            "message.key.columns",
+            "",
+            "Keys in place of primary keys, as in `public.orders:shop,number;public.users:email`.",
+        ),
+        flag(
+            "provide.transaction.metadata",
+            false,
+            "Sends `BEGIN` and `END` records, and fills the field `transaction`.",
+        ),
+        flag("extended.headers.enabled", true, "Adds the headers `__debezium.context.*`."),
+        number(
+            "heartbeat.interval.ms",
+            0,
+            0,
+            "Time between two heartbeat records. 0 sends none; the log is released all the same.",
+        ),
+        text("heartbeat.action.query", "", "A statement that runs with each heartbeat."),
+        text("topic.delimiter", ".", "What separates the parts of a topic's name.").non_empty(),
+        text(
+            "topic.transaction",
+            "transaction",
+            "The last part of the name of the topic for transaction metadata.",
+        ),
+        text(
+            "topic.heartbeat.prefix",
+            "__debezium-heartbeat",
+            "What stands before `topic.prefix` in the name of the topic for heartbeats.",
+        ),
+        old_name("heartbeat.topics.prefix", "topic.heartbeat.prefix"),
+        text("topic.heartbeat.name", "", "The whole name of that topic."),
+        choice(
+            "schema.name.adjustment.mode",
+            ADJUSTMENTS,
+            "`avro` replaces what Avro does not allow in schema names by `_`, and `avro_unicode` by its code.",
+        ),
+        choice("field.name.adjustment.mode", ADJUSTMENTS, "The same for field names."),
+        flag("sanitize.field.names", false, "The old form of `field.name.adjustment.mode=avro`."),
+        choice(
+            "event.converting.failure.handling.mode",
+            FAILURES,
+            "With `fail`, a value that its field cannot hold makes a bad record. With `warn` and `skip`, the field is null.",
+        ),
+        choice(
+            "event.processing.failure.handling.mode",
+            FAILURES,
+            "With `fail`, `errors.tolerance` decides about a bad record. `warn` logs and drops it, and `skip` drops it.",
+        ),
+    ]
+}
+
+fn types(flavor: Flavor) -> Vec<Key> {
+    let times: &[&str] = match flavor {
+        Flavor::Postgres => {
+            &["adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"]
+        }
+        _ => &["adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"],
+    };
+    let mut keys = vec![
+        choice(
+            "decimal.handling.mode",
+            &["precise", "double", "string"],
+            "Decimals as `precise` decimals, as `double` or as `string`.",
+        ),
+        choice(
+            "time.precision.mode",
+            times,
+            &format!("The form of dates and times without a zone: `{}`.", times.join("`, `")),
+        ),
+        choice(
+            "binary.handling.mode",
+            &["bytes", "base64", "base64-url-safe", "hex"],
+            "Binary values as `bytes`, or as text in `base64`, `base64-url-safe` or `hex`.",
+        ),
+        flag(
+            "include.unknown.datatypes",
+            false,
+            "Includes columns of types without a mapping, as the bytes of their text.",
+        ),
+        text(
+            "column.propagate.source.type",
+            "",
+            "Regular expressions for columns whose schemas get their name, type and declared length as parameters.",
+        ),
+        text("datatype.propagate.source.type", "", "The same, for names with a type in place of the column."),
+    ];
+    if flavor == Flavor::Postgres {
+        keys.extend([
+            choice("hstore.handling.mode", &["json", "map"], "`hstore` as `json` text or as `map`."),
+            choice("interval.handling.mode", &["numeric", "string"], "Intervals as microseconds (`numeric`) or in ISO 8601 (`string`)."),
+            number("money.fraction.digits", 2, 0, "The scale of `money`.").at_most(18),
+            text(
+                "unavailable.value.placeholder",
+                "__debezium_unavailable_value",
+                "Stands for a large value that an update did not change. `hex:` begins one in hexadecimal digits.",
+            ),
+        ]);
+    }
+    keys
+}

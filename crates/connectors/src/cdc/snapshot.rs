@@ -1,0 +1,174 @@
+//! The first snapshot. It reads the tables in the order of their names, and the rows in the order of their keys.
+//!
+//! An offset says which row was read last, so an interrupted snapshot goes on there. It then sees a later state of the database. The
+//! reader first sends the changes up to that state, so no change is lost and no row goes back in time.
+
+use super::{
+    database::Database,
+    events::Events,
+    names::TableId,
+    scan::{Key, Scan, key_from_json, key_to_json},
+    settings::Settings,
+    table::{Row, Table, size},
+};
+use connect_api::{Result, record::Document};
+use serde_json::{Value as Json, json};
+use std::{collections::VecDeque, sync::Arc};
+
+const TABLE: &str = "mainstem_snapshot_table";
+const KEY: &str = "mainstem_snapshot_key";
+
+/// Where a snapshot goes on. The default is its beginning.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Progress {
+    table: TableId,
+    after: Option<Key>,
+}
+
+impl Progress {
+    /// Returns `None` if the offset lies behind the snapshot. One that Debezium left unfinished begins again.
+    pub(super) fn of(offset: &Document) -> Option<Self> {
+        let is_true = |key: &str| offset.get(key).is_some_and(|value| value == true || value == "true");
+        let runs = is_true("snapshot") || offset.get("snapshot").is_some_and(|kind| kind == "INITIAL");
+        if !runs || is_true("snapshot_completed") || is_true("last_snapshot_record") {
+            return None;
+        }
+        let part = |index: usize| offset.get(TABLE).and_then(|id| id[index].as_str()).unwrap_or_default();
+        Some(Self { table: TableId::new(part(0), part(1)), after: key_from_json(offset.get(KEY)) })
+    }
+}
+
+/// A table with the row that is sent next. A row's marker depends on what follows it.
+struct OpenTable {
+    scan: Scan,
+    row: Row,
+    is_first_row: bool,
+}
+
+pub(super) struct Snapshot {
+    settings: Arc<Settings>,
+    tables: VecDeque<TableId>,
+    open: Option<OpenTable>,
+    is_first_table: bool,
+    /// `None` at the end.
+    progress: Option<Progress>,
+    /// The row that was sent last, unless `progress` covers it.
+    sent: Option<Row>,
+    /// The table that follows the one whose last row was just sent.
+    following: Option<Option<OpenTable>>,
+    next_row: Option<Row>,
+}
+
+impl Snapshot {
+    pub(super) fn new(settings: &Arc<Settings>, mut tables: Vec<TableId>, progress: Progress) -> Self {
+        tables.retain(|id| *id >= progress.table && settings.snapshots(id));
+        tables.sort();
+        Self {
+            settings: Arc::clone(settings),
+            tables: tables.into(),
+            open: None,
+            is_first_table: progress.table == TableId::default(),
+            progress: Some(progress),
+            sent: None,
+            following: None,
+            next_row: None,
+        }
+    }
+
+    pub(super) fn will_read(&self, table: &TableId) -> bool {
+        self.tables.contains(table)
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.progress.is_none()
+    }
+
+    /// Returns the table of which some rows were sent, if the snapshot cannot be resumed among them.
+    pub(super) fn indivisible_table(&self) -> Option<&TableId> {
+        let open = self.open.as_ref().filter(|open| !open.is_first_row && open.scan.order.is_empty());
+        open.map(|open| open.scan.table.id())
+    }
+
+    pub(super) fn store(&self, offset: &mut Document) {
+        let Some(Progress { table, after }) = &self.progress else { return };
+        let sent = self.open.as_ref().zip(self.sent.as_ref()).map(|(open, row)| open.scan.key(row));
+        let table = json!([table.namespace.as_str(), table.name.as_str()]);
+        let key = sent.as_ref().or(after.as_ref()).map_or(Json::Null, key_to_json);
+        let entries = [
+            ("snapshot", json!("INITIAL")),
+            ("snapshot_completed", json!(false)),
+            (TABLE, table),
+            (KEY, key),
+        ];
+        offset.extend(
+            entries
+                .into_iter()
+                .filter(|(_, value)| !value.is_null())
+                .map(|(key, value)| (key.to_owned(), value)),
+        );
+    }
+
+    /// Adds the record of the next row, and returns its size. [`Snapshot::advance`] must follow.
+    pub(super) async fn read(&mut self, database: &mut dyn Database, events: &mut Events) -> Result<usize> {
+        if self.open.is_none() {
+            self.open = self.open_next(database).await?;
+        }
+        let Some(open) = &self.open else {
+            self.following = Some(None);
+            return Ok(0);
+        };
+        let is_first = open.is_first_row && self.is_first_table;
+        self.next_row = open.scan.next(database).await?;
+        if self.next_row.is_none() {
+            self.following = Some(self.open_next(database).await?);
+        }
+        let open = self.open.as_mut().expect("it was just read");
+        let marker = match &self.following {
+            Some(None) => "last",
+            _ if is_first => "first",
+            Some(Some(_)) => "last_in_data_collection",
+            None if open.is_first_row => "first_in_data_collection",
+            None => "true",
+        };
+        events.read(database, &mut open.scan.table, &open.row, marker)?;
+        Ok(size(&open.row))
+    }
+
+    /// Moves the progress behind the row that was just read.
+    pub(super) fn advance(&mut self) {
+        let start_of = |open: &OpenTable| Progress { table: open.scan.table.id().clone(), after: None };
+        if let Some(following) = self.following.take() {
+            self.progress = following.as_ref().map(start_of);
+            (self.open, self.sent, self.is_first_table) = (following, None, false);
+        } else if let Some((open, next)) = self.open.as_mut().zip(self.next_row.take()) {
+            if std::mem::take(&mut open.is_first_row) {
+                self.progress = Some(start_of(open));
+            }
+            self.sent = Some(std::mem::replace(&mut open.row, next));
+        }
+    }
+
+    /// Opens the next table that has rows.
+    async fn open_next(&mut self, database: &mut dyn Database) -> Result<Option<OpenTable>> {
+        let flavor = self.settings.flavor;
+        while let Some(id) = self.tables.pop_front() {
+            let Some(description) = database.describe(&id).await? else { continue };
+            tracing::info!(connector = self.settings.name, "the snapshot reads the table `{id}`");
+            let mut scan = Scan::new(Table::new(description, &self.settings)?, flavor);
+            let resumed = self.progress.as_ref().filter(|progress| progress.table == id);
+            let sql = match self.settings.snapshot_queries.get(&id.to_string()) {
+                Some(sql) => {
+                    scan.order.clear();
+                    sql.clone()
+                }
+                None => scan.select(flavor, resumed.and_then(|progress| progress.after.as_ref()), None),
+            };
+            scan.begin(database, &sql).await?;
+            if let Some(row) = scan.next(database).await? {
+                return Ok(Some(OpenTable { scan, row, is_first_row: true }));
+            }
+            self.is_first_table = false;
+        }
+        Ok(None)
+    }
+}
