@@ -14,13 +14,17 @@ pub mod cdc;
 )]
 mod database;
 pub mod datagen;
+pub mod elasticsearch;
 pub mod file;
 pub mod firebase;
+pub mod http;
 #[cfg_attr(
     not(feature = "databases"),
     allow(dead_code, unused_imports, reason = "only the drivers use some of it")
 )]
 pub mod jdbc;
+mod kafka;
+pub mod mirror;
 mod service;
 pub mod snowflake;
 #[cfg(test)]
@@ -40,6 +44,10 @@ pub fn all() -> Vec<ConnectorPlugin> {
         firebase::realtime_sink(),
         snowflake::sink(),
         snowflake::classic_sink(),
+        elasticsearch::sink(),
+        elasticsearch::opensearch_sink(),
+        http::sink(),
     ]);
+    all.extend(mirror::plugins());
     all
 }

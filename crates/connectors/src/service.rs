@@ -1,5 +1,7 @@
 //! What the connectors for HTTP services share: the meaning of a status, signed tokens, and values as JSON.
 
+pub(crate) mod choice;
+pub(crate) mod endpoint;
 pub(crate) mod json;
 pub(crate) mod jwt;
 
@@ -30,7 +32,7 @@ pub(crate) async fn send(service: &str, request: Request) -> Result<Response> {
 /// Returns the status of a response and the message in its body.
 pub(crate) fn describe(response: &Response) -> String {
     let body = body(response);
-    let places = ["/error/message", "/error_description", "/message", "/error"];
+    let places = ["/error/message", "/error/reason", "/error_description", "/message", "/error"];
     let message = places.iter().find_map(|place| body.pointer(place)?.as_str());
     let message = message.map_or_else(|| response.text(), str::to_owned);
     let message: String = message.trim().chars().take(MAX_SHOWN).collect();

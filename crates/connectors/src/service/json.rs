@@ -62,14 +62,16 @@ pub(crate) fn name(view: View<'_>) -> Cow<'_, str> {
     match view.value {
         Value::String(text) => text.as_str().into(),
         Value::Decimal(number) => number.to_plain_string().into(),
-        _ => {
-            let scalar = |json: &mut Json<'_>, value: &Value| {
-                json.scalar(value);
-                Ok(())
-            };
-            text(|json| write(json, view, &scalar)).unwrap_or_default().into()
-        }
+        _ => text(|json| write_plain(json, view)).unwrap_or_default().into(),
     }
+}
+
+/// Writes a value, with numbers for decimals, dates and times, and Base64 for bytes.
+pub(crate) fn write_plain(json: &mut Json<'_>, view: View<'_>) -> Result<()> {
+    write(json, view, &|json, value| {
+        json.scalar(value);
+        Ok(())
+    })
 }
 
 /// Writes structs and maps as objects, and arrays as arrays. `scalar` writes all other values.

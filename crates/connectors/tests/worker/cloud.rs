@@ -1,7 +1,8 @@
-//! The sinks for Firebase and Snowflake. Firestore is Google's emulator; the Realtime Database and Snowflake are stand-ins.
+//! The sinks for HTTP services. Firestore is Google's emulator; the Realtime Database and Snowflake are stand-ins.
 
 mod crashes;
 mod firestore;
+mod http;
 mod manual;
 mod realtime;
 mod realtime_server;

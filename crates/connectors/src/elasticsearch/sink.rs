@@ -1,0 +1,243 @@
+//! Creates indexes, and sends the records of each `put` to the bulk API, one request after the other.
+
+use super::{
+    TLS_PREFIX,
+    bulk::{self, Outcome},
+    document::Layout,
+    index::Indexes,
+};
+use crate::service::{
+    self,
+    choice::{self, OnBadRecord},
+    endpoint, refusal,
+};
+use connect_api::{
+    Error, Result,
+    config_def::{Config, Settings},
+    connector::{Connector, Finding, SinkReply, SinkTask, Step},
+    payload::Parts,
+    record::SinkRecord,
+};
+use std::collections::HashSet;
+use web::{Method, Response, StatusCode, Url, percent_encode};
+
+const SERVICE: &str = "the search cluster";
+
+pub(super) struct Task {
+    settings: Settings,
+    client: web::Client,
+    /// The node that is used comes first.
+    nodes: Vec<Url>,
+    authorization: Option<String>,
+    indexes: Indexes,
+    layout: Layout,
+    /// The indexes that exist and have a mapping.
+    prepared: HashSet<String>,
+    max_actions: usize,
+    max_bytes: usize,
+    on_invalid: OnBadRecord,
+    on_malformed: OnBadRecord,
+}
+
+impl Task {
+    pub(super) fn new(config: &Config) -> Result<Self> {
+        let node = |text: &String| match Url::parse(text) {
+            Ok(url) if !url.is_https() && choice::is(config, "elastic.security.protocol", "SSL") => {
+                Err(refusal("connection.url", format!("has {url}, but SSL needs `https://`")))
+            }
+            parsed => {
+                parsed.map_err(|error| refusal("connection.url", format!("is no list of URLs: {error}")))
+            }
+        };
+        let mut client = endpoint::client(config, TLS_PREFIX)?;
+        client.connect_timeout = config.millis("connection.timeout.ms").unwrap_or_default();
+        client.timeout = config.millis("read.timeout.ms");
+        let (indexes, password) = (Indexes::new(config)?, endpoint::secret(config, "connection.password"));
+        let size = |key| usize::try_from(config.int(key)).unwrap_or(usize::MAX);
+        let skips =
+            ["warn", "ignore"].iter().any(|it| choice::is(config, "behavior.on.malformed.documents", it));
+        Ok(Self {
+            settings: config.settings().clone(),
+            client,
+            nodes: config.list("connection.url").iter().map(node).collect::<Result<_>>()?,
+            authorization: endpoint::text(config, "connection.username")
+                .map(|user| endpoint::basic(user, password)),
+            layout: Layout::new(config, indexes.are_data_streams)?,
+            indexes,
+            prepared: HashSet::new(),
+            max_actions: size("batch.size"),
+            max_bytes: size("bulk.size.bytes"),
+            on_invalid: OnBadRecord::new(config, config.boolean("drop.invalid.message")),
+            on_malformed: OnBadRecord::new(config, skips),
+        })
+    }
+
+    async fn send(&mut self, method: Method, path: &str, body: String) -> Result<Response> {
+        let kind = if path == bulk::PATH { "application/x-ndjson" } else { "application/json" };
+        let mut request = self.client.request(method, &self.nodes[0], path).header("Content-Type", kind);
+        if let Some(authorization) = &self.authorization {
+            request = request.header("Authorization", authorization);
+        }
+        service::send(SERVICE, request.body(body)).await.inspect_err(|_| self.nodes.rotate_left(1))
+    }
+
+    /// Creates an index if it is missing, and gives it a mapping if neither a template nor a document has done that.
+    async fn prepare(&mut self, index: &str, record: &SinkRecord) -> Result<()> {
+        let name = percent_encode(index);
+        let mapping_path = format!("/{name}/_mapping");
+        let mut found = self.send(Method::GET, &mapping_path, String::new()).await?;
+        if found.status == StatusCode::NOT_FOUND && !self.indexes.are_external {
+            let folder = if self.indexes.are_data_streams { "/_data_stream" } else { "" };
+            let created = self.send(Method::PUT, &format!("{folder}/{name}"), String::new()).await?;
+            let exists = service::body(&created)["error"]["type"] == "resource_already_exists_exception";
+            if !created.status.is_success() && !exists {
+                return Err(failure(&format!("create {index}"), &created));
+            }
+            found = self.send(Method::GET, &mapping_path, String::new()).await?;
+        }
+        let mapping = self.layout.mapping(record);
+        // A user who may only write is enough if there is no mapping to set.
+        if found.status == StatusCode::FORBIDDEN && mapping.is_none() {
+            return Ok(());
+        }
+        if !found.status.is_success() {
+            return Err(failure(&format!("show the mapping of {index}"), &found));
+        }
+        let found = service::body(&found);
+        let mut all = found.as_object().into_iter().flat_map(|indexes| indexes.values());
+        let has_mapping = all.any(|it| it["mappings"].as_object().is_some_and(|it| !it.is_empty()));
+        if let Some(mapping) = mapping.filter(|_| !has_mapping) {
+            let response = self.send(Method::PUT, &mapping_path, mapping.to_string()).await?;
+            if !response.status.is_success() {
+                return Err(failure(&format!("set the mapping of {index}"), &response));
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends actions in order, each with the index of its record. A request that is too large is halved.
+    async fn write(
+        &mut self,
+        records: &[SinkRecord],
+        mut actions: &[(usize, String)],
+        reply: &mut SinkReply,
+    ) -> Result<()> {
+        let (mut max_actions, mut superseded) = (self.max_actions, Vec::new());
+        while !actions.is_empty() {
+            let sizes = actions.iter().take(max_actions).map(|(_, lines)| lines.len());
+            let (batch, rest) = actions.split_at(service::leading(sizes, self.max_bytes));
+            let body = batch.iter().map(|(_, lines)| lines.as_str()).collect();
+            let response = self.send(Method::POST, bulk::PATH, body).await?;
+            let outcomes = match response.status {
+                status if status.is_success() => bulk::outcomes(&service::body(&response), batch.len())?,
+                StatusCode::PAYLOAD_TOO_LARGE if batch.len() > 1 => {
+                    max_actions = batch.len() / 2;
+                    continue;
+                }
+                StatusCode::PAYLOAD_TOO_LARGE => {
+                    vec![Outcome::Refused("it is larger than http.max_content_length".to_owned())]
+                }
+                _ => return Err(failure("take documents", &response)),
+            };
+            for ((index, _), outcome) in batch.iter().zip(outcomes) {
+                match outcome {
+                    Outcome::Written => {}
+                    Outcome::Superseded => superseded.push(&records[*index]),
+                    Outcome::Refused(reason) => {
+                        let error = Error::new(format!("the index refuses the document: {reason}"));
+                        self.on_malformed.apply(reply, records, *index, error);
+                    }
+                }
+            }
+            actions = rest;
+        }
+        if let Some(first) = superseded.first() {
+            tracing::warn!(
+                records = superseded.len(), partition = %first.at, offset = first.offset,
+                "the index already has these versions or higher ones; that is right after a restart, but if keys have moved to \
+                 another partition or the topic was created again, write to a new index"
+            );
+        }
+        Ok(())
+    }
+}
+
+impl SinkTask for Task {
+    fn looks_at(&self) -> Parts {
+        Parts { key: self.layout.reads_keys(), value: true, headers: self.layout.reads_headers() }
+    }
+
+    fn wants_exact_numbers(&self) -> bool {
+        true
+    }
+
+    fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
+        Box::pin(async move {
+            let (mut reply, mut actions) = (SinkReply::default(), Vec::with_capacity(records.len()));
+            for (position, record) in records.iter().enumerate() {
+                let index = self.indexes.name(&record.record.topic)?;
+                match self.layout.action(&index, record) {
+                    Ok(Some(lines)) => actions.push((position, lines)),
+                    Ok(None) => continue,
+                    Err(error) => {
+                        self.on_invalid.apply(&mut reply, records, position, error);
+                        continue;
+                    }
+                }
+                if !self.prepared.contains(&index) {
+                    self.prepare(&index, record).await?;
+                    // A tombstone has no schema for the mapping.
+                    if !record.record.value.value.is_null() {
+                        self.prepared.insert(index);
+                    }
+                }
+            }
+            // An index may have been deleted.
+            self.write(records, &actions, &mut reply).await.inspect_err(|_| self.prepared.clear())?;
+            reply.rejected.sort_by_key(|(index, _)| *index);
+            Ok(reply)
+        })
+    }
+}
+
+impl Connector for Task {
+    fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
+        Box::pin(async move { Ok(vec![self.settings.clone(); max_tasks]) })
+    }
+
+    fn check(&mut self) -> Step<'_, Vec<Finding>> {
+        Box::pin(async {
+            let mut findings = Vec::new();
+            for _ in 0..self.nodes.len() {
+                let error = match self.send(Method::GET, "/", String::new()).await {
+                    Ok(response) if response.status == StatusCode::UNAUTHORIZED => {
+                        return vec![
+                            failure("accept the login", &response)
+                                .for_setting("connection.password")
+                                .into_finding(),
+                        ];
+                    }
+                    // A user needs no right to see the version.
+                    Ok(response) if response.status == StatusCode::FORBIDDEN => return Vec::new(),
+                    Ok(response) if service::body(&response)["version"].is_object() => return Vec::new(),
+                    Ok(_) => Error::new(format!("{} does not answer as Elasticsearch does", self.nodes[0])),
+                    Err(error) => error,
+                };
+                findings.push(error.for_setting("connection.url").into_finding());
+            }
+            findings
+        })
+    }
+
+    fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
+        let action =
+            self.indexes.name(&record.record.topic).and_then(|index| self.layout.action(&index, record));
+        action.err().map(Error::into_finding).into_iter().collect()
+    }
+}
+
+fn failure(what: &str, response: &Response) -> Error {
+    let message = format!("{SERVICE} does not {what}: {}", service::describe(response));
+    let is_blocked = service::body(response)["error"]["type"] == "cluster_block_exception";
+    if is_blocked { Error::retriable(message) } else { Error::new(message) }
+}

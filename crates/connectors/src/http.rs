@@ -1,0 +1,23 @@
+//! A sink that sends records to an HTTP service, with the settings of Confluent's connector.
+//!
+//! A task sends one request at a time, so the records of a partition arrive in order. They can arrive twice. Each request has the
+//! headers `Kafka-Topic`, `Kafka-Partition` and `Kafka-Offset`, by which a service can recognise that.
+
+mod body;
+mod login;
+mod reporter;
+mod settings;
+mod sink;
+mod target;
+
+use connect_api::plugin::ConnectorPlugin;
+
+/// Returns `HttpSinkConnector`, which sends records in HTTP requests.
+pub fn sink() -> ConnectorPlugin {
+    ConnectorPlugin::sink(
+        "io.confluent.connect.http.HttpSinkConnector",
+        settings::definition(),
+        sink::Task::new,
+    )
+    .with_connector(sink::Task::new)
+}

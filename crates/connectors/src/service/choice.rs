@@ -1,0 +1,53 @@
+//! Pure: settings that choose between a few words, and what a sink does with a record that it cannot write.
+
+use connect_api::{
+    Error,
+    config_def::{Config, Key, Type, Value},
+    connector::SinkReply,
+    record::SinkRecord,
+};
+
+/// Returns a setting that takes one of these words, in upper or lower case. The first is the default.
+pub(crate) fn key(name: &str, words: &'static [&'static str]) -> Key {
+    Key::new(name, Type::String).default(words[0]).check(move |value| match value {
+        Value::String(text) if !words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
+            Err(format!("String must be one of (case insensitive): {}", words.join(", ")))
+        }
+        _ => Ok(()),
+    })
+}
+
+/// Whether such a setting has this word.
+pub(crate) fn is(config: &Config, key: &str, word: &str) -> bool {
+    config.string(key).eq_ignore_ascii_case(word)
+}
+
+/// What happens to a record that can never be written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnBadRecord {
+    /// The worker fails the task, or skips the record and writes a dead letter, as `errors.tolerance` says.
+    Reject,
+    /// The sink skips it with a warning.
+    Warn,
+}
+
+impl OnBadRecord {
+    /// `skips` says that a setting of the sink asks to skip. If the worker skips, too, it does so, since it counts the record and
+    /// keeps it in the dead letter queue.
+    pub(crate) fn new(config: &Config, skips: bool) -> Self {
+        let tolerance = config.settings().get("errors.tolerance");
+        let worker_skips = tolerance.is_some_and(|it| it.trim().eq_ignore_ascii_case("all"));
+        if skips && !worker_skips { Self::Warn } else { Self::Reject }
+    }
+
+    /// Treats `records[index]`.
+    pub(crate) fn apply(self, reply: &mut SinkReply, records: &[SinkRecord], index: usize, error: Error) {
+        match self {
+            Self::Reject => reply.rejected.push((index, error)),
+            Self::Warn => {
+                let SinkRecord { at, offset, .. } = &records[index];
+                tracing::warn!(partition = %at, offset, %error, "a record is skipped");
+            }
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! The settings of a sink's HTTP client: certificates, timeouts and Basic authentication.
+
+use super::refusal;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use connect_api::{
+    Result,
+    config_def::{Config, Policy, Settings, Verdict},
+};
+
+/// Returns a client that keeps its connections, with Kafka's `ssl.*` settings behind `tls_prefix`.
+pub(crate) fn client(config: &Config, tls_prefix: &str) -> Result<web::Client> {
+    let mut client = web::Client::new().with_pool();
+    let tls = client::Tls::from_settings(config.with_prefix(tls_prefix));
+    (client.tls, _) =
+        tls.map_err(|error| refusal(&format!("{tls_prefix}ssl"), format!("is wrong: {error}")))?;
+    Ok(client)
+}
+
+/// Judges the `ssl.*` settings behind `prefix`.
+pub(crate) fn review_tls(prefix: &str, settings: &Settings) -> Vec<Verdict> {
+    let policy = Policy::new().include(prefix, transport::settings::tls_policy());
+    let own = settings.iter().filter(|(key, _)| key.starts_with(prefix));
+    own.map(|(key, value)| policy.judge(key, value)).collect()
+}
+
+/// Returns the value of the header `Authorization` for a user and a password.
+pub(crate) fn basic(user: &str, password: &str) -> String {
+    format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
+}
+
+/// Returns a text that is set and not empty.
+pub(crate) fn text<'a>(config: &'a Config, key: &str) -> Option<&'a str> {
+    config.optional_string(key).filter(|text| !text.is_empty())
+}
+
+/// Returns a secret, which is empty if it is not set.
+pub(crate) fn secret<'a>(config: &'a Config, key: &str) -> &'a str {
+    config.password(key).map_or("", |password| password.reveal())
+}
