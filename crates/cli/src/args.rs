@@ -2,8 +2,8 @@ use crate::cluster::ClusterArguments;
 use crate::{
     commands::{
         acl, cluster, completion, config, connect, console, consume, dev, doctor, dump, group, link,
-        log_dirs, perf, produce, profile, quota, registry, schema, security, server, sql, storage, streams,
-        token, top, topic, txn, user,
+        log_dirs, mirror, perf, produce, profile, quota, registry, schema, security, server, sql, storage,
+        streams, token, top, topic, txn, user,
     },
     output,
 };
@@ -55,6 +55,7 @@ pub(crate) enum Command {
     Schema(schema::Command),
     #[command(subcommand)]
     Connect(connect::Command),
+    Mirror(mirror::Arguments),
     Sql(sql::Arguments),
     #[command(subcommand)]
     Streams(streams::Command),

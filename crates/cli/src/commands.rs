@@ -11,6 +11,7 @@ pub(crate) mod dump;
 pub(crate) mod group;
 pub(crate) mod link;
 pub(crate) mod log_dirs;
+pub(crate) mod mirror;
 pub(crate) mod perf;
 pub(crate) mod produce;
 pub(crate) mod profile;
@@ -56,6 +57,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Schema(command) => schema::run(command),
         Command::Console(arguments) => console::run(&arguments),
         Command::Connect(command) => connect::run(command),
+        Command::Mirror(arguments) => mirror::run(arguments),
         Command::Sql(arguments) => sql::run(arguments),
         Command::Streams(command) => block_on(streams::run(command)),
         Command::Txn(command) => block_on(txn::run(command)),

@@ -17,6 +17,7 @@ const STOP: &str = "kafka-server-stop";
 
 const CONNECT: &str = "connect-standalone";
 const CONNECT_GROUP: &str = "connect-distributed";
+const MIRROR: &str = "connect-mirror-maker";
 const KSQL: &str = "ksql";
 const KSQL_SERVER: &str = "ksql-server-start";
 const KSQL_TEST: &str = "ksql-test-runner";
@@ -24,11 +25,12 @@ const REGISTRY: &str = "schema-registry-start";
 const REGISTRY_STOP: &str = "schema-registry-stop";
 
 /// The names of all scripts that are known here.
-pub(crate) const NAMES: [&str; 12] = [
+pub(crate) const NAMES: [&str; 13] = [
     START,
     STOP,
     CONNECT,
     CONNECT_GROUP,
+    MIRROR,
     KSQL,
     KSQL_SERVER,
     KSQL_TEST,
@@ -66,6 +68,7 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
         START => start(arguments, &["server"], "kafkaServer.out"),
         CONNECT => start(arguments, &["connect", "run"], "connectStandalone.out"),
         CONNECT_GROUP => start(arguments, &["connect", "run", "--in-group"], "connectDistributed.out"),
+        MIRROR => start(arguments, &["mirror"], "mirrorMaker.out"),
         KSQL => Script::Server(ksql(arguments)),
         KSQL_SERVER => start(arguments, &["sql", "server"], "ksql.out"),
         KSQL_TEST => start(arguments, &["sql", "test"], "ksql-test.out"),

@@ -28,6 +28,7 @@ mod java;
 mod kcat;
 pub mod librdkafka;
 mod million;
+mod mirror;
 mod mixed;
 pub(crate) mod nodes;
 mod page;
@@ -37,6 +38,7 @@ pub(crate) mod provision;
 pub(crate) mod registry;
 mod released;
 mod schemas;
+mod search;
 pub(crate) mod security;
 mod session;
 mod shells;
@@ -213,6 +215,24 @@ const SUITES: &[Suite] = &[
         minutes: 3,
         waits: true,
         run: connect::run,
+    },
+    Suite {
+        name: "mirror",
+        about: "a move from Apache Kafka with kills, and turns with Apache Kafka's MirrorMaker",
+        always: false,
+        needs: &[Need::Kafka, Need::Kcat, Need::MirrorMaker],
+        minutes: 5,
+        waits: true,
+        run: mirror::run,
+    },
+    Suite {
+        name: "search",
+        about: "the sink for Elasticsearch on OpenSearch, in workers that are killed",
+        always: false,
+        needs: &[Need::Kcat, Need::OpenSearch],
+        minutes: 4,
+        waits: true,
+        run: search::run,
     },
     Suite {
         name: "streams",

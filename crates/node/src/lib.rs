@@ -20,6 +20,7 @@ pub mod connect;
 pub mod console;
 mod error;
 mod listener;
+pub mod mirror;
 pub mod registry;
 mod role;
 mod service;

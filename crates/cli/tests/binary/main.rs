@@ -15,6 +15,7 @@ mod hostile;
 mod https;
 mod input;
 mod local;
+mod mirror;
 mod moves;
 mod node;
 mod offsets;

@@ -48,6 +48,8 @@ pub(crate) enum Need {
     /// Apache Kafka's broker and tools.
     Kafka,
     KafkaConnect,
+    MirrorMaker,
+    OpenSearch,
     KafkaStreams,
     /// The classes of the smoke test of Kafka Streams.
     SmokeTest,
@@ -98,12 +100,14 @@ impl Need {
         match self {
             Self::Kafka
             | Self::KafkaConnect
+            | Self::MirrorMaker
             | Self::KafkaStreams
             | Self::SmokeTest
             | Self::Flink
             | Self::Avro
             | Self::Hadoop
             | Self::TieredStorage => &[("/usr/bin/javac", "default-jdk-headless"), ("/usr/bin/mvn", "maven")],
+            Self::OpenSearch => &[("/usr/bin/curl", "curl")],
             Self::Kcat => &[("/usr/bin/kcat", "kcat")],
             Self::Librdkafka => &[
                 ("/usr/bin/g++", "g++"),
@@ -151,6 +155,10 @@ impl Need {
             Self::KafkaConnect => {
                 libraries(tools, "connect", [("connect-runtime", CONNECT), ("connect-file", CONNECT)])
             }
+            Self::MirrorMaker => {
+                libraries(tools, "mirror", [("connect-runtime", CONNECT), ("connect-mirror", CONNECT)])
+            }
+            Self::OpenSearch => conda(tools, "opensearch", &["opensearch=3.5.0"]),
             Self::KafkaStreams => {
                 libraries(tools, "streams", [("kafka-streams", KAFKA), ("kafka-clients", KAFKA)])
             }
@@ -213,6 +221,15 @@ impl Tools {
 
     pub(crate) fn connect_libraries(&self) -> PathBuf {
         self.root.join("connect/libs")
+    }
+
+    pub(crate) fn mirror_libraries(&self) -> PathBuf {
+        self.root.join("mirror/libs")
+    }
+
+    /// The environment with OpenSearch and its Java, or `None` where nothing could install it.
+    pub(crate) fn opensearch(&self) -> Option<PathBuf> {
+        Some(self.root.join("opensearch")).filter(|folder| folder.exists())
     }
 
     /// A folder shaped like a Kafka distribution: `bin/kafka-topics.sh` and the like.

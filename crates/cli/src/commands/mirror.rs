@@ -1,0 +1,91 @@
+//! `mainstem mirror`: runs MirrorMaker's connectors without a Connect cluster.
+use super::roles;
+use crate::failure::{Exit, Failure};
+use clap::Args;
+use config::Properties;
+use std::path::PathBuf;
+
+/// What `--from` and `--to` stand for: a move, in which topics keep their names and nothing is written to the source.
+const MOVE: [(&str, &str); 13] = [
+    ("clusters", "old,new"),
+    ("old->new.enabled", "true"),
+    ("replication.policy.class", "org.apache.kafka.connect.mirror.IdentityReplicationPolicy"),
+    ("offset-syncs.topic.location", "target"),
+    ("exactly.once.source.support", "enabled"),
+    ("sync.group.offsets.enabled", "true"),
+    ("sync.group.offsets.interval.seconds", "2"),
+    ("emit.checkpoints.interval.seconds", "2"),
+    ("emit.heartbeats.enabled", "false"),
+    ("refresh.topics.interval.seconds", "10"),
+    ("offset.storage.replication.factor", "-1"),
+    ("config.storage.replication.factor", "-1"),
+    ("status.storage.replication.factor", "-1"),
+];
+
+/// Copy topics and the offsets of groups from another cluster.
+///
+/// With --from and --to, topics keep their names, each record is copied exactly once, and groups go on in the new cluster
+/// where they stopped in the old one. With a file, it is Kafka's MirrorMaker 2. It runs until it is stopped.
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem mirror --from old:9092 --to new:9092
+  mainstem mirror --from old:9092 --to new:9092 --topics 'orders,payments.*' --override old.security.protocol=SSL
+  mainstem mirror mm2.properties")]
+pub(crate) struct Arguments {
+    /// File with the settings of MirrorMaker 2. With --from, the clusters have the aliases `old` and `new` there.
+    #[arg(value_name = "FILE", required_unless_present = "from")]
+    file: Option<PathBuf>,
+    /// Bootstrap servers of the cluster to copy.
+    #[arg(long, value_name = "SERVERS", requires = "to")]
+    from: Option<String>,
+    /// Bootstrap servers of the cluster that gets the copies.
+    #[arg(long, value_name = "SERVERS", requires = "from")]
+    to: Option<String>,
+    /// Comma-separated regular expressions for the topics. Default: all.
+    #[arg(long, value_name = "PATTERNS")]
+    topics: Option<String>,
+    /// Comma-separated regular expressions for the groups. Default: all.
+    #[arg(long, value_name = "PATTERNS")]
+    groups: Option<String>,
+    /// Run only the flows to the clusters with these aliases.
+    #[arg(long, value_name = "ALIAS", num_args = 1..)]
+    clusters: Vec<String>,
+    /// Setting that wins over the file. Repeatable.
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::text::key_value)]
+    overrides: Vec<(String, String)>,
+}
+
+pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
+    let Arguments { file, from, to, topics, groups, clusters, overrides } = arguments;
+    let mut properties = Properties::new();
+    if from.is_some() {
+        properties.extend(MOVE.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
+    properties.extend(file.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default());
+    let flags = [
+        ("old.bootstrap.servers", from),
+        ("new.bootstrap.servers", to),
+        ("topics", topics),
+        ("groups", groups),
+    ];
+    properties.extend(flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+    properties.extend(overrides);
+
+    let mut flows = node::mirror::Settings::review(&properties)?;
+    flows.retain(|flow| clusters.is_empty() || clusters.iter().any(|alias| alias == flow.target()));
+    if flows.is_empty() {
+        return Err(Failure::new(Exit::Usage, format!("no flow to {} is enabled", clusters.join(" or ")))
+            .next_step("name the alias of a target with --clusters, or leave it out"));
+    }
+    flows.iter().for_each(|flow| roles::warn(flow.notices()));
+    roles::start_logging(None)?;
+    let aborted =
+        || Failure::new(Exit::Other, "a second signal stopped the mirror before all offsets were committed");
+    roles::run(aborted, async move |node| {
+        for flow in &flows {
+            node.add(node::mirror::start(flow)?);
+        }
+        node.ready().await?;
+        Ok(flows.iter().map(|flow| format!("Mirroring {}\n", flow.name())).collect())
+    })
+}
