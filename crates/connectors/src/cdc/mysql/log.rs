@@ -261,10 +261,12 @@ impl Log {
         let (_variables, database, _) =
             (input.prefixed(2)?, String::from_utf8_lossy(input.take(name_length)?), input.byte()?);
         let sql = String::from_utf8_lossy(input.0);
-        self.source.thread = (!self.server.is_mariadb).then_some(thread);
         let index = self.transaction.as_ref().map_or(0, |transaction| transaction.events);
         let entry = match classify(&database, &sql) {
-            Statement::Begin if index == 0 => return Some(Ok(self.begin(header))),
+            Statement::Begin if index == 0 => {
+                self.source.thread = (!self.server.is_mariadb).then_some(thread);
+                return Some(Ok(self.begin(header)));
+            }
             Statement::End => return Some(Ok(self.commit(index.saturating_sub(1)))),
             Statement::Change(table) if self.settings.captures(&table) => {
                 return self.refuse(&format!("it has a statement on `{table}` in place of its rows; keep binlog_format at ROW in all sessions"));
