@@ -8,6 +8,7 @@
 //! Not here: assertions. A metric that falls short is for a person to look at.
 
 mod acls;
+mod capture;
 mod client;
 mod cluster;
 mod compaction;
@@ -221,6 +222,7 @@ impl Scoreboard {
 pub fn run(arguments: &[String]) -> Result<()> {
     match arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("acls", rest)) => acls::run(&Options::parse(rest)?),
+        Some(("capture", rest)) => capture::run(rest),
         Some(("client", rest)) => client::run(&client::Options::parse(rest)?),
         Some(("cluster", rest)) => cluster::run(&cluster::Options::parse(rest)?),
         Some(("compaction", rest)) => compaction::run(&compaction::Options::parse(rest)?),

@@ -10,6 +10,7 @@ mod acls;
 mod batches;
 pub(crate) mod broker;
 pub(crate) mod built;
+pub(crate) mod capture;
 mod chaos;
 mod client;
 mod cloud;
@@ -125,6 +126,24 @@ const SUITES: &[Suite] = &[
         minutes: 12,
         waits: true,
         run: databases::run_setups,
+    },
+    Suite {
+        name: "capture-debezium",
+        about: "change data capture beside Debezium on the same databases; records its events",
+        always: false,
+        needs: &[Need::Databases, Need::Mysql, Need::Debezium],
+        minutes: 6,
+        waits: false,
+        run: capture::run_beside_debezium,
+    },
+    Suite {
+        name: "capture-crashes",
+        about: "a copy by change data capture ends equal while worker and database are killed",
+        always: false,
+        needs: &[Need::Databases, Need::Mysql],
+        minutes: 10,
+        waits: true,
+        run: capture::run_crashes,
     },
     Suite {
         name: "cloud",

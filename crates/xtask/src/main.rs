@@ -44,6 +44,7 @@ cargo xtask COMMAND
           --runs N  --broker mainstem|kafka|both  --only broker|controller|partitions
   bench compaction       our cleaner beside Apache Kafka's
           --gib N  --codec none|gzip|snappy|lz4|zstd
+  bench capture          change data capture from PostgreSQL beside Debezium
   bench connect          our Connect worker beside Apache Kafka Connect's
           --runs N  --lines N
   bench console          how soon its pages show a large cluster, and the memory of a search

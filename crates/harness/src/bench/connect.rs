@@ -190,7 +190,7 @@ fn measure_tables(
     delete_topics(broker, &topics)
 }
 
-fn create_topic(broker: &Broker, name: &str) -> Result<()> {
+pub(super) fn create_topic(broker: &Broker, name: &str) -> Result<()> {
     let mut create = process::command(broker::binary());
     create.args(["topic", "create", name, "--partitions", "1", "--bootstrap-server", &broker.address]);
     process::capture(&mut create, b"", RUN_TIMEOUT)?.ok()?;
@@ -198,7 +198,7 @@ fn create_topic(broker: &Broker, name: &str) -> Result<()> {
 }
 
 /// Returns the number of records in a topic with one partition.
-fn records(broker: &Broker, topic: &str) -> Result<usize> {
+pub(super) fn records(broker: &Broker, topic: &str) -> Result<usize> {
     let mut offsets = process::command(broker::binary());
     offsets.args(["kafka-get-offsets", "--bootstrap-server", &broker.address, "--topic", topic]);
     let said = process::capture(&mut offsets, b"", RUN_TIMEOUT)?.ok()?;
@@ -222,7 +222,7 @@ fn measured(worker: &Worker, name: &str, config: &str, is_done: impl Fn() -> Res
 }
 
 /// Returns a metric of a worker's memory in MiB.
-fn memory(worker: &Worker, field: &str) -> Result<f64> {
+pub(super) fn memory(worker: &Worker, field: &str) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{}/status", worker.pid()))?;
     let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kib: f64 = line.with_context(|| format!("no {field}"))?.trim().trim_end_matches(" kB").parse()?;

@@ -80,6 +80,8 @@ pub(crate) enum Need {
     SqlClients,
     Openssl,
     Databases,
+    /// Debezium's connectors, with the libraries of Kafka Connect.
+    Debezium,
     /// MySQL itself, which Debian does not have.
     Mysql,
     Browser,
@@ -106,6 +108,7 @@ impl Need {
             | Self::Flink
             | Self::Avro
             | Self::Hadoop
+            | Self::Debezium
             | Self::TieredStorage => &[("/usr/bin/javac", "default-jdk-headless"), ("/usr/bin/mvn", "maven")],
             Self::OpenSearch => &[("/usr/bin/curl", "curl")],
             Self::Kcat => &[("/usr/bin/kcat", "kcat")],
@@ -164,6 +167,10 @@ impl Need {
             }
             Self::SmokeTest => test_fixtures(tools, "smoke-test", &["kafka-streams", "kafka-clients"]),
             Self::Flink => flink(tools),
+            Self::Debezium => {
+                let (folder, pom) = (tools.debezium(), pom_of(&super::capture::ARTIFACTS));
+                piece(&folder, &pom, || fetch_libraries(&folder, &pom))
+            }
             Self::FranzGo => franz_go(tools),
             Self::TieredStorage => test_fixtures(tools, "tiered-storage", &["kafka-storage"]),
             Self::Librdkafka => librdkafka_sources(tools).and_then(|()| build_librdkafka(tools)),
@@ -244,6 +251,10 @@ impl Tools {
 
     pub(crate) fn librdkafka(&self) -> PathBuf {
         self.root.join("librdkafka")
+    }
+
+    pub(crate) fn debezium(&self) -> PathBuf {
+        self.root.join("debezium")
     }
 
     /// The server of MySQL, or `None` where nothing could install it.
