@@ -81,10 +81,12 @@ fn check_schema<'a>(known: &Known, format: Format, data: &'a [u8]) -> Option<&'a
     let _ = schema.from_json(r#"{"a":1,"b":[{"a":null}]}"#, None, &mut Vec::new());
     let _ = schema.to_json(&[0, 2, 0, 0], &mut String::new());
     if schema.validate().is_ok() {
-        let canonical = schema.canonical_text();
-        let again = ParsedSchema::parse(format, &canonical, &[]).expect("what is printed can be parsed");
-        assert_eq!(again.canonical_text(), canonical);
-        assert_eq!(again.normalized_text(), schema.normalized_text());
+        let reparse =
+            |text: &str| ParsedSchema::parse(format, text, &[]).expect("what is printed can be parsed");
+        reparse(&schema.normalized_text());
+        // As in Java, the first printing may lose something, such as the dot of the alias `.A`.
+        let canonical = reparse(&schema.canonical_text()).canonical_text();
+        assert_eq!(reparse(&canonical).canonical_text(), canonical);
     }
     Some(text)
 }
