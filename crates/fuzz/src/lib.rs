@@ -25,7 +25,7 @@ pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
 };
 pub use recovery::log_recovery;
-pub use schemas::{avro_record, avro_schema, json_record, json_schema};
+pub use schemas::{avro_record, avro_schema, json_record, json_schema, protobuf_record, protobuf_schema};
 pub use statements::{sql_record, sql_statement};
 
 /// A decoder under test.
@@ -57,6 +57,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "lz4", run: lz4, seeds: || seeds::frames("lz4") },
     Target { name: "primitives", run: primitives, seeds: seeds::none },
     Target { name: "produce", run: produce, seeds: seeds::batches },
+    Target { name: "protobuf_record", run: protobuf_record, seeds: schemas::protobuf_records },
+    Target { name: "protobuf_schema", run: protobuf_schema, seeds: schemas::protobuf_schemas },
     Target { name: "record_batch", run: record_batch, seeds: seeds::batches },
     Target { name: "record_reader", run: record_reader, seeds: seeds::batches },
     Target { name: "snappy", run: snappy, seeds: || seeds::frames("snappy") },

@@ -1,10 +1,11 @@
-//! Avro and JSON Schema: the texts of schemas, and records of a few schemas that have every kind of type.
+//! Avro, JSON Schema and Protobuf: the texts of schemas, and records of a few schemas that have every kind of type.
 
 use bytes::Bytes;
 use schema::{
     Codec, Options, ParsedSchema, Policy,
     avro::{Avro, Style},
     json_schema::JsonSchema,
+    protobuf::{MessageSelector, Nulls, Protobuf},
     registry::{Definition, Format, Memory, Registry},
 };
 use std::sync::{Arc, LazyLock};
@@ -29,6 +30,18 @@ const JSON: [&str; 2] = [
     r##"{"$schema":"https://json-schema.org/draft/2020-12/schema","allOf":[{"$ref":"#N"}],"unevaluatedProperties":false,
         "$defs":{"N":{"$anchor":"N","properties":{"a":{"not":{"type":"string"}},
         "b":{"prefixItems":[{"$ref":"#"}],"contains":true,"items":false}},"if":{"required":["b"]},"then":{"minProperties":2}}}}"##,
+];
+
+const PROTOBUF: [&str; 2] = [
+    r#"syntax = "proto3"; package p; import "google/protobuf/struct.proto"; option java_package = "q";
+        message M { M a = 1; map<sint32, E> b = 2; oneof o { bytes c = 3; google.protobuf.Value d = 4; } reserved 20 to max;
+        repeated float e = 5 [packed = false, json_name = "f"]; google.protobuf.Timestamp t = 6; google.protobuf.Any y = 7;
+        confluent.type.Decimal n = 8 [(confluent.field_meta) = { params: [{ key: "scale", value: "2" }] }];
+        google.protobuf.Duration s = 9; google.protobuf.FieldMask k = 10; message N { optional fixed64 x = 1; } }
+        enum E { X = 0; Y = -1; } service S { rpc R (M) returns (stream M.N) { option deprecated = true; } }"#,
+    r#"package p; /* old */ message M { required int64 a = 1 [default = -0x1]; repeated uint32 b = 2 [packed = true];
+        optional bytes c = 3 [default = "\001"]; optional group G = 4 { optional bool d = 5; } extensions 100 to 199; }
+        extend M { optional string e = 100 [(confluent.field_meta).doc = 'x']; }"#,
 ];
 
 /// The schemas of one format, and a registry that has them under the ids from 1 on.
@@ -56,6 +69,7 @@ impl Known {
 
 static KNOWN_AVRO: LazyLock<Known> = LazyLock::new(|| Known::new(Format::Avro, &AVRO));
 static KNOWN_JSON: LazyLock<Known> = LazyLock::new(|| Known::new(Format::Json, &JSON));
+static KNOWN_PROTOBUF: LazyLock<Known> = LazyLock::new(|| Known::new(Format::Protobuf, &PROTOBUF));
 
 /// The text of an Avro schema. What is printed is a schema again, and is printed alike.
 pub fn avro_schema(data: &[u8]) {
@@ -68,6 +82,18 @@ pub fn avro_schema(data: &[u8]) {
 pub fn json_schema(data: &[u8]) {
     if let Some(text) = check_schema(&KNOWN_JSON, Format::Json, data) {
         let _ = JsonSchema::parse(text, []);
+    }
+}
+
+/// The same for Protobuf, as text and as the bytes of a descriptor.
+pub fn protobuf_schema(data: &[u8]) {
+    let mut quoted = String::new();
+    schema::json::Writer::new(&mut quoted, &schema::json::Dialect::STANDARD).base64(data);
+    for data in [data, quoted.trim_matches('"').as_bytes()] {
+        if let Some(text) = check_schema(&KNOWN_PROTOBUF, Format::Protobuf, data) {
+            let _ = Protobuf::parse(text, [], MessageSelector::At(&[0]), Nulls::Wrapper);
+            let _ = ParsedSchema::parse(Format::Protobuf, text, &[]).map(|schema| schema.serialized());
+        }
     }
 }
 
@@ -101,6 +127,11 @@ pub fn json_record(data: &[u8]) {
     check_record(&KNOWN_JSON, data);
 }
 
+/// The same for Protobuf.
+pub fn protobuf_record(data: &[u8]) {
+    check_record(&KNOWN_PROTOBUF, data);
+}
+
 fn check_record(known: &Known, data: &[u8]) {
     let Some((choice, payload)) = data.split_first() else { return };
     let index = usize::from(*choice) % known.parsed.len();
@@ -130,6 +161,32 @@ pub(crate) fn avro_schemas() -> Vec<Vec<u8>> {
 
 pub(crate) fn json_schemas() -> Vec<Vec<u8>> {
     JSON.map(Vec::from).into()
+}
+
+pub(crate) fn protobuf_schemas() -> Vec<Vec<u8>> {
+    // Protobuf's JSON has bytes in Base64, so a wrapper decodes a descriptor. Index, tag and length come first.
+    let wrapper = r#"syntax = "proto3"; package google.protobuf; message BytesValue { bytes value = 1; }"#;
+    let wrapper = ParsedSchema::parse(Format::Protobuf, wrapper, &[]).expect("a seed is a schema");
+    let descriptor = |schema: &ParsedSchema| {
+        let (json, mut bytes) = (format!("\"{}\"", schema.serialized().unwrap_or_default()), Vec::new());
+        wrapper.from_json(&json, None, &mut bytes).expect("a descriptor is in Base64");
+        bytes.split_off(if bytes[2] < 0x80 { 3 } else { 4 })
+    };
+    PROTOBUF.map(Vec::from).into_iter().chain(KNOWN_PROTOBUF.parsed.iter().map(descriptor)).collect()
+}
+
+pub(crate) fn protobuf_records() -> Vec<Vec<u8>> {
+    records(
+        &KNOWN_PROTOBUF,
+        &[
+            (
+                0,
+                r#"{"a":{"c":"AQ==","k":"a.bC,d"},"b":{"-1":"Y"},"d":{"k":[1,null,"x"]},"f":[1.5],"n":{"value":"AQ==","scale":2}}"#,
+            ),
+            (0, r#"{"t":"2024-02-29T10:00:00.5Z","s":"-1.5s","y":{"@type":"t/p.M.N","x":1}}"#),
+            (1, r#"{"a":1,"b":[1,300],"c":""}"#),
+        ],
+    )
 }
 
 pub(crate) fn avro_records() -> Vec<Vec<u8>> {
