@@ -12,6 +12,7 @@ mod complete;
 mod expression;
 mod format;
 mod lexer;
+mod masking;
 mod messages;
 mod parser;
 mod query;
@@ -25,6 +26,7 @@ mod unsupported;
 
 pub use complete::{SourceNames, complete};
 pub use lexer::Position;
+pub use masking::without_literals;
 pub use messages::{Error, nearest};
 pub use script::{Script, split, substitute};
 pub use sql_type::{Field, SqlType};

@@ -7,7 +7,10 @@ mod registry;
 mod sql;
 
 use crate::{Node, broker};
-use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD as BASE64, URL_SAFE_NO_PAD},
+};
 use client::{
     Admin, Cluster,
     admin::{
@@ -17,10 +20,12 @@ use client::{
     tls::{Pem, Roots},
 };
 use config::{Properties, ServerConfig};
-use serde_json::Value;
+use ring::signature::{Ed25519KeyPair, KeyPair};
+use serde_json::{Value, json};
 use std::{
     fs,
     net::SocketAddr,
+    sync::Arc,
     time::{Duration, Instant},
 };
 use web::{Credentials, Need, Route, Url};
@@ -43,6 +48,28 @@ transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 "#;
 
+/// What our own broker has beside that, with the keys in a file.
+const OAUTHBEARER: &str = "
+sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER
+sasl.oauthbearer.expected.issuer=issuer
+sasl.oauthbearer.expected.audience=kafka
+";
+
+/// The key of the identity provider is number 1.
+fn key(number: u8) -> Ed25519KeyPair {
+    Ed25519KeyPair::from_seed_unchecked(&[number; 32]).unwrap()
+}
+
+/// Returns the header with a JWT.
+fn jwt(subject: &str, signer: u8, lifetime_seconds: i64) -> String {
+    let expiry = testkit::now_ms() / 1000 + lifetime_seconds;
+    let claims = json!({"iss": "issuer", "aud": "kafka", "sub": subject, "exp": expiry});
+    let signed = [json!({"alg": "EdDSA", "kid": "1"}), claims]
+        .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
+    format!("Bearer {signed}.{}", URL_SAFE_NO_PAD.encode(key(signer).sign(signed.as_bytes())))
+}
+
 /// A cluster whose users have the password `secret`. `admin` is a super user, and `nobody` has no rights.
 struct Fixture {
     node: Node,
@@ -61,6 +88,10 @@ impl Fixture {
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
         fs::write(folder.path().join("key.pem"), own.cert.pem() + &own.signing_key.serialize_pem()).unwrap();
         fs::write(folder.path().join("ca.pem"), own.cert.pem()).unwrap();
+        let public = json!({"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": URL_SAFE_NO_PAD.encode(key(1).public_key())});
+        fs::write(folder.path().join("keys.json"), json!({ "keys": [public] }).to_string()).unwrap();
+        let log = Arc::new(fs::File::create(folder.path().join("log")).unwrap());
+        tracing_subscriber::fmt().with_writer(log).init();
         (http.tls.roots, http.timeout) =
             (Roots::Pem(Pem::Text(own.cert.pem())), Some(Duration::from_secs(120)));
         let (bootstrap, admin_port) = match std::env::var("MAINSTEM_TEST_BOOTSTRAP") {
@@ -69,7 +100,8 @@ impl Fixture {
                 let path = folder.path().display();
                 let own = format!(
                     "listeners=SASL_PLAINTEXT://127.0.0.1:0\nlog.dirs={path}/data\nmainstem.admin.listener=127.0.0.1:0\n\
-                     mainstem.http.authentication=cluster\nmainstem.http.ssl.keystore.location={path}/key.pem\n{BROKER}"
+                     mainstem.http.authentication=cluster\nmainstem.http.ssl.keystore.location={path}/key.pem\n\
+                     sasl.oauthbearer.jwks.endpoint.url=file://{path}/keys.json\n{BROKER}{OAUTHBEARER}"
                 );
                 let config = ServerConfig::from_properties(config::parse_properties(&own).unwrap()).unwrap();
                 let broker = broker::start(broker::Settings::review(config).unwrap()).await.unwrap();
@@ -88,6 +120,15 @@ impl Fixture {
         let text =
             format!("{}\nlisteners=https://127.0.0.1:{port}\n{more}", client_settings(bootstrap, "admin"));
         config::parse_properties(&text).unwrap()
+    }
+
+    /// Returns the lines of the audit log that have this text.
+    fn audit_lines(&self, text: &str) -> Vec<String> {
+        let log = fs::read_to_string(self.folder.path().join("log")).unwrap();
+        log.lines()
+            .filter(|line| line.contains("mainstem_audit") && line.contains(text))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Allows operations on all resources with a prefix, and waits until the broker knows it.
@@ -172,17 +213,29 @@ impl Fixture {
         // This also waits for the user and the token.
         self.allow("scram", &[AclOperation::Describe], AclResourceType::Cluster, CLUSTER_NAME).await;
         let bearer = format!("Bearer {}:{}", token.id, BASE64.encode(&token.hmac));
+        let wrong = format!("Bearer {}:wrong", token.id);
+        let jwts = [
+            (jwt("scram", 1, 3600), 200),
+            (jwt("nobody", 1, 3600), 403),
+            (jwt("scram", 2, 3600), 401),
+            (jwt("scram", 1, -3600), 401),
+        ];
+        let jwts = jwts
+            .iter()
+            .filter(|_| self.admin_port.is_some())
+            .map(|(header, status)| (header.as_str(), *status));
         for &server in servers {
-            for (caller, expected) in [
+            let others = [
                 ("", 401),
                 ("admin:wrong", 401),
                 ("unknown", 401),
                 ("Bearer a.b.c", 401),
-                (&format!("Bearer {}:wrong", token.id), 401),
+                (&wrong, 401),
                 ("nobody", 403),
                 ("scram", 200),
                 (&bearer, 200),
-            ] {
+            ];
+            for (caller, expected) in others.into_iter().chain(jwts.clone()) {
                 let (status, text) = self.send(server, caller, "GET /metrics", &Value::Null).await;
                 assert_eq!(status, expected, "{server} {caller}: {text}");
                 assert_eq!(
@@ -229,5 +282,8 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
         servers.push(port);
     }
     fixture.check_logins(&servers).await;
+    if fixture.admin_port.is_some() {
+        assert_eq!(fixture.audit_lines("event=denial principal=\"Subject:nobody\"").len(), servers.len());
+    }
     fixture.node.stop().await.unwrap();
 }

@@ -95,7 +95,13 @@ impl Server {
         let mut responses = Vec::new();
         for piece in pieces {
             match self.run_statement(piece, session, &mut topics).await {
-                Ok(response) => responses.extend(response),
+                Ok(response) => {
+                    // A new stream changes the catalogue, although it needs only Read on its topic.
+                    let is_command =
+                        response.as_ref().is_some_and(|it| matches!(it.response, Response::Command { .. }));
+                    self.1.audit_step(is_command, || text::without_literals(piece));
+                    responses.extend(response);
+                }
                 Err(error) => return Err(ExecutionError { responses, ..error }),
             }
         }

@@ -1,12 +1,13 @@
 //! The sender of a request, as its handler sees it.
 
-use super::{Credentials, Login, LoginError, Operation, Origin, Right};
+use super::{Credentials, Login, LoginError, Operation, Origin, Right, excerpt};
 use axum::{
     extract::FromRequestParts,
     http::{StatusCode, request::Parts},
 };
 use parking_lot::Mutex;
 use std::{collections::BTreeSet, convert::Infallible, fmt, sync::Arc};
+use telemetry::audit::{self, Actor};
 
 /// How many checks of an open stream in a row may find the authenticator unavailable.
 const MAX_MISSED_CHECKS: usize = 6;
@@ -20,9 +21,21 @@ struct Request {
     /// `None` for a stranger.
     credentials: Option<Credentials>,
     origin: Origin,
+    /// The method and the path.
+    call: String,
     /// What the response relies on.
     required: Mutex<BTreeSet<Right>>,
     denial: Mutex<Option<Denial>>,
+    changes: Mutex<Changes>,
+}
+
+/// What the audit log needs to know of a request.
+#[derive(Default)]
+struct Changes {
+    /// The rights that were required last.
+    latest: BTreeSet<Right>,
+    /// Whether the handler has written a line.
+    are_audited: bool,
 }
 
 /// Why a caller is refused.
@@ -74,9 +87,9 @@ impl Caller {
         Self(None)
     }
 
-    pub(crate) fn new(login: Login, credentials: Option<Credentials>, origin: Origin) -> Self {
-        let (required, denial) = Default::default();
-        Self(Some(Arc::new(Request { login, credentials, origin, required, denial })))
+    pub(crate) fn new(login: Login, credentials: Option<Credentials>, origin: Origin, call: String) -> Self {
+        let (required, denial, changes) = Default::default();
+        Self(Some(Arc::new(Request { login, credentials, origin, call, required, denial, changes })))
     }
 
     /// Whether the caller has every right, because no login is needed.
@@ -97,7 +110,18 @@ impl Caller {
         let Some(request) = &self.0 else { return Ok(()) };
         request.note(self.check(rights).await)?;
         request.required.lock().extend(rights.iter().cloned());
+        request.changes.lock().latest = rights.iter().cloned().collect();
         Ok(())
+    }
+
+    /// Tells the audit log that the step is done for which rights were [required](Self::require) last. It gets a line if it `is_change`
+    /// or one of them allows a change, also if the request fails later. `detail` says what the step was, and must have no secret.
+    ///
+    /// A request without such steps gets one line with all its rights, if it succeeds.
+    pub fn audit_step(&self, is_change: bool, detail: impl FnOnce() -> String) {
+        let Some(request) = &self.0 else { return };
+        let mut changes = request.changes.lock();
+        changes.are_audited |= request.audit_change(&std::mem::take(&mut changes.latest), is_change, detail);
     }
 
     /// Returns for each right whether the caller has it, so that a list can leave out what the caller may not see.
@@ -121,11 +145,17 @@ impl Caller {
         self.0.as_ref()?.denial.lock().clone()
     }
 
-    /// Returns the rights to change something that the request has required.
-    pub(crate) fn changes(&self) -> Vec<Right> {
-        let Some(request) = &self.0 else { return Vec::new() };
-        let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
-        request.required.lock().iter().filter(|right| !reads.contains(&right.operation)).cloned().collect()
+    /// Tells the audit log that the request has succeeded.
+    pub(crate) fn audit_success(&self) {
+        if let Some(request) = self.0.as_ref().filter(|request| !request.changes.lock().are_audited) {
+            request.audit_change(&request.required.lock(), false, String::new);
+        }
+    }
+
+    pub(crate) fn audit_denial(&self, denial: &Denial) {
+        if let Some(request) = &self.0 {
+            audit::denial(request.actor(&request.audit_name()), &excerpt(&request.call), denial.cause());
+        }
     }
 
     /// Waits until the caller no longer has what the request has required.
@@ -154,6 +184,36 @@ impl Request {
         let found = Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
         let has = |right: &Right| found.get(&right.resource).is_some_and(|all| all.contains(right.operation));
         Ok(rights.iter().map(has).collect())
+    }
+
+    /// Writes a line if this `is_change` or one of the rights allows a change, and returns whether it has.
+    fn audit_change(
+        &self,
+        rights: &BTreeSet<Right>,
+        is_change: bool,
+        detail: impl FnOnce() -> String,
+    ) -> bool {
+        let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
+        let changing = rights.iter().filter(|right| is_change || !reads.contains(&right.operation));
+        let changing: Vec<_> = changing.map(Right::to_string).collect();
+        if !changing.is_empty() {
+            audit::detailed_change(
+                self.actor(&self.audit_name()),
+                &self.call,
+                &changing.join(", "),
+                &detail(),
+                true,
+            );
+        }
+        !changing.is_empty()
+    }
+
+    fn audit_name(&self) -> String {
+        self.credentials.as_ref().map(Credentials::audit_names).unwrap_or_default().0
+    }
+
+    fn actor<'a>(&self, principal: &'a str) -> Actor<'a> {
+        Actor { principal, address: self.origin.address, listener: self.origin.port }
     }
 
     fn note<T>(&self, result: Result<T, Denial>) -> Result<T, Denial> {

@@ -3,7 +3,10 @@
 //! Sources: RFC 7617 (Basic), RFC 6750 (Bearer), KIP-48 (delegation tokens).
 
 use super::rights::excerpt;
-use base64::{Engine, engine::general_purpose::STANDARD_PAD_INDIFFERENT as BASE64};
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD_PAD_INDIFFERENT as BASE64, URL_SAFE_NO_PAD_INDIFFERENT},
+};
 use std::fmt;
 
 /// What a request proves its user with. `Debug` and `Display` show no secret.
@@ -51,12 +54,14 @@ impl Credentials {
         }
     }
 
-    /// Returns the name and the scheme for the audit log. Only the cluster knows whose a token is.
+    /// Returns the name and the scheme for the audit log. Only the cluster knows which principal a token stands for.
     pub(crate) fn audit_names(&self) -> (String, &'static str) {
         match self {
             Self::Password { user, .. } => (format!("User:{}", excerpt(user)), "Basic"),
             Self::DelegationToken { id, .. } => (format!("Token:{}", excerpt(id)), "Bearer"),
-            Self::BearerToken(_) => (String::new(), "Bearer"),
+            Self::BearerToken(token) => {
+                (subject(token).map_or_else(String::new, |it| format!("Subject:{}", excerpt(&it))), "Bearer")
+            }
         }
     }
 
@@ -70,6 +75,12 @@ impl Credentials {
             Self::BearerToken(token) => format!("Bearer {token}"),
         }
     }
+}
+
+/// Returns the claim `sub` of a JWT, without checking the token.
+fn subject(token: &str) -> Option<String> {
+    let claims = URL_SAFE_NO_PAD_INDIFFERENT.decode(token.split('.').nth(1)?).ok()?;
+    Some(serde_json::from_slice::<serde_json::Value>(&claims).ok()?.get("sub")?.as_str()?.to_owned())
 }
 
 impl fmt::Display for Credentials {

@@ -13,7 +13,6 @@ use axum::{
     response::Response,
 };
 use std::sync::Arc;
-use telemetry::audit::{self, Actor};
 
 const CHALLENGE: &str = "Basic realm=\"Mainstem\", charset=\"UTF-8\"";
 
@@ -32,7 +31,8 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
     }
     let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let origin = Origin { address: connection.peer.ip(), port: port.options.name };
-    let caller = Caller::new(login.clone(), header.and_then(Credentials::parse), origin);
+    let caller =
+        Caller::new(login.clone(), header.and_then(Credentials::parse), origin, format!("{method} {path}"));
     let pattern = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let rights = needed(&port.routes, &method, pattern, &path);
     if let Some(rights) = &rights
@@ -46,9 +46,8 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         return refuse(&connection, &caller, (&method, &path), &denial);
     }
     if rights.is_some() {
-        let changes: Vec<_> = caller.changes().iter().map(Right::to_string).collect();
-        if response.status().is_success() && !changes.is_empty() {
-            record(audit::change, &connection, &caller, &format!("{method} {path}"), &changes.join(", "));
+        if response.status().is_success() {
+            caller.audit_success();
         }
         // The connection ends a long response when the caller loses a right.
         response.extensions_mut().insert(caller);
@@ -67,7 +66,7 @@ fn refuse(
     match status {
         // A wrong password is in the audit log already. Many clients send credentials only after they were asked for them.
         StatusCode::UNAUTHORIZED => {}
-        StatusCode::FORBIDDEN => record(audit::denial, connection, caller, &call, denial.cause()),
+        StatusCode::FORBIDDEN => caller.audit_denial(denial),
         _ => connection.warn(Event::Refused(status), &format_args!("{call} of {caller}: {}", denial.cause())),
     }
     let mut response = (connection.port.error_format)(status, &denial.to_string());
@@ -80,22 +79,6 @@ fn refuse(
         _ => headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1")),
     };
     response
-}
-
-fn record(
-    event: fn(Actor<'_>, &str, &str),
-    connection: &Connection,
-    caller: &Caller,
-    call: &str,
-    resource: &str,
-) {
-    let (principal, _) = caller.credentials().map(Credentials::audit_names).unwrap_or_default();
-    let actor = Actor {
-        principal: &principal,
-        address: connection.peer.ip(),
-        listener: connection.port.options.name,
-    };
-    event(actor, call, resource);
 }
 
 /// Returns the rights that a request needs, or `None` if it needs not even a login. `pattern` is the path of its route.

@@ -40,6 +40,10 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         INSERT INTO shop VALUES (1, 77);";
     let (status, text) = run("admin", setup).await;
     assert_eq!(status, 200, "{text}");
+    let lines = fixture.audit_lines("action=\"POST /ksql\"");
+    assert_eq!(lines.len(), 4, "each statement has its line: {lines:#?}");
+    let insert = r#"resource="Write on the topic `shop`" detail="INSERT INTO shop VALUES (?, ?);""#;
+    assert!(lines[3].contains(insert) && lines[3].contains("User:admin"), "{}", lines[3]);
 
     // Handlers check what a body names. The pages of a query that does not run are 503 for every user, and `/` redirects.
     let mut routes = sql::rest::route_table();
@@ -133,6 +137,14 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let hidden = "CREATE STREAM copied AS SELECT * FROM shop WHERE CAST(n AS STRING) <> 'SALT';
         CREATE STREAM own_pay AS SELECT * FROM wages WHERE CAST(n AS STRING) <> 'SALT';";
     assert_eq!(run("admin", hidden).await.0, 200);
+    assert_eq!([" STRING) <> ?;", "SALT", "SHOW"].map(|text| fixture.audit_lines(text).len()), [2, 0, 0]);
+    let failing = "INSERT INTO wages VALUES (1, 1); ASSERT TOPIC absent;";
+    assert_ne!(run("admin", failing).await.0, 200);
+    assert_eq!(
+        fixture.audit_lines("INSERT INTO wages").len(),
+        1,
+        "what was done before a failure has its line"
+    );
     for statement in ["SHOW QUERIES;", "DESCRIBE shop;", "DESCRIBE own_pay;", "DESCRIBE STREAMS;"] {
         for caller in ["admin", "reader"] {
             let (status, text) = run(caller, statement).await;
