@@ -163,7 +163,7 @@ mod tests {
     fn large_records_end_a_page_early() {
         let mut page = Page::new("0_0_9".parse().unwrap(), Direction::Backward, 9);
         (0..9).for_each(|offset| {
-            page.add(0, Entry { offset, timestamp: 0, bytes: MAX_BYTES / 2, record: offset })
+            page.add(0, Entry { offset, timestamp: 0, bytes: MAX_BYTES / 2, record: offset });
         });
         assert_eq!(page.finish(), (vec![8, 7], "0_7_9".parse().unwrap()));
     }

@@ -178,7 +178,7 @@ impl Store for Hdfs {
             match self.client.create(path, WriteOptions::default()).await {
                 Err(HdfsError::AlreadyExists(reason)) => Ok(reason.starts_with("Failed to CREATE_FILE")),
                 // It was gone, and is an empty file now, which is cleaned up in its turn.
-                created => created?.close().await.map(|()| true),
+                created => Box::pin(created?.close()).await.map(|()| true),
             }
         };
         self.caller.call("remove", path, Box::pin(create))

@@ -21,15 +21,15 @@ pub(crate) fn libraries(tools: &Tools) -> PathBuf {
 /// Debezium reads the same databases as we do. Its events are recorded again.
 pub(super) fn run_beside_debezium(session: &mut Session<'_>) -> Result<()> {
     let classes = libraries(session.tools).join("*");
-    run(session, "capture::judge::", ("MAINSTEM_DEBEZIUM", classes.into()))
+    run(session, "capture::judge::", &("MAINSTEM_DEBEZIUM", classes.into()))
 }
 
 pub(super) fn run_crashes(session: &mut Session<'_>) -> Result<()> {
-    run(session, "capture::long::", ("MAINSTEM_BINARY", broker::binary().into()))
+    run(session, "capture::long::", &("MAINSTEM_BINARY", broker::binary().into()))
 }
 
 /// Runs the tests of a module, and those for MariaDB again on MySQL.
-fn run(session: &mut Session<'_>, module: &str, variable: (&str, OsString)) -> Result<()> {
+fn run(session: &mut Session<'_>, module: &str, variable: &(&str, OsString)) -> Result<()> {
     let program = built::program("databases")?;
     let command = || {
         let mut command = process::command(&program);
