@@ -20,12 +20,15 @@ use tracing_subscriber::{
 pub const ROOT_LOGGER: &str = "root";
 
 /// The parts of a server that write log lines. `interop/tools/answers/configs.txt` lists them, too.
-pub(crate) const LOGGERS: [&str; 12] = [
+pub(crate) const LOGGERS: [&str; 15] = [
     "mainstem_broker",
     "mainstem_client",
     "mainstem_connect",
     "mainstem_connectors",
+    "mainstem_console",
+    "mainstem_files",
     "mainstem_quorum",
+    "mainstem_registry",
     "mainstem_schema",
     "mainstem_sql",
     "mainstem_storage",
