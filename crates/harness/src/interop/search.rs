@@ -48,6 +48,8 @@ impl OpenSearch {
             .args(["--user", "--map-user=65534", "--map-group=65534"])
             .arg(home.join("libexec/opensearch/bin/opensearch"));
         command.env("OPENSEARCH_JAVA_HOME", home.join("lib/jvm"));
+        // Otherwise JNA creates the home of that user, `/nonexistent`.
+        command.env("XDG_CACHE_HOME", folder);
         command.env("OPENSEARCH_JAVA_OPTS", "-Xms512m -Xmx512m -XX:TieredStopAtLevel=1");
         command.args([
             "-Ediscovery.type=single-node".to_owned(),
