@@ -29,7 +29,7 @@ const MOVE: [(&str, &str); 13] = [
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem mirror --from old:9092 --to new:9092
-  mainstem mirror --from old:9092 --to new:9092 --topics 'orders,payments.*' --override old.security.protocol=SSL
+  mainstem mirror --from old:9092 --to new:9092 --topics orders,payments
   mainstem mirror mm2.properties")]
 pub(crate) struct Arguments {
     /// File with the settings of MirrorMaker 2. With --from, the clusters have the aliases `old` and `new` there.

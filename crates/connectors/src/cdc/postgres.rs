@@ -2,10 +2,10 @@
 
 #[cfg(feature = "postgres")]
 mod catalog;
+mod column_types;
 #[cfg(feature = "postgres")]
 pub(super) mod connection;
 pub(super) mod pgoutput;
 mod position;
 #[cfg(feature = "postgres")]
 mod setup;
-mod types;

@@ -120,6 +120,8 @@ mod tests {
         let files = below(root.clone());
         let mut files: Vec<&str> =
             files.iter().map(|path| path.strip_prefix(&root).unwrap().to_str().unwrap()).collect();
+        // The type checker reads this one.
+        files.retain(|file| *file != "tsconfig.json");
         files.sort_unstable();
         assert_eq!(FILES.keys().copied().collect::<Vec<_>>(), files);
     }

@@ -7,9 +7,9 @@ use super::{
         names::TableId,
         table::Description,
     },
+    column_types::{Form, Type, Types, default_value},
     connection::Postgres,
     pgoutput::Relation,
-    types::{Form, Type, Types, default_value},
 };
 use connect_api::{Error, Result};
 
