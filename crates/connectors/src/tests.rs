@@ -16,29 +16,14 @@ fn every_obeyed_setting_is_read() {
 fn the_reference_page_is_fresh() {
     let mut page = "# Settings of the connectors
 
-This page is generated from the declarations in the code. Each connector also has [the settings of every connector](worker-settings.md#every-connector).
-"
-    .to_owned();
-    for plugin in crate::all() {
-        let (class, definition) = (&plugin.connector.class, &plugin.connector.definition);
-        let policy = definition.policy();
-        let mut others = vec![
-            "jdbc.credentials.provider.*",
-            "generate.timeout",
-            "maxInterval",
-            "schema.filename",
-            "schema.string",
-        ];
-        others.retain(|key| policy.knows(key));
-        let name = class.rsplit('.').next().unwrap();
-        page += &format!("\n## {name}\n\nClass: `{class}`\n\n{}", definition.to_markdown(&others));
-    }
-    page += "
+[Each connector has a page](connectors/README.md) with its settings. This page has what the connectors for databases share, and is generated from the code.
+
 ## Parameters of JDBC URLs
 
 A parameter stands behind `?` in `connection.url`, or is a setting with the prefix `connection.`. The case of its name does not count. `user` and `password` are read
 from the URL, too. A refused parameter is accepted with a value that asks for what the connector does anyway.
-";
+"
+    .to_owned();
     for (name, dialect) in [
         ("PostgreSQL", Dialect::Postgres),
         ("MySQL and MariaDB", Dialect::Mysql),

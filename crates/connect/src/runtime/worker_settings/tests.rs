@@ -155,7 +155,7 @@ fn the_reference_page_is_fresh() {
     let page = format!(
         "# Settings of the worker
 
-This page is generated from the declarations in the code. [Settings of the connectors](connector-settings.md) has those of each connector class, and
+This page is generated from the declarations in the code. [Settings of the connectors](connectors/README.md) has those of each connector class, and
 [Obeyed, without effect, or refused](README.md#settings-obeyed-without-effect-or-refused) says what happens to all others.
 
 ## Standalone and distributed mode
