@@ -180,6 +180,12 @@ pub trait SinkTask: Send {
         false
     }
 
+    /// Returns the maximum number of records in one call of [`SinkTask::put`]. The worker does not wait to fill a batch.
+    fn max_batch_records(&self) -> usize {
+        // Kafka's default of `max.poll.records`.
+        500
+    }
+
     /// Is called once, before all other methods.
     fn start(&mut self) -> Step<'_, Result<()>> {
         Box::pin(async { Ok(()) })
