@@ -1,7 +1,7 @@
 //! Makes up records, to try things with: users who look at pages, order and rate.
 //!
-//! The quickstarts have the fields of ksql-datagen, and the settings are those of Confluent's `DatagenConnector`. An Avro
-//! schema may stand in place of a quickstart.
+//! The settings and the fields of the quickstarts are those of Confluent's `DatagenConnector`. An Avro schema may stand in
+//! place of a quickstart.
 mod quickstarts;
 mod random_avro;
 
@@ -18,7 +18,7 @@ use connect_api::{
     record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord},
     transactions::ExactlyOnceSupport,
 };
-use quickstarts::{NAMES, Quickstart};
+use quickstarts::Quickstart;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use random_avro::RandomAvro;
 use schema::data::{Data, Schema, Value};
@@ -42,7 +42,7 @@ pub fn source() -> ConnectorPlugin {
                     "" => Ok(()),
                     name => Quickstart::named(name).map(drop),
                 })
-                .doc(format!("What the records are about: {}.", NAMES.join(", "))),
+                .doc(format!("What the records are about: {}.", quickstarts::names().join(", "))),
         )
         .define(Key::new("schema.string", Type::String).default("").doc(
             "Avro schema of the records, in place of a quickstart. `arg.properties` in its types describe the values.",
@@ -125,8 +125,8 @@ impl Records {
                 Ok(text) => of_schema(&text),
                 // Confluent's connector also finds the files of its quickstarts by name.
                 Err(error) => {
-                    let name = value.strip_suffix("_schema.avro").ok_or_else(|| error.clone());
-                    name.and_then(Quickstart::named).map(Self::Quickstart).map_err(|_| error)
+                    let name = value.strip_suffix(".avro").map(|name| name.trim_end_matches("_schema"));
+                    name.and_then(|name| Quickstart::named(name).ok()).map(Self::Quickstart).ok_or(error)
                 }
             },
         };
@@ -134,13 +134,16 @@ impl Records {
     }
 
     /// Returns the index of the field that becomes the key, and the key's schema.
-    fn key(&self, name: &str) -> Result<(Option<usize>, Arc<Schema>), String> {
+    fn key(&self, schema: &Schema, name: &str) -> Result<(Option<usize>, Arc<Schema>), String> {
         let fields = match self {
             Self::Quickstart(quickstart) => {
-                return Ok((Some(quickstart.key(name)?), Schema::string().into()));
+                let index = quickstart.key(name)?;
+                let field =
+                    schema.fields().filter(|_| !quickstart.has_text_key()).map(|it| &it[index].schema);
+                return Ok((Some(index), field.map_or_else(|| Schema::string().into(), Arc::clone)));
             }
             Self::Schema(_) if name.is_empty() => return Ok((None, Schema::string().optional().into())),
-            Self::Schema(records) => records.schema().fields(),
+            Self::Schema(_) => schema.fields(),
         };
         let fields = || fields.into_iter().flatten();
         let found = fields().enumerate().find(|(_, field)| field.name.as_str() == name);
@@ -173,16 +176,17 @@ impl Task {
         let number = config.settings().get("task.id").and_then(|number| number.parse().ok()).unwrap_or(0);
         let records = Records::new(config)?;
         let seed = config.optional_int("random.seed").map_or_else(rand::random, |seed| seed.cast_unsigned());
-        let key = records.key(config.string("schema.keyfield"));
+        let schema = match &records {
+            Records::Quickstart(quickstart) => quickstart.schema()?.into(),
+            Records::Schema(records) => Arc::clone(records.schema()),
+        };
+        let key = records.key(&schema, config.string("schema.keyfield"));
         let (key, key_schema) =
             key.map_err(|message| Finding { key: "schema.keyfield".to_owned(), message })?;
         Ok(Self {
             key,
             topic: config.string("kafka.topic").into(),
-            schema: match &records {
-                Records::Quickstart(quickstart) => quickstart.schema()?.into(),
-                Records::Schema(records) => Arc::clone(records.schema()),
-            },
+            schema,
             records,
             key_schema,
             max_interval: u64::try_from(config.int("max.interval")).unwrap_or(0),
@@ -204,7 +208,9 @@ impl Task {
         };
         self.made += 1;
         let key = match (self.key.and_then(|index| value.as_struct()?.get(index)), &self.records) {
-            (Some(key), Records::Quickstart(_)) => Value::string(key.to_string()),
+            (Some(key), Records::Quickstart(quickstart)) if quickstart.has_text_key() => {
+                Value::string(key.to_string())
+            }
             (key, _) => key.cloned().unwrap_or(Value::Null),
         };
         let mut record = Record::new(self.topic.clone(), Data::new(self.schema.clone(), value));
@@ -262,7 +268,7 @@ impl SourceTask for Task {
 mod tests {
     use super::*;
 
-    async fn values(more: &[(&str, &str)], count: usize) -> Vec<String> {
+    async fn records(more: &[(&str, &str)]) -> Vec<SourceRecord> {
         let pairs = [&[("kafka.topic", "t"), ("max.interval", "0")], more].concat();
         let settings: Settings =
             pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
@@ -270,6 +276,11 @@ mod tests {
         let records = task.poll(ByteCount(1 << 20)).await.unwrap();
         assert!(records.last().unwrap().offset.is_some());
         records
+    }
+
+    async fn values(more: &[(&str, &str)], count: usize) -> Vec<String> {
+        records(more)
+            .await
             .iter()
             .take(count)
             .map(|record| format!("{}: {}", record.record.key, record.record.value))
@@ -278,7 +289,7 @@ mod tests {
 
     #[tokio::test]
     async fn every_quickstart_fits_its_schema() {
-        for name in NAMES {
+        for name in quickstarts::names() {
             let quickstart = Quickstart::named(name).unwrap();
             let schema = quickstart.schema().unwrap();
             let mut random = StdRng::seed_from_u64(1);
@@ -297,6 +308,19 @@ mod tests {
         let pages = values(&[("quickstart", "PAGEVIEWS"), ("iterations", "3")], 20).await;
         assert_eq!(pages.len(), 3);
         assert!(pages[2].starts_with("21: Struct{viewtime=21,userid=User_"), "{}", pages[2]);
+    }
+
+    #[tokio::test]
+    async fn a_key_has_the_type_of_its_field() {
+        for (name, schema, key) in [
+            ("pageviews", Schema::int64(), Value::Int64(1)),
+            ("stores", Schema::int32(), Value::Int32(1)),
+            ("shoes", Schema::string(), "00000001-0000-4000-8000-000000000001".into()),
+            ("shop_customers", Schema::string(), "1".into()),
+        ] {
+            let records = records(&[("quickstart", name), ("iterations", "1")]).await;
+            assert_eq!(records[0].record.key, Data::new(schema, key), "{name}");
+        }
     }
 
     #[tokio::test]

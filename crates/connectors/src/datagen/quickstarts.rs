@@ -1,8 +1,11 @@
 //! What the made-up records are about. Random numbers come from the caller.
 
+mod basic;
+mod industries;
+
 use connect_api::{Result, config_def::nearest};
 use rand::{RngExt, rngs::StdRng};
-use schema::data::{Schema, Value};
+use schema::data::{Decimal, Schema, Value};
 
 /// A kind of records.
 pub(super) struct Quickstart {
@@ -38,219 +41,49 @@ enum Generator {
     InTurn(&'static [&'static str]),
     /// The number in the list that belongs to the number of the record.
     NumberInTurn(&'static [i32]),
+    /// Like `Count`, with 32 bits.
+    CountInt(i32, i32),
+    /// Like `Count`, as a floating-point number from 0 on.
+    CountDouble,
+    /// A decimal with four digits, between these numbers of cents.
+    Money(i32, i32),
+    /// A date between these days since 1970.
+    Day(i32, i32),
+    /// A timestamp with the milliseconds of a 64-bit number.
+    Timestamp(&'static Generator),
+    /// A number as a text.
+    Text(&'static Generator),
+    /// A text in the form of a UUID. Equal kinds and numbers give equal texts, so records can be joined.
+    Id(u32, &'static Generator),
+    /// A text in which `#` stands for a digit, `^` for a capital and `?` for a small letter.
+    Pattern(&'static str),
+    /// An array with one item or more, up to this many.
+    Array(usize, &'static Generator),
 }
 
 use Generator::{
-    Address, Cents, Count, Double, InTurn, Int, Lists, Long, Maps, NumberInTurn, Numbered, OneOf, Round,
-    Struct,
+    Address, Array, Cents, Count, CountDouble, CountInt, Day, Double, Id, InTurn, Int, Lists, Long, Maps,
+    Money, NumberInTurn, Numbered, OneOf, Pattern, Round, Struct, Text, Timestamp,
 };
 
-/// Times between February 2017 and February 2018, as in ksql-datagen.
-const A_YEAR: Generator = Long(1_487_715_775_521, 1_519_273_364_600);
-const USER: Generator = Numbered("User_", 1, 9);
-const REGION: Generator = Numbered("Region_", 1, 9);
-const GENDER: Generator = OneOf(&["MALE", "FEMALE", "OTHER"]);
-const CODES: &[i32] = &[200, 301, 302, 400, 401, 403, 404, 405, 406, 407];
-const DEFINITIONS: &[&str] = &[
-    "Successful",
-    "Moved permanently",
-    "Found",
-    "Bad request",
-    "Unauthorized",
-    "Forbidden",
-    "Page not found",
-    "Method not allowed",
-    "Not acceptable",
-    "Proxy authentication required",
-];
-const PATHS: &[&str] = &[
-    "GET /index.html HTTP/1.1",
-    "GET /site/login.html HTTP/1.1",
-    "GET /site/user_status.html HTTP/1.1",
-    "GET /images/track.png HTTP/1.1",
-    "GET /images/logo-small.png HTTP/1.1",
-];
+fn all() -> impl Iterator<Item = &'static Quickstart> {
+    basic::QUICKSTARTS.iter().chain(industries::QUICKSTARTS)
+}
 
-pub(super) const NAMES: [&str; 11] = [
-    "clickstream",
-    "clickstream_codes",
-    "clickstream_users",
-    "orders",
-    "pageviews",
-    "ratings",
-    "shop_customers",
-    "shop_orders",
-    "stock_trades",
-    "users",
-    "users_",
-];
-
-const QUICKSTARTS: &[Quickstart] = &[
-    Quickstart {
-        name: "clickstream",
-        record: "clickstream.events",
-        key: 0,
-        fields: &[
-            ("ip", Address),
-            ("userid", Int(1, 40)),
-            ("remote_user", OneOf(&["-"])),
-            ("time", Count(1, 10)),
-            ("_time", Count(1, 10)),
-            ("request", OneOf(PATHS)),
-            ("status", OneOf(&["200", "302", "404", "405", "406", "407"])),
-            ("bytes", OneOf(&["278", "1289", "2048", "4006", "4096", "14096"])),
-            ("referrer", OneOf(&["-"])),
-            (
-                "agent",
-                OneOf(&["Mozilla/5.0 (X11; Linux x86_64)", "Mozilla/5.0 (compatible; ExampleBot/1.0)"]),
-            ),
-        ],
-    },
-    Quickstart {
-        name: "clickstream_codes",
-        record: "clickstream.codes",
-        key: 0,
-        fields: &[("code", NumberInTurn(CODES)), ("definition", InTurn(DEFINITIONS))],
-    },
-    Quickstart {
-        name: "clickstream_users",
-        record: "clickstream.users",
-        key: 0,
-        fields: &[
-            ("user_id", Round(1, 40)),
-            ("username", Numbered("user", 1, 40)),
-            ("registered_at", A_YEAR),
-            ("first_name", OneOf(&["Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret"])),
-            ("last_name", OneOf(&["Hill", "Jones", "Meyer", "Miller", "Rossi", "Sato", "Silva", "Smith"])),
-            ("city", OneOf(&["Berlin", "Frankfurt", "London", "New York", "Palo Alto", "Raleigh"])),
-            ("level", OneOf(&["Gold", "Platinum", "Silver"])),
-        ],
-    },
-    Quickstart {
-        name: "orders",
-        record: "ksql.orders",
-        key: 1,
-        fields: &[
-            ("ordertime", A_YEAR),
-            ("orderid", Round(0, i32::MAX)),
-            ("itemid", Numbered("Item_", 1, 999)),
-            ("orderunits", Double(0.1, 10.0)),
-            (
-                "address",
-                Struct(
-                    "ksql.address",
-                    &[
-                        ("city", Numbered("City_", 1, 99)),
-                        ("state", Numbered("State_", 1, 99)),
-                        ("zipcode", Long(10_000, 99_999)),
-                    ],
-                ),
-            ),
-        ],
-    },
-    Quickstart {
-        name: "pageviews",
-        record: "ksql.pageviews",
-        key: 0,
-        fields: &[("viewtime", Count(1, 10)), ("userid", USER), ("pageid", Numbered("Page_", 1, 99))],
-    },
-    Quickstart {
-        name: "ratings",
-        record: "ksql.ratings",
-        key: 0,
-        fields: &[
-            ("rating_id", Count(1, 1)),
-            ("user_id", Int(1, 20)),
-            ("stars", Int(1, 4)),
-            ("route_id", Int(1, 10_000)),
-            ("rating_time", Count(1, 10)),
-            ("channel", OneOf(&["android", "iOS", "iOS-test", "web"])),
-            ("message", OneOf(&["thank you", "it was late", "meh", "would fly again", "the food was cold"])),
-        ],
-    },
-    Quickstart {
-        name: "shop_customers",
-        record: "shop.Customer",
-        key: 0,
-        fields: &[
-            ("id", Round(1, 40)),
-            (
-                "name",
-                InTurn(&["Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret", "Radia"]),
-            ),
-            ("city", InTurn(&["Berlin", "Lagos", "Lima", "Mumbai", "Osaka", "Paris", "Toronto"])),
-            ("level", OneOf(&["Bronze", "Silver", "Gold"])),
-        ],
-    },
-    Quickstart {
-        name: "shop_orders",
-        record: "shop.Order",
-        key: 1,
-        fields: &[
-            ("order_id", Count(1000, 1)),
-            ("customer_id", Int(1, 40)),
-            ("item", OneOf(&["coffee", "grinder", "kettle", "mug", "scale", "tea", "teapot"])),
-            ("quantity", Int(1, 5)),
-            ("price", Cents(250, 4999)),
-        ],
-    },
-    Quickstart {
-        name: "stock_trades",
-        record: "ksql.StockTrade",
-        key: 2,
-        fields: &[
-            ("side", OneOf(&["BUY", "SELL"])),
-            ("quantity", Int(1, 5000)),
-            ("symbol", OneOf(&["ZBZX", "ZJZZT", "ZTEST", "ZVV", "ZVZZT", "ZWZZT", "ZXZZT"])),
-            ("price", Int(5, 1000)),
-            ("account", OneOf(&["ABC123", "LMN456", "XYZ789"])),
-            ("userid", USER),
-        ],
-    },
-    Quickstart {
-        name: "users",
-        record: "ksql.users",
-        key: 1,
-        fields: &[("registertime", A_YEAR), ("userid", USER), ("regionid", REGION), ("gender", GENDER)],
-    },
-    Quickstart {
-        name: "users_",
-        record: "ksql.users",
-        key: 1,
-        fields: &[
-            ("registertime", A_YEAR),
-            ("userid", USER),
-            ("regionid", REGION),
-            ("gender", GENDER),
-            (
-                "interests",
-                Lists(&[&["Game", "News"], &["Game", "Sport"], &["News", "Movies"], &["News", "Travel"]]),
-            ),
-            (
-                "contactinfo",
-                Maps(
-                    &["phone", "city", "state", "zipcode"],
-                    &[
-                        &["5550100", "San Mateo", "CA", "94403"],
-                        &["5550101", "Irvine", "CA", "92617"],
-                        &["5550102", "Palo Alto", "CA", "94301"],
-                        &["5550103", "San Jose", "CA", "95112"],
-                    ],
-                ),
-            ),
-        ],
-    },
-];
+/// Returns the names of all quickstarts, sorted.
+pub(super) fn names() -> Vec<&'static str> {
+    let mut names: Vec<_> = all().map(|quickstart| quickstart.name).collect();
+    names.sort_unstable();
+    names
+}
 
 impl Quickstart {
     /// Finds a quickstart. Its name can be in capitals.
     pub(super) fn named(name: &str) -> std::result::Result<&'static Self, String> {
         let name = name.to_ascii_lowercase();
-        QUICKSTARTS.iter().find(|quickstart| quickstart.name == name).ok_or_else(|| {
-            match nearest(&name, NAMES) {
-                Some(meant) => format!("there is no such quickstart, did you mean {meant}?"),
-                None => format!("there is no such quickstart; available are: {}", NAMES.join(", ")),
-            }
+        all().find(|quickstart| quickstart.name == name).ok_or_else(|| match nearest(&name, names()) {
+            Some(meant) => format!("there is no such quickstart, did you mean {meant}?"),
+            None => format!("there is no such quickstart; available are: {}", names().join(", ")),
         })
     }
 
@@ -260,6 +93,11 @@ impl Quickstart {
         let index =
             if name.is_empty() { Some(self.key) } else { names.iter().position(|known| *known == name) };
         index.ok_or_else(|| format!("must be one of the fields {}", names.join(", ")))
+    }
+
+    /// Whether the key is a string, whatever its field is. In Confluent's quickstarts it has the type of the field.
+    pub(super) fn has_text_key(&self) -> bool {
+        self.record.starts_with("shop.")
     }
 
     pub(super) fn schema(&self) -> Result<Schema> {
@@ -284,9 +122,13 @@ impl Generator {
     fn schema(&self) -> Result<Schema> {
         Ok(match self {
             Count(..) | Long(..) => Schema::int64(),
-            Round(..) | Int(..) | NumberInTurn(_) => Schema::int32(),
-            Double(..) | Cents(..) => Schema::float64(),
-            Numbered(..) | OneOf(_) | Address | InTurn(_) => Schema::string(),
+            Round(..) | Int(..) | NumberInTurn(_) | CountInt(..) => Schema::int32(),
+            Double(..) | Cents(..) | CountDouble => Schema::float64(),
+            Numbered(..) | OneOf(_) | Address | InTurn(_) | Text(_) | Id(..) | Pattern(_) => Schema::string(),
+            Money(..) => Schema::decimal(2).with_parameter("connect.decimal.precision", "4"),
+            Day(..) => Schema::date(),
+            Timestamp(_) => Schema::timestamp(),
+            Array(_, items) => Schema::array(items.schema()?),
             Lists(_) => Schema::array(Schema::string()),
             Maps(..) => Schema::map(Schema::string(), Schema::string()),
             Struct(name, fields) => structure(name, fields)?,
@@ -322,6 +164,34 @@ impl Generator {
             Address => Value::string(format!("192.0.2.{}", random.random_range(1..255))),
             InTurn(texts) => Value::string(texts[turn(texts.len())]),
             NumberInTurn(numbers) => Value::Int32(numbers[turn(numbers.len())]),
+            CountInt(first, step) => Value::Int32(first.wrapping_add(step.wrapping_mul(low_bits(number)))),
+            CountDouble => Value::Float64(low_bits(number).into()),
+            Money(min, max) => Decimal::new(random.random_range(*min..=*max).into(), 2).into(),
+            Day(min, max) => Value::Date(random.random_range(*min..=*max)),
+            Timestamp(inner) => Value::Timestamp(inner.value(random, number).as_i64().unwrap_or_default()),
+            Text(inner) => Value::string(inner.value(random, number).to_string()),
+            Id(kind, inner) => {
+                let number = inner.value(random, number).as_i64().unwrap_or_default();
+                Value::string(format!("{kind:08x}-0000-4000-8000-{number:012x}"))
+            }
+            Pattern(pattern) => {
+                let filled = pattern.chars().map(|character| match character {
+                    '#' => random.random_range('0'..='9'),
+                    '^' => random.random_range('A'..='Z'),
+                    '?' => random.random_range('a'..='z'),
+                    other => other,
+                });
+                Value::string(filled.collect::<String>())
+            }
+            Array(max, items) => {
+                let count = random.random_range(1..=*max);
+                Value::array((0..count).map(|_| items.value(random, number)))
+            }
         }
     }
+}
+
+/// Returns a number that starts again at 0 before it needs a sign bit.
+fn low_bits(number: u64) -> i32 {
+    i32::try_from(number % (1 << 31)).unwrap_or_default()
 }
