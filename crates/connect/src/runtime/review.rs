@@ -83,6 +83,8 @@ pub(crate) fn connector(
     settings: &Settings,
 ) -> Result<Vec<Notice>, Refusals> {
     let mut review = Review::new(settings);
+    // JSON has no comments, so people write them as keys, and turn a setting off with a sign in front.
+    review.by_policy(&Policy::new().without_effect(["_*", "#*", "//*"], "it is read as a comment"));
     for key in CONVERTERS {
         match settings.get(key) {
             Some(class) => review.converter(catalogue, key, class.trim()),

@@ -47,6 +47,16 @@ fn check(worker: &str, class: &str, given: &str, expected: &str) {
 }
 
 #[test]
+fn keys_can_be_comments() {
+    check(
+        "",
+        "Sink",
+        "topics=t _comment=x _transforms=a #file=g //ssl.enabled=true",
+        "#file //ssl.enabled _comment _transforms",
+    );
+}
+
+#[test]
 fn settings_of_transactions_need_a_worker_that_has_them() {
     let source =
         |given, expected| check("group.id=g exactly.once.source.support=enabled", "Source", given, expected);
