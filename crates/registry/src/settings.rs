@@ -9,6 +9,12 @@ use config::{
 use std::{fmt, str::FromStr, sync::LazyLock, time::Duration};
 use web::{Authenticator, ClusterUsers, Dialect, Security, SecuritySettings};
 
+/// Confluent's extensions that only add routes or store rules. None of them protects anything.
+const HARMLESS_EXTENSIONS: [&str; 2] = [
+    "io.confluent.dekregistry.DekRegistryResourceExtension",
+    "io.confluent.kafka.schemaregistry.rulehandler.RuleSetResourceExtension",
+];
+
 const STORE: &str = "kafkastore.";
 const TOPIC_CONFIG: &str = "kafkastore.topic.config.";
 /// The headers of a batch and a record.
@@ -121,6 +127,17 @@ pub fn policy() -> &'static Policy {
             .refuse(
                 ["metadata.encoder.secret", "metadata.encoder.old.secret"],
                 "sensitive metadata cannot be encrypted or decrypted; remove it if no schema has any",
+            )
+            // Confluent's own `schema-registry.properties` has these two.
+            .without_effect_if(
+                "metadata.encoder.secret",
+                |secret| secret.trim() == "REPLACE_ME_WITH_HIGH_ENTROPY_STRING",
+                "metadata is not encrypted, and this placeholder would not protect it",
+            )
+            .without_effect_if(
+                "resource.extension.class",
+                |classes| classes.split(',').all(|class| HARMLESS_EXTENSIONS.contains(&class.trim())),
+                "rule sets are always stored, and requests for the keys of encrypted fields are refused",
             )
             .refuse_unless("schema.validate.fields", &["false"], "reserved fields are not checked; remove it")
             .refuse_unless("enable.fips", &["false"], "the cryptography is not certified for FIPS; remove it")

@@ -55,6 +55,8 @@ struct Context {
     /// The versions that have each id.
     ids: OrdMap<i32, Versions>,
     guids: OrdMap<[u8; 16], i32>,
+    /// The ids whose texts Karapace has printed. The GUID of a new text does not find them.
+    karapace_ids: OrdSet<i32>,
     max_id: i32,
 }
 
@@ -76,8 +78,8 @@ pub(crate) struct Schema {
     pub(crate) guid: Guid,
     /// The value of [`State::changes`] when it was read. No other schema has the same.
     pub(crate) origin: u64,
-    /// Whether the registry that stored it has sorted the keys of its text, as Karapace does.
-    pub(crate) has_sorted_keys: bool,
+    /// Whether Karapace has stored it, which sorts the keys of JSON and keeps the comments of Protobuf.
+    pub(crate) is_from_karapace: bool,
     /// Set by the first lookup that has to parse it.
     pub(crate) fingerprints: OnceLock<Fingerprints>,
 }
@@ -199,6 +201,12 @@ impl State {
         let id = *self.contexts.get(context)?.guids.get(&contract.guid().0)?;
         // Contracts with different types or parts can have the same GUID.
         self.with_id(context, id).first().filter(|found| found.schema.contract == *contract).map(|_| id)
+    }
+
+    /// Returns a version for each schema that Karapace has stored, in the order of their ids.
+    pub(crate) fn stored_by_karapace(&self, context: &str) -> impl Iterator<Item = &Arc<Version>> + use<'_> {
+        let context = self.contexts.get(context).into_iter();
+        context.flat_map(|context| context.karapace_ids.iter().filter_map(|id| context.ids.get(id)?.first()))
     }
 
     /// Returns the versions that have a GUID, for each context. The default context is first.

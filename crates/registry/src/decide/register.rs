@@ -205,8 +205,13 @@ impl<'a> Decider<'a> {
     fn id_for(&self, context: &str, imported: Option<i32>, candidate: Candidate) -> Result<(i32, Contract)> {
         let Candidate { contract, parsed } = candidate;
         let Some(id) = imported else {
-            let id =
-                self.state.id_of(context, &contract).or_else(|| self.state.max_id(context).checked_add(1));
+            if let Some(id) = self.state.id_of(context, &contract) {
+                return Ok((id, contract));
+            }
+            if let Some(known) = self.stored_by_karapace(context, &contract, &parsed) {
+                return Ok((known.id, known.schema.contract.clone()));
+            }
+            let id = self.state.max_id(context).checked_add(1);
             return Ok((id.ok_or_else(|| ApiError::not_permitted("The context has no id left"))?, contract));
         };
         match self.state.with_id(context, id).first() {
@@ -218,6 +223,30 @@ impl<'a> Decider<'a> {
                 Err(ApiError::not_permitted(format!("Overwrite new schema with id {id} is not permitted.")))
             }
         }
+    }
+
+    /// Finds the schema in other subjects, as Karapace has printed it. With a second id, equal keys would have other bytes, and
+    /// so other partitions, in a new topic than in the old ones.
+    fn stored_by_karapace(
+        &self,
+        context: &str,
+        contract: &Contract,
+        parsed: &ParsedSchema,
+    ) -> Option<&'a Arc<Version>> {
+        // Only the few texts with its name are parsed.
+        let name =
+            parsed.name().filter(|_| contract.schema_type != "JSON").and_then(|name| name.rsplit('.').next());
+        let mut text = None;
+        self.state.stored_by_karapace(context).find(|version| {
+            let stored = &version.schema.contract;
+            stored.references == contract.references
+                && stored.text.contains(name.unwrap_or_default())
+                && self.is_same(
+                    contract,
+                    *text.get_or_insert_with(|| Fingerprints::of(parsed, &contract.text)),
+                    version,
+                )
+        })
     }
 
     /// Returns the first of `versions` that has the schema. A registration must not find one that lacks the metadata or rules
@@ -262,7 +291,8 @@ impl<'a> Decider<'a> {
             return false;
         }
         if contract.references == stored.references {
-            let ignores_order = stored.schema_type == AVRO || version.schema.has_sorted_keys;
+            let ignores_order = stored.schema_type == AVRO
+                || (stored.schema_type == "JSON" && version.schema.is_from_karapace);
             let is_equal = |it: Fingerprints| {
                 it.canonical == text.canonical || (ignores_order && it.normalized == text.normalized)
             };

@@ -2,6 +2,7 @@
 
 use super::{Schema, State, Version, Versions};
 use crate::{
+    contract::{AVRO, Contract},
     record::{Fields, Key, Record, SchemaValue},
     subject,
 };
@@ -13,9 +14,6 @@ use std::{
     collections::BTreeSet,
     sync::{Arc, OnceLock},
 };
-
-/// Only Karapace writes the type last.
-const END_OF_KARAPACE_JSON: &[u8] = br#""schemaType":"JSON"}"#;
 
 /// Why a record was skipped.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -86,8 +84,7 @@ impl State {
         match key {
             Key::Schema { subject, version } => match value.map_or(Ok(None), serde_json::from_slice) {
                 Ok(Some(parsed)) => {
-                    let has_sorted_keys = value.is_some_and(|bytes| bytes.ends_with(END_OF_KARAPACE_JSON));
-                    self.put_version(timestamp, subject, *version, (parsed, has_sorted_keys))?;
+                    self.put_version(timestamp, subject, *version, (parsed, value.unwrap_or_default()))?;
                 }
                 Ok(None) => self.remove_version(subject, *version),
                 Err(error) => {
@@ -150,7 +147,7 @@ impl State {
         timestamp: i64,
         subject: &str,
         number: i32,
-        (value, has_sorted_keys): (SchemaValue, bool),
+        (value, bytes): (SchemaValue, &[u8]),
     ) -> Result<(), Skipped> {
         let (id, is_deleted) = (value.id, value.deleted);
         let (contract, others) = value.into_parts();
@@ -162,7 +159,8 @@ impl State {
                 let stored = others.get("md5").and_then(|hash| BASE64_STANDARD.decode(hash.as_str()?).ok());
                 let guid = stored.and_then(|hash| hash.try_into().ok()).map_or_else(|| contract.guid(), Guid);
                 let (origin, fingerprints) = (self.changes, OnceLock::new());
-                Arc::new(Schema { contract, guid, origin, has_sorted_keys, fingerprints })
+                let is_from_karapace = is_from_karapace(bytes, &contract);
+                Arc::new(Schema { contract, guid, origin, is_from_karapace, fingerprints })
             }
         };
         let subject =
@@ -197,6 +195,9 @@ impl State {
         let context = self.contexts.entry(version.context().into()).or_default();
         context.max_id = context.max_id.max(version.id);
         context.guids.insert(version.schema.guid.0, version.id);
+        if version.schema.is_from_karapace {
+            context.karapace_ids.insert(version.id);
+        }
         push(context.ids.entry(version.id).or_default(), version);
     }
 
@@ -222,6 +223,17 @@ impl State {
             context.guids.remove(guid);
         }
     }
+}
+
+/// Only Karapace writes `schemaType` last, and Avro's `type` behind the other keys of its object.
+fn is_from_karapace(value: &[u8], contract: &Contract) -> bool {
+    if contract.schema_type != AVRO {
+        return [&br#""schemaType":"JSON"}"#[..], br#""schemaType":"PROTOBUF"}"#]
+            .iter()
+            .any(|end| value.ends_with(end));
+    }
+    let last_word = contract.text.strip_suffix("\"}").and_then(|text| text.rsplit_once('"'));
+    last_word.is_some_and(|(before, _)| before.ends_with(r#""type":"#))
 }
 
 fn integer(value: &Value) -> Option<i32> {

@@ -108,6 +108,46 @@ fn the_topic_of_another_registry_is_taken_over() {
 }
 
 #[test]
+fn a_schema_of_karapace_keeps_its_id_in_a_new_subject() {
+    // What a producer sends, and what Karapace stores for it.
+    let cases = [
+        (
+            "AVRO",
+            r#"{"type":"record","name":"K","fields":[]}"#,
+            r#"{"fields":[],"name":"K","type":"record"}"#,
+        ),
+        ("AVRO", r#"{"type": "string"}"#, r#"{"type":"string"}"#),
+        ("JSON", r#"{"type":"string","title":"a"}"#, r#"{"title":"a","type":"string"}"#),
+        (
+            "PROTOBUF",
+            "syntax = \"proto3\"; message K {}",
+            "syntax = \"proto3\";\n\n// A key.\nmessage K {}\n",
+        ),
+    ];
+    let records = (1..).zip(cases).map(|(id, (kind, _, text))| {
+        stored(&format!("old{id}"), 1, id, json!({ "schema": text, "schemaType": kind }))
+    });
+    let fixture = Fixture::with_records(&records.collect::<Vec<_>>());
+    let server = fixture.start("");
+    for (id, (kind, sent, text)) in (1..).zip(cases) {
+        let body = json!({ "schema": sent, "schemaType": kind });
+        server.check(&format!("POST /subjects/new{id}/versions"), body, json!({ "id": id, "schema": text }));
+    }
+    server.register("other", json!({ "schema": r#"{"type":"record","name":"K","doc":"?","fields":[]}"# }), 5);
+}
+
+#[test]
+fn the_file_that_confluent_ships_is_accepted() {
+    let review = |text: &str| Settings::review(&config::parse_properties(text).unwrap());
+    let (secret, class) = ("metadata.encoder.secret", "resource.extension.class");
+    let keys = "io.confluent.dekregistry.DekRegistryResourceExtension";
+    let settings = review(&format!("{secret}=REPLACE_ME_WITH_HIGH_ENTROPY_STRING\n{class}={keys}")).unwrap();
+    assert_eq!(settings.notices().len(), 2);
+    assert!(review(&format!("{secret}=chosen")).is_err());
+    assert!(review(&format!("{class}={keys},com.example.Authorizer")).is_err());
+}
+
+#[test]
 fn a_topic_that_can_lose_schemas_is_refused() {
     let fixture = Fixture::new();
     for (topic, partitions, policy, words) in [
