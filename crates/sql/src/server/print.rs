@@ -13,6 +13,8 @@ use schema::{
 use std::{fmt::Write, sync::Arc};
 use tokio::sync::mpsc;
 
+const UNRECOGNIZED: &str = "UNRECOGNIZED_BYTES";
+
 pub(super) async fn run(
     mut reader: Reader,
     print: Print,
@@ -49,8 +51,8 @@ pub(super) async fn run(
 #[derive(Default)]
 struct PrintedFormats {
     /// The formats that were told last.
-    key: &'static str,
-    value: &'static str,
+    key: String,
+    value: String,
     registry: Option<Arc<dyn Registry>>,
     /// For the formats that came, in keys and in values.
     codecs: Vec<(Format, bool, Codec)>,
@@ -61,11 +63,11 @@ impl PrintedFormats {
     fn line(&mut self, TopicRecord { partition, record, .. }: &TopicRecord) -> String {
         let has_registry = self.registry.is_some();
         let record = record.clone().with_schema_ids_in_front(has_registry, has_registry);
-        let (key_format, key) = self.read(record.key.as_deref(), true);
+        let (key_format, key) = self.read_key(record.key.as_deref());
         let (value_format, value) = self.read(record.value.as_deref(), false);
         let mut text = String::new();
         for (what, known, format) in
-            [("Key", &mut self.key, key_format), ("Value", &mut self.value, value_format)]
+            [("Key", &mut self.key, key_format), ("Value", &mut self.value, value_format.to_owned())]
         {
             // A null says nothing about the others.
             if *known != format && !format.is_empty() {
@@ -76,6 +78,23 @@ impl PrintedFormats {
         let time = print_timestamp(record.timestamp).unwrap_or_else(|_| record.timestamp.to_string());
         let _ = write!(text, "rowtime: {time}Z, key: {key}, value: {value}, partition: {partition}");
         text
+    }
+
+    /// A key of a window ends in the window's start. That of a session has its end before that.
+    fn read_key(&mut self, bytes: Option<&[u8]>) -> (String, String) {
+        if let Some((rest, start)) = bytes.and_then(split_time) {
+            let session = split_time(rest).filter(|(_, end)| *end >= start);
+            let (format, key) = self.read(Some(session.map_or(rest, |(key, _)| key)), true);
+            match session {
+                _ if format == UNRECOGNIZED => {}
+                Some((_, end)) => return (format!("SESSION({format})"), format!("[{key}@{start}/{end}]")),
+                None => {
+                    return (format!("HOPPING({format}) or TUMBLING({format})"), format!("[{key}@{start}/-]"));
+                }
+            }
+        }
+        let (format, key) = self.read(bytes, true);
+        (format.to_owned(), key)
     }
 
     fn read(&mut self, bytes: Option<&[u8]>, is_key: bool) -> (&'static str, String) {
@@ -120,6 +139,13 @@ impl PrintedFormats {
     }
 }
 
+/// Splits off the last eight bytes, if they are a time between 1973 and 2109 and something stands before them.
+fn split_time(bytes: &[u8]) -> Option<(&[u8], i64)> {
+    let (rest, time) = bytes.split_last_chunk()?;
+    let time = i64::from_be_bytes(*time);
+    (!rest.is_empty() && (100_000_000_000..1 << 42).contains(&time)).then_some((rest, time))
+}
+
 /// The format that bytes most likely have, and what they say in it.
 fn guessed(bytes: Option<&[u8]>) -> (&'static str, String) {
     let Some(bytes) = bytes else { return ("", "<null>".to_owned()) };
@@ -140,5 +166,33 @@ fn guessed(bytes: Option<&[u8]>) -> (&'static str, String) {
     for byte in bytes {
         let _ = write!(hex, "{byte:02x}");
     }
-    ("UNRECOGNIZED_BYTES", hex)
+    (UNRECOGNIZED, hex)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_of_windows_show_their_times() {
+        let [start, end] = [1_600_000_000_000_i64, 1_600_000_060_000].map(i64::to_be_bytes);
+        for (parts, format, key) in [
+            (
+                &[&b"a"[..], &start][..],
+                "HOPPING(KAFKA_STRING) or TUMBLING(KAFKA_STRING)",
+                "[a@1600000000000/-]",
+            ),
+            (&[&[0, 0, 0, 7], &end, &start], "SESSION(KAFKA_INT)", "[7@1600000000000/1600000060000]"),
+            (
+                &[&end, &start],
+                "HOPPING(KAFKA_BIGINT) or TUMBLING(KAFKA_BIGINT)",
+                "[1600000060000@1600000000000/-]",
+            ),
+            (&[&start], "KAFKA_BIGINT", "1600000000000"),
+            (&[b"a longer key"], "KAFKA_STRING", "a longer key"),
+        ] {
+            let found = PrintedFormats::default().read_key(Some(&parts.concat()));
+            assert_eq!(found, (format.to_owned(), key.to_owned()));
+        }
+    }
 }
