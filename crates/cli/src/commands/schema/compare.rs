@@ -132,7 +132,9 @@ impl Comparison<'_> {
             if !states.contains(&"missing") {
                 let stored =
                     self.responses(&format!("{}/versions/{version}?deleted=true", subject_path(subject)))?;
-                for field in VERSION_FIELDS {
+                let has_same_schema = self.has_same_schema(&stored);
+                for field in VERSION_FIELDS.into_iter().filter(|field| *field != "schema" || !has_same_schema)
+                {
                     self.expect_same(place, field, [&stored[0], &stored[1]].map(|it| it[field].clone()));
                 }
             }
@@ -140,11 +142,22 @@ impl Comparison<'_> {
         self.settings(Some(subject))
     }
 
+    /// Karapace prints each text anew, with sorted keys. So texts that differ are compared in their normal form.
+    fn has_same_schema(&self, stored: &[Value; 2]) -> bool {
+        let normal = |side: usize| Some(self.apis[side].parse(&stored[side]).ok()?.normalized_text());
+        stored[0]["schema"] == stored[1]["schema"] || normal(0).is_some_and(|first| Some(first) == normal(1))
+    }
+
     /// Compares the settings and the modes that apply to a subject, or to the whole registry.
     fn settings(&mut self, subject: Option<&str>) -> Result<(), Error> {
         let path = subject.map(|subject| format!("/{}", percent_encode(subject))).unwrap_or_default();
         for kind in ["config", "mode"] {
-            let found = self.responses(&format!("/{kind}{path}"))?;
+            let mut found = self.responses(&format!("/{kind}{path}"))?;
+            if kind == "mode" && found[0].is_null() != found[1].is_null() {
+                // Karapace names a mode for every subject, and others only for one that has its own.
+                let side = usize::from(found[1].is_null());
+                found[side] = self.apis[side].get("/mode")?.unwrap_or_default();
+            }
             let keys: BTreeSet<&String> =
                 found.iter().filter_map(Value::as_object).flat_map(|it| it.keys()).collect();
             for key in keys {
