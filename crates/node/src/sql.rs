@@ -81,6 +81,15 @@ impl Settings {
         self
     }
 
+    /// Adds settings to those of an embedded server, and checks them.
+    pub fn with_overrides(mut self, overrides: Properties) -> Result<Self, Error> {
+        if overrides.is_empty() {
+            return Ok(self);
+        }
+        self.properties.extend(overrides);
+        Self::review(self.properties)
+    }
+
     /// Returns the settings without effect, which the caller must show.
     pub fn notices(&self) -> &[Notice] {
         &self.notices

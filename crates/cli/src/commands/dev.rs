@@ -1,14 +1,20 @@
 //! `mainstem dev`: runs all roles in one process, for this machine only.
+mod overrides;
+
 use super::roles;
-use crate::failure::{Exit, Failure};
+use crate::{
+    failure::{Exit, Failure},
+    schema_registry,
+};
 use clap::Args;
 use client::{
     Address, Admin, Cluster,
     admin::{FeatureUpdate, UpgradeType},
 };
-use config::ServerConfig;
+use config::{Properties, ServerConfig};
 use metadata::feature::OF_COORDINATORS;
 use node::{Listener, broker, connect, console, registry, sql};
+use overrides::Overrides;
 use serde_json::json;
 use std::{
     env, fs,
@@ -26,6 +32,7 @@ use std::{
   mainstem dev
   mainstem dev --ephemeral                       # deletes its data at the end
   mainstem dev --kafka-port 19092 --data-dir ./data
+  mainstem dev --override connect.value.converter=AvroConverter
   mainstem dev --ephemeral --json --kafka-port 0 --connect-port 0")]
 pub(crate) struct Arguments {
     /// Use a temporary directory, and delete it when the broker stops.
@@ -55,6 +62,9 @@ pub(crate) struct Arguments {
     /// Port for the console in a browser. 0 uses any free port. Default: 8080, or the next free port.
     #[arg(long, value_name = "PORT")]
     console_port: Option<u16>,
+    /// Setting of the broker, of SQL if it begins with `ksql.`, or of the Connect worker behind `connect.`. Repeatable.
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::text::key_value)]
+    overrides: Vec<(String, String)>,
     /// Print log lines on the terminal instead of writing them to a file in the data directory.
     #[arg(long)]
     logs: bool,
@@ -70,12 +80,15 @@ const LOG_FILE: &str = "mainstem.log";
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let started = Instant::now();
+    let overrides = Overrides::split(&arguments.overrides)?;
     let data_dir = DataDir::open(arguments)?;
     start_logging(arguments, data_dir.path())?;
     let kafka_port = port(arguments.kafka_port, KAFKA_PORT, "--kafka-port")?;
     let admin_port = port(arguments.admin_port, ADMIN_PORT, "--admin-port")?;
-    let config = server_config(data_dir.path(), kafka_port, admin_port, arguments.ephemeral)?;
+    let config =
+        server_config(data_dir.path(), kafka_port, admin_port, arguments.ephemeral, &overrides.broker)?;
     let settings = broker::Settings::review(config)?;
+    super::server::warn_of_settings(settings.config());
     roles::run(roles::broker_aborted, async |node| {
         let broker = broker::start(settings).await;
         let broker =
@@ -92,10 +105,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         let console =
             listener(console::NAME, arguments.console_port, console::DEFAULT_PORT, "--console-port")?;
         let registry = node.add(registry::start(registry::Settings::embedded(kafka)?, registry)?);
+        schema_registry::announce(data_dir.path(), registry)?;
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
-        let connect = node.add(connect::start(&settings.with_registry(registry), connect)?);
+        let settings = settings.with_registry(registry).with_overrides(overrides.connect)?;
+        roles::warn(settings.notices());
+        let connect = node.add(connect::start(&settings, connect)?);
         let settings = sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
-        let sql = node.add(sql::start(settings.with_registry(registry), sql, sql::Mode::OnDemand)?);
+        let settings = settings.with_registry(registry).with_overrides(overrides.sql)?;
+        roles::warn(settings.notices());
+        let sql = node.add(sql::start(settings, sql, sql::Mode::OnDemand)?);
         let settings = console::Settings::embedded(console::Neighbours { kafka, registry, connect, sql })?;
         let console = node.add(console::start(settings, console)?);
         node.ready().await?;
@@ -273,6 +291,7 @@ fn server_config(
     kafka_port: u16,
     admin_port: u16,
     is_ephemeral: bool,
+    overrides: &Properties,
 ) -> Result<ServerConfig, Failure> {
     let directory = setting_of(directory)?;
     let mut properties = vec![
@@ -287,6 +306,8 @@ fn server_config(
         // The data is deleted at the end, so it need not be safe on the disk.
         properties.push(("mainstem.durability", "os".to_owned()));
     }
+    properties.retain(|(key, _)| !overrides.contains_key(*key));
+    properties.extend(overrides.iter().map(|(key, value)| (key.as_str(), value.clone())));
     ServerConfig::from_properties(properties).map_err(|error| Failure::new(Exit::Usage, error.to_string()))
 }
 
@@ -434,10 +455,10 @@ mod tests {
     #[test]
     fn the_embedded_settings_are_valid() {
         for ephemeral in [false, true] {
-            let config = server_config(Path::new("/d"), 0, 0, ephemeral).unwrap();
+            let config = server_config(Path::new("/d"), 0, 0, ephemeral, &Properties::new()).unwrap();
             assert!(config.unknown.is_empty());
             assert_eq!(config.log_dirs(), [PathBuf::from("/d")]);
         }
-        assert!(server_config(Path::new("/a,b"), 0, 0, false).is_err());
+        assert!(server_config(Path::new("/a,b"), 0, 0, false, &Properties::new()).is_err());
     }
 }

@@ -1,6 +1,6 @@
 //! `mainstem registry`: runs a schema registry.
 use super::roles;
-use crate::failure::{Exit, Failure};
+use crate::failure::Failure;
 use clap::{Args, Subcommand};
 use config::Properties;
 use node::registry::Settings;
@@ -41,9 +41,7 @@ pub(crate) struct ServerArguments {
 pub(crate) fn run(Command::Server(arguments): Command) -> Result<(), Failure> {
     let mut properties =
         arguments.config.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default();
-    let variables = env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    properties.extend(from_environment(variables));
+    properties.extend(from_environment(roles::environment()));
     properties.extend(arguments.overrides);
     if properties
         .get("authentication.method")
@@ -53,14 +51,10 @@ pub(crate) fn run(Command::Server(arguments): Command) -> Result<(), Failure> {
         properties.entry("mainstem.jaas.file".to_owned()).or_insert(file);
     }
     let settings = Settings::review(&properties)?;
-    roles::warn(settings.notices());
-    roles::start_logging(None)?;
-    let aborted =
-        || Failure::new(Exit::Other, "a second signal stopped the server before all requests were finished");
-    roles::run(aborted, async move |node| {
+    let notices = settings.notices().to_vec();
+    roles::serve(&notices, |node| {
         let (listener, scheme) = (settings.bind()?, settings.scheme());
         let address = node.add(node::registry::start(settings, listener)?);
-        node.ready().await?;
         Ok(format!("The schema registry is ready at {scheme}://{address}\n"))
     })
 }

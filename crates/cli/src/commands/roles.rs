@@ -7,6 +7,7 @@ use broker::StartError;
 use config::Properties;
 use node::{Error, Node};
 use std::{
+    env,
     fmt::Display,
     fs,
     io::ErrorKind,
@@ -30,6 +31,22 @@ pub(super) fn run(
             _ = signals.next() => None,
         };
         supervise(node, started, signals, aborted).await
+    })
+}
+
+/// Runs a role that only responds to requests. `start` adds it to the node, and returns the line that says where it listens.
+pub(super) fn serve(
+    notices: &[impl Display],
+    start: impl FnOnce(&mut Node) -> Result<String, Error>,
+) -> Result<(), Failure> {
+    warn(notices);
+    start_logging(None)?;
+    let aborted =
+        || Failure::new(Exit::Other, "a second signal stopped the server before all requests were finished");
+    run(aborted, async move |node| {
+        let line = start(node)?;
+        node.ready().await?;
+        Ok(line)
     })
 }
 
@@ -94,6 +111,11 @@ pub(super) fn read_settings(path: &Path) -> Result<Properties, Failure> {
     let failed =
         |error: &dyn Display| Failure::new(Exit::Usage, format!("cannot read {}: {error}", path.display()));
     config::read_properties(&fs::read(path).map_err(|error| failed(&error))?).map_err(|error| failed(&error))
+}
+
+/// Returns the variables of the environment whose names and values are UTF-8.
+pub(super) fn environment() -> impl Iterator<Item = (String, String)> {
+    env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
 /// Prints a warning for each setting without effect. It does not depend on the log level.

@@ -9,7 +9,7 @@ use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use jiff::Zoned;
 use rustix::process::{Signal, getpid, kill_process};
-use std::{env, io, net::SocketAddr, path::PathBuf, thread};
+use std::{io, net::SocketAddr, path::PathBuf, thread};
 
 /// Run a server with Kafka's settings.
 ///
@@ -40,17 +40,13 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             let _ = kill_process(getpid(), Signal::TERM);
         });
     }
-    let environment = || {
-        env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-    };
     let file = arguments.properties.as_deref().map(roles::read_settings).transpose()?;
-    let config = server_config(file.unwrap_or_default(), environment(), arguments.overrides)?;
+    let config = server_config(file.unwrap_or_default(), roles::environment(), arguments.overrides)?;
     let settings = node::broker::Settings::review(config)?;
-    roles::warn(&settings.config().unknown);
-    roles::warn(without_effect(&settings.config().without_effect()).as_slice());
+    warn_of_settings(settings.config());
     roles::start_logging(None)?;
     let is_cluster_id = |(name, value): &(String, String)| name == "CLUSTER_ID" && !value.trim().is_empty();
-    if let Some((_, cluster_id)) = environment().find(is_cluster_id)
+    if let Some((_, cluster_id)) = roles::environment().find(is_cluster_id)
         && let Some(other) = settings.format(cluster_id.trim())?
     {
         let cluster_id = cluster_id.trim();
@@ -65,6 +61,12 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         node.add(broker);
         Ok(banner.lines(&listeners, &Zoned::now()) + "\n")
     })
+}
+
+/// Names the settings that are unknown or do nothing.
+pub(super) fn warn_of_settings(config: &ServerConfig) {
+    roles::warn(&config.unknown);
+    roles::warn(without_effect(&config.without_effect()).as_slice());
 }
 
 /// Returns one warning about all settings that do nothing here.

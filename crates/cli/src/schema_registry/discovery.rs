@@ -2,21 +2,30 @@
 //!
 //! The servers of a registry elect their leader in a group, and each names its address there. So a command finds the
 //! registry of `mainstem dev` on any port, and never takes that of another cluster, whose ids mean other schemas.
+//! That registry joins the group with its first schema. Until then, a file in its data directory has the address.
 use crate::failure::{Exit, Failure};
-use client::{Cluster, Config};
+use client::{Admin, Cluster, Config};
 use protocol::DescribeGroupsRequest;
 use serde_json::Value;
-use std::{thread, time::Duration};
+use std::{fs, net::SocketAddr, path::Path, thread, time::Duration};
 use tokio::{task::JoinSet, time};
 use web::{Method, Url};
 
 const GROUP: &str = "schema-registry";
+const URL_FILE: &str = "registry.url";
 /// How long to wait for brokers, and for the end of an election, during which the members have no addresses.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns the comma-separated URLs of the registry's servers. If the group has none, returns `candidate` if the server
-/// there says that it belongs to this cluster.
+/// Leaves the address of the registry of `mainstem dev` in its data directory.
+pub(crate) fn announce(data_dir: &Path, registry: SocketAddr) -> Result<(), Failure> {
+    let file = data_dir.join(URL_FILE);
+    fs::write(&file, format!("http://{registry}"))
+        .map_err(|error| Failure::new(Exit::Other, format!("cannot write {}: {error}", file.display())))
+}
+
+/// Returns the comma-separated URLs of the registry's servers. If the group has none and there is a `candidate`, returns
+/// the announced address or else the candidate, if the server there says that it belongs to this cluster.
 ///
 /// It blocks, and has a thread and a connection of its own, so the caller may be in the middle of a batch.
 pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option<String>, Failure> {
@@ -28,7 +37,9 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
         let (Some(candidate), Some(id)) = (candidate, cluster.metadata().cluster_id.clone()) else {
             return Ok(None);
         };
-        Ok((cluster_id_of(candidate).await == Some(id)).then(|| candidate.to_owned()))
+        let announced = time::timeout(TIMEOUT, announced(&cluster)).await.ok().flatten();
+        let candidate = announced.unwrap_or_else(|| candidate.to_owned());
+        Ok((cluster_id_of(&candidate).await == Some(id)).then_some(candidate))
     };
     let run = || {
         let runtime = crate::commands::runtime()?;
@@ -68,6 +79,17 @@ async fn members(cluster: &Cluster) -> Option<String> {
         }
         time::sleep(PAUSE).await;
     }
+}
+
+/// Returns what [`announce`] has left, if the cluster is one broker on this machine.
+async fn announced(cluster: &Cluster) -> Option<String> {
+    let metadata = cluster.metadata();
+    let [broker] = metadata.brokers.values().collect::<Vec<_>>()[..] else { return None };
+    if broker.address.host != "127.0.0.1" {
+        return None;
+    }
+    let directories = Admin::new(cluster).describe_log_dirs(&[broker.id], Some(&[])).await.only().ok()?;
+    fs::read_to_string(Path::new(&directories.first()?.path).join(URL_FILE)).ok()
 }
 
 fn url_of(metadata: &[u8]) -> Option<String> {

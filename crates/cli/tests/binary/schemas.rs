@@ -199,8 +199,23 @@ fn other_bytes_and_a_missing_registry_change_no_record() {
 }
 
 #[test]
+fn the_empty_registry_of_dev_is_found_on_any_port() {
+    let shop = Shop::with(&[("v1.avsc", ORDER)]);
+    let mut command = shop.dev.command("schema register orders-value v1.avsc");
+    command.current_dir(&shop.folder);
+    finish(command, b"").ok();
+    assert_eq!(shop.run("schema list -o name").text(), "orders-value\n");
+}
+
+#[test]
 fn two_registries_are_compared() {
-    let shops = [(); 2].map(|()| Shop::with(&[("v1.avsc", ORDER), ("v2.avsc", WITH_NOTE)]));
+    let files = [
+        ("v1.avsc", ORDER),
+        ("v2.avsc", WITH_NOTE),
+        ("text.json", r#"{"type":"object","properties":{"b":{},"a":{}}}"#),
+        ("sorted.json", r#"{"properties":{"a":{},"b":{}},"type":"object"}"#),
+    ];
+    let shops = [(); 2].map(|()| Shop::with(&files));
     let compare = || {
         let mut command = binary();
         command.args(["schema", "compare", &shops[0].dev.registry, &shops[1].dev.registry, "-o", "json"]);
@@ -210,6 +225,9 @@ fn two_registries_are_compared() {
         shop.run("schema register orders-value v1.avsc").ok();
         shop.run("schema register :.eu:orders-value v2.avsc").ok();
     }
+    // Karapace sorts the keys of a text.
+    shops[0].run("schema register text-value text.json").ok();
+    shops[1].run("schema register text-value sorted.json").ok();
     assert_eq!(compare().json(), json!([]));
     shops[0].run("schema register orders-value v2.avsc").ok();
     shops[1].run("schema delete :.eu:orders-value").ok();

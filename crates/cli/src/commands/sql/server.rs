@@ -1,8 +1,5 @@
 //! `mainstem sql server`: runs a server for SQL.
-use crate::{
-    commands::roles,
-    failure::{Exit, Failure},
-};
+use crate::{commands::roles, failure::Failure};
 use clap::Args;
 use node::sql::{Mode, Settings};
 use std::path::PathBuf;
@@ -35,14 +32,10 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     let file = arguments.queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
     let mode = file.as_deref().map(super::read).transpose()?.map_or(Mode::Interactive, Mode::Headless);
     let settings = Settings::review(properties)?;
-    roles::warn(settings.notices());
-    roles::start_logging(None)?;
-    let aborted =
-        || Failure::new(Exit::Other, "a second signal stopped the server before all requests were finished");
-    roles::run(aborted, async move |node| {
+    let notices = settings.notices().to_vec();
+    roles::serve(&notices, |node| {
         let (listener, scheme) = (settings.bind()?, settings.scheme());
         let address = node.add(node::sql::start(settings, listener, mode)?);
-        node.ready().await?;
         Ok(format!("SQL is ready at {scheme}://{address}\n"))
     })
 }
