@@ -20,6 +20,9 @@ mod http;
 mod moves;
 mod probe;
 mod registry;
+mod report;
+#[allow(dead_code, reason = "no benchmark uses it yet")]
+mod results;
 mod sql;
 mod streams;
 mod tls;
@@ -232,6 +235,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),
         Some(("registry", rest)) => registry::run(&registry::Options::parse(rest)?),
+        Some(("report", rest)) => report::run(rest),
         Some(("sql", rest)) => sql::run(&sql::Options::parse(rest)?),
         Some(("streams", rest)) => streams::run(&streams::Options::parse(rest)?),
         Some(("tls", rest)) => tls::run(&Options::parse(rest)?),

@@ -55,6 +55,8 @@ cargo xtask COMMAND
           --broker mainstem|kafka
   bench registry         a registry with many schemas: its start, its memory, and lookups by id
           --schemas N  --clients N  --seconds N
+  bench report           tables and a chart of the last runs of the benchmarks that write their values to target/bench
+          --docs                    put them into docs/performance.md
   bench sql              a large table: its memory, a restart, and pull queries by key
           --keys N  --budget-mib N  --clients N  --seconds N
   bench streams          our stream processing beside Kafka Streams

@@ -1,0 +1,171 @@
+//! Makes tables and a chart from the [results](super::results) of the last runs.
+//!
+//! With `--docs` they replace the marked part of `docs/performance.md`, and the values are kept beside that page.
+
+use super::results::{self, Measured, Results, Side};
+use crate::workspace;
+use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
+use std::fs;
+
+const BEGIN: &str = "<!-- begin: cargo xtask bench report --docs -->";
+const END: &str = "<!-- end: cargo xtask bench report --docs -->";
+const CHART: &str = "performance.svg";
+
+// The chart, in pixels. Its axis is logarithmic, and a bar starts where both are equal.
+const WIDTH: f64 = 960.0;
+const LINE: f64 = 20.0;
+const LABELS_END: f64 = 500.0;
+const EQUAL_AT: f64 = 620.0;
+const DOUBLING: f64 = 40.0;
+const TICKS: [f64; 5] = [0.25, 1.0, 4.0, 16.0, 64.0];
+
+pub(super) fn run(arguments: &[String]) -> Result<()> {
+    let for_docs = match arguments {
+        [] => false,
+        [flag] if flag == "--docs" => true,
+        _ => bail!("no option `{}`; there is `--docs`", arguments.join(" ")),
+    };
+    let parts = read_parts()?;
+    let tables: Vec<String> = parts.iter().map(table).collect();
+    let tables = tables.join("\n");
+    let folder = if for_docs { workspace::root().join("docs") } else { results::folder() };
+    fs::write(folder.join(CHART), chart(&parts))?;
+    if for_docs {
+        let values: Value = parts.iter().map(Results::to_json).collect();
+        fs::write(folder.join("performance.json"), format!("{values:#}\n"))?;
+        let path = folder.join("performance.md");
+        let section =
+            format!("![How many times better Mainstem is than its peers, row by row]({CHART})\n\n{tables}");
+        fs::write(&path, replace_marked(&fs::read_to_string(&path)?, &section)?)?;
+    }
+    println!("{tables}\nThe chart is {}.", folder.join(CHART).display());
+    Ok(())
+}
+
+fn read_parts() -> Result<Vec<Results>> {
+    let files = fs::read_dir(results::folder()).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut paths: Vec<_> = files.filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
+    ensure!(!paths.is_empty(), "nothing was measured yet; run `cargo xtask bench broker` first");
+    paths.sort();
+    let read = |path| Results::from_json(&serde_json::from_slice(&fs::read(path)?)?);
+    paths.iter().map(|path| read(path).with_context(|| path.display().to_string())).collect()
+}
+
+fn replace_marked(page: &str, section: &str) -> Result<String> {
+    let marked = page.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
+    let (before, after) =
+        marked.with_context(|| format!("the page needs the lines `{BEGIN}` and `{END}`"))?;
+    Ok(format!("{before}{BEGIN}\n\n{section}\n{END}{after}"))
+}
+
+/// The medians of one part, in Markdown.
+pub(super) fn table(results: &Results) -> String {
+    let Results { part, peer, limit, origin, rows } = results;
+    let mut table = format!(
+        "| {part} | unit | Mainstem | {peer} | times better | limit: {limit} |\n|---|---|---:|---:|---:|---:|\n"
+    );
+    for measured in rows {
+        let [ours, peer, limit] = [Side::Mainstem, Side::Peer, Side::Limit].map(|side| measured.median(side));
+        let cells =
+            [ours, peer, measured.advantage(), limit].map(|value| value.map(number).unwrap_or_default());
+        table += &format!("| {} | {} | {} |\n", measured.row.name, measured.row.unit, cells.join(" | "));
+    }
+    format!("{table}\nMeasured by {origin}\n")
+}
+
+/// With no more digits than a measurement has, and commas between thousands.
+fn number(value: f64) -> String {
+    match value {
+        ..9.995 => format!("{value:.2}"),
+        ..99.95 => format!("{value:.1}"),
+        ..999.5 => format!("{value:.0}"),
+        _ => {
+            let whole = value.round() as u64;
+            let thousands =
+                if whole < 1_000_000 { (whole / 1000).to_string() } else { number((whole / 1000) as f64) };
+            format!("{thousands},{:03}", whole % 1000)
+        }
+    }
+}
+
+/// One bar for each row that has a peer.
+fn chart(parts: &[Results]) -> String {
+    let (mut shapes, mut y) = (String::new(), LINE);
+    for part in parts {
+        y += 1.5 * LINE;
+        let title = escape(&format!("{}: times better than {}", part.part, part.peer));
+        shapes +=
+            &format!("<text x='{LABELS_END}' y='{y}' text-anchor='end' font-weight='bold'>{title}</text>\n");
+        for (measured, advantage) in part.rows.iter().filter_map(|row| Some((row, row.advantage()?))) {
+            y += LINE;
+            shapes += &bar(measured, advantage, y);
+        }
+    }
+    let height = y + LINE;
+    let tick = |ratio: f64| {
+        let (x, colour) = (position(ratio), if ratio == 1.0 { "#57606a" } else { "#d8dee4" });
+        format!(
+            "<path d='M{x} 30V{height}' stroke='{colour}'/><text x='{x}' y='{LINE}' text-anchor='middle'>{ratio}×</text>\n"
+        )
+    };
+    format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {WIDTH} {height}' font-family='sans-serif' font-size='12' \
+         fill='#1f2328'>\n<rect width='100%' height='100%' fill='#fff'/>\n{}{shapes}</svg>\n",
+        TICKS.map(tick).concat()
+    )
+}
+
+fn bar(measured: &Measured, advantage: f64, y: f64) -> String {
+    let (end, colour) = (position(advantage), if advantage < 1.0 { "#cf5c00" } else { "#0969da" });
+    format!(
+        "<text x='{LABELS_END}' y='{y}' text-anchor='end'>{}</text>\
+         <rect x='{}' y='{}' width='{}' height='14' fill='{colour}'/><text x='{}' y='{y}'>{}</text>\n",
+        escape(&format!("{} ({})", measured.row.name, measured.row.unit)),
+        end.min(EQUAL_AT),
+        y - 11.0,
+        (end - EQUAL_AT).abs(),
+        end.max(EQUAL_AT) + 6.0,
+        number(advantage),
+    )
+}
+
+/// Bars that would leave the chart end at its edge. Their numbers stay true.
+fn position(ratio: f64) -> f64 {
+    (EQUAL_AT + ratio.log2() * DOUBLING).round().clamp(LABELS_END + 10.0, WIDTH - 50.0)
+}
+
+fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('`', "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{results::Row, *};
+
+    #[test]
+    fn numbers_are_short() {
+        let values = [0.456, 9.999, 45.67, 999.7, 28_712.0, 1_002_003.0];
+        assert_eq!(values.map(number), ["0.46", "10.0", "45.7", "1,000", "28,712", "1,002,003"]);
+    }
+
+    #[test]
+    fn a_row_that_loses_is_shown_too() {
+        let mut results = Results::default();
+        results.add(&Row::cost("a < b", "ms"), Side::Mainstem, 4.0);
+        results.add(&Row::cost("a < b", "ms"), Side::Peer, 2.0);
+        assert!(table(&results).contains("| a < b | ms | 4.00 | 2.00 | 0.50 |  |\n"));
+        let chart = chart(&[results]);
+        assert!(
+            chart.contains("a &lt; b (ms)") && chart.contains("<rect x='580' y='59' width='40'"),
+            "{chart}"
+        );
+    }
+
+    #[test]
+    fn only_the_marked_part_of_the_page_is_replaced() {
+        let page = replace_marked(&format!("a\n{BEGIN}old{END}\nb"), "new\n").unwrap();
+        assert_eq!(page, format!("a\n{BEGIN}\n\nnew\n\n{END}\nb"));
+        assert!(replace_marked("a", "new").is_err());
+    }
+}

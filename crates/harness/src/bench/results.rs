@@ -1,0 +1,196 @@
+//! The rows that a benchmark has measured, and the file that keeps them.
+//!
+//! Each part of the product has one file of JSON, with every value of its last run. [`report`](super::report) makes the table and the
+//! chart of `docs/performance.md` from these files.
+
+use crate::{interop::broker, steps, workspace};
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+use std::{fs, path::PathBuf, process::Command, thread};
+
+/// What is measured. A row has one unit, so a rate and its processor time are two rows.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Row {
+    pub(super) name: String,
+    pub(super) unit: String,
+    pub(super) is_rate: bool,
+}
+
+impl Row {
+    /// A row in which more is better.
+    pub(super) fn rate(name: impl Into<String>, unit: &str) -> Self {
+        Self { name: name.into(), unit: unit.to_owned(), is_rate: true }
+    }
+
+    /// A row in which less is better, such as time or memory.
+    pub(super) fn cost(name: impl Into<String>, unit: &str) -> Self {
+        Self { is_rate: false, ..Self::rate(name, unit) }
+    }
+}
+
+/// Whose value it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    Mainstem,
+    /// The product that does the same work.
+    Peer,
+    /// A program that does only the unavoidable part of the work.
+    Limit,
+}
+
+const SIDES: [&str; 3] = ["mainstem", "peer", "limit"];
+
+/// A row with the value of each round, for each [`Side`].
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Measured {
+    pub(super) row: Row,
+    values: [Vec<f64>; 3],
+}
+
+impl Measured {
+    pub(super) fn median(&self, side: Side) -> Option<f64> {
+        let mut values = self.values[side as usize].clone();
+        values.sort_by(f64::total_cmp);
+        let upper = values.get(values.len() / 2)?;
+        Some(upper.midpoint(values[(values.len() - 1) / 2]))
+    }
+
+    /// How many times better Mainstem is than the peer. Below 1 it is worse.
+    pub(super) fn advantage(&self) -> Option<f64> {
+        let (ours, peer) = (self.median(Side::Mainstem)?, self.median(Side::Peer)?);
+        Some(if self.row.is_rate { ours / peer } else { peer / ours }).filter(|ratio| ratio.is_normal())
+    }
+}
+
+/// The names in the head of a part's table.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Part<'a> {
+    /// Also the name of its file, such as `broker`.
+    pub(super) name: &'a str,
+    pub(super) peer: &'a str,
+    pub(super) limit: &'a str,
+}
+
+/// One run of one part's benchmark.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Results {
+    pub(super) part: String,
+    pub(super) peer: String,
+    pub(super) limit: String,
+    /// The command, the commit and the machine, as a sentence.
+    pub(super) origin: String,
+    pub(super) rows: Vec<Measured>,
+}
+
+impl Results {
+    /// To be called after [`broker::build`].
+    pub(super) fn new(part: Part<'_>) -> Self {
+        let [name, peer, limit] = [part.name, part.peer, part.limit].map(str::to_owned);
+        Self { part: name, peer, limit, origin: origin(), rows: Vec::new() }
+    }
+
+    /// Adds the value of one round, and prints it. Rows keep the order of their first values.
+    pub(super) fn add(&mut self, row: &Row, side: Side, value: f64) {
+        println!("    {:<8} {}: {value:.3} {}", SIDES[side as usize], row.name, row.unit);
+        let index = self.rows.iter().position(|measured| measured.row == *row).unwrap_or_else(|| {
+            self.rows.push(Measured { row: row.clone(), values: Default::default() });
+            self.rows.len() - 1
+        });
+        self.rows[index].values[side as usize].push(value);
+    }
+
+    /// Prints the table, and replaces the part's file.
+    pub(super) fn finish(&self) -> Result<()> {
+        fs::create_dir_all(folder())?;
+        let path = folder().join(format!("{}.json", self.part));
+        fs::write(&path, format!("{:#}\n", self.to_json()))?;
+        println!("\n{}\nThe values are in {}.", super::report::table(self), path.display());
+        Ok(())
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let row = |Measured { row, values }: &Measured| {
+            let better = if row.is_rate { "more" } else { "less" };
+            let mut object = json!({ "name": row.name, "unit": row.unit, "better": better });
+            for (side, values) in SIDES.iter().zip(values) {
+                object[side] = json!(values);
+            }
+            object
+        };
+        let rows: Vec<Value> = self.rows.iter().map(row).collect();
+        json!({ "part": self.part, "peer": self.peer, "limit": self.limit, "origin": self.origin, "rows": rows })
+    }
+
+    pub(super) fn from_json(json: &Value) -> Result<Self> {
+        let text = |object: &Value, key: &str| {
+            object[key].as_str().map(str::to_owned).with_context(|| format!("`{key}` is missing"))
+        };
+        let measured = |object: &Value| {
+            let numbers =
+                |side| object[side].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
+            let (name, unit) = (text(object, "name")?, text(object, "unit")?);
+            let row = Row { name, unit, is_rate: text(object, "better")? == "more" };
+            Ok(Measured { row, values: SIDES.map(numbers) })
+        };
+        let rows = json["rows"].as_array().context("`rows` is missing")?;
+        Ok(Self {
+            part: text(json, "part")?,
+            peer: text(json, "peer")?,
+            limit: text(json, "limit")?,
+            origin: text(json, "origin")?,
+            rows: rows.iter().map(measured).collect::<Result<_>>()?,
+        })
+    }
+}
+
+/// Where the files of the last runs are.
+pub(super) fn folder() -> PathBuf {
+    workspace::target().join("bench")
+}
+
+/// The order in which contestants run in a round. Each round another one goes first, because that one finds a quieter machine.
+pub(super) fn in_turns<T>(round: u32, contestants: &[T]) -> impl Iterator<Item = &T> {
+    contestants.iter().cycle().skip(round as usize).take(contestants.len())
+}
+
+fn origin() -> String {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let mut git = Command::new("git");
+    git.args(["describe", "--always", "--dirty", "--exclude=*"]).current_dir(workspace::root());
+    let commit = steps::quiet(&mut git).unwrap_or_else(|_| "unknown".to_owned());
+    let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    format!(
+        "`cargo xtask {}` at commit `{}`, on {} cores ({}). {}",
+        arguments.join(" "),
+        commit.trim(),
+        thread::available_parallelism().map_or(0, usize::from),
+        model.map_or("unknown processor", |(_, name)| name),
+        broker::which_build(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advantage_is_above_one_where_mainstem_is_better() {
+        let (rate, cost) = (Row::rate("produce", "MB/s"), Row::cost("produce", "ms"));
+        let mut results = Results::default();
+        for (side, value) in [(Side::Mainstem, 9.0), (Side::Mainstem, 3.0), (Side::Peer, 2.0)] {
+            results.add(&rate, side, value);
+            results.add(&cost, side, value);
+        }
+        results.add(&Row::cost("alone", "ms"), Side::Mainstem, 1.0);
+        let advantages: Vec<_> = results.rows.iter().map(Measured::advantage).collect();
+        assert_eq!(advantages, [Some(3.0), Some(1.0 / 3.0), None]);
+        assert_eq!(Results::from_json(&results.to_json()).unwrap(), results);
+    }
+
+    #[test]
+    fn each_round_another_one_goes_first() {
+        let order = |round| in_turns(round, &['a', 'b', 'c']).collect::<String>();
+        assert_eq!([0, 1, 2, 3].map(order), ["abc", "bca", "cab", "abc"]);
+    }
+}
