@@ -3,9 +3,13 @@
 //! Life of a directory: [`LogManager::open`] locks it and reads whose it is, [`LogManager::format`] makes it ours if it is
 //! nobody's, [`LogManager::load`] opens its logs, and [`LogManager::shutdown`] leaves it so that the next start need not
 //! check anything. A directory that fails on the way is offline; the others go on.
+mod deletion;
+mod loading;
+mod maintenance;
 mod marks;
 mod moves;
 mod scrubber;
+mod slot;
 mod unopened;
 
 pub use moves::{MoveDescription, MoveProgress};
@@ -14,31 +18,29 @@ pub use scrubber::ScrubCounts;
 use crate::{
     DirectoryId, Error, Log, LogConfig, StorageOptions, TopicPartition,
     descriptors::{self, ReclaimingFileSystem},
-    directory::{Directory, FlushListener},
+    directory::FlushListener,
     flusher::Flusher,
     former_names::FormerNames,
-    fs::{self, Lock},
     home::{Directories, Home},
     last_run::common_epoch,
-    log::{OpenLog, Settings, close_all},
-    names,
+    log::{OpenLog, Settings},
     open_files::OpenFiles,
-    parallel, policy, properties,
+    policy,
     shared_work::SharedWork,
     tail::TailCache,
 };
 use base::{BrokerEpoch, NodeId, Offset, TopicId};
-use marks::{CheckpointedOffsets, Checkpoints, HIGH_WATERMARKS, LOG_START_OFFSETS};
+use marks::{CheckpointedOffsets, HIGH_WATERMARKS, LOG_START_OFFSETS};
 use parking_lot::{Mutex, RwLock};
+use slot::DirectorySlot;
 use std::{
     collections::{BTreeMap, HashMap},
-    io,
     path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{
             AtomicBool, AtomicI64, AtomicU64, AtomicUsize,
-            Ordering::{Acquire, Relaxed, Release},
+            Ordering::{Acquire, Relaxed},
         },
     },
     time::Duration,
@@ -97,16 +99,6 @@ pub struct LogDescription {
     pub log_end_offset: Offset,
 }
 
-/// The log of the metadata quorum in a folder of Kafka's. It is not ours to touch.
-const CLUSTER_METADATA: &str = "__cluster_metadata-0";
-
-/// How long a file stays open that nobody uses.
-const IDLE_FILE_MS: i64 = 60_000;
-/// All logs together may have this many times what one may have unflushed.
-const UNFLUSHED_LOGS: u64 = 4;
-/// Logs that are closed at the same time. They wait for the disk, which takes many small writes in the time of one.
-const PARALLEL_CLOSES: usize = 32;
-
 /// The log directories of a broker, and all logs in them.
 #[derive(Debug)]
 pub struct LogManager {
@@ -140,18 +132,6 @@ pub struct LogManager {
     moves: moves::Moves,
     /// Shared while a checkpoint is made of the logs of a directory. Exclusive while a log changes its directory.
     checkpointing: RwLock<()>,
-}
-
-/// A directory and what belongs to it.
-#[derive(Debug)]
-struct DirectorySlot {
-    directory: Arc<Directory>,
-    flusher: Arc<Flusher>,
-    /// How many logs lie here.
-    log_count: AtomicUsize,
-    meta: Mutex<Option<(String, NodeId)>>,
-    lock: Mutex<Option<Box<dyn Lock>>>,
-    scrubber: scrubber::Scrubber,
 }
 
 impl LogManager {
@@ -277,120 +257,6 @@ impl LogManager {
             }
         }
         Ok(())
-    }
-
-    /// Opens all logs and recovers those that need it, several at a time. `__cluster_metadata-0` is left alone.
-    ///
-    /// A log whose files make no sense is [set aside](Self::broken_logs); the others open.
-    pub fn load(
-        &self,
-        now_ms: i64,
-        config: &(dyn Fn(&TopicPartition) -> LogConfig + Sync),
-    ) -> Result<(), Error> {
-        let _changing = self.changing.lock();
-        self.promote_complete_copies();
-        for place in self.online() {
-            match self.load_place(place, now_ms, config) {
-                Ok(()) | Err(Error::DirectoryOffline { .. }) => {}
-                // A disk too full to open the logs of is of no use.
-                Err(error @ Error::NoSpace(_)) => drop(place.directory.take_offline(error.to_string())),
-                Err(error) => return Err(error),
-            }
-        }
-        self.resume_moves();
-        if self.online().next().is_none() { Err(Error::NoDirectory) } else { Ok(()) }
-    }
-
-    fn load_place(
-        &self,
-        place: &DirectorySlot,
-        now_ms: i64,
-        config: &(dyn Fn(&TopicPartition) -> LogConfig + Sync),
-    ) -> Result<(), Error> {
-        let directory = &place.directory;
-        let mut checkpoints = self.read_checkpoints(place)?;
-        directory.set_recovery_points(checkpoints.recovery_points.clone());
-        let entries =
-            directory.fs.list(&directory.path).map_err(|error| directory.failed(&directory.path, &error))?;
-        checkpoints.check_log_starts(directory, &entries);
-        if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
-            place.scrubber.load(directory);
-        }
-        let folders = self.sort_folders(directory, entries, now_ms);
-        for partition in self.former_names.insert_missing(checkpoints.all(), &folders) {
-            directory.forget_recovery_point(&partition);
-        }
-        let failure = Mutex::new(None);
-        let threads = self.at_once(self.threads_per_directory.load(Relaxed));
-        parallel::for_each(folders, threads, |(partition, folder)| {
-            if failure.lock().is_some() {
-                return;
-            }
-            let marks = checkpoints.of(&partition);
-            let opened =
-                self.open_log(place, marks, partition.clone(), folder.clone(), config(&partition), now_ms);
-            match opened.and_then(|log| self.add(place, log)) {
-                Ok(()) => {}
-                // The others open, and this one when it is asked for and there is room again.
-                Err(error @ (Error::Malformed { .. } | Error::Corrupt { .. } | Error::NoSpace(_))) => {
-                    tracing::error!(%partition, %error, "the log cannot be opened and is set aside");
-                    if !matches!(error, Error::NoSpace(_)) {
-                        directory.last_run.doubt();
-                    }
-                    let log = UnopenedLog { directory: directory.id(), folder, marks };
-                    self.broken.lock().insert(partition, BrokenLog { log, error });
-                }
-                Err(error) => *failure.lock() = Some(error),
-            }
-        });
-        failure.into_inner().map_or(Ok(()), Err)
-    }
-
-    /// Also takes away the sign of a clean shutdown, before anything is changed.
-    fn read_checkpoints(&self, place: &DirectorySlot) -> Result<Checkpoints, Error> {
-        let directory = &place.directory;
-        let path = directory.path.join(names::CLEAN_SHUTDOWN);
-        let fs = &*directory.fs;
-        directory.last_run.open(fs, &directory.path);
-        let failed = |error: std::io::Error| directory.failed(&path, &error);
-        let content = fs::read_if_exists(fs, &path).map_err(failed)?;
-        let text = content.as_deref().map(String::from_utf8_lossy);
-        self.clean_epochs.lock().push(text.as_deref().and_then(properties::decode_clean_shutdown));
-        if content.is_some() {
-            fs::remove_if_exists(fs, &path).map_err(failed)?;
-            fs.sync_folder(&directory.path).map_err(failed)?;
-        }
-        Ok(Checkpoints {
-            clean: content.is_some(),
-            killed: directory.last_run.epoch().is_some(),
-            lacks_starts: false,
-            recovery_points: directory.read_checkpoint(names::RECOVERY_POINTS)?,
-            high_watermarks: directory.read_checkpoint(names::HIGH_WATERMARKS)?,
-            log_start_offsets: directory.read_checkpoint(names::LOG_START_OFFSETS)?,
-        })
-    }
-
-    /// Returns the folders of logs, and takes note of the others.
-    fn sort_folders(
-        &self,
-        directory: &Directory,
-        entries: Vec<fs::Entry>,
-        now_ms: i64,
-    ) -> Vec<(TopicPartition, PathBuf)> {
-        let mut folders = Vec::new();
-        for entry in entries.into_iter().filter(|entry| entry.is_folder && entry.name != CLUSTER_METADATA) {
-            let path = directory.path.join(&entry.name);
-            if names::is_deleted_folder(&entry.name) {
-                directory.remove_later(path, true, now_ms);
-            } else if let Some(partition) = names::parse_stray_folder(&entry.name) {
-                self.note_stray(directory, path, partition);
-            } else if let Ok(partition) = entry.name.parse() {
-                folders.push((partition, path));
-            } else {
-                tracing::debug!(path = %path.display(), "not a log");
-            }
-        }
-        folders
     }
 
     /// Opens a log that was there before.
@@ -589,83 +455,6 @@ impl LogManager {
         }
     }
 
-    /// Takes a log out of use. Its folder is renamed at once and removed by [`maintain`](Self::maintain) after
-    /// `file.delete.delay.ms`.
-    pub fn delete(&self, partition: &TopicPartition, now_ms: i64) -> Result<(), Error> {
-        self.delete_all(std::slice::from_ref(partition), now_ms).pop().map_or(Ok(()), |(_, error)| Err(error))
-    }
-
-    /// [Deletes](Self::delete) logs, and makes that durable for all at once. Returns those that stay, and why.
-    pub fn delete_all(&self, partitions: &[TopicPartition], now_ms: i64) -> Vec<(TopicPartition, Error)> {
-        self.take_out(partitions, |partition| {
-            let Some(log) = self.get(partition) else { return self.delete_broken(partition, now_ms) };
-            let folder = names::deleted_folder_name(partition, uuid::Uuid::new_v4());
-            let due_ms = now_ms.saturating_add(policy::millis(log.config().file_delete_delay_ms));
-            log.directory().remove_later(log.close_for_deletion(&folder)?, true, due_ms);
-            Ok(log.directory_id())
-        })
-    }
-
-    /// Takes logs out of use whose topics nobody knows, and keeps all that they have. The folders are renamed as Kafka does;
-    /// if the topic is there again, so is its log. Returns those that stay, and why.
-    pub fn set_aside(&self, partitions: &[TopicPartition]) -> Vec<(TopicPartition, Error)> {
-        self.take_out(partitions, |partition| {
-            let log = self.get(partition).ok_or_else(|| self.why_not_open(partition))?;
-            log.flush()?;
-            let folder =
-                log.close_for_deletion(&names::stray_folder_name(partition, uuid::Uuid::new_v4()))?;
-            tracing::warn!(
-                %partition, folder = %folder.display(),
-                "no topic of the cluster owns this log; it is set aside and stays. `mainstem dump` shows what it has. To serve it \
-                 again, create the topic, stop the server, put this folder in place of the new partition's and remove \
-                 `partition.metadata` from it. If nobody needs it, remove the folder"
-            );
-            if let Some(topic_id) = log.topic_id() {
-                let stray = UnopenedLog::set_aside(log.directory_id(), folder);
-                self.strays.lock().insert((topic_id, partition.partition), stray);
-            }
-            Ok(log.directory_id())
-        })
-    }
-
-    /// `take_out` returns the directory that the log lies in.
-    fn take_out(
-        &self,
-        partitions: &[TopicPartition],
-        take_out: impl Fn(&TopicPartition) -> Result<DirectoryId, Error>,
-    ) -> Vec<(TopicPartition, Error)> {
-        let _changing = self.changing.lock();
-        let mut failed = Vec::new();
-        let mut touched = vec![false; self.places.len()];
-        for partition in partitions {
-            let taken = match self.closed.load(Acquire) {
-                true => Err(Error::Closed(partition.clone())),
-                false => {
-                    self.moves.cancel(partition);
-                    take_out(partition)
-                }
-            };
-            match taken {
-                Ok(directory) => {
-                    let was_open = self.logs.write().remove(partition).is_some();
-                    self.former_names.insert(partition.clone());
-                    let place = self.places.iter().position(|place| place.directory.id() == directory);
-                    let place = place.expect("a log lies in one of the directories");
-                    self.places[place].log_count.fetch_sub(usize::from(was_open), Relaxed);
-                    touched[place] = true;
-                }
-                Err(error) => failed.push((partition.clone(), error)),
-            }
-        }
-        for (place, _) in self.places.iter().zip(touched).filter(|(_, touched)| *touched) {
-            if let Err(error) = place.directory.sync_names() {
-                // The names are durable with the next that are made so; if the power fails before, the logs go at the next start.
-                tracing::warn!(%error, "deletions may have to be done again after a loss of power");
-            }
-        }
-        failed
-    }
-
     /// Returns the ids of the log directories.
     pub fn directories(&self) -> Vec<DirectoryId> {
         self.places.iter().map(|place| place.directory.id()).collect()
@@ -733,180 +522,10 @@ impl LogManager {
         let results: Vec<_> = self.online().map(&mut work).collect();
         results.into_iter().collect()
     }
-
-    /// Applies retention to every log; returns how many segments went. Once every `log.retention.check.interval.ms`.
-    pub fn apply_retention(&self, now_ms: i64) -> usize {
-        let mut count = 0;
-        for log in self.logs() {
-            match log.delete_old_segments(now_ms) {
-                Ok(deleted) => count += deleted,
-                Err(Error::DirectoryOffline { .. } | Error::Closed(_)) => {}
-                Err(error) => tracing::warn!(partition = %log.partition(), %error, "retention failed"),
-            }
-        }
-        count
-    }
-
-    /// What is due by time: `flush.ms`, the removal of deleted files, recovery points, silent producers, idle files. To be
-    /// called every second or so.
-    pub fn maintain(&self, now_ms: i64) {
-        for place in self.online() {
-            place.directory.remove_due(now_ms);
-            place.directory.look_for_room();
-            match place.directory.write_recovery_points() {
-                // The directory says once what is short.
-                Ok(()) | Err(Error::NoSpace(_)) => {}
-                Err(error) => tracing::warn!(%error, "recovery points were not written"),
-            }
-        }
-        self.open_files.close_idle(now_ms, IDLE_FILE_MS);
-        let checked_ms = now_ms.saturating_sub(self.producers_checked_ms.load(Relaxed));
-        let check_producers = checked_ms >= policy::millis(self.options.producer_id_expiration_check);
-        if check_producers {
-            self.producers_checked_ms.store(now_ms, Relaxed);
-        }
-        let logs = self.logs();
-        for log in &logs {
-            if log.is_flush_due(now_ms) {
-                log.request_checkpoint();
-            }
-            // The log is closed, or its directory has said why it failed.
-            let _ = log.update_damage();
-            if check_producers {
-                log.expire_producers(now_ms, self.producer_id_expiration_ms.load(Relaxed));
-            }
-        }
-        self.bound_recovery(&logs);
-    }
-
-    /// Keeps what all logs together would have to read after a crash within its bound, beginning with those that would
-    /// have to read most.
-    fn bound_recovery(&self, logs: &[Arc<Log>]) {
-        let unflushed = logs.iter().map(|log| (log.unflushed_bytes(), log));
-        let mut unflushed: Vec<_> = unflushed.filter(|(bytes, _)| *bytes > 0).collect();
-        let mut total: u64 = unflushed.iter().map(|(bytes, _)| bytes).sum();
-        let bound = self.options.unflushed_bytes.0.saturating_mul(UNFLUSHED_LOGS);
-        if total <= bound {
-            return;
-        }
-        unflushed.sort_unstable_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
-        for (bytes, log) in unflushed {
-            log.request_checkpoint();
-            total -= bytes;
-            if total <= bound / 2 {
-                return;
-            }
-        }
-    }
-
-    /// Flushes and closes all logs, and leaves the directories so that the next start need not check them.
-    ///
-    /// A directory that fails in this, or that is too full, is left as after a crash.
-    pub fn shutdown(&self, broker_epoch: BrokerEpoch) -> Result<(), Error> {
-        let _changing = self.changing.lock();
-        self.closed.store(true, Release);
-        self.moves.stop();
-        self.online().for_each(|place| place.scrubber.stop(&place.directory));
-        self.all_places().for_each(|place| place.flusher.stop());
-        if let Some(place) = &self.metadata_place {
-            *place.lock.lock() = None;
-        }
-        let logs = self.logs();
-        self.on_each(|place| {
-            let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == place.directory.id()).collect();
-            let closed = close_all(&place.directory, &here, self.at_once(PARALLEL_CLOSES)).and_then(|()| self.leave_in_order(place, broker_epoch));
-            place.directory.close();
-            *place.lock.lock() = None;
-            match closed {
-                Err(error @ Error::NoSpace(_)) => {
-                    tracing::warn!(%error, "the next start checks the logs, because not all could be written");
-                    Ok(())
-                }
-                closed => closed,
-            }
-        })
-    }
-
-    /// Writes down that the logs, which are closed, need not be checked.
-    fn leave_in_order(&self, place: &DirectorySlot, broker_epoch: BrokerEpoch) -> Result<(), Error> {
-        let directory = &place.directory;
-        directory.write_recovery_points()?;
-        self.write_checkpoint(place, &HIGH_WATERMARKS)?;
-        self.write_checkpoint(place, &LOG_START_OFFSETS)?;
-        if let Some(partition) = self.unchecked_log(directory.id()) {
-            tracing::warn!(%partition, "the next start checks all logs, because this one could not be opened");
-            return Ok(());
-        }
-        let path = directory.path.join(names::CLEAN_SHUTDOWN);
-        let text = properties::encode_clean_shutdown(broker_epoch);
-        fs::write_file(&*directory.fs, &path, text.as_bytes())
-            .and_then(|()| directory.fs.sync_folder(&directory.path))
-            .map_err(|error| directory.failed(&path, &error))
-    }
 }
 
 impl Drop for LogManager {
     fn drop(&mut self) {
         self.all_places().for_each(|place| place.flusher.stop());
-    }
-}
-
-impl DirectorySlot {
-    fn new(
-        path: &Path,
-        file_system: Arc<dyn crate::FileSystem>,
-        flusher: io::Result<Arc<Flusher>>,
-    ) -> Result<Self, Error> {
-        let directory = Directory::new(path.to_owned(), file_system);
-        let flusher = flusher
-            .map_err(|error| directory.take_offline(format!("no thread can be started for it: {error}")))?;
-        let (log_count, meta, lock, scrubber) = Default::default();
-        Ok(Self { directory, flusher, log_count, meta, lock, scrubber })
-    }
-
-    fn claim(&self) -> Result<(), Error> {
-        let Directory { path, fs, .. } = &*self.directory;
-        let failed = |error: std::io::Error| self.directory.failed(path, &error);
-        fs.create_folder(path).map_err(failed)?;
-        let lock =
-            fs.lock(&path.join(names::LOCK)).map_err(failed)?.ok_or_else(|| Error::Locked(path.clone()))?;
-        *self.lock.lock() = Some(lock);
-        let file = path.join(names::META_PROPERTIES);
-        let Some(content) =
-            fs::read_if_exists(&**fs, &file).map_err(|error| self.directory.failed(&file, &error))?
-        else {
-            return Ok(());
-        };
-        let text = String::from_utf8_lossy(&content);
-        let (cluster_id, node_id, directory_id) = properties::decode_meta(&text)
-            .map_err(|why| Error::Malformed { path: file, what: "meta.properties", why })?;
-        if let Some(id) = directory_id {
-            self.directory.set_id(id);
-        }
-        *self.meta.lock() = Some((cluster_id, node_id));
-        Ok(())
-    }
-
-    fn write_meta(&self, owner: &(String, NodeId)) -> Result<(), Error> {
-        let path = self.directory.path.join(names::META_PROPERTIES);
-        let (cluster_id, node_id) = owner.clone();
-        let text = properties::encode_meta(&MetaProperties {
-            cluster_id,
-            node_id,
-            directory_id: self.directory.id(),
-        });
-        fs::replace_file(&*self.directory.fs, &path, text.as_bytes())
-            .map_err(|error| self.directory.failed(&path, &error))
-    }
-
-    fn foreign(&self, meta: &(String, NodeId), cluster_id: &str, node_id: NodeId) -> Error {
-        Error::Malformed {
-            path: self.directory.path.join(names::META_PROPERTIES),
-            what: "directory of this server",
-            why: format!(
-                "it belongs to node {} of cluster `{}`, this is node {node_id} of cluster `{cluster_id}`",
-                meta.1, meta.0
-            ),
-        }
     }
 }

@@ -1,0 +1,128 @@
+//! Opens the logs that the directories have at a start.
+use super::{
+    DirectorySlot, LogManager,
+    marks::Checkpoints,
+    unopened::{BrokenLog, UnopenedLog},
+};
+use crate::{Error, LogConfig, TopicPartition, directory::Directory, fs, names, parallel, properties};
+use parking_lot::Mutex;
+use std::{path::PathBuf, sync::atomic::Ordering::Relaxed};
+
+/// The log of the metadata quorum in a folder of Kafka's. It is not ours to touch.
+const CLUSTER_METADATA: &str = "__cluster_metadata-0";
+
+impl LogManager {
+    /// Opens all logs and recovers those that need it, several at a time. `__cluster_metadata-0` is left alone.
+    ///
+    /// A log whose files make no sense is [set aside](Self::broken_logs); the others open.
+    pub fn load(
+        &self,
+        now_ms: i64,
+        config: &(dyn Fn(&TopicPartition) -> LogConfig + Sync),
+    ) -> Result<(), Error> {
+        let _changing = self.changing.lock();
+        self.promote_complete_copies();
+        for place in self.online() {
+            match self.load_place(place, now_ms, config) {
+                Ok(()) | Err(Error::DirectoryOffline { .. }) => {}
+                // A disk too full to open the logs of is of no use.
+                Err(error @ Error::NoSpace(_)) => drop(place.directory.take_offline(error.to_string())),
+                Err(error) => return Err(error),
+            }
+        }
+        self.resume_moves();
+        if self.online().next().is_none() { Err(Error::NoDirectory) } else { Ok(()) }
+    }
+
+    fn load_place(
+        &self,
+        place: &DirectorySlot,
+        now_ms: i64,
+        config: &(dyn Fn(&TopicPartition) -> LogConfig + Sync),
+    ) -> Result<(), Error> {
+        let directory = &place.directory;
+        let mut checkpoints = self.read_checkpoints(place)?;
+        directory.set_recovery_points(checkpoints.recovery_points.clone());
+        let entries =
+            directory.fs.list(&directory.path).map_err(|error| directory.failed(&directory.path, &error))?;
+        checkpoints.check_log_starts(directory, &entries);
+        if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
+            place.scrubber.load(directory);
+        }
+        let folders = self.sort_folders(directory, entries, now_ms);
+        for partition in self.former_names.insert_missing(checkpoints.all(), &folders) {
+            directory.forget_recovery_point(&partition);
+        }
+        let failure = Mutex::new(None);
+        let threads = self.at_once(self.threads_per_directory.load(Relaxed));
+        parallel::for_each(folders, threads, |(partition, folder)| {
+            if failure.lock().is_some() {
+                return;
+            }
+            let marks = checkpoints.of(&partition);
+            let opened =
+                self.open_log(place, marks, partition.clone(), folder.clone(), config(&partition), now_ms);
+            match opened.and_then(|log| self.add(place, log)) {
+                Ok(()) => {}
+                // The others open, and this one when it is asked for and there is room again.
+                Err(error @ (Error::Malformed { .. } | Error::Corrupt { .. } | Error::NoSpace(_))) => {
+                    tracing::error!(%partition, %error, "the log cannot be opened and is set aside");
+                    if !matches!(error, Error::NoSpace(_)) {
+                        directory.last_run.doubt();
+                    }
+                    let log = UnopenedLog { directory: directory.id(), folder, marks };
+                    self.broken.lock().insert(partition, BrokenLog { log, error });
+                }
+                Err(error) => *failure.lock() = Some(error),
+            }
+        });
+        failure.into_inner().map_or(Ok(()), Err)
+    }
+
+    /// Also takes away the sign of a clean shutdown, before anything is changed.
+    fn read_checkpoints(&self, place: &DirectorySlot) -> Result<Checkpoints, Error> {
+        let directory = &place.directory;
+        let path = directory.path.join(names::CLEAN_SHUTDOWN);
+        let fs = &*directory.fs;
+        directory.last_run.open(fs, &directory.path);
+        let failed = |error: std::io::Error| directory.failed(&path, &error);
+        let content = fs::read_if_exists(fs, &path).map_err(failed)?;
+        let text = content.as_deref().map(String::from_utf8_lossy);
+        self.clean_epochs.lock().push(text.as_deref().and_then(properties::decode_clean_shutdown));
+        if content.is_some() {
+            fs::remove_if_exists(fs, &path).map_err(failed)?;
+            fs.sync_folder(&directory.path).map_err(failed)?;
+        }
+        Ok(Checkpoints {
+            clean: content.is_some(),
+            killed: directory.last_run.epoch().is_some(),
+            lacks_starts: false,
+            recovery_points: directory.read_checkpoint(names::RECOVERY_POINTS)?,
+            high_watermarks: directory.read_checkpoint(names::HIGH_WATERMARKS)?,
+            log_start_offsets: directory.read_checkpoint(names::LOG_START_OFFSETS)?,
+        })
+    }
+
+    /// Returns the folders of logs, and takes note of the others.
+    fn sort_folders(
+        &self,
+        directory: &Directory,
+        entries: Vec<fs::Entry>,
+        now_ms: i64,
+    ) -> Vec<(TopicPartition, PathBuf)> {
+        let mut folders = Vec::new();
+        for entry in entries.into_iter().filter(|entry| entry.is_folder && entry.name != CLUSTER_METADATA) {
+            let path = directory.path.join(&entry.name);
+            if names::is_deleted_folder(&entry.name) {
+                directory.remove_later(path, true, now_ms);
+            } else if let Some(partition) = names::parse_stray_folder(&entry.name) {
+                self.note_stray(directory, path, partition);
+            } else if let Ok(partition) = entry.name.parse() {
+                folders.push((partition, path));
+            } else {
+                tracing::debug!(path = %path.display(), "not a log");
+            }
+        }
+        folders
+    }
+}

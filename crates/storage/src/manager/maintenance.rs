@@ -1,0 +1,130 @@
+//! The periodic work on all logs, and the orderly stop.
+use super::{
+    DirectorySlot, LogManager,
+    marks::{HIGH_WATERMARKS, LOG_START_OFFSETS},
+};
+use crate::{Error, Log, fs, log::close_all, names, policy, properties};
+use base::BrokerEpoch;
+use std::sync::{
+    Arc,
+    atomic::Ordering::{Relaxed, Release},
+};
+
+/// How long a file stays open that nobody uses.
+const IDLE_FILE_MS: i64 = 60_000;
+/// All logs together may have this many times what one may have unflushed.
+const UNFLUSHED_LOGS: u64 = 4;
+/// Logs that are closed at the same time. They wait for the disk, which takes many small writes in the time of one.
+const PARALLEL_CLOSES: usize = 32;
+
+impl LogManager {
+    /// Applies retention to every log; returns how many segments went. Once every `log.retention.check.interval.ms`.
+    pub fn apply_retention(&self, now_ms: i64) -> usize {
+        let mut count = 0;
+        for log in self.logs() {
+            match log.delete_old_segments(now_ms) {
+                Ok(deleted) => count += deleted,
+                Err(Error::DirectoryOffline { .. } | Error::Closed(_)) => {}
+                Err(error) => tracing::warn!(partition = %log.partition(), %error, "retention failed"),
+            }
+        }
+        count
+    }
+
+    /// What is due by time: `flush.ms`, the removal of deleted files, recovery points, silent producers, idle files. To be
+    /// called every second or so.
+    pub fn maintain(&self, now_ms: i64) {
+        for place in self.online() {
+            place.directory.remove_due(now_ms);
+            place.directory.look_for_room();
+            match place.directory.write_recovery_points() {
+                // The directory says once what is short.
+                Ok(()) | Err(Error::NoSpace(_)) => {}
+                Err(error) => tracing::warn!(%error, "recovery points were not written"),
+            }
+        }
+        self.open_files.close_idle(now_ms, IDLE_FILE_MS);
+        let checked_ms = now_ms.saturating_sub(self.producers_checked_ms.load(Relaxed));
+        let check_producers = checked_ms >= policy::millis(self.options.producer_id_expiration_check);
+        if check_producers {
+            self.producers_checked_ms.store(now_ms, Relaxed);
+        }
+        let logs = self.logs();
+        for log in &logs {
+            if log.is_flush_due(now_ms) {
+                log.request_checkpoint();
+            }
+            // The log is closed, or its directory has said why it failed.
+            let _ = log.update_damage();
+            if check_producers {
+                log.expire_producers(now_ms, self.producer_id_expiration_ms.load(Relaxed));
+            }
+        }
+        self.bound_recovery(&logs);
+    }
+
+    /// Keeps what all logs together would have to read after a crash within its bound, beginning with those that would
+    /// have to read most.
+    fn bound_recovery(&self, logs: &[Arc<Log>]) {
+        let unflushed = logs.iter().map(|log| (log.unflushed_bytes(), log));
+        let mut unflushed: Vec<_> = unflushed.filter(|(bytes, _)| *bytes > 0).collect();
+        let mut total: u64 = unflushed.iter().map(|(bytes, _)| bytes).sum();
+        let bound = self.options.unflushed_bytes.0.saturating_mul(UNFLUSHED_LOGS);
+        if total <= bound {
+            return;
+        }
+        unflushed.sort_unstable_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+        for (bytes, log) in unflushed {
+            log.request_checkpoint();
+            total -= bytes;
+            if total <= bound / 2 {
+                return;
+            }
+        }
+    }
+
+    /// Flushes and closes all logs, and leaves the directories so that the next start need not check them.
+    ///
+    /// A directory that fails in this, or that is too full, is left as after a crash.
+    pub fn shutdown(&self, broker_epoch: BrokerEpoch) -> Result<(), Error> {
+        let _changing = self.changing.lock();
+        self.closed.store(true, Release);
+        self.moves.stop();
+        self.online().for_each(|place| place.scrubber.stop(&place.directory));
+        self.all_places().for_each(|place| place.flusher.stop());
+        if let Some(place) = &self.metadata_place {
+            *place.lock.lock() = None;
+        }
+        let logs = self.logs();
+        self.on_each(|place| {
+            let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == place.directory.id()).collect();
+            let closed = close_all(&place.directory, &here, self.at_once(PARALLEL_CLOSES)).and_then(|()| self.leave_in_order(place, broker_epoch));
+            place.directory.close();
+            *place.lock.lock() = None;
+            match closed {
+                Err(error @ Error::NoSpace(_)) => {
+                    tracing::warn!(%error, "the next start checks the logs, because not all could be written");
+                    Ok(())
+                }
+                closed => closed,
+            }
+        })
+    }
+
+    /// Writes down that the logs, which are closed, need not be checked.
+    fn leave_in_order(&self, place: &DirectorySlot, broker_epoch: BrokerEpoch) -> Result<(), Error> {
+        let directory = &place.directory;
+        directory.write_recovery_points()?;
+        self.write_checkpoint(place, &HIGH_WATERMARKS)?;
+        self.write_checkpoint(place, &LOG_START_OFFSETS)?;
+        if let Some(partition) = self.unchecked_log(directory.id()) {
+            tracing::warn!(%partition, "the next start checks all logs, because this one could not be opened");
+            return Ok(());
+        }
+        let path = directory.path.join(names::CLEAN_SHUTDOWN);
+        let text = properties::encode_clean_shutdown(broker_epoch);
+        fs::write_file(&*directory.fs, &path, text.as_bytes())
+            .and_then(|()| directory.fs.sync_folder(&directory.path))
+            .map_err(|error| directory.failed(&path, &error))
+    }
+}
