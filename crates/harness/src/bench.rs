@@ -18,10 +18,10 @@ mod coordinators;
 mod failover;
 mod http;
 mod moves;
+mod peers;
 mod probe;
 mod registry;
 mod report;
-#[allow(dead_code, reason = "no benchmark uses it yet")]
 mod results;
 mod sql;
 mod streams;
@@ -39,7 +39,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::{
     collections::BTreeMap,
     fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::Command,
     thread,
     time::{Duration, Instant},
@@ -225,6 +225,7 @@ impl Scoreboard {
 pub fn run(arguments: &[String]) -> Result<()> {
     match arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("acls", rest)) => acls::run(&Options::parse(rest)?),
+        Some(("broker", rest)) => peers::run(&peers::Options::parse(rest)?),
         Some(("capture", rest)) => capture::run(rest),
         Some(("client", rest)) => client::run(&client::Options::parse(rest)?),
         Some(("cluster", rest)) => cluster::run(&cluster::Options::parse(rest)?),
@@ -294,7 +295,12 @@ fn one_node(options: &Options) -> Result<()> {
 }
 
 fn start(tools: &Tools, kind: Kind, durability: Durability) -> Result<(Broker, f64)> {
-    let folder = tools.run_folder("bench").join(kind.name());
+    start_in(tools, kind, &tools.run_folder("bench"), durability)
+}
+
+/// Also returns the milliseconds up to the first acknowledged record.
+fn start_in(tools: &Tools, kind: Kind, folder: &Path, durability: Durability) -> Result<(Broker, f64)> {
+    let folder = folder.join(kind.name());
     let mut first = Duration::ZERO;
     let broker =
         Broker::start_watched(tools, kind, &folder, durability.settings(kind), |started, address| {
@@ -324,7 +330,7 @@ fn restart(tools: &Tools, broker: &mut Broker, board: &mut Scoreboard) -> Result
     Ok(())
 }
 
-fn disk_usage(folder: &std::path::Path) -> Result<u64> {
+fn disk_usage(folder: &Path) -> Result<u64> {
     let said = steps::quiet(Command::new("du").arg("-sb").arg(folder))?;
     Ok(said.split_whitespace().next().context("du says nothing")?.parse()?)
 }

@@ -36,6 +36,9 @@ cargo xtask COMMAND
           --runs N  --gib N  --durability os|flush  --broker mainstem|kafka|both  --only TEXT
   bench acls             what 10,000 ACLs add to the smallest requests
           --runs N
+  bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 10 minutes
+          --runs N  --mib N  --seconds N  --partitions N  --broker mainstem|kafka|both
+          --only GROUP,...          throughput, requests, latency, partitions, cluster
   bench client           the client's scoreboard, ours beside librdkafka and kcat
           --runs N  --mib N  --broker mainstem|kafka  --only TEXT
   bench cluster          three nodes of ours beside three of Apache Kafka

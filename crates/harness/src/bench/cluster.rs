@@ -26,7 +26,7 @@ const PARTITIONS: usize = COUNT;
 /// How long the nodes are watched while nobody uses them.
 const IDLE: Duration = Duration::from_secs(10);
 
-const SETTINGS: &[(&str, &str)] = &[
+pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     // The defaults of Kafka, which tests make shorter.

@@ -125,16 +125,25 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 fn measure(tools: &Tools, folder: &Path, kind: Kind, case: &Case) -> Result<f64> {
     let nodes =
         Nodes::start(tools, folder, Setup { java: JAVA_RUNS_LONG, settings: SETTINGS, ..Setup::of(kind) })?;
+    kill_one(tools, &nodes, folder, case)
+}
+
+/// The pause in seconds when a leader is killed that does not lead the controllers.
+pub(super) fn pause_after_kill(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<f64> {
+    kill_one(tools, nodes, folder, &CASES[0])
+}
+
+fn kill_one(tools: &Tools, nodes: &Nodes, folder: &Path, case: &Case) -> Result<f64> {
     let partitions = case.partitions.to_string();
-    tool(&nodes, "kafka-topics", &["--create", "--topic", TOPIC, "--partitions", &partitions])?;
-    let quorum = tool(&nodes, "kafka-metadata-quorum", &["describe", "--status"])?;
+    tool(nodes, "kafka-topics", &["--create", "--topic", TOPIC, "--partitions", &partitions])?;
+    let quorum = tool(nodes, "kafka-metadata-quorum", &["describe", "--status"])?;
     let controller = last_number(&quorum, r"LeaderId:\s*(\d+)")?;
     let victim = if case.kills_leading_controller { controller } else { controller % 3 + 1 };
-    let partition = settled_partition(tools, &nodes, victim)?;
+    let partition = settled_partition(tools, nodes, victim)?;
 
     let latencies = folder.join("latencies.txt");
     let count = RECORDS_PER_SECOND * WRITING.as_secs();
-    let mut command = producer(tools, &nodes, partition, count);
+    let mut command = producer(tools, nodes, partition, count);
     command.args(["-r", &RECORDS_PER_SECOND.to_string(), "-l", "-A"]).arg(&latencies);
     let mut writing = Process::start("producer", &mut command, &folder.join("producer.log"))?;
     thread::sleep(BEFORE_KILL);

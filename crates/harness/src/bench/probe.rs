@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use std::{
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
+    sync::LazyLock,
     thread,
     time::{Duration, Instant},
 };
@@ -121,10 +122,13 @@ fn batch() -> Vec<u8> {
     batch
 }
 
-/// Bit by bit: it is used on one batch of seventy bytes.
-fn crc32c(bytes: &[u8]) -> u32 {
-    let step = |crc: u32| if crc & 1 == 1 { (crc >> 1) ^ 0x82F6_3B78 } else { crc >> 1 };
-    !bytes.iter().fold(u32::MAX, |crc, &byte| (0..8).fold(crc ^ u32::from(byte), |crc, _| step(crc)))
+pub(super) fn crc32c(bytes: &[u8]) -> u32 {
+    static TABLE: LazyLock<[u32; 256]> = LazyLock::new(|| {
+        let step = |crc: u32| if crc & 1 == 1 { (crc >> 1) ^ 0x82F6_3B78 } else { crc >> 1 };
+        std::array::from_fn(|byte| (0..8).fold(byte as u32, |crc, _| step(crc)))
+    });
+    let table = &*TABLE;
+    !bytes.iter().fold(u32::MAX, |crc, &byte| (crc >> 8) ^ table[(crc as u8 ^ byte) as usize])
 }
 
 #[cfg(test)]

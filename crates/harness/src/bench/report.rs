@@ -79,13 +79,15 @@ fn number(value: f64) -> String {
     match value {
         ..9.995 => format!("{value:.2}"),
         ..99.95 => format!("{value:.1}"),
-        ..999.5 => format!("{value:.0}"),
-        _ => {
-            let whole = value.round() as u64;
-            let thousands =
-                if whole < 1_000_000 { (whole / 1000).to_string() } else { number((whole / 1000) as f64) };
-            format!("{thousands},{:03}", whole % 1000)
-        }
+        _ => whole_number(value.round() as u64),
+    }
+}
+
+pub(super) fn whole_number(number: u64) -> String {
+    if number < 1000 {
+        number.to_string()
+    } else {
+        format!("{},{:03}", whole_number(number / 1000), number % 1000)
     }
 }
 

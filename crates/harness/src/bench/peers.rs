@@ -1,0 +1,234 @@
+//! The broker's headline rows: Mainstem beside Apache Kafka, with a plain copy as the limit.
+//!
+//! Both run at the same time, with the same settings, and take turns: each round the other one goes first. A first round warms the JVM
+//! and does not count. Every measurement checks that all its records have arrived. Processor time is that of the brokers alone.
+//!
+//! Not here: assertions about speed. A row that falls short is for a person to look at.
+
+mod cluster;
+mod latency;
+mod partitions;
+mod plain_copy;
+mod requests;
+mod thin;
+mod throughput;
+
+use super::{
+    Durability, RUN_TIMEOUT, processor_seconds, resident,
+    results::{Part, Results, Row, Side, in_turns},
+};
+use crate::interop::{
+    broker::{self, Broker, Kind},
+    process,
+    provision::{self, KAFKA, Need, Tools},
+};
+use anyhow::{Context, Result, bail, ensure};
+use std::{
+    fs,
+    path::PathBuf,
+    thread,
+    time::{Duration, Instant},
+};
+
+const GROUPS: [&str; 5] = ["throughput", "requests", "latency", "partitions", "cluster"];
+
+#[derive(Debug)]
+pub(super) struct Options {
+    runs: u32,
+    /// What one round of a throughput row carries.
+    mib: u64,
+    /// How long one round of a row of requests or of latency takes.
+    time: Duration,
+    partitions: u32,
+    kinds: Vec<Kind>,
+    groups: Vec<String>,
+}
+
+impl Options {
+    pub(super) fn parse(arguments: &[String]) -> Result<Self> {
+        let mut options = Self {
+            runs: 4,
+            mib: 512,
+            time: Duration::from_millis(1500),
+            partitions: 10_000,
+            kinds: vec![Kind::Mainstem, Kind::Kafka],
+            groups: GROUPS.map(str::to_owned).into(),
+        };
+        let mut words = arguments.iter();
+        while let Some(word) = words.next() {
+            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            match word.as_str() {
+                "--runs" => options.runs = value.parse()?,
+                "--mib" => options.mib = value.parse()?,
+                "--seconds" => options.time = Duration::try_from_secs_f64(value.parse()?)?,
+                "--partitions" => options.partitions = value.parse()?,
+                "--broker" if value == "both" => {}
+                "--broker" => options.kinds = vec![Kind::parse(value)?],
+                "--only" => options.groups = value.split(',').map(str::to_owned).collect(),
+                other => bail!("no option `{other}`"),
+            }
+        }
+        if let Some(unknown) = options.groups.iter().find(|group| !GROUPS.contains(&group.as_str())) {
+            bail!("no group of rows `{unknown}`; there are {}", GROUPS.join(", "));
+        }
+        let Self { runs, mib, time, partitions, .. } = options;
+        ensure!(runs > 0 && mib > 0 && !time.is_zero() && partitions > 0, "nothing to measure");
+        Ok(options)
+    }
+
+    fn wants(&self, group: &str) -> bool {
+        self.groups.iter().any(|wanted| wanted == group)
+    }
+}
+
+/// One node or a cluster, as its clients and the kernel see it.
+struct Server {
+    kind: Kind,
+    addresses: Vec<String>,
+    pids: Vec<u32>,
+    /// The log directory of its first node.
+    data: PathBuf,
+}
+
+/// What some work has taken.
+#[derive(Clone, Copy)]
+struct Cost {
+    seconds: f64,
+    processor_seconds: f64,
+}
+
+impl Cost {
+    /// MiB a second, and processor seconds for each GiB.
+    fn of_mib(self, mib: u64) -> [f64; 2] {
+        [mib as f64 / self.seconds, self.processor_seconds * 1024.0 / mib as f64]
+    }
+}
+
+impl Server {
+    fn of(broker: &Broker) -> Self {
+        let (addresses, pids) = (vec![broker.address.clone()], vec![broker.pid()]);
+        Self { kind: broker.kind, addresses, pids, data: broker.data() }
+    }
+
+    fn measure<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<(T, Cost)> {
+        let used = || self.pids.iter().map(|pid| processor_seconds(*pid)).sum::<Result<f64>>();
+        let (before, begun) = (used()?, Instant::now());
+        let outcome = work()?;
+        Ok((outcome, Cost { seconds: begun.elapsed().as_secs_f64(), processor_seconds: used()? - before }))
+    }
+
+    /// Runs our version of one of Kafka's tools.
+    fn tool(&self, name: &str, arguments: &[&str]) -> Result<String> {
+        let mut command = process::command(broker::binary());
+        command.args([name, "--bootstrap-server", &self.addresses.join(",")]).args(arguments);
+        process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()
+    }
+
+    /// Creates a topic, and writes one record to each partition. Returns the address of each one's leader.
+    fn create(&self, topic: &str, partitions: u32) -> Result<Vec<String>> {
+        self.tool("kafka-topics", &["--create", "--topic", topic, "--partitions", &partitions.to_string()])?;
+        thin::write_to_each(&self.addresses, topic, partitions)
+    }
+
+    /// Has records acknowledged only once the disk has them. Both brokers do that with this setting.
+    fn flush_each(&self, topic: &str) -> Result<()> {
+        self.tool("kafka-configs", &["--alter", "--topic", topic, "--add-config", "flush.messages=1"])
+            .map(drop)
+    }
+
+    /// Waits until the files are gone, so that the next round finds the page cache as this one did.
+    fn delete(&self, topic: &str) -> Result<()> {
+        self.tool("kafka-topics", &["--delete", "--topic", topic])?;
+        let prefix = format!("{topic}-");
+        thin::retry("the files of a deleted topic stay", || {
+            let mut folders = fs::read_dir(&self.data)?.flatten();
+            ensure!(
+                !folders.any(|folder| folder.file_name().to_string_lossy().starts_with(&prefix)),
+                "{topic}"
+            );
+            Ok(())
+        })
+    }
+}
+
+/// What all groups of rows share.
+struct Bench<'a> {
+    tools: &'a Tools,
+    options: &'a Options,
+    folder: PathBuf,
+    results: Results,
+}
+
+impl Bench<'_> {
+    fn add(&mut self, row: &Row, kind: Kind, value: f64) {
+        self.results.add(row, if kind == Kind::Mainstem { Side::Mainstem } else { Side::Peer }, value);
+    }
+
+    /// Measures the servers in turns. `measure` returns a value for each row. It is told the round; round 0 is the warm-up.
+    fn rounds(
+        &mut self,
+        (servers, runs): (&[Server], u32),
+        rows: &[Row],
+        mut measure: impl FnMut(&Server, u32) -> Result<Vec<f64>>,
+    ) -> Result<()> {
+        for round in 0..=runs {
+            for server in in_turns(round, servers) {
+                let values = measure(server, round)
+                    .with_context(|| format!("{}: {}", server.kind.name(), rows[0].name))?;
+                for (row, value) in rows.iter().zip(values).filter(|_| round > 0) {
+                    self.add(row, server.kind, value);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn run(options: &Options) -> Result<()> {
+    let tools = provision::provision(&[Need::Kafka, Need::Librdkafka])?;
+    broker::build()?;
+    let results =
+        Results::new(Part { name: "broker", peer: &format!("Apache Kafka {KAFKA}"), limit: "plain copy" });
+    let mut bench = Bench { tools: &tools, options, folder: tools.run_folder("bench-broker"), results };
+    let begun = Instant::now();
+    let mut measured = Ok(());
+    if options.groups.iter().any(|group| group != "cluster") {
+        measured = one_node(&mut bench);
+    }
+    if measured.is_ok() && options.wants("cluster") {
+        measured = cluster::run(&mut bench);
+    }
+    // Also after a failure, which leaves the brokers' logs.
+    bench.results.finish()?;
+    println!("It took {} s.", begun.elapsed().as_secs());
+    measured?;
+    Ok(fs::remove_dir_all(&bench.folder)?)
+}
+
+fn one_node(bench: &mut Bench<'_>) -> Result<()> {
+    let options = bench.options;
+    let mut brokers = Vec::new();
+    for &kind in &options.kinds {
+        let (broker, ready_ms) = super::start_in(bench.tools, kind, &bench.folder, Durability::Os)?;
+        bench.add(&Row::cost("start, up to the first acknowledged record", "ms"), kind, ready_ms);
+        brokers.push(broker);
+    }
+    thread::sleep(options.time);
+    for broker in &brokers {
+        bench.add(&Row::cost("memory when idle", "MiB"), broker.kind, resident(broker.pid())?);
+    }
+    let servers: Vec<Server> = brokers.iter().map(Server::of).collect();
+    if options.wants("throughput") {
+        throughput::run(bench, &servers)?;
+    }
+    if options.wants("requests") {
+        requests::run(bench, &servers)?;
+    }
+    if options.wants("latency") {
+        latency::run(bench, &servers)?;
+    }
+    if options.wants("partitions") {
+        brokers.into_iter().try_for_each(|broker| partitions::run(bench, broker))?;
+    }
+    Ok(())
+}

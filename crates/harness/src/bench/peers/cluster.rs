@@ -1,0 +1,66 @@
+//! Three nodes of each, with three replicas and `acks=all`. Apache Kafka needs so long here that there are half as many rounds, with a
+//! quarter of the data.
+
+use super::{Bench, Server, latency, throughput};
+use crate::{
+    bench::{cluster::SETTINGS, failover, resident, results::Row},
+    interop::{
+        broker::JAVA_RUNS_LONG,
+        nodes::{COUNT, Nodes, Setup},
+    },
+};
+use anyhow::Result;
+use std::thread;
+
+const PREFIX: &str = "3 replicas: ";
+
+pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
+    let (tools, options) = (bench.tools, bench.options);
+    let (mut clusters, mut servers) = (Vec::new(), Vec::new());
+    for &kind in &options.kinds {
+        let setup = Setup { java: JAVA_RUNS_LONG, settings: SETTINGS, ..Setup::of(kind) };
+        let nodes = Nodes::start(tools, &bench.folder.join(format!("cluster-{}", kind.name())), setup)?;
+        servers.push(Server {
+            kind,
+            addresses: nodes.addresses.clone(),
+            pids: nodes.pids(),
+            data: nodes.data(1),
+        });
+        clusters.push(nodes);
+    }
+    let (turns, mib) = ((&servers[..], options.runs.div_ceil(2)), options.mib.div_ceil(4));
+    // Small batches first, which warm the JVMs best.
+    for (batches, batch_bytes) in throughput::BATCHES.into_iter().rev() {
+        bench.rounds(turns, &throughput::rows(&format!("{PREFIX}produce, {batches}")), |server, round| {
+            let topic = format!("replicated.{batch_bytes}.{round}");
+            let cost = throughput::fill(tools, server, (&topic, COUNT as u32), batch_bytes, mib)?;
+            server.delete(&topic)?;
+            Ok(cost.of_mib(mib).into())
+        })?;
+    }
+    for rate in [10_000, 1000] {
+        latency::steady(bench, turns, PREFIX, rate)?;
+    }
+    for server in &servers {
+        let ((), idle) = server.measure(|| {
+            thread::sleep(2 * options.time);
+            Ok(())
+        })?;
+        bench.add(
+            &Row::cost("3 nodes: idle", "% of a core"),
+            server.kind,
+            100.0 * idle.processor_seconds / idle.seconds,
+        );
+        let memory = server.pids.iter().map(|pid| resident(*pid)).sum::<Result<f64>>()?;
+        bench.add(&Row::cost("3 nodes: memory after these rows", "MiB"), server.kind, memory);
+    }
+    for (server, nodes) in servers.iter().zip(clusters) {
+        let pause = failover::pause_after_kill(tools, &nodes, &bench.folder)?;
+        bench.add(
+            &Row::cost("3 nodes: pause of writes after `kill -9` of a leader", "s"),
+            server.kind,
+            pause,
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! The time from a producer to a consumer, at a steady rate.
+//!
+//! It counts from when a record was due, not from when it was sent. So a broker that holds the producer up pays for all records that waited.
+
+use super::{
+    Bench, Server,
+    thin::{self, Connection},
+    throughput,
+};
+use crate::bench::results::Row;
+use anyhow::{Result, anyhow, ensure};
+use rustix::fs::{Advice, fadvise};
+use std::{
+    collections::HashMap,
+    fs::{self, File},
+    sync::OnceLock,
+    thread,
+    time::{Duration, Instant},
+};
+
+const TOPIC: &str = "latency";
+const COLD_TOPIC: &str = "cold";
+/// As in Java's producer.
+const MAX_IN_FLIGHT: usize = 5;
+const MAX_BATCH_RECORDS: u32 = 1000;
+/// After so long without the records that were acknowledged, they count as lost.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
+    let (runs, mib) = (bench.options.runs, bench.options.mib);
+    steady(bench, (servers, runs), "", 1000)?;
+    for server in servers {
+        throughput::fill(bench.tools, server, (COLD_TOPIC, 1), throughput::BATCHES[0].1, mib)?;
+    }
+    let [rate, cost] = throughput::rows("catch up from the disk");
+    let rows = [rate, cost, Row::cost("end to end at 1,000/s meanwhile, p99", "ms")];
+    bench.rounds((servers, runs), &rows, |server, _| {
+        evict(server)?;
+        thread::scope(|scope| {
+            let reader = scope.spawn(|| server.measure(|| throughput::read_all(server, COLD_TOPIC, mib)));
+            let [_, p99] = percentiles(&server.addresses[0], 1000, |_| reader.is_finished())?;
+            let [rate, cost] = reader.join().map_err(|_| anyhow!("the reader has panicked"))??.1.of_mib(mib);
+            Ok(vec![rate, cost, p99])
+        })
+    })?;
+    servers.iter().try_for_each(|server| server.delete(COLD_TOPIC))
+}
+
+/// The median and the 99th percentile at so many records a second, which are whole thousands.
+pub(super) fn steady(bench: &mut Bench<'_>, turns: (&[Server], u32), prefix: &str, rate: u32) -> Result<()> {
+    let rows = ["p50", "p99"]
+        .map(|name| Row::cost(format!("{prefix}end to end at {},000/s, {name}", rate / 1000), "ms"));
+    let time = bench.options.time;
+    bench.rounds(turns, &rows, |server, round| {
+        if round == 0 && !server.tool("kafka-topics", &["--list"])?.lines().any(|topic| topic == TOPIC) {
+            server.create(TOPIC, 1)?;
+        }
+        let leader = thin::write_to_each(&server.addresses, TOPIC, 1)?.remove(0);
+        // At a low rate, the JVM would compile the path only during the rounds that count.
+        let (rate, time) = if round == 0 { (rate.max(10_000), 2 * time) } else { (rate, time) };
+        Ok(percentiles(&leader, rate, |elapsed| elapsed >= time)?.into())
+    })
+}
+
+/// Takes the records of the cold topic out of the page cache.
+fn evict(server: &Server) -> Result<()> {
+    for entry in fs::read_dir(server.data.join(format!("{COLD_TOPIC}-0")))? {
+        let file = File::open(entry?.path())?;
+        file.sync_data()?;
+        fadvise(&file, 0, None, Advice::DontNeed)?;
+    }
+    Ok(())
+}
+
+/// In milliseconds.
+fn percentiles(leader: &str, rate: u32, is_over: impl Fn(Duration) -> bool + Send) -> Result<[f64; 2]> {
+    let (producer, mut consumer) = (Connection::to(leader)?, Connection::to(leader)?);
+    let first = consumer.end_offset(TOPIC, 0)?;
+    let (schedule, sent) = (Schedule { begun: Instant::now(), rate }, OnceLock::new());
+    let mut latencies = Vec::new();
+    thread::scope(|scope| {
+        scope.spawn(|| sent.set(produce(producer, schedule, is_over)));
+        loop {
+            let received = latencies.len() as u32;
+            match sent.get() {
+                Some(Err(error)) => return Err(anyhow!("{error:#}")),
+                Some(Ok(count)) if *count == received => return Ok(()),
+                _ => ensure!(schedule.due(received).elapsed() < TIMEOUT, "record {received} does not arrive"),
+            }
+            let (next, _) = consumer.fetch(TOPIC, first + i64::from(received))?;
+            let now = Instant::now();
+            latencies.extend((received..(next - first) as u32).map(|record| now - schedule.due(record)));
+        }
+    })?;
+    latencies.sort_unstable();
+    Ok([50, 99].map(|percent| latencies[latencies.len() * percent / 100].as_secs_f64() * 1e3))
+}
+
+#[derive(Clone, Copy)]
+struct Schedule {
+    begun: Instant,
+    rate: u32,
+}
+
+impl Schedule {
+    fn due(self, record: u32) -> Instant {
+        self.begun + Duration::from_secs(record.into()) / self.rate
+    }
+}
+
+/// Sends all records that are due in one batch, whenever a request may be sent. Returns how many were acknowledged.
+fn produce(
+    mut connection: Connection,
+    schedule: Schedule,
+    is_over: impl Fn(Duration) -> bool,
+) -> Result<u32> {
+    let (mut requests, mut sent, mut in_flight) = (HashMap::new(), 0, 0);
+    while sent == 0 || !is_over(schedule.due(sent) - schedule.begun) {
+        if in_flight == MAX_IN_FLIGHT {
+            connection.receive()?.skip_to_partition()?.no_error()?;
+            in_flight -= 1;
+        }
+        thread::sleep(schedule.due(sent).saturating_duration_since(Instant::now()));
+        let now = Instant::now();
+        let count = (1..MAX_BATCH_RECORDS)
+            .find(|count| schedule.due(sent + count) > now)
+            .unwrap_or(MAX_BATCH_RECORDS);
+        connection.send(
+            requests
+                .entry(count)
+                .or_insert_with(|| thin::produce(TOPIC, &[0], &thin::batch(count as i32, None))),
+        )?;
+        (sent, in_flight) = (sent + count, in_flight + 1);
+    }
+    (0..in_flight).try_for_each(|_| connection.receive()?.skip_to_partition()?.no_error().map(drop))?;
+    Ok(sent)
+}
