@@ -379,8 +379,9 @@ impl Connect {
                     findings.into_iter().for_each(|finding| infos.add_error(&finding.key, finding.message));
                 }
                 Ok(Err(error)) => {
-                    let Finding { key, message } = error.into_finding();
-                    infos.add_error(&key, secrets.hide(&message));
+                    // The response to a request shows errors without their keys.
+                    let message = secrets.hide(&error.trace());
+                    infos.add_error(&error.into_finding().key, message);
                 }
                 Err(error) => infos.add_error("connector.class", secrets.hide(&panic_message(error))),
             }

@@ -88,6 +88,7 @@ fn misspelled_keys_get_a_suggestion() {
         "the right one is set, and this is another word"
     );
     assert!(check(&[("file", "a"), ("something.else", "1")]).is_empty());
+    assert!(check(&[("file", "a"), ("_batch.size", "1"), ("#file", "b")]).is_empty());
 }
 
 #[test]

@@ -162,10 +162,13 @@ impl ConfigDef {
     ///
     /// Kafka Connect ignores keys that it does not know, and published configurations have some. So a key counts as
     /// misspelled only if it is very similar to a defined one that is not set, or differs in one character from one that is set.
+    /// JSON has no comments, so people put `_` or `#` before a key that is to be left out.
     pub fn misspelled(&self, settings: &Settings) -> Vec<ConfigInfo> {
         let names = || self.keys.iter().map(|key| key.name.as_str());
         let is_stated = |key: &str| self.policy.as_ref().is_some_and(|policy| policy.knows(key));
-        let unknown = settings.keys().filter(|key| self.get(key).is_none() && !is_stated(key));
+        let unknown = settings
+            .keys()
+            .filter(|key| self.get(key).is_none() && !is_stated(key) && !key.starts_with(['_', '#']));
         let suggest = |key: &String| {
             let unset = nearest(key, names().filter(|name| !settings.contains_key(*name)));
             let one_letter_off = || names().find(|name| strsim::damerau_levenshtein(name, key) == 1);
