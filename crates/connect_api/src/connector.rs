@@ -94,7 +94,14 @@ pub struct Finding {
 
 /// Reads records from another system.
 pub trait SourceTask: Send {
-    /// Is called once, before all other methods. `from` has the connector's positions that were committed last, also
+    /// Offers a part of the committed positions before [`SourceTask::start`]. A source with very many source partitions keeps what it
+    /// needs and returns `true`, so that they are never all in memory. `start` then does not get them. A later position replaces an earlier one.
+    fn restore(&mut self, part: &SourceOffsets) -> Result<bool> {
+        let _ = part;
+        Ok(false)
+    }
+
+    /// Is called once, before all other methods but `restore`. `from` has the connector's positions that were committed last, also
     /// those of other tasks.
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
         let _ = from;
@@ -114,6 +121,7 @@ pub trait SourceTask: Send {
     /// successful poll, also after one without records. Return each position once.
     ///
     /// A position lies behind all records of its source partition that were returned so far. It is committed like the offset of a record.
+    /// [`offset_tombstone`](crate::record::offset_tombstone) deletes the offset of a source partition that is gone.
     fn take_positions(&mut self) -> SourceOffsets {
         SourceOffsets::new()
     }

@@ -67,6 +67,19 @@ pub type SourceOffset = Document;
 /// The position in each part of a source.
 pub type SourceOffsets = HashMap<SourcePartition, SourceOffset>;
 
+/// The only key of [`offset_tombstone`].
+const TOMBSTONE: &str = "mainstem.tombstone";
+
+/// Returns the position that deletes the offset of its source partition, for example when a file was moved away.
+pub fn offset_tombstone() -> SourceOffset {
+    [(TOMBSTONE.to_owned(), true.into())].into()
+}
+
+/// Returns whether a position is [`offset_tombstone`].
+pub fn is_offset_tombstone(offset: &SourceOffset) -> bool {
+    offset.contains_key(TOMBSTONE)
+}
+
 /// A record that a source connector read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SourceRecord {

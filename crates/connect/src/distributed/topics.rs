@@ -6,10 +6,9 @@ use crate::{
     config_def::Settings,
     connector::Step,
     distributed::state::{TopicRecord, offsets::Offsets},
-    record::SourceOffsets,
     runtime::{
         clients::Clients,
-        offsets::{Changes, OffsetStore},
+        offsets::{Changes, OffsetStore, StoredOffsets},
     },
 };
 use client::{
@@ -168,10 +167,11 @@ impl TopicOffsets {
         &self.topic
     }
 
-    /// Returns what the topic has about a connector.
-    pub(crate) async fn snapshot(&self, connector: &str) -> Result<Offsets> {
+    /// Returns the offsets of a connector, and the keys under which they must be written.
+    pub(crate) async fn snapshot(&self, connector: &str) -> Result<(StoredOffsets, Offsets)> {
         let mut open = self.open.lock().await;
-        Ok(self.newest(&mut open).await?.offsets.only(connector))
+        let offsets = &self.newest(&mut open).await?.offsets;
+        Ok((offsets.stored(connector), offsets.keys_of(connector)))
     }
 
     /// Returns everything that the topic has now.
@@ -199,10 +199,10 @@ impl TopicOffsets {
 }
 
 impl OffsetStore for TopicOffsets {
-    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<SourceOffsets>> {
+    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<StoredOffsets>> {
         Box::pin(async move {
             let mut open = self.open.lock().await;
-            Ok(self.newest(&mut open).await?.offsets.of(connector))
+            Ok(self.newest(&mut open).await?.offsets.stored(connector))
         })
     }
 

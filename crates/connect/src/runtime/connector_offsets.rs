@@ -12,10 +12,10 @@ use crate::{
         state::offsets::Offsets,
         topics::{self, TopicOffsets},
     },
-    record::{SourceOffset, SourceOffsets, SourcePartition},
+    record::{SourceOffset, SourcePartition},
     runtime::{
         exactly_once::SourceSupport,
-        offsets::{Changes, OffsetStore},
+        offsets::{Changes, OffsetStore, StoredOffsets},
         worker::WorkerContext,
     },
 };
@@ -63,10 +63,10 @@ struct LayeredOffsets {
 }
 
 impl OffsetStore for LayeredOffsets {
-    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<SourceOffsets>> {
+    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<StoredOffsets>> {
         Box::pin(async move {
             let mut offsets = self.worker.read(connector).await?;
-            offsets.extend(self.own.read(connector).await?);
+            offsets.0.extend(self.own.read(connector).await?.0);
             Ok(offsets)
         })
     }
@@ -109,7 +109,7 @@ pub(crate) struct TransactionalOffsets {
     topic: String,
     /// Has the keys under which the topic stores the connector's offsets.
     stored: Offsets,
-    initial: SourceOffsets,
+    initial: StoredOffsets,
     /// The worker's store, if the connector has a topic of its own.
     worker: Option<Arc<dyn OffsetStore>>,
 }
@@ -126,11 +126,11 @@ impl TransactionalOffsets {
         let worker = own.is_some().then(|| shared.offsets.clone());
         let mut initial = match &worker {
             Some(worker) => worker.read(connector).await?,
-            None => SourceOffsets::new(),
+            None => StoredOffsets::default(),
         };
         let topic = own.as_ref().unwrap_or(of_worker);
-        let stored = topic.snapshot(connector).await?;
-        initial.extend(stored.of(connector));
+        let (offsets, stored) = topic.snapshot(connector).await?;
+        initial.0.extend(offsets.0);
         Ok(Self { connector: connector.to_owned(), topic: topic.name().to_owned(), stored, initial, worker })
     }
 
@@ -138,9 +138,9 @@ impl TransactionalOffsets {
         &self.topic
     }
 
-    /// Returns the offsets that were committed when they were read.
-    pub(crate) fn initial(&self) -> &SourceOffsets {
-        &self.initial
+    /// Returns, once, the offsets that were committed when they were read.
+    pub(crate) fn take_initial(&mut self) -> StoredOffsets {
+        std::mem::take(&mut self.initial)
     }
 
     pub(crate) async fn send(
@@ -154,10 +154,9 @@ impl TransactionalOffsets {
     }
 
     /// Copies committed offsets to the worker's topic, if the connector has its own.
-    pub(crate) async fn copy_to_worker(&self, offsets: &SourceOffsets, limit: Duration) {
+    pub(crate) async fn copy_to_worker(&self, changes: Changes, limit: Duration) {
         if let Some(worker) = &self.worker {
-            let changes = offsets.iter().map(|(partition, offset)| (partition.clone(), Some(offset.clone())));
-            copy(&**worker, &self.connector, changes.collect(), limit).await;
+            copy(&**worker, &self.connector, changes, limit).await;
         }
     }
 

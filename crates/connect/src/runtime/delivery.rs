@@ -115,6 +115,11 @@ impl<D> Deliveries<D> {
         std::mem::take(&mut self.safe).into_iter().chain(safe).collect()
     }
 
+    /// The number of parts without records under way whose safe positions were not taken.
+    pub(crate) fn finished(&self) -> usize {
+        self.safe.len()
+    }
+
     /// The number of records that were not let go of.
     pub(crate) fn pending(&self) -> usize {
         self.pending

@@ -4,22 +4,80 @@
 
 use crate::{
     Error, Result,
-    connector::Step,
+    connector::{SourceTask, Step},
     plugins::java_map,
-    record::{Document, SourceOffset, SourceOffsets, SourcePartition},
+    record::{Document, SourceOffset, SourceOffsets, SourcePartition, is_offset_tombstone},
 };
-use std::{collections::BTreeMap, fmt, fs, io::Write, os::unix::fs::OpenOptionsExt, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    fmt, fs,
+    io::Write,
+    os::unix::fs::OpenOptionsExt,
+    path::PathBuf,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
 /// New positions. `None` forgets the one of this part.
 pub(crate) type Changes = Vec<(SourcePartition, Option<SourceOffset>)>;
 
+/// How many positions a task is offered at once.
+const RESTORED_AT_ONCE: usize = 1000;
+
+/// Returns the changes that commit these positions of a task.
+pub(crate) fn changes(offsets: &SourceOffsets) -> Changes {
+    let change = |(partition, offset): (&SourcePartition, &SourceOffset)| {
+        (partition.clone(), (!is_offset_tombstone(offset)).then(|| offset.clone()))
+    };
+    offsets.iter().map(change).collect()
+}
+
+/// Source partitions and their offsets as JSON, which takes a tenth of the memory of documents. A later pair replaces an earlier one.
+#[derive(Debug, Default)]
+pub(crate) struct StoredOffsets(pub(crate) Vec<(Box<str>, Box<str>)>);
+
+impl StoredOffsets {
+    pub(crate) fn parse(&self) -> Result<SourceOffsets> {
+        parse(&self.0)
+    }
+
+    /// Offers the offsets to a task, and returns those for its start.
+    pub(crate) fn restore(self, task: &mut dyn SourceTask) -> Result<SourceOffsets> {
+        let mut rest = SourceOffsets::new();
+        for part in self.0.chunks(RESTORED_AT_ONCE) {
+            let part = parse(part)?;
+            if !task.restore(&part)? {
+                rest.extend(part);
+            }
+        }
+        Ok(rest)
+    }
+}
+
+fn parse(pairs: &[(Box<str>, Box<str>)]) -> Result<SourceOffsets> {
+    let mut offsets = SourceOffsets::with_capacity(pairs.len());
+    for (partition, offset) in pairs {
+        let document = |text: &str| {
+            serde_json::from_str::<Document>(text).map_err(|error| {
+                Error::new(format!("the position {offset} of {partition} cannot be read")).because(error)
+            })
+        };
+        offsets.insert(document(partition)?.into(), document(offset)?);
+    }
+    Ok(offsets)
+}
+
 /// Keeps the positions of the sources of all connectors.
 pub(crate) trait OffsetStore: Send + Sync + fmt::Debug {
-    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<SourceOffsets>>;
+    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<StoredOffsets>>;
 
     /// Returns when the positions are safe.
     fn write<'a>(&'a self, connector: &'a str, changes: Changes) -> Step<'a, Result<()>>;
+
+    /// Returns how many unchanged positions each write must write again.
+    fn rewritten_positions(&self) -> usize {
+        0
+    }
 }
 
 /// Positions in memory and, if it has a path, in a file.
@@ -28,6 +86,8 @@ pub(crate) struct FileOffsets {
     path: Option<PathBuf>,
     /// Positions as JSON by `["connector",{partition}]`, both as in the file.
     positions: Mutex<BTreeMap<String, String>>,
+    /// The number of positions in the file.
+    count: AtomicUsize,
 }
 
 impl FileOffsets {
@@ -58,7 +118,7 @@ impl FileOffsets {
             let value = String::from_utf8(value).map_err(|error| failed(&error))?;
             positions.insert(key_of(&connector, &partition), value);
         }
-        Ok(Self { path: Some(path), positions: Mutex::new(positions) })
+        Ok(Self { path: Some(path), count: positions.len().into(), positions: Mutex::new(positions) })
     }
 }
 
@@ -67,21 +127,14 @@ fn key_of(connector: &str, partition: &Document) -> String {
 }
 
 impl OffsetStore for FileOffsets {
-    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<SourceOffsets>> {
+    fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<StoredOffsets>> {
         Box::pin(async move {
+            let start = format!("[{},", serde_json::Value::from(connector));
             let positions = self.positions.lock().await;
-            let mut found = SourceOffsets::new();
-            for (key, value) in &*positions {
-                let (owner, partition): (String, Document) =
-                    serde_json::from_str(key).map_err(|error| Error::new(error.to_string()))?;
-                if owner == connector {
-                    let offset = serde_json::from_str(value).map_err(|error| {
-                        Error::new(format!("the position {value} of {key} cannot be read")).because(error)
-                    })?;
-                    found.insert(partition.into(), offset);
-                }
-            }
-            Ok(found)
+            let own = positions.range(start.clone()..).map_while(|(key, value)| {
+                Some((key.strip_prefix(&start)?.strip_suffix(']')?.into(), value.as_str().into()))
+            });
+            Ok(StoredOffsets(own.collect()))
         })
     }
 
@@ -100,15 +153,19 @@ impl OffsetStore for FileOffsets {
                 }
             }
             let Some(path) = self.path.clone() else { return Ok(()) };
-            let entries: Vec<_> =
-                positions.iter().map(|(key, value)| (key.as_bytes(), value.as_bytes())).collect();
-            let bytes = java_map::write(entries.into_iter());
+            self.count.store(positions.len(), Ordering::Relaxed);
+            let bytes =
+                java_map::write(positions.iter().map(|(key, value)| (key.as_bytes(), value.as_bytes())));
             let shown = path.display().to_string();
             let written = spawn_blocking(move || replace(&path, &bytes, 0o666)).await;
             let failed =
                 |error: &dyn fmt::Display| Error::retriable(format!("cannot write {shown}: {error}"));
             written.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
         })
+    }
+
+    fn rewritten_positions(&self) -> usize {
+        self.count.load(Ordering::Relaxed)
     }
 }
 
@@ -147,9 +204,9 @@ mod tests {
         offsets.write("b", vec![(part("x"), Some(position(3)))]).await.unwrap();
         offsets.write("a", vec![(part("y"), None)]).await.unwrap();
         let offsets = open();
-        assert_eq!(offsets.read("a").await.unwrap(), [(part("x"), position(1))].into());
-        assert_eq!(offsets.read("b").await.unwrap(), [(part("x"), position(3))].into());
-        assert_eq!(offsets.read("c").await.unwrap(), SourceOffsets::new());
+        assert_eq!(offsets.read("a").await.unwrap().parse().unwrap(), [(part("x"), position(1))].into());
+        assert_eq!(offsets.read("b").await.unwrap().parse().unwrap(), [(part("x"), position(3))].into());
+        assert_eq!(offsets.read("c").await.unwrap().parse().unwrap(), SourceOffsets::new());
     }
 
     #[tokio::test]
@@ -158,7 +215,10 @@ mod tests {
         let path = folder.path().join("connect.offsets");
         fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/connect.offsets"), &path).unwrap();
         let offsets = FileOffsets::open(Some(path.clone())).unwrap();
-        assert_eq!(offsets.read("s1").await.unwrap(), [(part("/data/in.txt"), position(13))].into());
+        assert_eq!(
+            offsets.read("s1").await.unwrap().parse().unwrap(),
+            [(part("/data/in.txt"), position(13))].into()
+        );
         let whole = fs::read(&path).unwrap();
         for length in 1..whole.len() {
             fs::write(&path, &whole[..length]).unwrap();

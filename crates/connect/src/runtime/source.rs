@@ -16,7 +16,7 @@ use crate::{
         dead_letters::{DeadLetter, DeadLetters, RetainedRecord, is_too_large},
         delivery::Deliveries,
         failures::{Failure, Stage},
-        offsets::OffsetStore,
+        offsets::{OffsetStore, StoredOffsets, changes},
         task::{Command, Context},
         topics::Topics,
     },
@@ -38,6 +38,12 @@ const EMPTY_POLL_BACKOFF: Duration = Duration::from_millis(10);
 
 /// A position without a record is committed this soon. It can be one that the next task would not find again, such as "now".
 const POSITION_COMMIT_DELAY: Duration = Duration::from_secs(1);
+
+/// That delay is longer by its own length for so many positions that a commit must write again, which bounds the load on the disk.
+const POSITIONS_PER_DELAY: usize = 5000;
+
+/// So many positions are committed at once, because they take memory until then.
+const MAX_UNCOMMITTED_POSITIONS: usize = 4000;
 
 /// What a record takes in memory beside its keys and values.
 const OVERHEAD: usize = 100;
@@ -61,8 +67,7 @@ struct InFlightRecord {
 impl Source {
     pub(crate) async fn run(self, mut task: Box<dyn SourceTask>) -> Result<()> {
         let Self { context, producer, topics, offsets, dead_letters } = self;
-        let from = offsets.read(&context.id.connector).await?;
-        Context::within(context.stall, "the start", task.start(&from)).await?;
+        start(context.stall, &mut *task, offsets.read(&context.id.connector).await?).await?;
         let commit_at = Instant::now() + context.flush_interval;
         let mut sender = Sender {
             context,
@@ -83,6 +88,11 @@ impl Source {
         let finished = sender.finish(&mut *task).await;
         outcome.and(finished)
     }
+}
+
+async fn start(stall: Option<Duration>, task: &mut dyn SourceTask, offsets: StoredOffsets) -> Result<()> {
+    let from = offsets.restore(task)?;
+    Context::within(stall, "the start", task.start(&from)).await
 }
 
 struct Sender {
@@ -255,7 +265,8 @@ impl Sender {
             }
         }
         if !positions.is_empty() {
-            self.commit_at = self.commit_at.min(Instant::now() + POSITION_COMMIT_DELAY);
+            let delay = position_commit_delay(self.deliveries.finished(), self.offsets.rewritten_positions());
+            self.commit_at = self.commit_at.min(Instant::now() + delay);
         }
         passed.extend(positions.into_iter().map(|(partition, offset)| (partition, Some(offset))));
         self.pass(&mut passed).await?;
@@ -348,10 +359,8 @@ impl Sender {
         if self.unsaved.is_empty() {
             return Ok(());
         }
-        let changes =
-            self.unsaved.iter().map(|(partition, offset)| (partition.clone(), Some(offset.clone())));
         let started = Instant::now();
-        let written = self.offsets.write(&self.context.id.connector, changes.collect()).await;
+        let written = self.offsets.write(&self.context.id.connector, changes(&self.unsaved)).await;
         self.context.metrics.committed(written.is_ok(), started.elapsed());
         match written {
             Ok(()) => self.saved.extend(self.unsaved.drain()),
@@ -386,6 +395,14 @@ impl Sender {
         let _ = self.producer.close(Duration::ZERO).await;
         Ok(())
     }
+}
+
+/// Returns how soon a position is committed. The limit grows with what is `rewritten`, so that all commits together take linear time.
+fn position_commit_delay(uncommitted: usize, rewritten: usize) -> Duration {
+    if uncommitted >= MAX_UNCOMMITTED_POSITIONS.max(rewritten / 16) {
+        return Duration::ZERO;
+    }
+    POSITION_COMMIT_DELAY * u32::try_from(1 + rewritten / POSITIONS_PER_DELAY).unwrap_or(u32::MAX)
 }
 
 fn header((key, value): &(schema::data::Text, Option<bytes::Bytes>)) -> Header<'_> {

@@ -5,7 +5,7 @@ use crate::{
     config_def::Settings,
     connector::SourceTask,
     plugin::{ConnectorPlugin, Task},
-    record::{SourceOffsets, SourcePartition, SourceRecord},
+    record::{SourceOffsets, SourcePartition, SourceRecord, is_offset_tombstone},
 };
 use client::ByteCount;
 use std::collections::HashMap;
@@ -47,7 +47,10 @@ pub async fn check_source(plugin: &ConnectorPlugin, settings: &Settings, count: 
     for number in 0.. {
         let mut task = source_task(plugin, settings).await;
         let mut next = before_committed.clone();
-        if !matches!(timeout(random.call_timeout(number), task.start(&committed)).await, Ok(Ok(()))) {
+        committed.retain(|_, offset| !is_offset_tombstone(offset));
+        let is_restored = task.restore(&committed).expect("the task takes its positions");
+        let from = if is_restored { SourceOffsets::new() } else { committed.clone() };
+        if !matches!(timeout(random.call_timeout(number), task.start(&from)).await, Ok(Ok(()))) {
             assert!(number < MAX_DROPPED_TASKS, "the task does not start");
             continue;
         }

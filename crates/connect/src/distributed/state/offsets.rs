@@ -6,38 +6,46 @@
 //! the order depend on the connector's code, which nobody can know here.
 
 use super::{BrokenRecord, TopicRecord, json};
-use crate::record::{Document, SourceOffset, SourceOffsets, SourcePartition};
-use serde_json::{Map, Value};
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::Arc,
+use crate::{
+    record::{Document, SourceOffset, SourceOffsets, SourcePartition},
+    runtime::offsets::StoredOffsets,
 };
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, HashMap};
 
-/// The content of the topic.
+/// The content of the topic. It is kept as JSON, because a source can have a position for each of very many files.
 #[derive(Clone, Debug, Default)]
 pub struct Offsets {
-    connectors: BTreeMap<String, HashMap<SourcePartition, Position>>,
+    /// By the connector, and by the JSON of the source partition.
+    connectors: BTreeMap<String, HashMap<Box<str>, Position>>,
 }
 
 #[derive(Clone, Debug)]
 struct Position {
-    key: Vec<u8>,
-    offset: SourceOffset,
+    /// The key under which it was found, if a new one would be different.
+    key: Option<Box<[u8]>>,
+    offset: Box<str>,
 }
 
 impl Offsets {
     /// Returns the positions of a connector.
     pub fn of(&self, connector: &str) -> SourceOffsets {
-        let positions = self.connectors.get(connector).into_iter().flatten();
-        positions.map(|(partition, position)| (partition.clone(), position.offset.clone())).collect()
+        self.stored(connector).parse().expect("only objects are kept")
     }
 
-    /// Returns a copy without the other connectors.
-    pub(crate) fn only(&self, connector: &str) -> Self {
-        let own = self.connectors.get_key_value(connector);
-        Self {
-            connectors: own.map(|(name, positions)| (name.clone(), positions.clone())).into_iter().collect(),
-        }
+    pub(crate) fn stored(&self, connector: &str) -> StoredOffsets {
+        let positions = self.connectors.get(connector).into_iter().flatten();
+        StoredOffsets(
+            positions.map(|(partition, position)| (partition.clone(), position.offset.clone())).collect(),
+        )
+    }
+
+    /// Returns a copy with only what [`Offsets::write`] needs for this connector.
+    pub(crate) fn keys_of(&self, connector: &str) -> Self {
+        let positions = self.connectors.get(connector).into_iter().flatten();
+        let unusual = positions.filter(|(_, position)| position.key.is_some());
+        let unusual = unusual.map(|(partition, position)| (partition.clone(), position.clone()));
+        Self { connectors: [(connector.to_owned(), unusual.collect())].into() }
     }
 
     /// Returns the record that stores a position, or forgets it.
@@ -47,8 +55,8 @@ impl Offsets {
         partition: &SourcePartition,
         offset: Option<&SourceOffset>,
     ) -> TopicRecord {
-        let known = self.connectors.get(connector).and_then(|positions| positions.get(partition));
-        let key = known.map_or_else(|| key_of(connector, partition), |position| position.key.clone());
+        let known = self.connectors.get(connector).and_then(|it| it.get(&text(partition))?.key.as_deref());
+        let key = known.map_or_else(|| key_of(connector, partition), <[u8]>::to_vec);
         TopicRecord { key, value: offset.map(|offset| in_javas_order(offset).to_string().into_bytes()) }
     }
 
@@ -58,12 +66,11 @@ impl Offsets {
         let form = "its key is not `[\"CONNECTOR\",{PART OF THE SOURCE}]`";
         let (connector, partition): (String, Document) =
             serde_json::from_slice(key).map_err(|_| broken(form.to_owned()))?;
-        let partition = Arc::new(partition);
-        let positions = self.connectors.entry(connector).or_default();
+        let key: Option<Box<[u8]>> = (key != key_of(&connector, &partition)).then(|| key.into());
+        let (partition, positions) = (text(&partition), self.connectors.entry(connector).or_default());
         match json(value).map_err(broken)? {
-            Some(Value::Object(offset)) => {
-                let position = Position { key: key.to_vec(), offset: offset.into_iter().collect() };
-                positions.insert(partition, position);
+            Some(offset @ Value::Object(_)) => {
+                positions.insert(partition, Position { key, offset: offset.to_string().as_str().into() });
             }
             Some(_) => return Err(broken("its value is no object".to_owned())),
             // Another order of the same fields is another key. Its end says nothing about this one.
@@ -74,6 +81,13 @@ impl Offsets {
         }
         Ok(())
     }
+}
+
+/// Returns the same text for equal source partitions.
+fn text(partition: &Document) -> Box<str> {
+    let mut json = Value::from_iter(partition.clone());
+    json.sort_all_objects();
+    json.to_string().as_str().into()
 }
 
 fn key_of(connector: &str, partition: &Document) -> Vec<u8> {

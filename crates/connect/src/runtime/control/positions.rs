@@ -42,7 +42,7 @@ impl Connect {
                 } else {
                     Settings::new()
                 };
-                connector_offsets::store(&self.shared, &settings).await?.read(name).await
+                connector_offsets::store(&self.shared, &settings).await?.read(name).await?.parse()
             };
             let offsets = in_time(Box::pin(read)).await?;
             let position = |(partition, offset): (Arc<Document>, Document)| Position {
@@ -141,7 +141,7 @@ impl Connect {
             let offsets = connector_offsets::store(shared, settings).await?;
             let changes = match changes {
                 Some(changes) => changes,
-                None => reset(offsets.read(name).await?),
+                None => reset(offsets.read(name).await?.parse()?),
             };
             return offsets.write(name, changes).await;
         };
@@ -153,8 +153,8 @@ impl Connect {
         let (id, transaction_timeout) =
             (group.transactional_id(name, 0), Boundary::Poll.transaction_timeout());
         let producer = shared.clients.transactional_producer(settings, id, transaction_timeout).await?;
-        let offsets = TransactionalOffsets::read(shared, &group.offsets, name, settings).await?;
-        let changes = changes.unwrap_or_else(|| reset(offsets.initial().clone()));
+        let mut offsets = TransactionalOffsets::read(shared, &group.offsets, name, settings).await?;
+        let changes = changes.map_or_else(|| offsets.take_initial().parse().map(reset), Ok)?;
         let transaction = producer.begin_owned().await.map_err(|(_, error)| error)?;
         offsets.alter(transaction, &changes, REQUEST_TIMEOUT).await
     }

@@ -20,6 +20,7 @@ use crate::{
         connector_offsets::TransactionalOffsets,
         dead_letters::{DeadLetter, DeadLetters},
         exactly_once::Boundary,
+        offsets::changes,
         task::{Command, Context},
         topics::Topics,
     },
@@ -52,8 +53,8 @@ pub(crate) struct TransactionalSource {
 
 impl TransactionalSource {
     pub(crate) async fn run(self, mut task: Box<dyn SourceTask>) -> Result<()> {
-        let Self { context, producer, topics, offsets, dead_letters, boundary, waits_for_offsets } = self;
-        Context::within(context.stall, "the start", task.start(offsets.initial())).await?;
+        let Self { context, producer, topics, mut offsets, dead_letters, boundary, waits_for_offsets } = self;
+        super::start(context.stall, &mut *task, offsets.take_initial()).await?;
         let mut sender = Sender {
             context,
             writer: Writer { idle: Some(producer), open: None },
@@ -364,13 +365,14 @@ impl Sender {
         self.send_letters().await?;
         let started = Instant::now();
         let positions = self.boundaries.take(started);
+        let changes = changes(&positions);
         let Self { context, writer, offsets, .. } = self;
         let write = async {
             if end == TransactionEnd::Abort {
                 writer.abort().await?;
             }
-            for (partition, offset) in &positions {
-                offsets.send(writer.transaction().await?, partition, Some(offset)).await?;
+            for (partition, offset) in &changes {
+                offsets.send(writer.transaction().await?, partition, offset.as_ref()).await?;
             }
             writer.commit().await
         };
@@ -392,7 +394,7 @@ impl Sender {
         }
         self.context.metrics.active.set(0);
         self.in_flight.clear();
-        self.offsets.copy_to_worker(&positions, self.context.flush_timeout).await;
+        self.offsets.copy_to_worker(changes, self.context.flush_timeout).await;
         self.committed.extend(positions);
         Ok(())
     }

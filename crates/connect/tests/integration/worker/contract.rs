@@ -7,7 +7,10 @@ use connect::{
     catalogue::ConnectorPlugin,
     config_def::{Config, ConfigDef},
     connector::{Connector, SinkReply, SinkTask, SourceTask, Step},
-    record::{Record, SinkRecord, SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord},
+    record::{
+        Record, SinkRecord, SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord,
+        offset_tombstone,
+    },
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
 use schema::data::Data;
@@ -34,7 +37,7 @@ fn line(number: i64) -> SourceOffset {
     [("line".to_owned(), number.into())].into()
 }
 
-/// Its first poll has three records and the end of their file. The second has only the end of an empty file.
+/// Its first poll has three records and the end of their file. The second has only the ends of two empty files, and the third deletes one.
 struct Files {
     settings: Settings,
     polls: u32,
@@ -75,7 +78,8 @@ impl SourceTask for Files {
     fn take_positions(&mut self) -> SourceOffsets {
         match self.polls {
             1 => [(file("full"), line(9))].into(),
-            2 => [(file("empty"), line(0))].into(),
+            2 => [(file("empty"), line(0)), (file("gone"), line(0))].into(),
+            3 => [(file("gone"), offset_tombstone())].into(),
             _ => SourceOffsets::new(),
         }
     }
@@ -165,8 +169,12 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
     worker.is_ready().await;
     let source = json!({ "connector.class": "Files", "transaction.boundary": boundary, "producer.override.linger.ms": "2" });
     exactly_once::must(&worker, "PUT", "/connectors/in/config", source).await;
-    let ends = SourceOffsets::from([(file("full"), line(9)), (file("empty"), line(0))]);
-    eventually("both ends", || async { (seen.lock().unwrap().delivered == ends).then_some(()) }).await;
+    let ends = SourceOffsets::from([
+        (file("full"), line(9)),
+        (file("empty"), line(0)),
+        (file("gone"), offset_tombstone()),
+    ]);
+    eventually("all ends", || async { (seen.lock().unwrap().delivered == ends).then_some(()) }).await;
     let stored = exactly_once::must(&worker, "GET", "/connectors/in/offsets", Value::Null).await;
     assert_eq!(stored["offsets"].as_array().unwrap().len(), 2, "{stored}");
 
