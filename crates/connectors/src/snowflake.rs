@@ -11,6 +11,7 @@ mod names;
 mod row;
 mod sink;
 
+use crate::service::choice;
 use connect_api::{
     config_def::{
         ConfigDef,
@@ -78,6 +79,8 @@ fn plugin(class: &str, defaults: Defaults) -> ConnectorPlugin {
         switch("snowflake.metadata.topic", "true", "Whether the metadata has the topic."),
         switch("snowflake.metadata.offset.and.partition", "true", "Whether the metadata has the offset and the partition."),
         switch("snowflake.metadata.createtime", "true", "Whether the metadata has the record's timestamp."),
+        switch("snowflake.streaming.metadata.connectorPushTime", "true", "Whether the metadata has the time at which the task took the record."),
+        choice::key("snowflake.autocreate.table.type", &["snowflake", "none"]).doc("With `none`, a missing table is not created, and fails the task."),
         Key::new("linger.ms", Type::Long)
             .default("1000")
             .at_least(0)
@@ -113,7 +116,7 @@ fn policy() -> Policy {
         .refuse(["snowflake.oauth.*", "snowflake.jdbc.map"], "log in with snowflake.private.key")
         .refuse(["jvm.proxy.*"], "proxies are not supported; let the worker reach Snowflake directly")
         .refuse_unless("snowflake.validation", &["server_side"], "Snowflake checks the rows; remove the setting")
-        .refuse_unless("snowflake.autocreate.table.type", &["snowflake"], "create other kinds of tables yourself")
+        .without_effect(["enable.task.fail.on.authorization.errors"], "a login that is refused always fails the task")
         .refuse_unless("snowflake.streaming.iceberg.enabled", &["false"], "create Iceberg tables yourself")
         .refuse_unless("snowflake.topic2table.map.regex.replacement", &["false"], "rename topics with RegexRouter")
         .refuse_unless("snowflake.feature.structured.headers", &["false"], "headers are written as text")

@@ -2,17 +2,18 @@
 
 use super::{channel::Rows, names};
 use crate::service::{
-    self, CachedToken,
+    self, CachedToken, choice,
     jwt::{self, SigningKey},
     refusal,
 };
 use connect_api::{Error, Result, config_def::Config};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use web::{Client, Method, Request, Response, StatusCode, Url, percent_encode};
 
 const URL: &str = "snowflake.url.name";
 const KEY: &str = "snowflake.private.key";
+const TABLE_TYPE: &str = "snowflake.autocreate.table.type";
 const TOKEN_TYPE: &str = "X-Snowflake-Authorization-Token-Type";
 
 pub(super) struct Api {
@@ -21,9 +22,13 @@ pub(super) struct Api {
     /// `ACCOUNT.USER`.
     user: String,
     key: SigningKey,
+    /// As an identifier of SQL.
     role: Option<String>,
     database: String,
     schema: String,
+    creates_tables: bool,
+    /// The tables beside which the user has created a pipe of the same name.
+    own_pipes: BTreeSet<String>,
     /// The host for rows, which the account names, and its token.
     ingest_host: Option<Url>,
     token: CachedToken,
@@ -51,16 +56,18 @@ impl Api {
         let key =
             SigningKey::parse(secret(KEY).unwrap_or_default(), secret("snowflake.private.key.passphrase"));
         Ok(Self {
-            client: Client::new(),
+            client: Client::new().with_pool(),
             account,
             user: format!("{name}.{}", config.string("snowflake.user.name")).to_uppercase(),
             key: key.map_err(|error| refusal(KEY, error.to_string()))?,
             role: config
                 .optional_string("snowflake.role.name")
                 .filter(|role| !role.is_empty())
-                .map(names::identifier),
+                .map(str::to_owned),
             database: names::identifier(config.string("snowflake.database.name")),
             schema: names::identifier(config.string("snowflake.schema.name")),
+            creates_tables: !choice::is(config, TABLE_TYPE, "none"),
+            own_pipes: BTreeSet::new(),
             ingest_host: None,
             token: CachedToken::default(),
         })
@@ -79,11 +86,23 @@ impl Api {
     }
 
     /// Creates a table with these columns of the type `VARIANT`, unless it exists. Snowflake adds further columns as rows need them.
-    pub(super) async fn create_table(&self, table: &str, columns: &[&str]) -> Result<()> {
+    ///
+    /// Also looks for a pipe of the table's name. Rows then go through it, since it can transform or mask them.
+    pub(super) async fn prepare_table(&mut self, table: &str, columns: &[&str]) -> Result<()> {
         let name = [&self.database, &self.schema, table].map(names::quote).join(".");
+        if self.exists(&format!("pipe {name}")).await? {
+            self.own_pipes.insert(table.to_owned());
+        } else {
+            self.own_pipes.remove(table);
+        }
         // A role that may only insert must not be asked to create.
-        if self.execute(&format!("describe table {name}")).await?.status.is_success() {
+        if self.exists(&format!("table {name}")).await? {
             return Ok(());
+        } else if !self.creates_tables {
+            return Err(refusal(
+                TABLE_TYPE,
+                format!("is none, and the table {name} does not exist or is not granted; create it"),
+            ));
         }
         let columns: Vec<_> = columns.iter().map(|column| format!("{column} variant")).collect();
         let statement = format!(
@@ -91,6 +110,14 @@ impl Api {
             columns.join(", ")
         );
         success(&self.execute(&statement).await?, &format!("create the table {name}")).map(drop)
+    }
+
+    async fn exists(&self, object: &str) -> Result<bool> {
+        let response = self.execute(&format!("describe {object}")).await?;
+        if response.status == StatusCode::UNPROCESSABLE_ENTITY {
+            return Ok(false);
+        }
+        success(&response, &format!("describe the {object}")).map(|_| true)
     }
 
     /// Opens a channel, which fences whoever has it. Returns the continuation token.
@@ -156,16 +183,19 @@ impl Api {
         statuses.map(|(name, status)| Ok((name.clone(), ChannelStatus::parse(status)?))).collect()
     }
 
-    /// Returns the path of the pipe that Snowflake keeps for each table.
+    /// Returns the path of a table's pipe. Snowflake reads each name in it as an identifier, so only quotes keep lower case.
     fn pipe(&self, table: &str) -> String {
-        let [database, schema, table] = [&self.database, &self.schema, table].map(percent_encode);
-        format!("/databases/{database}/schemas/{schema}/pipes/{table}-STREAMING")
+        let pipe =
+            if self.own_pipes.contains(table) { table.to_owned() } else { format!("{table}-STREAMING") };
+        let [database, schema, pipe] =
+            [&self.database, &self.schema, &pipe].map(|name| percent_encode(&names::quote(name)));
+        format!("/databases/{database}/schemas/{schema}/pipes/{pipe}")
     }
 
     async fn execute(&self, statement: &str) -> Result<Response> {
         let mut body = json!({"statement": statement, "timeout": 25});
         if let Some(role) = &self.role {
-            body["role"] = role.as_str().into();
+            body["role"] = names::identifier(role).into();
         }
         let request = self.signed(Method::POST, "/api/v2/statements")?.header("Accept", "application/json");
         let response = self.logged_in(service::send("Snowflake", request.json(body.to_string())).await?)?;
@@ -239,6 +269,12 @@ impl Api {
         if response.status != StatusCode::UNAUTHORIZED {
             return Ok(response);
         }
+        if service::body(&response)["code"] == ROLE_NOT_GRANTED {
+            return Err(refusal(
+                "snowflake.role.name",
+                format!("is refused: {}", service::describe(&response)),
+            ));
+        }
         let (user, fingerprint, reason) = (&self.user, self.key.fingerprint(), service::describe(&response));
         Err(refusal(
             KEY,
@@ -248,6 +284,9 @@ impl Api {
         ))
     }
 }
+
+/// The error code with which a login is refused for its role.
+const ROLE_NOT_GRANTED: &str = "390186";
 
 /// The SQL API refuses a request without one.
 const USER_AGENT: &str = concat!("mainstem/", env!("CARGO_PKG_VERSION"));

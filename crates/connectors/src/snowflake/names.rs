@@ -5,7 +5,8 @@ use regex::Regex;
 
 /// Chooses the table for a topic.
 pub(super) struct Tables {
-    mapping: Vec<(Regex, String)>,
+    /// Each topic as it is written and as a pattern, with its table.
+    mapping: Vec<(String, Regex, String)>,
     sanitizes: bool,
 }
 
@@ -16,9 +17,11 @@ impl Tables {
             let [topic, table] = split(pair, ':')[..] else {
                 return Err(format!("has `{pair}`, which is not TOPIC:TABLE"));
             };
-            let pattern = Regex::new(&format!("^(?:{})$", topic.trim_matches('"')));
-            match pattern {
-                Ok(pattern) if !topic.is_empty() && !table.is_empty() => Ok((pattern, identifier(table))),
+            let topic = topic.trim_matches('"');
+            match Regex::new(&format!("^(?:{topic})$")) {
+                Ok(pattern) if !topic.is_empty() && !table.is_empty() => {
+                    Ok((topic.to_owned(), pattern, identifier(table)))
+                }
                 Ok(_) => Err(format!("has `{pair}`, which is not TOPIC:TABLE")),
                 Err(_) => Err(format!("has the topic `{topic}`, which is no regular expression")),
             }
@@ -28,8 +31,9 @@ impl Tables {
     }
 
     pub(super) fn of(&self, topic: &str) -> String {
-        match self.mapping.iter().find(|(pattern, _)| pattern.is_match(topic)) {
-            Some((_, table)) => table.clone(),
+        let named = self.mapping.iter().find(|(name, ..)| name == topic);
+        match named.or_else(|| self.mapping.iter().find(|(_, pattern, _)| pattern.is_match(topic))) {
+            Some((.., table)) => table.clone(),
             None if self.sanitizes => sanitize(topic),
             None => topic.to_owned(),
         }
@@ -88,6 +92,7 @@ mod tests {
             ["ALL_ORDERS", "Logs, old", "ORDERS2", "A_B_94741", "_1ST_50770"]
         );
         assert_eq!(Tables::parse("", false).unwrap().of("a.b"), "a.b");
+        assert_eq!(Tables::parse("a.*:rest,a.b:own", false).unwrap().of("a.b"), "OWN");
         assert_eq!(channel("a.b", &TopicPartition::new("orders", 3)), "A_B_94741_orders_3");
     }
 

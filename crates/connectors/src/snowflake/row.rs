@@ -26,6 +26,7 @@ struct Metadata {
     topic: bool,
     offset: bool,
     timestamp: bool,
+    push_time: bool,
 }
 
 impl RowFormat {
@@ -38,12 +39,13 @@ impl RowFormat {
                 topic: config.boolean("snowflake.metadata.topic"),
                 offset: config.boolean("snowflake.metadata.offset.and.partition"),
                 timestamp: config.boolean("snowflake.metadata.createtime"),
+                push_time: config.boolean("snowflake.streaming.metadata.connectorPushTime"),
             }),
         }
     }
 
     /// Returns the row with its line end, or `None` for a tombstone that the settings leave out.
-    pub(super) fn encode(&self, record: &SinkRecord) -> Result<Option<String>> {
+    pub(super) fn encode(&self, record: &SinkRecord, now_ms: i64) -> Result<Option<String>> {
         let value = record.record.value.view();
         let columns = match value.value {
             Value::Null if self.ignores_tombstones => return Ok(None),
@@ -67,7 +69,9 @@ impl RowFormat {
                     json.key(&if self.normalizes { names::identifier(name).into() } else { name.clone() });
                     json::write(json, *value, &scalar)
                 }
-                (None, metadata) => metadata.iter().try_for_each(|metadata| metadata.write(json, record)),
+                (None, metadata) => {
+                    metadata.iter().try_for_each(|metadata| metadata.write(json, record, now_ms))
+                }
             })
         })?;
         if row.len() >= MAX_REQUEST_BYTES {
@@ -81,7 +85,12 @@ impl RowFormat {
 }
 
 impl Metadata {
-    fn write(&self, json: &mut Json<'_>, SinkRecord { record, at, offset }: &SinkRecord) -> Result<()> {
+    fn write(
+        &self,
+        json: &mut Json<'_>,
+        SinkRecord { record, at, offset }: &SinkRecord,
+        now_ms: i64,
+    ) -> Result<()> {
         let mut members: Vec<(&str, String)> = Vec::new();
         if self.topic {
             members.push(("topic", serde_json::Value::from(&*record.topic).to_string()));
@@ -91,6 +100,7 @@ impl Metadata {
         }
         members
             .extend(record.timestamp.filter(|_| self.timestamp).map(|time| ("CreateTime", time.to_string())));
+        members.extend(self.push_time.then(|| ("SnowflakeConnectorPushTime", now_ms.to_string())));
         if !record.key.value.is_null() {
             members.push(("key", json::text(|json| json::write(json, record.key.view(), &scalar))?));
         }

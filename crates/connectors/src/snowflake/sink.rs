@@ -84,11 +84,20 @@ impl Task {
             if !self.created.contains(&channel.table) {
                 let columns = [row::METADATA, row::CONTENT];
                 self.api
-                    .create_table(&channel.table, &columns[..if self.format.has_columns { 1 } else { 2 }])
+                    .prepare_table(&channel.table, &columns[..if self.format.has_columns { 1 } else { 2 }])
                     .await?;
                 self.created.insert(channel.table.clone());
             }
             let (continuation, status) = self.api.open(&channel.table, &channel.name).await?;
+            if let Some(last) = status.committed.filter(|last| *last >= channel.next_offset()) {
+                let (channel, from) = (&channel.name, channel.next_offset());
+                tracing::warn!(
+                    channel,
+                    from,
+                    last,
+                    "skipping records that the channel has already; if the topic was created again, rename the connector"
+                );
+            }
             channel.opened(continuation, status.committed);
             channel.name = status.name.clone().unwrap_or_else(|| channel.name.clone());
             report_refused_rows(channel, &status, &self.settings)?;
@@ -141,7 +150,7 @@ impl Task {
     }
 
     fn queue(&mut self, records: &[SinkRecord]) -> Result<SinkReply> {
-        let mut reply = SinkReply::default();
+        let (mut reply, now_ms) = (SinkReply::default(), jiff::Timestamp::now().as_millisecond());
         for (index, record) in records.iter().enumerate() {
             let Some(channel) = self.channels.get_mut(&record.at).filter(|channel| !channel.must_rewind())
             else {
@@ -156,7 +165,7 @@ impl Task {
                     channel.next_offset()
                 )));
             }
-            match self.format.encode(record) {
+            match self.format.encode(record, now_ms) {
                 Ok(Some(row)) => channel.push(record.offset, row),
                 Ok(None) => {}
                 Err(error) => {
@@ -204,6 +213,10 @@ fn report_refused_rows(channel: &mut Channel, status: &ChannelStatus, settings: 
 }
 
 impl SinkTask for Task {
+    fn wants_exact_numbers(&self) -> bool {
+        true
+    }
+
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         Box::pin(async move {
             self.rejected.clear();
@@ -261,7 +274,7 @@ impl Connector for Task {
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
         self.format
-            .encode(record)
+            .encode(record, 0)
             .err()
             .map(|error| error.for_setting("value.converter").into_finding())
             .into_iter()

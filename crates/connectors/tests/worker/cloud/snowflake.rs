@@ -34,6 +34,7 @@ async fn each_record_is_written_once_beside_zombies() {
 #[ignore = "needs openssl; run by cargo xtask interop cloud"]
 async fn rows_have_columns_or_content() {
     let (server, settings) = snowflake_server::start().await;
+    let started = testkit::now_ms();
     let mut batch = records(7, &[(json!("k"), json!({})), (json!(1), json!(null))]);
     batch[0].record.value = Data::schemaless(Value::map([
         ("price", Value::Decimal(Box::new(Decimal::new(1250, 2)))),
@@ -56,10 +57,29 @@ async fn rows_have_columns_or_content() {
     let mut row = value.clone();
     row["RECORD_METADATA"] = json!({"topic": "orders", "partition": 0, "offset": 7, "CreateTime": 1_700_000_000_000_i64, "key": "k", "headers": {"tries": "3"}});
     let server = server.lock().unwrap();
+    let pushed = &server.tables["orders"][0]["RECORD_METADATA"]["SnowflakeConnectorPushTime"];
+    assert!((started..=testkit::now_ms()).contains(&pushed.as_i64().unwrap()));
+    row["RECORD_METADATA"]["SnowflakeConnectorPushTime"] = pushed.clone();
     assert_eq!(server.tables["orders"][0], row);
     assert_eq!(server.tables["orders"][1]["RECORD_METADATA"]["key"], 1);
     assert_eq!(server.tables["ORDERS"], [json!({"RECORD_CONTENT": value})]);
     assert!(server.statements[1].contains(r#""ORDERS" (RECORD_METADATA variant, RECORD_CONTENT variant)"#));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl; run by cargo xtask interop cloud"]
+async fn tables_and_pipes_of_the_user_are_used() {
+    let (server, settings) = snowflake_server::start().await;
+    let settings = with(settings, &[("snowflake.autocreate.table.type", "none")]);
+    let (mut task, batch) = (task(&sink(), &settings).await, records(0, &[(json!(null), json!({"n": 0}))]));
+    assert!(task.wants_exact_numbers());
+    assert!(task.put(&batch).await.unwrap_err().to_string().contains(r#""orders" does not exist"#));
+    server.lock().unwrap().tables.extend(["orders", "MASKED"].map(|name| (name.to_owned(), Vec::new())));
+    server.lock().unwrap().pipes.insert("orders".to_owned(), "MASKED".to_owned());
+    task.put(&batch).await.unwrap();
+    settle(&mut *task).await;
+    let server = server.lock().unwrap();
+    assert_eq!(["orders", "MASKED"].map(|name| server.tables[name].len()), [0, 1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

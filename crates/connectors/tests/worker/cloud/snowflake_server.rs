@@ -1,5 +1,5 @@
 //! A stand-in for Snowflake, after its manual. It commits late, fences by sequencers, and drops what is not committed when a channel
-//! is opened again.
+//! is opened again. Names in its paths are identifiers of SQL, as Snowflake's own clients write them.
 
 use super::support::{self, Answer, Call, KEYS};
 use axum::http::StatusCode;
@@ -10,13 +10,13 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-const PIPES: &str = "/databases/SHOP/schemas/PUBLIC/pipes/";
-
 #[derive(Default)]
 pub(super) struct Snowflake {
     address: String,
     pub tables: BTreeMap<String, Vec<Value>>,
     pub statements: Vec<String>,
+    /// The pipes that the user has created, each with its table.
+    pub pipes: BTreeMap<String, String>,
     channels: BTreeMap<String, Channel>,
     verified: BTreeSet<String>,
     /// A higher number makes the earlier tokens expire.
@@ -54,6 +54,13 @@ pub(super) async fn start() -> (Arc<Mutex<Snowflake>>, Settings) {
     (server, support::with(Settings::new(), &settings))
 }
 
+/// Returns the name that a part of a path stands for.
+fn resolve(part: &str) -> String {
+    let name = web::percent_decode(part);
+    let quoted = name.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    quoted.map_or_else(|| name.to_uppercase(), |name| name.replace(r#""""#, "\""))
+}
+
 fn error(status: u16, code: &str) -> Answer {
     (StatusCode::from_u16(status).unwrap(), json!({"code": code, "message": code}).to_string())
 }
@@ -64,7 +71,7 @@ impl Snowflake {
             return (status, "try later".to_owned());
         }
         let token = format!("scoped-{}", self.token_generation);
-        let is_streaming = call.path.contains(PIPES);
+        let is_streaming = call.path.contains("/databases/");
         if !(if is_streaming { call.bearer() == token } else { self.is_signed(call.bearer()) }) {
             return error(401, "the token is invalid");
         }
@@ -74,20 +81,29 @@ impl Snowflake {
                 (StatusCode::OK, token)
             }
             "/api/v2/statements" if call.headers.contains_key("user-agent") => self.execute(&call.body),
-            path if is_streaming => {
-                let (table, rest) = path.split_once(PIPES).unwrap().1.split_once("-STREAMING").unwrap();
-                let (table, rest) = (web::percent_decode(table), rest.split('/').collect::<Vec<_>>());
-                match (call.method.as_str(), &rest[..]) {
-                    _ if !self.tables.contains_key(&table) => {
-                        error(404, "ERR_PIPE_DOES_NOT_EXIST_OR_NOT_AUTHORIZED")
-                    }
-                    ("PUT", ["", "channels", name]) => self.open(table, &name.to_uppercase()),
-                    ("POST", ["", "channels", name, "rows"]) => self.append(&name.to_uppercase(), call),
-                    ("POST", [":bulk-channel-status"]) => self.statuses(&call.body),
-                    _ => error(404, "no such route"),
-                }
-            }
+            _ if is_streaming => self.stream(call),
             _ => error(400, "no such route"),
+        }
+    }
+
+    fn stream(&mut self, call: &Call) -> Answer {
+        let parts: Vec<_> = call.path.split_once("/databases/").unwrap().1.split(['/', ':']).collect();
+        let [database, "schemas", schema, "pipes", pipe, rest @ ..] = &parts[..] else {
+            return error(404, "no such route");
+        };
+        let pipe = resolve(pipe);
+        let table = self.pipes.get(&pipe).map(String::as_str).or(pipe.strip_suffix("-STREAMING"));
+        let is_known = [resolve(database), resolve(schema)] == ["SHOP", "PUBLIC"];
+        let Some(table) =
+            table.filter(|table| is_known && self.tables.contains_key(*table)).map(str::to_owned)
+        else {
+            return error(404, "ERR_PIPE_DOES_NOT_EXIST_OR_NOT_AUTHORIZED");
+        };
+        match (call.method.as_str(), rest) {
+            ("PUT", ["channels", name]) => self.open(table, &name.to_uppercase()),
+            ("POST", ["channels", name, "rows"]) => self.append(&name.to_uppercase(), call),
+            ("POST", ["bulk-channel-status"]) => self.statuses(&call.body),
+            _ => error(404, "no such route"),
         }
     }
 
@@ -104,6 +120,7 @@ impl Snowflake {
             serde_json::from_str::<Value>(body).unwrap()["statement"].as_str().unwrap().to_owned();
         let table = statement.split('"').nth(5).unwrap_or_default().to_owned();
         if !statement.contains(r#""SHOP"."PUBLIC""#)
+            || statement.starts_with("describe pipe") && !self.pipes.contains_key(&table)
             || statement.starts_with("describe table") && !self.tables.contains_key(&table)
         {
             return error(422, "does not exist or not authorized");
