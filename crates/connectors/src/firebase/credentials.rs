@@ -44,7 +44,14 @@ impl Session {
         if account.is_none() && url.is_https() {
             return Err(refusal(PATH, format!("is missing: {service} needs the key of a service account")));
         }
-        Ok(Self { service, url, client: Client::new(), scopes, account, token: CachedToken::default() })
+        Ok(Self {
+            service,
+            url,
+            client: Client::new().with_pool(),
+            scopes,
+            account,
+            token: CachedToken::default(),
+        })
     }
 
     pub(super) fn project(&self) -> Option<&str> {
