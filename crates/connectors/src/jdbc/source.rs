@@ -5,6 +5,7 @@
 mod clock;
 mod connector;
 mod reader;
+mod sequence;
 
 use super::{
     select::{Order, Rows, Select},

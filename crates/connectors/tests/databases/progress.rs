@@ -68,6 +68,17 @@ on_each!(rows_with_a_date_wait_for_the_end_of_their_day);
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn a_sequence_whose_numbers_come_out_of_order_is_named() {
+    let database = Database::new(Which::Postgres).await;
+    database.run(r#"CREATE TABLE "Users" ("Id" int GENERATED ALWAYS AS IDENTITY (CACHE 20))"#).await;
+    database.run(r#"INSERT INTO "Users" DEFAULT VALUES"#).await;
+    let mut task = source(&settings(&database, &[("mode", "incrementing")]), &SourceOffsets::new()).await;
+    assert_eq!(values(&poll(&mut *task, 1).await, "Id"), ["1"]);
+    assert!(task.waits_for().unwrap().contains(r#"ALTER SEQUENCE "Users_Id_seq" CACHE 1"#));
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn tables_that_cannot_be_read_stop_no_others() {
     let database = Database::new(Which::Postgres).await;
     let tables = r#"CREATE TABLE "a b" (id serial); CREATE TABLE bare (name text); CREATE TABLE closed (id serial); CREATE TABLE open (id serial)"#;

@@ -3,7 +3,7 @@
 use super::{
     Stop,
     clock::{self, Clock},
-    select,
+    select, sequence,
 };
 use crate::{
     database::{
@@ -52,6 +52,8 @@ pub(super) struct Reader {
     ahead: Option<String>,
     /// The open transactions that rows have waited for since a while.
     held: Option<String>,
+    /// Why its numbers can come out of order.
+    disorder: Option<String>,
     /// Why it could not be read the last time.
     pub(super) trouble: Option<Trouble>,
     /// Whether it was read to its end once.
@@ -113,6 +115,7 @@ impl Reader {
             gate: Gate::default(),
             ahead: None,
             held: None,
+            disorder: None,
             trouble: None,
             is_read: false,
             stream: None,
@@ -134,7 +137,7 @@ impl Reader {
             .trouble
             .iter()
             .map(|trouble| format!("{}, which cannot be read: {}", self.name, trouble.reason));
-        trouble.chain(self.ahead.iter().chain(&self.held).cloned())
+        trouble.chain(self.ahead.iter().chain(&self.held).chain(&self.disorder).cloned())
     }
 
     /// Forgets what was under way. Reading goes on after the last row that was handed over.
@@ -208,7 +211,13 @@ impl Reader {
                 );
                 let order = order.map_err(|reason| Stop::Unreadable(format!("it {reason}")))?;
                 if settings.mode == Mode::Incrementing && order.incrementing == about.generated {
-                    self.writers = Writers::OfTable(settings.access.quoting.table(table));
+                    let table = settings.access.quoting.table(table);
+                    if let (Dialect::Postgres, Some(column)) =
+                        (settings.access.address.dialect, &about.generated)
+                    {
+                        self.disorder = sequence::disorder(database, &table, column).await?;
+                    }
+                    self.writers = Writers::OfTable(table);
                 }
                 order
             }
