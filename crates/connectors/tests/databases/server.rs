@@ -1,13 +1,16 @@
 //! Servers that the tests start: each on a free port of this machine, with a folder of its own, and not as root.
 //!
-//! They end with the test program, however that ends.
+//! They end with the test program, however that ends, and their folders are removed.
 
 use super::setup;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::{
     fs,
     net::TcpStream,
-    os::unix::fs::{MetadataExt, PermissionsExt, chown},
+    os::unix::{
+        fs::{MetadataExt, PermissionsExt, chown},
+        process::CommandExt,
+    },
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::{LazyLock, Mutex, mpsc},
@@ -29,6 +32,7 @@ pub(crate) struct Server {
     pub(crate) kind: Kind,
     pub(crate) port: u16,
     folder: tempfile::TempDir,
+    _cleaner: Child,
     process: Mutex<Option<Child>>,
     options: Vec<&'static str>,
     /// The port of the PgBouncer through which connectors reach it.
@@ -101,6 +105,7 @@ impl Server {
         let server = Self {
             kind,
             port: testkit::free_port(),
+            _cleaner: remove_at_exit(folder.path()),
             folder,
             process: Mutex::new(None),
             options,
@@ -316,6 +321,14 @@ impl Server {
             Kind::Mariadb => format!("jdbc:mariadb://127.0.0.1:{}/{database}", self.port),
         }
     }
+}
+
+/// Starts a process that removes a folder when its input is closed. A static server is never dropped, and nothing is after a kill.
+fn remove_at_exit(folder: &Path) -> Child {
+    let mut command = Command::new("sh");
+    // The server can still write while it ends.
+    command.args(["-c", r#"read _; rm -rf "$0"; sleep 2; rm -rf "$0""#]).arg(folder).process_group(0);
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
 }
 
 /// Starts a process from a thread that lives as long as the program: the kernel ends it together with that thread.
