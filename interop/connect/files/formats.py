@@ -276,3 +276,19 @@ def wrong_keys_and_buckets_are_named(worker: Worker, store: Folder) -> None:
     ]:
         body = worker.validate(config)
         assert reason in body and b"expired-secret" not in body, [it["value"] for it in json.loads(body)["configs"]]
+
+
+def any_key_works_or_is_named(worker: Worker, store: Folder) -> None:
+    """The topic has a word that errors of S3's client have, too."""
+    topic, good = "redirects", ["a b+c&d%2F.csv", "é?#.csv", "z.csv"]
+    for name in ["Icon\r.csv", *good]:
+        store.put(f"{topic}/{name}", f'name\n"{name}"\n'.encode())
+    topics.create(topic)
+    worker.create(topic, source(store, topic))
+    worker.create(f"{topic}-sink", store.sink | {"topics": topic, "format.class": "JsonFormat", "flush.size": "3"})
+    until("file of the sink", lambda: store.paths(f"topics/{topic}"))
+    [path] = store.paths(f"topics/{topic}")
+    assert [json.loads(line)["name"] for line in store.get(path).splitlines()] == sorted(good)
+    until("bad key in the status", lambda: "cannot use the key" in str(worker.tasks(topic)))
+    worker.delete(topic)
+    worker.delete(f"{topic}-sink")

@@ -1,5 +1,7 @@
 //! A bucket of S3, or of a server with the same API.
 
+mod listing;
+
 use super::{
     Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store,
     credentials::{self, Keys, Provider},
@@ -140,6 +142,7 @@ impl Bucket {
             RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(10), ..RetryConfig::default() };
         let mut builder = AmazonS3Builder::new()
             .with_client_options(ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_allow_http(is_plain))
+            .with_http_connector(listing::Connector)
             .with_bucket_name(name)
             .with_region(&settings.region)
             .with_virtual_hosted_style_request(settings.has_bucket_in_host)
@@ -169,35 +172,15 @@ impl Bucket {
     }
 
     fn failed(&self, action: &str, path: &str, error: &object_store::Error) -> Error {
-        use object_store::Error::{AlreadyExists, InvalidPath, NotFound, PermissionDenied, Unauthenticated};
-        let text = error.to_string();
-        // The library gives the status of other responses only as text.
-        let refusals = [
-            "NoSuchBucket",
-            "400 Bad Request",
-            "401 Unauthorized",
-            "403 Forbidden",
-            "501 Not Impl",
-            "redirect",
-        ];
-        let kind = match error {
-            _ if text.contains("RequestTimeout") => ErrorKind::Unavailable,
-            _ if refusals.iter().any(|it| text.contains(it)) => ErrorKind::Refused,
-            NotFound { .. } => ErrorKind::NotFound,
-            AlreadyExists { .. } => ErrorKind::Exists,
-            InvalidPath { .. } | PermissionDenied { .. } | Unauthenticated { .. } => ErrorKind::Refused,
-            _ => ErrorKind::Unavailable,
-        };
-        let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-        let reason = match (element("Code"), element("Message")) {
-            (Some(code), message) => format!("{code}: {}", message.unwrap_or_default()),
-            _ => text.chars().take(500).collect(),
-        };
+        let (kind, reason) = classify(error);
         Error::new(kind, format!("cannot {action} s3://{}{path}: {reason}", self.name))
     }
 
     fn key(&self, path: &str) -> Result<Path> {
-        Path::parse(path).map_err(|error| self.failed("use", path, &error.into()))
+        Path::parse(path).ok().filter(|key| path.strip_prefix('/') == Some(key.as_ref())).ok_or_else(|| {
+            let reason = "it has a control character, or a part that is empty, `.` or `..`; copy the object to another key";
+            Error::new(ErrorKind::Refused, format!("cannot use the key {:?}: {reason}", path.get(1..).unwrap_or_default()))
+        })
     }
 
     fn head(&self, path: &str) -> Result<ObjectMeta> {
@@ -216,7 +199,7 @@ impl Store for Bucket {
             // Empty objects stand for folders.
             for object in page.result.objects.iter().filter(|object| object.size > 0) {
                 is_empty = false;
-                found(entry(object));
+                found(entry(&format!("/{}", listing::decode(object.location.as_ref())), object));
             }
             page_token = page.page_token;
             if page_token.is_none() {
@@ -230,12 +213,12 @@ impl Store for Bucket {
     }
 
     fn stat(&self, path: &str) -> Result<Entry> {
-        Ok(entry(&self.head(path)?))
+        Ok(entry(path, &self.head(path)?))
     }
 
     fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
         let object = self.head(&listed.path)?;
-        *listed = entry(&object);
+        *listed = entry(&listed.path, &object);
         Ok(Box::new(OpenObject { bucket: self.clone(), path: listed.path.clone(), object }))
     }
 
@@ -293,10 +276,32 @@ impl Store for Bucket {
     }
 }
 
+/// Returns the kind and the reason of an error. The library gives most responses only as text, which has the key before them.
+fn classify(error: &object_store::Error) -> (ErrorKind, String) {
+    use object_store::Error::{AlreadyExists, NotFound, PermissionDenied, Unauthenticated};
+    let text = error.to_string();
+    let response = text.rsplit_once(" - Server returned ").map_or("", |(_, response)| response);
+    let status = response.strip_prefix("non-2xx status code: ").and_then(|rest| rest.get(..3));
+    let element = |name: &str| Some(response.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    let kind = match (error, status, element("Code")) {
+        (_, _, Some("RequestTimeout")) => ErrorKind::Unavailable,
+        (_, _, Some("NoSuchBucket")) | (_, Some("400" | "401" | "403" | "501"), _) => ErrorKind::Refused,
+        (NotFound { .. }, ..) => ErrorKind::NotFound,
+        (AlreadyExists { .. }, ..) => ErrorKind::Exists,
+        (PermissionDenied { .. } | Unauthenticated { .. }, ..) => ErrorKind::Refused,
+        _ if text.contains(" - Received redirect") => ErrorKind::Refused,
+        _ => ErrorKind::Unavailable,
+    };
+    match (element("Code"), element("Message")) {
+        (Some(code), message) => (kind, format!("{code}: {}", message.unwrap_or_default())),
+        _ => (kind, text.chars().take(500).collect()),
+    }
+}
+
 /// A listing can have milliseconds that the response to `HEAD` lacks, so they are dropped.
-fn entry(object: &ObjectMeta) -> Entry {
+fn entry(path: &str, object: &ObjectMeta) -> Entry {
     let modified_ms = object.last_modified.timestamp() * 1000;
-    Entry { path: format!("/{}", object.location), size: object.size, modified_ms }
+    Entry { path: path.to_owned(), size: object.size, modified_ms }
 }
 
 struct OpenObject {
