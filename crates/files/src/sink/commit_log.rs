@@ -19,6 +19,8 @@ pub(super) struct CommitLog {
     sequence: u64,
     /// The offset behind the last commit.
     pub(super) next_offset: Option<i64>,
+    /// No record before that offset has a later timestamp.
+    pub(super) max_timestamp: Option<i64>,
 }
 
 pub(super) struct ClosedFile {
@@ -30,7 +32,7 @@ pub(super) struct ClosedFile {
 
 impl CommitLog {
     pub(super) fn open(store: &dyn Store, folder: String) -> store::Result<Self> {
-        let mut log = Self { folder, sequence: 0, next_offset: None };
+        let mut log = Self { folder, sequence: 0, next_offset: None, max_timestamp: None };
         log.recover(store)?;
         Ok(log)
     }
@@ -46,7 +48,7 @@ impl CommitLog {
         &mut self,
         store: &dyn Store,
         files: &mut [ClosedFile],
-        next_offset: i64,
+        (next_offset, max_timestamp): (i64, i64),
     ) -> store::Result<bool> {
         let path = format!("{}/{:020}.json", self.folder, self.sequence);
         for file in files.iter_mut().filter(|file| file.staged.is_none()) {
@@ -56,7 +58,7 @@ impl CommitLog {
         }
         let moves: Vec<_> =
             files.iter().map(|file| json!({"staged": file.staged, "path": file.path})).collect();
-        let commit = json!({"next_offset": next_offset, "files": moves});
+        let commit = json!({"next_offset": next_offset, "max_timestamp": max_timestamp, "files": moves});
         let taken = match store.create(&path, commit.to_string().as_bytes()) {
             Err(error) if error.kind == ErrorKind::Exists => Some(error),
             created => created.map(|()| None)?,
@@ -108,6 +110,7 @@ impl CommitLog {
             }
         }
         (self.sequence, self.next_offset) = (sequence + 1, Some(next_offset));
+        self.max_timestamp = commit["max_timestamp"].as_i64();
         Ok(commit)
     }
 }

@@ -32,6 +32,8 @@ pub(super) struct Partition {
     closed: Vec<ClosedFile>,
     /// The offset behind the closed files.
     closed_end: i64,
+    /// The latest timestamp of the records so far, or the latest time at which one came.
+    max_timestamp: i64,
     /// Whether a commit has begun and not ended. It must be repeated with the same files, so none may be added.
     is_committing: bool,
 }
@@ -71,11 +73,15 @@ impl Partition {
             offset => offset.unwrap_or(0),
         };
         let rewind = (first.offset < floor).then_some(floor);
-        if rewind.is_some() {
+        // A record that is newer than all that were written cannot be one of them.
+        if rewind.is_some() && log.max_timestamp.is_some_and(|max| first.record.timestamp > Some(max)) {
+            return Err(created_anew(&log, floor, first));
+        } else if rewind.is_some() {
             tracing::info!(partition = %at, from = first.offset, to = floor, log = log.folder(), "skipping records that are written already");
         }
         Ok(Self {
             at,
+            max_timestamp: log.max_timestamp.unwrap_or(0),
             log,
             floor,
             rewind,
@@ -95,17 +101,11 @@ impl Partition {
         now_ms: i64,
     ) -> Result<Option<Error>> {
         let data = &record.record.value;
+        self.max_timestamp = self.max_timestamp.max(now_ms).max(record.record.timestamp.unwrap_or(0));
         if self.rewind.is_some() || data.value.is_null() && plan.ignores_tombstones {
             return Ok(None);
         } else if record.offset < self.floor {
-            return Err(Error::new(format!(
-                "{} is written up to offset {}, but now has offset {}, so the topic was created anew or truncated; \
-                 give the connector other folders in topics.dir and logs.dir, or move away its files and {}",
-                self.at,
-                self.floor,
-                record.offset,
-                self.log.folder()
-            )));
+            return Err(created_anew(&self.log, self.floor, record));
         } else if data.value.is_null() {
             return Ok(Some(Error::new(
                 "the value is null; behavior.on.null.values=ignore skips tombstones",
@@ -171,9 +171,10 @@ impl Partition {
             return Ok(());
         }
         self.is_committing = true;
-        let is_ours = self.log.commit(store, &mut self.closed, self.closed_end)?;
+        let is_ours = self.log.commit(store, &mut self.closed, (self.closed_end, self.max_timestamp))?;
         (self.closed, self.closed_end, self.is_committing) = (Vec::new(), 0, false);
         self.floor = self.log.next_offset.expect("the log has a commit");
+        self.max_timestamp = self.max_timestamp.max(self.log.max_timestamp.unwrap_or(0));
         if !is_ours {
             tracing::warn!(partition = %self.at, offset = self.floor, "another task has written this partition; going on behind it");
             (self.open, self.rewind) = (Segment::default(), Some(self.floor));
@@ -256,6 +257,16 @@ impl Segment {
         self.records += 1;
         Ok(())
     }
+}
+
+fn created_anew(log: &CommitLog, floor: i64, record: &SinkRecord) -> Error {
+    Error::new(format!(
+        "{} is written up to offset {floor}, but has a new record at offset {}, so the topic was created anew or truncated; \
+         give the connector other folders in topics.dir and logs.dir, or move away its files and {}",
+        record.at,
+        record.offset,
+        log.folder()
+    ))
 }
 
 /// Returns the offset behind the files that Confluent's sink for HDFS has written, which keeps its position in their names.

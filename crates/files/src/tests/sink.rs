@@ -111,6 +111,15 @@ async fn a_commit_that_was_interrupted_is_finished_by_the_next_task() {
 }
 
 #[tokio::test]
+async fn records_of_a_topic_that_was_created_again_are_not_taken_for_written_ones() {
+    let (folder, mut new) = (tempdir().unwrap(), numbers(0..4));
+    sink(folder.path(), &[]).put(&numbers(0..2)).await.unwrap();
+    new[0].record.timestamp = Some(crate::settings::now_ms() + 60_000);
+    let error = sink(folder.path(), &[]).put(&new).await.unwrap_err();
+    assert!(!error.is_retriable() && error.to_string().contains("the topic was created anew"), "{error}");
+}
+
+#[tokio::test]
 async fn files_of_confluents_sink_are_continued() {
     let folder = tempdir().unwrap();
     fs::create_dir_all(folder.path().join("topics/t/partition=0")).unwrap();
