@@ -124,10 +124,8 @@ impl AvroReader {
                 super::excerpt(&codec)
             ))
         })?;
-        let parse = |text: &str| {
-            Avro::parse(text, [], Style::default())
-                .map_err(|error| invalid(&format!("the schema cannot be used: {error}")))
-        };
+        let parse =
+            |text: &str| Avro::parse(text, [], Style::default()).map_err(|error| invalid(&error.to_string()));
         parse(&schema)?;
         let block = parse(&format!(
             r#"{{"type":"record","name":"MainstemBlock","fields":[{{"name":"records","type":{{"type":"array","items":{schema}}}}},{{"name":"end","type":"long"}}]}}"#

@@ -75,6 +75,10 @@ fn quotes_and_bad_rows_of_csv() {
         (b"a,a,\xc3\xa9\n1,\xe9,3\n1,2,3\n", "!line 2 {'a':'1','a_2':'2','é':'3'}"),
         (b"name\nAda\nByron, Ada\nAlan\n", "{'name':'Ada'} !line 3 {'name':'Alan'}"),
         (b"a;b\n1,5;2,5\n", "{'a':'1,5','b':'2,5'}"),
+        (b"item;price, net\nbolt;1,5\n", "{'item':'bolt','price, net':'1,5'}"),
+        (b"id,a;b\n1,2;3\n", "{'id':'1','a;b':'2;3'}"),
+        (b"Who,,What,\na,b,c,d\n1,2,3,4\n", "{'a':'1','b':'2','c':'3','d':'4'}"),
+        (b",,c,d\nx,y,3,4\n", "{'column_1':'x','column_2':'y','c':'3','d':'4'}"),
         (b"PK\x03\x04", "!!"),
         (b"", ""),
     ] {

@@ -19,6 +19,9 @@ pub(super) struct SampleRow {
     width: usize,
     /// Whether only its first cell has a value.
     is_title: bool,
+    /// How many cells have a value, and how many of those begin with a letter.
+    filled: usize,
+    words: usize,
 }
 
 pub(super) fn sample(bytes: &[u8], is_final: bool, dialect: &Dialect, comment: Option<u8>) -> Vec<SampleRow> {
@@ -31,18 +34,20 @@ pub(super) fn sample(bytes: &[u8], is_final: bool, dialect: &Dialect, comment: O
             _ if Some(rest[0]) == comment => line,
             Split::NeedsMore => break,
             Split::Malformed(_) => {
-                rows.push(SampleRow { start, width: 0, is_title: false });
+                rows.push(SampleRow { start, width: 0, is_title: false, filled: 0, words: 0 });
                 line
             }
             Split::Row(length, total) => {
-                let last_filled = match str::from_utf8(&rest[..length]) {
-                    Ok(row) => cells.iter().rposition(|cell| !dialect.text(row, cell).trim().is_empty()),
-                    Err(_) => Some(cells.len() - 1),
-                };
-                rows.extend(last_filled.map(|last| SampleRow {
+                let row = str::from_utf8(&rest[..length]);
+                // Only the widths count in another character set.
+                let first = |cell| row.map_or(Some('?'), |row| dialect.text(row, cell).trim().chars().next());
+                let firsts: Vec<_> = cells.iter().map(first).collect();
+                rows.extend(firsts.iter().rposition(Option::is_some).map(|last| SampleRow {
                     start,
                     width: cells.len(),
                     is_title: last == 0,
+                    filled: firsts.iter().flatten().count(),
+                    words: firsts.iter().flatten().filter(|first| first.is_alphabetic()).count(),
                 }));
                 total
             }
@@ -62,12 +67,29 @@ pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> u8 {
         if width > 1 && (separator == b',' || 2 * same > rows.len()) { same } else { 0 }
     };
     // Of equal ones, the last wins.
-    [b'|', b'\t', b';', b','].into_iter().max_by_key(|separator| score(*separator)).unwrap_or(b',')
+    let order = if has_only_commas_of_values(bytes) { *b",|\t;" } else { *b"|\t;," };
+    order
+        .into_iter()
+        .map(|separator| (score(separator), separator))
+        .filter(|(score, _)| *score > 0)
+        .max_by_key(|(score, _)| *score)
+        .map_or(b',', |(_, separator)| separator)
 }
 
-/// Returns how many rows with a single value stand above a table of several columns.
+/// Whether each comma of the first lines stands between digits or before a blank, as in `Price, net` and `1,50`.
+fn has_only_commas_of_values(bytes: &[u8]) -> bool {
+    let mut parts = bytes[..bytes.len().min(16 << 10)].windows(3).filter(|part| part[1] == b',');
+    parts.all(|part| part[2] == b' ' || part[0].is_ascii_digit() && part[2].is_ascii_digit())
+}
+
+/// Returns how many rows stand above a table of several columns: those with a single value, and half empty ones above a row of names.
 pub(super) fn title_rows(rows: &[SampleRow]) -> usize {
-    let titles = rows.iter().take_while(|row| row.is_title).count();
+    let sparse =
+        rows.iter().take_while(|row| row.is_title || row.width > 0 && 2 * row.filled <= row.width).count();
+    let titles = match rows.get(sparse) {
+        Some(next) if next.words == next.width && next.width > 2 => sparse,
+        _ => rows.iter().take_while(|row| row.is_title).count(),
+    };
     let Some(header) = rows.get(titles).filter(|header| header.width > 1) else { return 0 };
     let table = &rows[titles..];
     let same = table.iter().filter(|row| row.width == header.width).count();
