@@ -95,8 +95,12 @@ impl Connector for Divider {
 struct Task(Blocking<Scanner>);
 
 impl SourceTask for Task {
+    fn restore(&mut self, part: &SourceOffsets) -> Result<bool> {
+        self.0.lock().restore(part).map(|()| true)
+    }
+
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
-        Box::pin(async { self.0.lock().start(from) })
+        Box::pin(async { self.0.lock().restore(from) })
     }
 
     fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {

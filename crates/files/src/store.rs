@@ -48,6 +48,11 @@ pub(crate) trait Store: Send + Sync {
         Ok(false)
     }
 
+    /// Whether a file may be the part that an open file shows of itself, so that its time says nothing.
+    fn may_be_partial(&self, _entry: &Entry) -> bool {
+        false
+    }
+
     /// Whether files appear only when they are whole.
     fn has_atomic_writes(&self) -> bool {
         false

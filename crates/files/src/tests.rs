@@ -10,7 +10,7 @@ use connect_api::{
     config_def::Settings,
     connector::SourceTask,
     plugin::{ConnectorPlugin, Task},
-    record::SourceOffsets,
+    record::{SourceOffsets, is_offset_tombstone},
 };
 use std::{
     path::Path,
@@ -61,7 +61,7 @@ impl Source {
                     let value = &record.record.value;
                     self.seen
                         .push(crate::format::json::to_text(value.schema.as_deref(), &value.value).unwrap());
-                    offsets.insert(record.partition, record.offset.unwrap());
+                    offsets.extend(record.offset.map(|offset| (record.partition, offset)));
                 }
                 offsets.extend(self.task.take_positions());
             }
@@ -73,6 +73,7 @@ impl Source {
         }
         self.task.delivered(&offsets).await.unwrap();
         self.offsets.extend(offsets);
+        self.offsets.retain(|_, offset| !is_offset_tombstone(offset));
     }
 
     async fn until(&mut self, is_done: impl Fn(&Self) -> bool) {

@@ -18,7 +18,7 @@ from formats import PLAIN_JSON, source, values
 from servers import S3, Folder, Hdfs, Proxy, Settings, Worker, firestore, http, until
 
 PARTITIONS = 3
-MAX_MEMORY_MIB = 600
+MAX_MEMORY_MIB = 400
 ROOT = Path(__file__).parents[3]
 GROUP = {
     "group.id": "files",
@@ -136,6 +136,22 @@ def an_open_file_is_not_deleted(worker: Worker, hdfs: Hdfs) -> None:
     worker.delete("open")
 
 
+def the_blocks_of_an_open_file_tear_no_row(worker: Worker, hdfs: Hdfs) -> None:
+    rows = [f"{n:0999}" for n in range(1500)]
+
+    def slowly() -> Iterator[bytes]:
+        yield "\n".join(["n", *rows[:-1], ""]).encode()
+        until("end of the first block", lambda: "may still be written" in str(worker.tasks("blocks")))
+        yield rows[-1].encode()
+
+    topics.create("blocks")
+    worker.create("blocks", source(hdfs, "blocks") | PLAIN_JSON | {"file.settle.ms": "0"})
+    _, answer = hdfs.call("PUT", "blocks/a.csv", f"CREATE&noredirect=true&blocksize={1 << 20}")
+    assert http("PUT", json.loads(answer)["Location"], slowly())[0] == 201
+    assert values("blocks", len(rows)) == [{"n": row} for row in rows]
+    worker.delete("blocks")
+
+
 def measure(folder: Path, topic: str, config: Settings, records: int) -> None:
     topics.create(topic)
     with Worker(folder / topic, {"offset.storage.file.filename": "offsets"}) as worker:
@@ -143,6 +159,14 @@ def measure(folder: Path, topic: str, config: Settings, records: int) -> None:
         until(f"{records} records", lambda: topics.end_offset(topic) >= records, 3600)
         assert topics.end_offset(topic) == records
         check_memory(worker, f"{records} records of {topic}")
+        assert http("PUT", f"{worker.url}/connectors/{topic}/stop")[0] == 204
+        until("stop", lambda: not worker.tasks(topic))
+        worker.restart()
+        worker.create(topic, config | PLAIN_JSON)
+        until("first poll", lambda: [it["state"] for it in worker.tasks(topic)] == ["RUNNING"])
+        time.sleep(3)
+        assert topics.end_offset(topic) == records
+        check_memory(worker, f"{topic} after a restart")
 
 
 def check_memory(worker: Worker, what: str) -> None:

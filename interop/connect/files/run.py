@@ -49,6 +49,7 @@ def main(is_long: bool, folder: Path) -> None:
             check(formats.spooldir, worker, local)
             if s3:
                 check(formats.wrong_keys_and_buckets_are_named, worker, s3)
+                check(formats.any_key_works_or_is_named, worker, s3)
         for store in stores:
             for function in ON_EACH_STORE:
                 check(function, worker, store)
@@ -56,6 +57,7 @@ def main(is_long: bool, folder: Path) -> None:
             if "FIRESTORE_EMULATOR_JAR" in os.environ:
                 check(faults.hadoop_to_firestore, folder, stores[0])
             check(faults.an_open_file_is_not_deleted, worker, stores[0])
+            check(faults.the_blocks_of_an_open_file_tear_no_row, worker, stores[0])
             check(faults.many_files, folder, local)
             if s3:
                 check(faults.an_outage_of_s3, worker, s3)

@@ -43,6 +43,8 @@ pub(super) struct Batch {
     pub(super) max_records: usize,
     pub(super) room: usize,
     pub(super) deadline: Instant,
+    /// Whether each record has an offset, and not only the last of its file. That takes a third of the time.
+    pub(super) has_all_offsets: bool,
 }
 
 impl Batch {
@@ -97,7 +99,7 @@ impl OpenFile {
             match record {
                 Ok(record) => {
                     batch.room = batch.room.saturating_sub(size(&record.value.value));
-                    let offset = Some(self.progress.to_short_offset());
+                    let offset = batch.has_all_offsets.then(|| self.progress.to_short_offset());
                     batch.records.push(SourceRecord { record, partition: self.partition.clone(), offset });
                 }
                 Err((reason, value)) => stop = Some(Stop::BadRecord(self.dead_letter(&reason, value))),

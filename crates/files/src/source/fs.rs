@@ -74,7 +74,7 @@ const CONDITIONS: &[Condition] = &[
 pub(super) fn plugin() -> ConnectorPlugin {
     let mut keys = vec![
         Key::new("fs.uris", Type::List).non_empty().doc(
-            "Folders or files, as `file:///PATH`, `hdfs://HOST:PORT/PATH` or `s3a://BUCKET/PATH`. `${yyyy}` and other patterns of Java stand for the current time.",
+            "Folders or files, as `file:///PATH`, `hdfs://HOST:PORT/PATH` or `s3a://BUCKET/PATH`. `${yyyy}` and other patterns of Java stand for the current time; the folder before the current one is still read.",
         ),
         required("topic", "The topic for the records."),
         required(
@@ -259,7 +259,7 @@ fn plan(config: &Config) -> Result<Plan> {
     }
     for uri in config.list("fs.uris").iter().filter(|uri| !uri.is_empty()) {
         plan.roots.push(Location::parse(uri).map_err(|reason| refusal("fs.uris", reason))?);
-        expand(&plan.roots[plan.roots.len() - 1])?;
+        expand(&plan.roots[plan.roots.len() - 1], 0)?;
     }
     let (interval, max_scans) = match simple_name(config.string("policy.class")) {
         "SleepyPolicy" => ("policy.sleepy.sleep", config.int("policy.sleepy.max_execs").try_into().ok()),

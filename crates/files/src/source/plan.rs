@@ -33,6 +33,8 @@ pub(super) struct Plan {
     pub(super) max_scans: Option<u64>,
     pub(super) min_age: Duration,
     pub(super) settle_time: Duration,
+    /// How long a file must be gone before its offset is deleted.
+    pub(super) forget_time: Option<Duration>,
     pub(super) batch_size: usize,
     pub(super) cleanup: Cleanup,
     /// What happens to a file that cannot be read.
@@ -101,12 +103,20 @@ pub(super) struct Route {
 
 impl Plan {
     pub(super) fn keys() -> Vec<Key> {
-        vec![number(
-            "file.settle.ms",
-            10_000,
-            0,
-            "How long a file must stay unchanged to count as whole. Only then is a last line without a line break read, a truncated file bad, and a file moved or deleted. Objects in S3 are whole at once.",
-        )]
+        vec![
+            number(
+                "file.settle.ms",
+                10_000,
+                0,
+                "How long a file must stay unchanged to count as whole. Only then is a last line without a line break read, a truncated file bad, and a file moved or deleted. Objects in S3 are whole at once.",
+            ),
+            number(
+                "file.forget.ms",
+                86_400_000,
+                -1,
+                "How long a running task must miss a file before it deletes its offset. If the file comes back later, it is read again. -1: never.",
+            ),
+        ]
     }
 
     pub(super) fn new(
@@ -128,6 +138,7 @@ impl Plan {
             max_scans: None,
             min_age: Duration::ZERO,
             settle_time: Duration::from_millis(count(config, "file.settle.ms") as u64),
+            forget_time: config.int("file.forget.ms").try_into().ok().map(Duration::from_millis),
             batch_size: 2000,
             cleanup: Cleanup::Keep,
             error_cleanup: Cleanup::Keep,
@@ -146,6 +157,14 @@ impl Plan {
         match self.envelope {
             Some(_) => root.relative(&entry.path).unwrap_or(entry.name()).to_owned(),
             None => format!("{}{}", root.store, entry.path),
+        }
+    }
+
+    /// Returns the path of the file with this [name](Plan::name), if it is in the store of `root`.
+    pub(super) fn path(&self, root: &Location, name: &str) -> Option<String> {
+        match self.envelope {
+            Some(_) => Some(root.join(name).path),
+            None => name.strip_prefix(&root.store).filter(|path| path.starts_with('/')).map(str::to_owned),
         }
     }
 
@@ -190,7 +209,7 @@ impl Plan {
     /// Tries the stores. A folder that is missing may come later.
     pub(super) fn check(&self) -> Result<()> {
         for root in &self.roots {
-            let root = expand(root)?;
+            let root = expand(root, now_ms())?;
             let probe = root.join("_mainstem_check");
             let listed = self.access.connect(&root).and_then(|store| match root.is_s3() {
                 true => store.list(&probe.path, false, &mut drop),
@@ -215,14 +234,22 @@ fn backup(relative: &str, name: &str, delimiter: &str) -> Option<Route> {
     is_value.then(|| Route { topic: topic.into(), origin: Some((partition, offset)) })
 }
 
-/// Replaces each `${PATTERN}` in a path by the current time in the worker's zone.
-pub(super) fn expand(root: &Location) -> Result<Location> {
+/// Returns the folder that a path with patterns stood for before its current one.
+pub(super) fn expand_previous(root: &Location, now_ms: i64) -> Option<Location> {
+    let current = expand(root, now_ms).ok().filter(|current| current != root)?;
+    // The steps grow by a quarter, to more than a year, so none passes over a whole period.
+    let mut steps = std::iter::successors(Some(1000), |ms| Some(ms + ms / 4)).take(80);
+    steps.find_map(|ms: i64| expand(root, now_ms - ms).ok().filter(|earlier| *earlier != current))
+}
+
+/// Replaces each `${PATTERN}` in a path by a time in the worker's zone.
+pub(super) fn expand(root: &Location, time_ms: i64) -> Result<Location> {
     let (mut path, mut rest) = (String::new(), root.path.as_str());
     while let Some((before, (pattern, after))) =
         rest.split_once("${").and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
     {
         let time = DateTimeFormatter::new(pattern)
-            .and_then(|it| it.format_timestamp(now_ms(), &jiff::tz::TimeZone::system()));
+            .and_then(|it| it.format_timestamp(time_ms, &jiff::tz::TimeZone::system()));
         path += before;
         path += &time.map_err(|error| {
             refusal("fs.uris", format!("has ${{{pattern}}}, which is no pattern for a time: {error}"))

@@ -1,8 +1,10 @@
 //! Lists the files of a task, reads them one after the other, and cleans them up once their last offset is committed.
 
+mod listing;
+
 use super::{
     file::{Batch, OpenFile, Stop},
-    plan::{Cleanup, Plan, Route, expand},
+    plan::{Cleanup, Plan, Route, Selection},
     progress::Progress,
 };
 use crate::{
@@ -12,12 +14,12 @@ use crate::{
 };
 use connect_api::{
     Error, Result,
-    record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord},
+    record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord, offset_tombstone},
 };
 use schema::data::{Data, Schema};
 use std::{
-    cmp::Ordering,
-    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    cell::Cell,
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -26,6 +28,8 @@ use std::{
 const POLL_TIME: Duration = Duration::from_millis(500);
 /// After so many failed attempts at a file whose store can be listed, the files behind it get their turn.
 const MAX_ATTEMPTS: u8 = 3;
+/// How long a file that [may be partial](Store::may_be_partial) must be watched until its end counts as that of a record.
+const PARTIAL_SETTLE_TIME: Duration = Duration::from_secs(3600);
 /// How many files the status names.
 const MAX_SHOWN: usize = 3;
 
@@ -35,7 +39,7 @@ pub(super) struct Scanner {
     share: (u32, u32),
     /// For each root, once it was used.
     stores: Vec<Arc<dyn Store>>,
-    /// The roots of the last listing.
+    /// The roots of the last listing: all of the plan's for the period before, and then all for the current time.
     roots: Vec<Location>,
     /// By the name in the source partition.
     files: HashMap<String, Tracked>,
@@ -52,6 +56,7 @@ pub(super) struct Scanner {
     /// What the next poll returns, since the records before it had to go first.
     error: Option<Error>,
     is_shown: bool,
+    has_returned_records: bool,
     pub(super) positions: SourceOffsets,
 }
 
@@ -64,6 +69,8 @@ struct Tracked {
     attempts: u8,
     /// When the file was first seen with its size and time.
     seen_at: Instant,
+    /// When the file was last known to be there.
+    found_at: Cell<Instant>,
 }
 
 struct Queued {
@@ -74,11 +81,24 @@ struct Queued {
 
 impl Tracked {
     fn new(progress: Progress) -> Self {
-        Self { progress, is_committed: true, is_waiting: false, attempts: 0, seen_at: Instant::now() }
+        let now = Instant::now();
+        Self {
+            progress,
+            is_committed: true,
+            is_waiting: false,
+            attempts: 0,
+            seen_at: now,
+            found_at: now.into(),
+        }
     }
 
     fn has_ended(&self, entry: &Entry) -> bool {
         self.progress.describes(entry) && (self.progress.is_complete || self.progress.has_failed)
+    }
+
+    /// Returns how long the file has been seen as it is now.
+    fn watched(&self, entry: &Entry) -> Duration {
+        if self.progress.describes(entry) { self.seen_at.elapsed() } else { Duration::ZERO }
     }
 
     fn cleanup<'a>(&self, plan: &'a Plan) -> &'a Cleanup {
@@ -103,13 +123,20 @@ impl Scanner {
             halt_at: None,
             error: None,
             is_shown: false,
+            has_returned_records: false,
             positions: SourceOffsets::new(),
         }
     }
 
-    pub(super) fn start(&mut self, from: &SourceOffsets) -> Result<()> {
+    pub(super) fn restore(&mut self, from: &SourceOffsets) -> Result<()> {
+        // The files of a backup are shared by their partitions.
+        let is_backup = matches!(self.plan.selection, Selection::Backup(_));
         for (partition, offset) in from {
-            let Some(name) = self.name_in(partition) else { continue };
+            let Some(name) =
+                self.name_in(partition).filter(|name| is_backup || self.owns(java::hash_code(name)))
+            else {
+                continue;
+            };
             let progress = Progress::from_offset(offset).ok_or_else(|| {
                 Error::new(format!("the offset of {name} has no number `offset`; reset it"))
             })?;
@@ -159,8 +186,15 @@ impl Scanner {
             self.scan()?;
         }
         let deadline = Instant::now() + POLL_TIME;
-        let mut batch =
-            Batch { records: Vec::new(), max_records: self.plan.batch_size, room: room.max(1), deadline };
+        // Dead letters name their offsets. A record that has failed the task is in the first batch of the next one, whose error names it.
+        let has_all_offsets = self.plan.tolerates_errors || !self.has_returned_records;
+        let mut batch = Batch {
+            records: Vec::new(),
+            max_records: self.plan.batch_size,
+            room: room.max(1),
+            deadline,
+            has_all_offsets,
+        };
         while self.error.is_none() && !batch.is_full() && Instant::now() < deadline {
             if let Some((root, mut file)) = self.open.take() {
                 match file.read(&self.plan, &mut batch) {
@@ -190,6 +224,7 @@ impl Scanner {
                 offset: None,
             }));
         }
+        self.has_returned_records |= !batch.records.is_empty();
         self.error.take_if(|_| batch.records.is_empty()).map_or(Ok(batch.records), Err)
     }
 
@@ -201,72 +236,29 @@ impl Scanner {
         Arc::new([(self.plan.partition_key().to_owned(), name.into())].into())
     }
 
-    /// Lists the roots, and queues the files that have something to be done.
-    fn scan(&mut self) -> Result<()> {
-        let started = Instant::now();
-        self.roots = self.plan.roots.iter().map(expand).collect::<Result<_>>()?;
-        for root in &self.roots[self.stores.len()..] {
-            self.stores.push(self.plan.access.connect(root)?);
-        }
-        let takes_new = self.plan.max_scans.is_none_or(|max| self.scans < max);
-        let (mut queue, mut present, mut missing) = (Vec::new(), HashSet::new(), Vec::new());
-        for (index, root) in self.roots.iter().enumerate() {
-            let listed = self.stores[index].list(&root.path, self.plan.is_recursive, &mut |entry| {
-                let Some(route) = self.plan.route(root, &entry) else { return };
-                let name = self.plan.name(root, &entry);
-                let hash = route.origin.map_or_else(
-                    || java::hash_code(&name),
-                    |(partition, _)| java::hash_code(&route.topic).wrapping_add(partition),
-                );
-                if hash.unsigned_abs() % self.share.1 != self.share.0 {
-                    return;
-                }
-                if self.files.get(&name).map_or(takes_new, |tracked| self.has_work(tracked, index, &entry)) {
-                    queue.push(Queued { root: index, entry, route });
-                }
-                present.extend(self.problems.contains_key(&name).then_some(name));
-            });
-            if if_found(listed)?.is_none() && *root == self.plan.roots[index] {
-                missing.push((root.to_string(), "there is no such folder".to_owned()));
-            }
-        }
-        self.problems.retain(|name, _| present.contains(name));
-        self.problems.extend(missing);
-        self.set_aside.retain(|(root, path, _)| !matches!(if_found(self.stores[*root].stat(path)), Ok(None)));
-        self.halt_at.take_if(|name| !present.contains(name));
-        if self.plan.max_scans.is_some() {
-            for queued in &queue {
-                let name = self.plan.name(&self.roots[queued.root], &queued.entry);
-                self.files.entry(name).or_insert_with(|| Tracked::new(Progress::default()));
-            }
-        }
-        queue.sort_unstable_by(|a, b| self.compare(a, b));
-        self.queue = queue.into();
-        self.scans += 1;
-        // Listing a large store must not take most of the time.
-        self.scan_at = Instant::now() + self.plan.scan_interval.max(started.elapsed() * 10);
-        Ok(())
-    }
-
-    fn compare(&self, a: &Queued, b: &Queued) -> Ordering {
-        let origin = |queued: &Queued| queued.route.origin.map(|(_, offset)| offset);
-        let configured =
-            self.plan.order.iter().map(|compare| compare(&a.entry, &b.entry)).find(|order| order.is_ne());
-        configured
-            .unwrap_or_else(|| (origin(a), a.root, &a.entry.path).cmp(&(origin(b), b.root, &b.entry.path)))
+    fn owns(&self, hash: i32) -> bool {
+        hash.unsigned_abs() % self.share.1 == self.share.0
     }
 
     fn has_work(&self, tracked: &Tracked, root: usize, entry: &Entry) -> bool {
-        let is_settled = self.is_settled(Some(tracked), root, entry);
         if tracked.has_ended(entry) {
-            return tracked.is_committed && is_settled && *tracked.cleanup(&self.plan) != Cleanup::Keep;
+            return tracked.is_committed
+                && self.is_settled(Some(tracked), root, entry)
+                && *tracked.cleanup(&self.plan) != Cleanup::Keep;
         }
-        is_settled || !tracked.is_waiting || !tracked.progress.describes(entry)
+        self.is_whole(Some(tracked), root, entry) || !tracked.is_waiting || !tracked.progress.describes(entry)
+    }
+
+    /// Whether the end of a file also ends its last record.
+    fn is_whole(&self, tracked: Option<&Tracked>, root: usize, entry: &Entry) -> bool {
+        let is_watched = tracked.is_some_and(|it| it.watched(entry) >= PARTIAL_SETTLE_TIME);
+        self.is_settled(tracked, root, entry)
+            && (is_watched || self.is_shown || !self.stores[root].may_be_partial(entry))
     }
 
     /// The store's clock can be ahead of ours, so a file that we have watched for long enough is settled too.
     fn is_settled(&self, tracked: Option<&Tracked>, root: usize, entry: &Entry) -> bool {
-        let watched = tracked.filter(|it| it.progress.describes(entry)).map(|it| it.seen_at.elapsed());
+        let watched = tracked.map(|it| it.watched(entry));
         self.stores[root].has_atomic_writes()
             || age(entry).max(watched.unwrap_or_default()) >= self.plan.settle_time
     }
@@ -285,7 +277,7 @@ impl Scanner {
             return Ok(());
         }
         let reader = self.stores[root].open(&mut entry)?;
-        let input = Input::new(reader, entry.size, name.into(), self.is_settled(tracked, root, &entry))?;
+        let input = Input::new(reader, entry.size, name.into(), self.is_whole(tracked, root, &entry))?;
         let tracked = self.files.entry(name.to_owned()).or_insert_with(|| Tracked::new(Progress::default()));
         let progress = tracked.progress.resume(&entry, &input, self.plan.cleanup != Cleanup::Keep);
         let progress =
@@ -378,7 +370,7 @@ impl Scanner {
         }
         self.files.remove(name);
         // The next file of this name is another one.
-        self.positions.insert(self.partition(name), Progress::default().to_short_offset());
+        self.positions.insert(self.partition(name), offset_tombstone());
         if let (Some(reason), Some(_)) = (self.problems.remove(name), self.halt_at.take()) {
             self.error = Some(Error::new(format!(
                 "{name}: {reason}; the file is in error.path now, and halt.on.error is true"

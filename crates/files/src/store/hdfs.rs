@@ -184,6 +184,11 @@ impl Store for Hdfs {
         self.caller.call("remove", path, Box::pin(create))
     }
 
+    /// An open file shows its full blocks, whose sizes are whole MiB.
+    fn may_be_partial(&self, entry: &Entry) -> bool {
+        entry.size > 0 && entry.size.is_multiple_of(1 << 20)
+    }
+
     fn delete(&self, path: &str) -> Result<()> {
         self.caller.call("delete", path, Box::pin(self.client.delete(path, false))).map(drop)
     }

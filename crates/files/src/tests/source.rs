@@ -152,6 +152,51 @@ async fn spooled_files_move_once_they_are_committed_and_their_names_can_come_aga
     assert_eq!(numbers(&[source.seen, next.seen].concat()), "1 1 ");
     assert_eq!(fs::read_dir(folder.path().join("done")).unwrap().count(), 2);
     assert!(has("in/c.txt"));
+    assert_eq!(next.offsets, SourceOffsets::new());
+}
+
+#[tokio::test]
+async fn only_offsets_of_deleted_files_are_forgotten() {
+    let folder = folder(&[("a.csv", "n\n1\n"), ("b.csv", "n\n2\n"), ("c.csv", "n\n3\n")]);
+    let mut source = Source::start("FsSource", &settings(folder.path(), &[FS]), SourceOffsets::new()).await;
+    source.until(|it| it.seen.len() == 3).await;
+    fs::remove_file(folder.path().join("in/a.csv")).unwrap();
+    let only_c = settings(folder.path(), &[FS, &[("file.forget.ms", "0"), ("policy.regexp", "^c")]]);
+    let mut source = Source::start("FsSource", &only_c, source.offsets).await;
+    source.until(|it| it.offsets.len() < 3).await;
+    let mut names: Vec<_> =
+        source.offsets.keys().map(|it| it["path"].as_str().unwrap().rsplit('/').next().unwrap()).collect();
+    names.sort_unstable();
+    assert_eq!((names, source.seen.len()), (vec!["b.csv", "c.csv"], 0));
+}
+
+#[tokio::test]
+async fn a_folder_that_cannot_be_listed_stops_no_others() {
+    let folder = folder(&[("a.csv", "n\n1\n")]);
+    let settings = settings(folder.path(), &[FS, &[("fs.uris", "DIR/in/a.csv/below,DIR/in")]]);
+    let mut source = Source::start("FsSource", &settings, SourceOffsets::new()).await;
+    source.until(|it| !it.seen.is_empty()).await;
+    assert_eq!(numbers(&source.seen), "1 ");
+    assert!(source.status().contains("below: cannot list"), "{}", source.status());
+}
+
+#[tokio::test]
+async fn late_files_in_the_folder_of_the_period_before_are_read() {
+    let (folder, year) = (folder(&[]), jiff::Zoned::now().year());
+    for (age, number) in [(2, "0"), (1, "1"), (0, "3")] {
+        fs::create_dir(folder.path().join(format!("in/{}", year - age))).unwrap();
+        put(folder.path(), &format!("{}/a.csv", year - age), &format!("n\n{number}\n"));
+    }
+    let of = |uri: &str| settings(folder.path(), &[FS, &[("fs.uris", uri)]]);
+    let mut before =
+        Source::start("FsSource", &of(&format!("DIR/in/{}", year - 1)), SourceOffsets::new()).await;
+    before.until(|it| !it.seen.is_empty()).await;
+    put(folder.path(), &format!("{}/late.csv", year - 1), "n\n2\n");
+    for (offsets, expected) in [(before.offsets, "2 3 "), (SourceOffsets::new(), "3 ")] {
+        let mut source = Source::start("FsSource", &of("DIR/in/${yyyy}"), offsets).await;
+        source.until(|it| numbers(&it.seen).contains('3')).await;
+        assert_eq!(numbers(&source.seen), expected);
+    }
 }
 
 #[tokio::test]
