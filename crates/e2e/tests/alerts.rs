@@ -137,6 +137,46 @@ fn a_group_stops_reading() {
     alert.expect(nodes.values());
 }
 
+/// The coordinator leads one topic, and reads the other from its leader. Each batch is larger than a first read.
+#[test]
+fn a_group_works_on_old_records() {
+    const HOUR_MS: i64 = 3_600_000;
+    let nodes = cluster(2, 1, &[]);
+    nodes[&1].create("__consumer_offsets", &[&[1]], &[]);
+    let alert = Alert::silent("MainstemGroupIsLate", nodes.values());
+    let value = vec![0; 20_000];
+    for (topic, leader) in [("here", 1), ("there", 2)] {
+        nodes[&1].create(topic, &[&[leader], &[leader]], &[]);
+        for (partition, hours) in [(0, [9, 3, 1]), (1, [8, 5, 4])] {
+            let record = |hours| NewRecord {
+                timestamp: now_ms() - hours * HOUR_MS,
+                value: Some(&value),
+                ..Default::default()
+            };
+            let records = batch_of(BatchBuilder::new(Compression::None), &hours.map(record));
+            let produce = || nodes[&leader].connect().produce(topic, partition, records.clone()).error_code;
+            eventually("the records are written", || (produce() == 0).then_some(()));
+        }
+        for (group, offsets) in [("late", [1, 1]), ("half", [2, 3]), ("done", [3, 3])] {
+            for (partition, offset) in (0..).zip(offsets) {
+                eventually("the offset is committed", || {
+                    let response =
+                        nodes[&1].connect().ask(7, &commit_request(group, topic, partition, offset));
+                    (response.topics[0].partitions[0].error_code == 0).then_some(())
+                });
+            }
+        }
+    }
+    alert.expect(nodes.values());
+    // In the order of the groups' names.
+    let hours = eventually("each group has a lag", || {
+        let lags = scrape(nodes.values()).remove("mainstem_consumergroup_lag_seconds")?;
+        (lags.len() == 6)
+            .then(|| lags.into_values().map(|seconds| (seconds / 3600.0).round()).collect::<Vec<_>>())
+    });
+    assert_eq!(hours, [0.0, 0.0, 1.0, 1.0, 5.0, 5.0]);
+}
+
 /// Without verification, a partition accepts a transaction that no coordinator knows.
 #[test]
 fn a_transaction_hangs() {

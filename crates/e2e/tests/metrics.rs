@@ -197,6 +197,7 @@ const SERIES: &[(&str, Value)] = &[
     (r#"kafka_consumergroup_current_offset_sum{consumergroup="g",topic="t"}"#, Is(2.0)),
     (r#"kafka_consumergroup_lag{consumergroup="g",topic="t",partition="0"}"#, Is(1.0)),
     (r#"kafka_consumergroup_lag_sum{consumergroup="g",topic="t"}"#, Is(1.0)),
+    (r#"mainstem_consumergroup_lag_seconds{consumergroup="g",topic="t"}"#, AtLeast(0.0)),
     (r#"kafka_consumergroup_members{consumergroup="g"}"#, Is(0.0)),
     ("process_open_fds", AtLeast(1.0)),
 ];

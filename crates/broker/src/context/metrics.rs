@@ -33,6 +33,8 @@ pub(crate) struct Metrics {
     pub watched_brokers: AtomicUsize,
     /// What earlier scrapes saw.
     pub recent: Mutex<Recent<Totals>>,
+    /// The timestamps that the latest scrape found for the lag in time, by topic, partition and offset.
+    pub lag_timestamps: Mutex<BTreeMap<(String, i32, i64), i64>>,
 }
 
 #[derive(Debug, Default)]
@@ -52,6 +54,7 @@ impl Metrics {
             metadata: MetadataCounters::default(),
             watched_brokers: AtomicUsize::new(0),
             recent: Mutex::new(Recent::since(Instant::now())),
+            lag_timestamps: Mutex::default(),
         }
     }
 

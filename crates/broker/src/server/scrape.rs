@@ -13,6 +13,7 @@ mod replication;
 mod requests;
 mod security;
 mod share;
+mod time_lag;
 mod transactions;
 
 use crate::{api::services::Services, context::metrics::Totals};

@@ -1,4 +1,5 @@
 //! Groups of every kind, and how far they have read.
+use super::time_lag;
 use crate::api::services::Services;
 use base::NodeId;
 use group::{FetchOffsets, GroupId, GroupType, List};
@@ -12,6 +13,11 @@ use wire::Text;
 
 /// What ListOffsets takes for the high watermark.
 const LATEST: i64 = -1;
+/// What it takes for the log start offset.
+const EARLIEST: i64 = -2;
+
+/// By topic and partition.
+type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
     GroupMetrics::collect(services).await.write(encoder);
@@ -29,7 +35,9 @@ struct GroupMetrics {
     /// Committed offset by group, topic and partition.
     committed: BTreeMap<(String, String, i32), i64>,
     /// The high watermarks of these partitions by topic and index, as far as their leaders tell them.
-    ends: BTreeMap<String, BTreeMap<i32, i64>>,
+    ends: Offsets,
+    /// By group and topic. It is `None` if that of a partition is unknown.
+    lag_ms: BTreeMap<(String, String), Option<i64>>,
     by_state: BTreeMap<(GroupType, String), usize>,
 }
 
@@ -43,39 +51,36 @@ impl GroupMetrics {
             metrics.members.insert(group.group_id.to_string(), group.members);
             metrics.collect_group(services, group.group_id).await;
         }
-        metrics.collect_ends(services).await;
+        let partitions = metrics.committed.keys().map(|(_, topic, index)| (topic, *index)).collect();
+        metrics.ends = list_offsets(services, partitions, LATEST).await;
+        metrics.collect_time_lag(services).await;
         metrics
     }
 
-    /// A group's coordinator leads only some of the partitions that the group reads. It asks the leaders of the others.
-    async fn collect_ends(&mut self, services: &Services) {
-        let image = services.node.image();
-        let partitions: BTreeSet<_> =
-            self.committed.keys().map(|(_, topic, index)| (topic, *index)).collect();
-        let mut requests = BTreeMap::<NodeId, ListOffsetsRequest>::new();
-        for (topic, index) in partitions {
-            if let Some(partition) = services.topics.partition(topic, index) {
-                self.ends.entry(topic.clone()).or_default().insert(index, partition.high_watermark().0);
-            } else if let Some(leader) =
-                image.topic_named(topic).and_then(|topic| topic.partition(index)?.leader)
-            {
-                let new = || ListOffsetsRequest { replica_id: -1, ..Default::default() };
-                let topics = &mut requests.entry(leader).or_insert_with(new).topics;
-                let partition =
-                    ListOffsetsPartition { partition_index: index, timestamp: LATEST, ..Default::default() };
-                match topics.last_mut().filter(|last| *last.name == **topic) {
-                    Some(last) => last.partitions.push(partition),
-                    None => topics
-                        .push(ListOffsetsTopic { name: Text::copy_from(topic), partitions: vec![partition] }),
-                }
-            }
+    fn end(&self, topic: &str, index: i32) -> Option<i64> {
+        self.ends.get(topic)?.get(&index).copied()
+    }
+
+    async fn collect_time_lag(&mut self, services: &Services) {
+        let lagging = self
+            .committed
+            .iter()
+            .filter(|((_, topic, index), offset)| self.end(topic, *index) > Some(**offset));
+        let lagging = lagging.map(|((_, topic, index), _)| (topic, *index)).collect();
+        let starts = list_offsets(services, lagging, EARLIEST).await;
+        // Records that retention has removed wait for nobody.
+        let unread = |((_, topic, index), offset): (&(String, String, i32), &i64)| {
+            let start = starts.get(topic).and_then(|starts| starts.get(index)).unwrap_or(offset);
+            Some(((topic.clone(), *index, *start.max(offset)), self.end(topic, *index)?))
+        };
+        let ages = time_lag::measure(services, self.committed.iter().filter_map(unread).collect()).await;
+        let mut lag_ms = BTreeMap::new();
+        for committed @ ((group, topic, _), _) in &self.committed {
+            let age = unread(committed).and_then(|(position, _)| ages.get(&position).copied());
+            let oldest = lag_ms.entry((group.clone(), topic.clone())).or_insert(age);
+            *oldest = oldest.zip(age).map(|(oldest, age)| oldest.max(age));
         }
-        let responses = services.other_brokers.request_each(requests).await;
-        for topic in responses.into_values().flat_map(|response| response.topics) {
-            let found = topic.partitions.iter().filter(|partition| partition.error_code == ErrorCode::NONE.0);
-            let ends = self.ends.entry(topic.name.to_string()).or_default();
-            ends.extend(found.map(|partition| (partition.partition_index, partition.offset)));
-        }
+        self.lag_ms = lag_ms;
     }
 
     async fn collect_group(&mut self, services: &Services, group_id: GroupId) {
@@ -115,8 +120,15 @@ impl GroupMetrics {
         self.by_partition(encoder, "current_offset", help, |_, offset| Some(offset));
         let help = "Committed records that the group has not read.";
         self.by_partition(encoder, "lag", help, |(_, topic, index), offset| {
-            Some((self.ends.get(topic)?.get(index)? - offset).max(0))
+            Some((self.end(topic, *index)? - offset).max(0))
         });
+        let help = "Age of the oldest record of the topic that the group has not processed.";
+        let mut family = encoder.family("mainstem_consumergroup_lag_seconds", Kind::Gauge, help);
+        for ((group, topic), lag_ms) in &self.lag_ms {
+            if let Some(lag_ms) = lag_ms {
+                family.sample(&[("consumergroup", group), ("topic", topic)], *lag_ms as f64 / 1000.0);
+            }
+        }
     }
 
     /// A family for each partition, and one that sums it up for each topic.
@@ -142,4 +154,37 @@ impl GroupMetrics {
             family.sample(&[("consumergroup", group), ("topic", topic)], sum);
         }
     }
+}
+
+/// A group's coordinator leads only some of the partitions that the group reads. It asks the leaders of the others.
+async fn list_offsets(services: &Services, partitions: BTreeSet<(&String, i32)>, timestamp: i64) -> Offsets {
+    let (image, mut offsets) = (services.node.image(), Offsets::new());
+    let mut requests = BTreeMap::<NodeId, ListOffsetsRequest>::new();
+    for (topic, index) in partitions {
+        if let Some(partition) = services.topics.partition(topic, index) {
+            let offset = if timestamp == LATEST {
+                partition.high_watermark()
+            } else {
+                partition.log.log_start_offset()
+            };
+            offsets.entry(topic.clone()).or_default().insert(index, offset.0);
+        } else if let Some(leader) = image.topic_named(topic).and_then(|topic| topic.partition(index)?.leader)
+        {
+            let new = || ListOffsetsRequest { replica_id: -1, ..Default::default() };
+            let topics = &mut requests.entry(leader).or_insert_with(new).topics;
+            let partition = ListOffsetsPartition { partition_index: index, timestamp, ..Default::default() };
+            match topics.last_mut().filter(|last| *last.name == **topic) {
+                Some(last) => last.partitions.push(partition),
+                None => topics
+                    .push(ListOffsetsTopic { name: Text::copy_from(topic), partitions: vec![partition] }),
+            }
+        }
+    }
+    let responses = services.other_brokers.request_each(requests).await;
+    for topic in responses.into_values().flat_map(|response| response.topics) {
+        let found = topic.partitions.iter().filter(|partition| partition.error_code == ErrorCode::NONE.0);
+        let of_topic = offsets.entry(topic.name.to_string()).or_default();
+        of_topic.extend(found.map(|partition| (partition.partition_index, partition.offset)));
+    }
+    offsets
 }
