@@ -14,6 +14,7 @@ mod credentials;
 mod failures;
 mod login;
 mod rights;
+mod sessions;
 mod user_file;
 
 pub use caller::{Caller, Denial};
@@ -23,6 +24,7 @@ pub use login::Login;
 pub(crate) use login::Origin;
 pub(crate) use rights::excerpt;
 pub use rights::{Operation, Operations, Resource, Right};
+pub use sessions::{Session, Sessions};
 pub use user_file::{UserFile, UserFileError};
 
 use std::{fmt, pin::Pin, sync::Arc};

@@ -8,13 +8,14 @@
 //!
 //! A [`Client`] sends requests to a [`Url`], from asynchronous or blocking code.
 //!
-//! Not here: sessions with cookies, and single sign-on.
+//! Not here: cookies and single sign-on. A part that has them gives its login the [`Sessions`].
 #![forbid(unsafe_code)]
 #![warn(missing_docs, unnameable_types)]
 
 mod access;
 mod client;
 mod listener;
+mod page;
 mod routes;
 mod security;
 mod server;
@@ -22,11 +23,12 @@ mod url;
 
 pub use access::{
     Account, Authenticator, Caller, ClusterUsers, Credentials, Denial, Login, LoginError, LoginFuture,
-    Operation, Operations, Resource, Right, UserFile, UserFileError,
+    Operation, Operations, Resource, Right, Session, Sessions, UserFile, UserFileError,
 };
 pub use axum::http::{HeaderMap, Method, StatusCode, header};
 pub use client::{Client, Error, ErrorKind, Request, Response, StreamingResponse};
 pub use listener::{Listener, ListenerError};
+pub use page::{page_file, wants_document};
 pub use routes::{Need, Route, Routes};
 pub use security::{Dialect, Security, SecuritySettings};
 pub use server::{

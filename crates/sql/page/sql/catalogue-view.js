@@ -51,7 +51,8 @@ const kinds = (catalogue) => [
   {
     title: "Connectors",
     part: catalogue.connectors,
-    about: ({ state, type }) => state ?? type,
+    // A state such as `RUNNING (1/1 tasks RUNNING)` would leave no room for the name.
+    about: ({ state, type }) => state?.replace(/^RUNNING \((\d+)\/\1 .*/, "RUNNING").replace(/ tasks RUNNING/, "") ?? type,
     describe: ({ name, className }) => ({
       facts: [["Class", className]],
       statements: [`DESCRIBE CONNECTOR ${quoted(name)};`],

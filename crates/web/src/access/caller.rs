@@ -1,6 +1,6 @@
 //! The sender of a request, as its handler sees it.
 
-use super::{Credentials, Login, LoginError, Operation, Origin, Right, excerpt};
+use super::{Credentials, Login, LoginError, Operation, Origin, Right, Session, excerpt};
 use axum::{
     extract::FromRequestParts,
     http::{StatusCode, request::Parts},
@@ -20,6 +20,8 @@ struct Request {
     login: Login,
     /// `None` for a stranger.
     credentials: Option<Credentials>,
+    /// The session that has given the credentials, and renews them.
+    session: Option<Arc<dyn Session>>,
     origin: Origin,
     /// The method and the path.
     call: String,
@@ -62,6 +64,13 @@ impl Denial {
         Self { status, message: message.into(), cause: None }
     }
 
+    fn of_session(error: LoginError) -> Self {
+        match error {
+            LoginError::Refused => Self::new(StatusCode::UNAUTHORIZED, "the session has ended; log in again"),
+            other => other.into(),
+        }
+    }
+
     pub(super) fn too_many_failures() -> Self {
         let message = "too many wrong passwords came from this address; try again later";
         Self::new(StatusCode::TOO_MANY_REQUESTS, message)
@@ -88,8 +97,21 @@ impl Caller {
     }
 
     pub(crate) fn new(login: Login, credentials: Option<Credentials>, origin: Origin, call: String) -> Self {
-        let (required, denial, changes) = Default::default();
-        Self(Some(Arc::new(Request { login, credentials, origin, call, required, denial, changes })))
+        let (session, required, denial, changes) = Default::default();
+        Self(Some(Arc::new(Request { login, credentials, session, origin, call, required, denial, changes })))
+    }
+
+    /// Returns the caller with the present credentials of a session.
+    pub(crate) async fn of_session(
+        login: Login,
+        session: Arc<dyn Session>,
+        origin: Origin,
+        call: String,
+    ) -> Result<Self, Denial> {
+        let credentials = Some(session.credentials().await.map_err(Denial::of_session)?);
+        let (session, (required, denial, changes)) = (Some(session), Default::default());
+        let request = Request { login, credentials, session, origin, call, required, denial, changes };
+        Ok(Self(Some(Arc::new(request))))
     }
 
     /// Whether the caller has every right, because no login is needed.
@@ -180,6 +202,11 @@ impl Request {
             let message = "this server needs a login: send a user name and password, or a bearer token";
             return Err(Denial::new(StatusCode::UNAUTHORIZED, message));
         };
+        let renewed = match &self.session {
+            Some(session) => Some(session.credentials().await.map_err(Denial::of_session)?),
+            None => None,
+        };
+        let credentials = renewed.as_ref().unwrap_or(credentials);
         let resources = rights.iter().map(|right| right.resource.clone()).collect();
         let found = Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
         let has = |right: &Right| found.get(&right.resource).is_some_and(|all| all.contains(right.operation));

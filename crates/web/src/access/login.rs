@@ -1,7 +1,8 @@
 //! Remembers logins and rights, so that SCRAM does not run for every request.
 
 use super::{
-    Account, Authenticator, Credentials, Denial, LoginError, Operations, Resource, failures::Failures,
+    Account, Authenticator, Credentials, Denial, LoginError, Operations, Resource, Sessions,
+    failures::Failures,
 };
 use parking_lot::Mutex;
 use ring::{hmac, rand::SystemRandom};
@@ -34,6 +35,9 @@ pub struct Login {
     pub rights_lifetime: Duration,
     /// Paths that everybody may use with all rights. `*` stands for any text.
     pub open_paths: Vec<String>,
+    /// Where a request without `Authorization` gets its credentials. The part then has a page to log in, so browsers are
+    /// not asked for a password.
+    pub browser_sessions: Option<Arc<dyn Sessions>>,
     shared: Arc<Shared>,
 }
 
@@ -76,6 +80,7 @@ impl Login {
             login_lifetime: Duration::from_secs(60),
             rights_lifetime: Duration::from_secs(10),
             open_paths: Vec::new(),
+            browser_sessions: None,
             shared: Arc::new(Shared { authenticator, key, sessions, failures, lanes }),
         }
     }

@@ -31,19 +31,36 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
     }
     let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let origin = Origin { address: connection.peer.ip(), port: port.options.name };
-    let caller =
-        Caller::new(login.clone(), header.and_then(Credentials::parse), origin, format!("{method} {path}"));
+    let call = format!("{method} {path}");
+    let mut caller = Caller::new(login.clone(), header.and_then(Credentials::parse), origin, call.clone());
     let pattern = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let rights = needed(&port.routes, &method, pattern, &path);
+    let sessions = login.browser_sessions.as_ref();
+    // A browser would answer a challenge with its own dialog, and then send that password until it is closed.
+    let has_login_page = sessions.is_some() && request.headers().contains_key("sec-fetch-site");
+    let refuse = |caller: &Caller, denial: &Denial| {
+        let mut response = refuse(&connection, caller, (&method, &path), denial);
+        if has_login_page {
+            response.headers_mut().remove(header::WWW_AUTHENTICATE);
+        }
+        response
+    };
+    let sessions = sessions.filter(|_| rights.is_some() && header.is_none());
+    if let Some(session) = sessions.and_then(|sessions| sessions.find(request.headers())) {
+        match Caller::of_session(login.clone(), session, origin, call).await {
+            Ok(known) => caller = known,
+            Err(denial) => return refuse(&caller, &denial),
+        }
+    }
     if let Some(rights) = &rights
         && let Err(denial) = caller.require(rights).await
     {
-        return refuse(&connection, &caller, (&method, &path), &denial);
+        return refuse(&caller, &denial);
     }
     request.extensions_mut().insert(caller.clone());
     let mut response = next.run(request).await;
     if let Some(denial) = caller.denial().filter(|_| response.status().as_u16() >= 400) {
-        return refuse(&connection, &caller, (&method, &path), &denial);
+        return refuse(&caller, &denial);
     }
     if rights.is_some() {
         if response.status().is_success() {
