@@ -14,20 +14,30 @@ const row = (what, goal, measured) =>
 /** Returns a line of the process's status, in MiB. @param {number} pid @param {string} name */
 const memory = (pid, name) =>
   Number(new RegExp(`${name}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) / 1024;
+/** Returns the MiB that a process has written to, without the relocations of the program, which all its parts share. @param {number} pid */
+function ownMemory(pid) {
+  const mappings = readFileSync(`/proc/${pid}/smaps`, "utf8").matchAll(/^\S+ rw-p [^]*?^Anonymous: +(\d+)/gm);
+  return [...mappings].reduce((sum, [, kib]) => sum + kib / 1024, 0);
+}
+/** Returns the milliseconds that a process has run. @param {number} pid */
+function cpuTime(pid) {
+  const [user, system] = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ").slice(11, 13);
+  return 10 * (Number(user) + Number(system));
+}
+/** @param {number[]} values */
+const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1];
 
 console.log(
   `${topics} topics, ${groups} groups and ${records} records.\n\n| what | goal | measured |\n|---|---:|---:|`,
 );
+const started = performance.now();
 const dev = await startDev();
+row("`mainstem dev` is ready after, ms, rounded up to 50", "under 300", performance.now() - started);
 await sleep(2000);
 row("`mainstem dev`, idle, resident MiB", "under 57", memory(dev.pid, "VmRSS"));
 // A process of its own, so that the broker's memory does not count.
 const server = await startConsole(["-b", dev.kafka]);
-row(
-  "a process with only an unused console, MiB that are not the program's file",
-  "under 3",
-  memory(server.pid, "RssAnon"),
-);
+row("a process with only an unused console, MiB beside the program", "under 3", ownMemory(server.pid));
 
 const api = new Client(server.console);
 await fillCluster(api, dev.kafka, { topics, groups, records });
@@ -35,6 +45,13 @@ await eventually("the cluster is sampled", async () =>
   (await api.get("api/groups")).groups.every(({ pace }) => pace.lag !== null),
 );
 const ui = await openBrowser(server.console);
+const session = await ui.page.context().newCDPSession(ui.page);
+await session.send("Performance.enable");
+/** Returns the CPU milliseconds of the page's thread, the console and the broker. They mean something on a busy machine, too. */
+async function work() {
+  const { metrics } = await session.send("Performance.getMetrics");
+  return 1000 * metrics.find(({ name }) => name === "ThreadTime").value + cpuTime(server.pid) + cpuTime(dev.pid);
+}
 
 for (const [name, path, selector] of [
   ["overview", "", ".figures dd"],
@@ -46,7 +63,7 @@ for (const [name, path, selector] of [
   ["flow", "flow", "a.node"],
   ["brokers", "brokers", "tbody tr"],
 ]) {
-  const times = [];
+  const [times, costs] = [[], []];
   for (let run = 0; run < RUNS; run++) {
     // After a reload, the page remembers no response.
     await ui.visit("schemas");
@@ -58,12 +75,14 @@ for (const [name, path, selector] of [
       while (!document.querySelector(selector)?.checkVisibility()) await new Promise(requestAnimationFrame);
       return performance.now() - start;
     };
+    const before = await work();
     times.push(await ui.page.evaluate(navigate, [path, selector]));
+    costs.push((await work()) - before);
   }
-  row(`from the click to the data: ${name}, median ms`, "under 200", times.sort((a, b) => a - b)[RUNS >> 1]);
+  row(`from the click to the data: ${name}, median ms`, "under 200", median(times));
+  row("meanwhile page, console and broker compute, median ms", "", median(costs));
 }
 
-const session = await ui.page.context().newCDPSession(ui.page);
 const heap = async () => (
   await session.send("HeapProfiler.collectGarbage"),
   (await session.send("Runtime.getHeapUsage")).usedSize / 2 ** 20

@@ -1,10 +1,19 @@
 // The console's modules that need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { settingsOf } from "../../crates/console/page/connectors/pasted.js";
 import { build, lineage } from "../../crates/console/page/flow/graph.js";
 import { layOut } from "../../crates/console/page/flow/layout.js";
 import { diff } from "../../crates/console/page/schemas/diff.js";
-import { bytes, csvLine, duration, settingInWords, shell, time } from "../../crates/console/page/ui/format.js";
+import {
+  bytes,
+  csvLine,
+  duration,
+  settingFromWords,
+  settingInWords,
+  shell,
+  time,
+} from "../../crates/console/page/ui/format.js";
 import { parse, pretty, print } from "../../crates/console/page/ui/json.js";
 
 test("JSON keeps its digits, its order and its duplicates", () => {
@@ -63,4 +72,38 @@ test("a flow has a place for each vertex, also with a cycle", () => {
   const { places, omitted } = layOut(graph, 100);
   assert.equal(new Set(Array.from(places.values(), ({ column, row }) => `${column} ${row}`)).size, 7);
   assert.deepEqual([omitted, layOut(graph, 3).omitted], [0, 4]);
+});
+
+test("a setting takes the units that are shown, and no guess", () => {
+  for (const [name, text, expected] of [
+    ["retention.ms", "7 days", "604800000"],
+    ["retention.ms", "1.5H", "5400000"],
+    ["segment.bytes", "10 MiB", "10485760"],
+    ["retention.ms", "-1"],
+    ["retention.ms", "3 m"],
+    ["retention.ms", "9223372036854775807"],
+    ["retention.bytes", "7 days"],
+    ["cleanup.policy", "1d"],
+  ]) {
+    assert.equal(settingFromWords(name, text), expected ?? text);
+  }
+});
+
+test("pasted settings of a connector are taken whole, or refused", () => {
+  const text = `{"connector.class": "A", "n": 9007199254740993, "on": true, "key": "a\\nb", "none": null}`;
+  assert.deepEqual(settingsOf(`\ufeff${text}`), {
+    "connector.class": "A",
+    n: "9007199254740993",
+    on: "true",
+    key: "a\nb",
+  });
+  for (const wrong of [
+    "a=b",
+    "[]",
+    "{}",
+    `{"connector.class": ["A"]}`,
+    `{"config": ${text}, "initial_state": "PAUSED"}`,
+  ]) {
+    assert.throws(() => settingsOf(wrong), wrong);
+  }
 });

@@ -1,5 +1,6 @@
 // The console of `mainstem dev` in a real Chromium: each page and action, with the keyboard.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, request } from "node:http";
@@ -133,6 +134,77 @@ test("a record of 1 MiB opens whole", async () => {
   await seen('"the end"');
 });
 
+test("a copy keeps the bytes of what was not edited", async () => {
+  const hex = (/** @type {string} */ text) => ({ format: "hex", text });
+  const headers = [
+    ["a", "1"],
+    ["bytes", hex("ff00")],
+    ["none", null],
+    ["a", "2\r\n"],
+  ];
+  await api.send("POST", "api/topics", { name: "copies" });
+  await api.send("POST", "api/topics/copies/records", {
+    key: hex("4012000000000000"),
+    value: hex("610d0a62"),
+    headers,
+  });
+  await visit("topics/copies?from=offset&at=0&partition=0&open=true");
+  await press("Produce a copy");
+  await confirm("Produce");
+  await press("Produce a copy");
+  await dialog.getByLabel("Value", { exact: true }).fill("edited");
+  await confirm("Produce");
+  const found = await api.records("copies", {
+    from: "oldest",
+    keyFormat: "hex",
+    valueFormat: "hex",
+    headerFormat: "hex",
+  });
+  const kept = ["4012000000000000", "a=31 bytes=ff00 none=undefined a=320d0a"];
+  assert.deepEqual(
+    found.map((it) => [
+      it.value.text,
+      it.key.text,
+      it.headers.map(({ key, value }) => `${key}=${value?.text}`).join(" "),
+    ]),
+    ["610d0a62", "610d0a62", "656469746564"].map((value) => [value, ...kept]),
+  );
+});
+
+test("the page says what an open transaction hides, and follows new partitions", async (context) => {
+  await api.send("POST", "api/topics", { name: "pending" });
+  const producer = spawn("kcat", ["-P", "-b", dev.kafka, "-t", "pending", "-X", "transactional.id=open"]);
+  context.after(() => producer.kill());
+  // kcat reads in blocks, and commits at the end of its input.
+  producer.stdin.write(`not yet\n${".".repeat(5000)}`);
+  await eventually("it is written", async () => (await api.records("pending", { uncommitted: true })).length === 1);
+  await visit("topics/pending");
+  await seen("An open transaction holds back newer records.");
+  producer.stdin.end();
+  await seen("not yet");
+  assert.equal(await page.getByText("open transaction").count(), 0);
+  await api.send("POST", "api/topics/pending/partitions", 2);
+  await eventually("it has grown", () =>
+    api.send("POST", "api/topics/pending/records", { partition: 1, value: { format: "text", text: "beside" } }),
+  );
+  await seen("beside");
+});
+
+test("a group says which of its records are gone", async () => {
+  await api.send("POST", "api/group/offsets?id=late", [{ topic: "copies", partition: 0, offset: "1" }]);
+  await api.send("POST", "api/topics/copies/empty", { 0: "3" });
+  await visit("groups/late");
+  await seen("The lag includes 2 records that the topic no longer has");
+});
+
+test("an address that is nearly right leads somewhere", async () => {
+  refusals = /status of 404/;
+  await visit("topics/");
+  await seen("demo_sales");
+  await visit("no/such/page");
+  await seen("The console has no such page");
+});
+
 test("offsets are reset after a preview", async () => {
   await run(["group", "reset", SCRIPT, "--topic", "notes", "--to-latest", "--execute"]);
   await section("Groups");
@@ -202,6 +274,27 @@ test("a connector is validated, previewed and created, and its dead letters are 
   assert.deepEqual((await api.get("connect/default/connectors")).sort(), ["demo_customers", "demo_orders"]);
 });
 
+test("the JSON of a connector fills the form", async () => {
+  const config = {
+    "connector.class": "io.confluent.kafka.connect.datagen.DatagenConnector",
+    "kafka.topic": "pasted",
+    quickstart: "users",
+    iterations: 1,
+  };
+  await visit("connectors/default");
+  await press("Paste JSON");
+  await dialog.getByLabel("Settings").fill(JSON.stringify({ name: "pasted", config }));
+  await confirm("Fill the form");
+  refusals = /status of 404/;
+  await press("Create connector");
+  await seen("was created");
+  assert.deepEqual(await api.get("connect/default/connectors/pasted/config"), {
+    ...config,
+    name: "pasted",
+    iterations: "1",
+  });
+});
+
 test("schemas are registered, checked, compared and used", async () => {
   const schema = (...more) =>
     JSON.stringify({ type: "record", name: "Note", doc: SCRIPT, fields: [{ name: "id", type: "long" }, ...more] });
@@ -243,7 +336,7 @@ test("schemas are registered, checked, compared and used", async () => {
 test("a topic is changed, emptied and deleted", async () => {
   await visit("topics/notes?tab=settings&q=retention.ms");
   await press("Edit retention.ms");
-  await dialog.getByLabel("Value").fill("1209600000");
+  await dialog.getByLabel("Value").fill("2 weeks");
   await seen("From 7 days to 14 days.", dialog);
   await confirm("Save");
   assert.match(await run(["config", "describe", "topic", "notes"]), /retention\.ms +1209600000/);

@@ -58,12 +58,46 @@ before(async () => {
   }
   const offsets = ["shop-orders", "salaries"].map((topic) => ({ topic, partition: 0, offset: "0" }));
   for (const id of ["shop", "payroll"]) await admin.send("POST", `api/group/offsets?id=${id}`, offsets);
-  ui = await openBrowser(server.console, { httpCredentials: { username: "admin", password: "secret" } });
+  ui = await openBrowser(server.console);
 });
+
+/** @param {string} user @param {string} password */
+async function signIn(user, password) {
+  await ui.page.getByLabel("User name").fill(user);
+  await ui.page.getByLabel("Password").fill(password);
+  await ui.page.keyboard.press("Enter");
+}
 
 after(async () => {
   await Promise.all([ui?.close(), server?.stop(), broker?.stop()]);
   worker.close();
+});
+
+test("a password begins a session, and signing out ends it with its live tail", async () => {
+  await admin.send("POST", "api/users", { name: "zoë", password: "ü:1", mechanisms: ["SCRAM-SHA-512"] });
+  await ui.visit("topics/salaries");
+  await signIn("admin", "wrong");
+  await ui.seen("The user name or the password is wrong.");
+  await ui.assertUsable();
+  await signIn("zoë", "ü:1");
+  await ui.seen("You may not see this");
+  await ui.press("Sign out");
+  await admin.send("DELETE", "api/users?name=zo%C3%AB");
+  await signIn("admin", "secret");
+  await ui.seen("in salaries");
+
+  const [{ name, value }] = await ui.page.context().cookies();
+  const request = (/** @type {string} */ path) =>
+    fetch(`${server.console}/${path}`, { headers: { Cookie: `${name}=${value}` } });
+  const tail = await request("api/topics/salaries/records?from=live");
+  assert.equal(tail.status, 200);
+  await ui.press("Sign out");
+  await ui.seen("Sign in to Mainstem");
+  assert.equal((await request("api/topics")).status, 401);
+  await (process.env.LONG ? assert.rejects(tail.text()) : tail.body.cancel());
+  await signIn("admin", "secret");
+  await ui.seen("Signed in as admin");
+  ui.assertQuiet(/status of 40[13]/);
 });
 
 test("an administrator creates a user, ACLs and a quota", async () => {
@@ -95,8 +129,6 @@ test("an administrator creates a user, ACLs and a quota", async () => {
 
 test("a stranger gets nothing", async () => {
   for (const path of [
-    "",
-    "topics",
     "api/console",
     "api/topics",
     "api/topics/salaries/records",
@@ -106,6 +138,9 @@ test("a stranger gets nothing", async () => {
     assert.equal(await new Client(server.console).status("GET", path), 401, path);
   }
   assert.equal(await new Client(server.console, "admin:wrong").status("GET", "api/topics"), 401);
+  const response = await new Client(server.console).fetch("POST", "login");
+  assert.deepEqual([response.status, response.headers.get("Set-Cookie")], [401, null]);
+  assert.match(response.headers.get("WWW-Authenticate"), /^Basic/);
 });
 
 test("a user sees and does only what the ACLs allow", async () => {
@@ -167,10 +202,11 @@ test("a read-only console changes nothing, and offers no change", async (context
   }
   assert.deepEqual(requests, []);
   await ui.page.goto(`${readOnly.console}/topics/salaries`);
+  await signIn("admin", "secret");
   await ui.seen("in salaries");
   assert.equal(await ui.page.getByRole("button", { name: /Delete|Empty|Produce/ }).count(), 0);
   await ui.page.goto("about:blank");
-  ui.assertQuiet(new RegExp(`a request to ${readOnly.console}`));
+  ui.assertQuiet(new RegExp(`a request to ${readOnly.console}`), /status of 401/);
 });
 
 test("an administrator deletes an ACL and a user", async () => {

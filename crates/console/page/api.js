@@ -21,6 +21,9 @@ export const setup = /** @type {Setup} */ ({});
 /** Sends `change` after each action, so that the views load their data again. */
 export const changes = new EventTarget();
 
+/** Sends `end` when the server no longer accepts the login. */
+export const session = new EventTarget();
+
 const UNREACHABLE = "The console's server does not answer.";
 
 /**
@@ -35,6 +38,7 @@ export function url(parts, ...values) {
 async function respond(path, options) {
   const response = await fetch(path, options).catch(broken);
   if (response.ok) return response;
+  if (response.status === 401) session.dispatchEvent(new Event("end"));
   const text = await response.text().catch(broken);
   let message = text.slice(0, 500);
   try {
@@ -61,6 +65,12 @@ export async function send(method, path, body, signal) {
 /** @param {string} path @param {AbortSignal} [signal] */
 export function get(path, signal) {
   return send("GET", path, undefined, signal);
+}
+
+/** Exchanges a password for the cookie of a session. @param {string} user @param {string} password */
+export async function logIn(user, password) {
+  const utf8 = String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`));
+  await respond("login", { method: "POST", headers: { Authorization: `Basic ${btoa(utf8)}` } });
 }
 
 /** Runs SQL statements that have no rows. @param {string} ksql @param {AbortSignal} [signal] @returns {Promise<any[]>} */

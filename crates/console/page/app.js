@@ -1,6 +1,7 @@
 /** The frame of the console: its sections, and which view an address shows. A section's code is loaded when it is first shown. */
 /** @import { Visit } from "./types.js" */
-import { explain, get, setup } from "./api.js";
+import { Failure, explain, get, session, setup } from "./api.js";
+import { loginPage, signOut } from "./login.js";
 import { address, startRouter } from "./router.js";
 import { fill, h } from "./ui/dom.js";
 import { icon } from "./ui/icons.js";
@@ -20,6 +21,16 @@ const SECTIONS = [
   { path: "brokers", name: "Brokers", icon: "broker", load: () => import("./brokers/view.js") },
   { path: "security", name: "Security", icon: "security", load: () => import("./security/view.js") },
 ];
+
+/** @type {Section} */
+const NOT_FOUND = {
+  path: "",
+  name: "Not found",
+  icon: "search",
+  load: async () => ({
+    view: () => page(["Not found"], [], emptyState("search", "The console has no such page", location.pathname)),
+  }),
+};
 
 /** @type {HTMLElement} */
 let main = h("main");
@@ -51,6 +62,7 @@ function sideBar() {
       { class: "about" },
       setup.isReadOnly && h("p", { class: "mode" }, "Read-only"),
       setup.user !== null && h("p", {}, "Signed in as ", h("strong", {}, setup.user)),
+      setup.hasSession && h("button", { type: "button", onclick: () => signOut(endSession) }, "Sign out"),
       h("p", { title: "Bootstrap servers" }, setup.bootstrap),
       h("p", {}, `Version ${setup.version}`),
     ),
@@ -65,7 +77,7 @@ function focusTitle() {
 
 /** @param {string} path @param {Visit} visit */
 async function show(path, visit) {
-  const section = SECTIONS.find((known) => known.path === path) ?? SECTIONS[0];
+  const section = SECTIONS.find((known) => known.path === path) ?? NOT_FOUND;
   const [isFirst, wasOnTab] = [nav.childElementCount === 0, document.activeElement?.closest(".tabs")];
   const link = (/** @type {Section} */ other) =>
     h(
@@ -95,10 +107,30 @@ async function show(path, visit) {
   else if (!isFirst) focusTitle();
 }
 
-try {
-  Object.assign(setup, await get("api/console"));
+/** A reload leads to the login page, and leaves no data on the screen. The address stays, so the view comes back. */
+function endSession() {
+  history.replaceState({ hasEnded: true }, "");
+  location.reload();
+}
+
+async function start() {
+  const hasEnded = history.state?.hasEnded === true;
+  history.replaceState(null, "");
+  const problem = document.body.dataset.loginProblem;
+  if (problem) return document.body.append(await loginPage(decodeURIComponent(problem), false));
+  try {
+    Object.assign(setup, await get("api/console"));
+  } catch (error) {
+    if (!(error instanceof Failure) || error.status !== 401) throw error;
+    return document.body.append(await loginPage(undefined, hasEnded));
+  }
+  session.addEventListener("end", endSession, { once: true });
+  // The back button can show a page as it was before somebody signed out.
+  addEventListener("pageshow", ({ persisted }) => persisted && setup.hasSession && location.reload());
   document.body.append(sideBar(), main, h("div", { id: "toasts", role: "status" }));
   startRouter(show);
-} catch (error) {
-  document.body.append(page(["Mainstem"], [], emptyState("warning", "The console cannot start", explain(error))));
 }
+
+await start().catch((error) =>
+  document.body.append(page(["Mainstem"], [], emptyState("warning", "The console cannot start", explain(error)))),
+);

@@ -45,7 +45,7 @@ export function visit() {
   leaving.abort();
   leaving = new AbortController();
   const query = new URLSearchParams(location.search);
-  const [section, ...names] = location.pathname.slice(root.length).split("/").map(decoded);
+  const [section, ...names] = location.pathname.slice(root.length).replace(/\/$/, "").split("/").map(decoded);
   if (names.at(-1) === "-") names[names.length - 1] = query.get("name") ?? "-";
   show(section, { names, query, signal: leaving.signal });
 }

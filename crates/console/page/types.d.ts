@@ -4,12 +4,15 @@ export type Setup = {
   version: string;
   bootstrap: string;
   user: string | null;
+  hasSession: boolean;
   isReadOnly: boolean;
   offersDemo: boolean;
   hasRegistry: boolean;
   hasSql: boolean;
   connect: string[];
 };
+
+export type LoginMethods = { hasPasswords: boolean; singleSignOn: string | null };
 
 /** What a view is drawn from. `signal` aborts when the view is left. */
 export type Visit = { names: string[]; query: URLSearchParams; signal: AbortSignal };
@@ -99,7 +102,7 @@ export type KafkaRecord = {
 };
 export type Progress = { scanned: number; done: Maybe; omitted: number; notes: string[] };
 export type RecordEvent = {
-  start?: { tail: string };
+  start?: { tail: string; held: string };
   record?: KafkaRecord;
   cursor?: string;
   progress?: Progress;
@@ -126,6 +129,8 @@ export type Position = {
   end: string | null;
   lag: Maybe;
   lagMs: Maybe;
+  /** Offsets between the committed one and the start of the log. */
+  deleted: Maybe;
   owners: string[];
 };
 export type Group = {

@@ -13,16 +13,15 @@ mod topics;
 
 use crate::{
     Shared,
+    access::Access,
     error::{Error, Result},
     history::{History, Sampler},
     records,
-    sessions::Access,
 };
 use axum::{
     Json,
     body::Bytes,
     http::{HeaderValue, header},
-    middleware::map_response,
     response::Response,
 };
 use client::{
@@ -73,10 +72,9 @@ pub(crate) fn routes() -> Routes<Shared> {
         .get("/api/quotas", Need::Login, security::quotas)
         .post("/api/quotas", Need::Login, security::set_quotas)
         .get("/metrics", Need::Cluster(Operation::Describe), groups::metrics)
-        .map(|router| router.layer(map_response(as_private_data)))
 }
 
-async fn as_private_data(mut response: Response) -> Response {
+pub(crate) async fn as_private_data(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

@@ -2,18 +2,13 @@
 //!
 //! Their paths below `/files/` are those below `crates/`, so a module imports one of the SQL page by the same path on disk
 //! and in a browser.
-use crate::Shared;
+use crate::{Shared, error::Error};
 use axum::{
     extract::Path,
-    http::{HeaderMap, HeaderName, StatusCode, Uri, header},
+    http::{HeaderMap, StatusCode, Uri},
     response::{IntoResponse, Response},
 };
-use flate2::{Compression, write::GzEncoder};
-use std::{
-    hash::{DefaultHasher, Hash, Hasher},
-    io::Write,
-};
-use web::{Need, Routes};
+use web::{Need, Routes, page_file};
 
 macro_rules! files {
     ($($folder:literal: [$($path:literal)*])*) => {
@@ -24,9 +19,9 @@ macro_rules! files {
 const FILES: &[(&str, &str)] = files! {
     "console/page/": [
         "api.js" "app.js" "brokers/view.js" "connectors/connect.js" "connectors/connector.js"
-        "connectors/dead-letters.js" "connectors/form.js" "connectors/view.js" "flow/graph.js"
+        "connectors/dead-letters.js" "connectors/form.js" "connectors/pasted.js" "connectors/view.js" "flow/graph.js"
         "flow/layout.js" "flow/load.js" "flow/view.js" "groups/columns.js" "groups/group.js" "groups/reset.js"
-        "groups/view.js" "overview/demo.js" "overview/view.js" "records/browser.js" "records/controls.js"
+        "groups/view.js" "login.js" "overview/demo.js" "overview/view.js" "records/browser.js" "records/controls.js"
         "records/export.js" "records/lines.js" "records/produce.js" "records/row.js" "records/search.js"
         "router.js" "schemas/diff.js" "schemas/register.js" "schemas/subject.js" "schemas/view.js"
         "security/acls.js" "security/quotas.js" "security/users.js" "security/view.js" "sql.js"
@@ -44,7 +39,7 @@ const FILES: &[(&str, &str)] = files! {
 
 const INDEX: &str = include_str!("../page/index.html");
 
-/// The addresses of all views. Each gets the same document, and the router in the page draws the view.
+/// The addresses of all views. Each gets the same document, which has no data, and the router in the page draws the view.
 const VIEWS: [&str; 15] = [
     "/",
     "/topics",
@@ -63,62 +58,36 @@ const VIEWS: [&str; 15] = [
     "/sql",
 ];
 
-/// Nothing from elsewhere is loaded, nothing is sent elsewhere, no other page can hold this one in a frame, and no text is
-/// read as HTML.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-    base-uri 'self'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
-
 pub(crate) fn add_routes(routes: Routes<Shared>) -> Routes<Shared> {
-    let routes = VIEWS.into_iter().fold(routes, |routes, path| routes.get(path, Need::Login, view));
-    routes.get("/files/{*path}", Need::Nothing, file)
+    let routes = VIEWS.into_iter().fold(routes, |routes, path| routes.get(path, Need::Nothing, view));
+    routes.get("/files/{*path}", Need::Nothing, file).map(|router| router.fallback(unknown))
+}
+
+/// A browser gets the page, which drops a slash at the end of an address, or says that there is no such view.
+async fn unknown(uri: Uri, request: HeaderMap) -> Response {
+    match web::wants_document(&request) {
+        true => (StatusCode::NOT_FOUND, view(uri, request).await).into_response(),
+        false => Error::new(StatusCode::NOT_FOUND, "the console has no such route").into_response(),
+    }
 }
 
 /// The base of the document is relative, so the console works below any path of a proxy without a setting.
 async fn view(uri: Uri, request: HeaderMap) -> Response {
     let depth = uri.path().matches('/').count().saturating_sub(1);
     let base = format!("<base href=\"./{}\">", "../".repeat(depth));
-    respond("index.html", INDEX.replacen("<base href=\"./\">", &base, 1).as_str(), &request)
+    page_file("index.html", INDEX.replacen("<base href=\"./\">", &base, 1).as_str(), &request)
+}
+
+/// Returns the document for an address with one segment. It shows the login, and why the last one has failed.
+pub(crate) fn login_page(problem: &str) -> Response {
+    let attribute = format!("<body data-login-problem=\"{}\">", web::percent_encode(problem));
+    page_file("index.html", &INDEX.replacen("<body>", &attribute, 1), &HeaderMap::new())
 }
 
 async fn file(Path(path): Path<String>, request: HeaderMap) -> Response {
     match FILES.iter().find(|(known, _)| *known == path) {
-        Some((_, text)) => respond(&path, text, &request),
+        Some((_, text)) => page_file(&path, text, &request),
         None => StatusCode::NOT_FOUND.into_response(),
-    }
-}
-
-fn respond(path: &str, text: &str, request: &HeaderMap) -> Response {
-    let kind = match path.rsplit('.').next() {
-        Some("js") => "text/javascript; charset=utf-8",
-        Some("css") => "text/css; charset=utf-8",
-        Some("svg") => "image/svg+xml",
-        _ => "text/html; charset=utf-8",
-    };
-    let mut hasher = DefaultHasher::new();
-    text.hash(&mut hasher);
-    let tag = format!("W/\"{:016x}\"", hasher.finish());
-    let headers = [
-        (header::CONTENT_TYPE, kind),
-        (header::ETAG, &tag),
-        // A browser asks each time whether its copy is current, so the page fits the server after an update.
-        (header::CACHE_CONTROL, "no-cache"),
-        (header::VARY, "Accept-Encoding"),
-        (header::CONTENT_SECURITY_POLICY, POLICY),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::REFERRER_POLICY, "no-referrer"),
-    ];
-    let says = |name: HeaderName, part: &str| {
-        request.get_all(name).iter().filter_map(|value| value.to_str().ok()).any(|value| value.contains(part))
-    };
-    if says(header::IF_NONE_MATCH, &tag) {
-        (StatusCode::NOT_MODIFIED, headers).into_response()
-    } else if says(header::ACCEPT_ENCODING, "gzip") {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        let compressed = encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish());
-        (headers, [(header::CONTENT_ENCODING, "gzip")], compressed.expect("memory takes all bytes"))
-            .into_response()
-    } else {
-        (headers, text.to_owned()).into_response()
     }
 }
 

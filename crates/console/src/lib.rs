@@ -6,6 +6,8 @@
 //! - `/api/`, which describes and changes a cluster through the Kafka protocol.
 //! - `/registry/`, `/connect/NAME/` and `/sql/`, which pass requests on to the servers in the [`Settings`].
 //!
+//! A browser logs in with a password or through an OpenID Connect provider, and then has a cookie.
+//!
 //! Invariant: a request runs with the rights of its caller. It uses a Kafka client that has logged in with the caller's
 //! credentials, so the brokers decide. Only the sampler behind rates and charts uses the console's own client, and a
 //! response has its numbers only for the topics and groups that the caller may describe.
@@ -15,14 +17,15 @@
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod access;
 mod api;
 mod error;
 mod files;
 mod history;
+mod login;
 mod proxy;
 mod read_only;
 mod records;
-mod sessions;
 mod settings;
 
 pub use settings::{DEFAULT_PORT, Settings};
@@ -42,7 +45,8 @@ const MAX_BODY_BYTES: usize = 8 << 20;
 /// What all requests share.
 struct Console {
     settings: Settings,
-    sessions: sessions::Sessions,
+    clients: access::Clients,
+    sessions: Arc<login::Sessions>,
     sampler: history::Sampler,
     /// Becomes true when the server stops. Endless responses end then.
     stopping: watch::Sender<bool>,
@@ -68,8 +72,13 @@ pub async fn serve(
     let mut options = ServerOptions::new("console");
     options.max_body_bytes = MAX_BODY_BYTES;
     options.security = settings.security.clone();
-    let (sessions, sampler, stopping) = Default::default();
-    let console = Arc::new(Console { settings, sessions, sampler, stopping });
+    let sessions = Arc::new(login::Sessions::new(listener.local_addr()?.port()));
+    if let Some(login) = &mut options.security.login {
+        login.browser_sessions = Some(Arc::clone(&sessions) as _);
+    }
+    options.allowed_hosts.extend(settings.provider.as_ref().map(|provider| provider.console_host()));
+    let (clients, sampler, stopping) = Default::default();
+    let console = Arc::new(Console { settings, clients, sessions, sampler, stopping });
     let routes = routes().map(|router| router.with_state(Arc::clone(&console)));
     let stop = async move {
         stop.await;
@@ -80,7 +89,7 @@ pub async fn serve(
 }
 
 fn routes() -> Routes<Shared> {
-    files::add_routes(proxy::add_routes(api::routes()))
+    files::add_routes(proxy::add_routes(login::add_routes(api::routes())))
 }
 
 /// Returns the milliseconds since 1970.

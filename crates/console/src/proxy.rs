@@ -13,6 +13,7 @@ use axum::{
     http::{Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
+use client::Tls;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
@@ -27,14 +28,15 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 #[derive(Debug)]
 pub(crate) struct Upstream {
     url: Url,
+    tls: Tls,
     /// A path that needs a login if the server has one.
     probe: &'static str,
     has_login: Mutex<Option<(Instant, bool)>>,
 }
 
 impl Upstream {
-    pub(crate) fn new(url: Url, probe: &'static str) -> Self {
-        Self { url, probe, has_login: Mutex::default() }
+    pub(crate) fn new(url: Url, tls: Tls, probe: &'static str) -> Self {
+        Self { url, tls, probe, has_login: Mutex::default() }
     }
 
     pub(crate) fn url(&self) -> &Url {
@@ -107,12 +109,14 @@ async fn forward(
         return Err(read_only::refusal());
     }
     let mut client = web::Client::new();
-    client.timeout = Some(TIMEOUT);
-    let mut authorization = None;
+    (client.timeout, client.tls) = (Some(TIMEOUT), upstream.tls.clone());
+    let (mut authorization, administrator) = (None, [Operation::Alter.on_cluster()]);
     if let Some(credentials) = caller.credentials() {
         match upstream.judges_callers(&client).await? {
             true => authorization = Some(credentials.to_header()),
-            false => caller.require(&[Operation::Alter.on_cluster()]).await?,
+            // The audit log takes a required Alter for a change.
+            false if method.is_safe() && caller.has(&administrator).await? == [true] => {}
+            false => caller.require(&administrator).await?,
         }
     }
     let target = uri.query().map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
@@ -146,5 +150,7 @@ fn as_data(status: StatusCode, body: Body) -> Response {
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-store"),
     ];
+    // To the page, 401 says that the login to the console has ended.
+    let status = if status == StatusCode::UNAUTHORIZED { StatusCode::FORBIDDEN } else { status };
     (status, headers, body).into_response()
 }

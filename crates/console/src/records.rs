@@ -4,7 +4,7 @@
 //!
 //! | line | meaning |
 //! |---|---|
-//! | `{"start": {"tail"}}` | the cursor from which a live tail continues after this search |
+//! | `{"start": {"tail", "held"}}` | the cursor from which a live tail continues after this search, and the offsets that open transactions hold back |
 //! | `{"record": ...}` | a record that matches |
 //! | `{"progress": ...}` | counts since the start of the response, and notes on what the filter could not judge |
 //! | `{"cursor": ...}` | what remains to be read after all records so far. It is empty at the end of the topic |
@@ -26,9 +26,9 @@ mod tail;
 pub(crate) use produce::produce;
 
 use crate::{
+    access::Access,
     api::integer,
     error::{Error, Result},
-    sessions::Access,
 };
 use axum::{
     body::Body,
@@ -82,6 +82,7 @@ pub(crate) struct Search {
     condition: Option<String>,
     key_format: Format,
     value_format: Format,
+    header_format: Format,
     /// Includes records of open and aborted transactions.
     uncommitted: bool,
     /// Does not cut long keys, values and headers.
@@ -101,7 +102,7 @@ pub(crate) async fn read(
     }
     let filter = Filter::new(search.key.clone(), search.text.as_deref(), search.condition.as_deref())?;
     let decoder = Decoder::new(access.registry()?, search.key_format, search.value_format);
-    let sieve = Sieve::new(decoder, filter, search.whole);
+    let sieve = Sieve::new(decoder, filter, search.header_format, search.whole);
     let topic = access.cluster.fresh_topic(&topic, OnUnknownTopic::Fail).await?;
     let isolation =
         if search.uncommitted { IsolationLevel::ReadUncommitted } else { IsolationLevel::ReadCommitted };
@@ -151,23 +152,26 @@ async fn first_cursor(
     let chosen = topic.partitions.iter().filter(|it| search.partition.is_none_or(|index| index == it.index));
     let (led, offline): (Vec<_>, Vec<_>) = chosen.partition(|partition| partition.leader.is_some());
     let led: Vec<_> = led.iter().map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index)).collect();
-    let list = async |spec: OffsetSpec| {
+    let list = async |spec: OffsetSpec, isolation| {
         let specs = led.iter().map(|at| (at.clone(), spec)).collect();
         access.admin.list_offsets(&specs, isolation).await.all::<BTreeMap<_, _>>()
     };
-    let ends = list(OffsetSpec::Latest).await?;
+    // In this order, a record that arrives in between is not taken for one that is held back.
+    let high_watermarks = list(OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await?;
+    let ends = list(OffsetSpec::Latest, isolation).await?;
     let (spec, lowest) = match search.from {
         Origin::Time => (OffsetSpec::Timestamp(integer("the time", &search.at)?.max(0)), 0),
         Origin::Offset => (OffsetSpec::Earliest, integer("the offset", &search.at)?),
         Origin::Newest | Origin::Oldest | Origin::Live => (OffsetSpec::Earliest, 0),
     };
-    let (mut cursor, mut tail) = (Cursor::default(), Cursor::default());
-    for (at, start) in list(spec).await? {
+    let [mut cursor, mut tail, mut held] = <[Cursor; 3]>::default();
+    for (at, start) in list(spec, isolation).await? {
         let end = ends.get(&at).and_then(|end| end.offset).unwrap_or(0);
         cursor.set(at.partition, start.offset.unwrap_or(end).max(lowest)..end);
         tail.set(at.partition, end..i64::MAX);
+        held.set(at.partition, end..high_watermarks.get(&at).and_then(|end| end.offset).unwrap_or(0));
     }
-    let mut lines = line(&json!({ "start": { "tail": tail.to_string() } }));
+    let mut lines = line(&json!({ "start": { "tail": tail.to_string(), "held": held.to_string() } }));
     if !offline.is_empty() {
         let indexes: Vec<_> = offline.iter().map(|partition| partition.index.to_string()).collect();
         let warning = format!("these partitions have no leader, and are left out: {}", indexes.join(", "));

@@ -1,11 +1,16 @@
 //! Which cluster and which servers a console shows, and how its port is protected.
-use crate::proxy::Upstream;
-use client::Address;
+mod oidc;
+
+use crate::{
+    login::{ClientCredentials, Provider},
+    proxy::Upstream,
+};
+use client::{Address, Sasl, Tls};
 use config::{
     Properties,
     policy::{Notice, Policy, Refusal, Refusals},
 };
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use web::{Authenticator, ClusterUsers, Dialect, Security, SecuritySettings, Url};
 
 /// The port of a console unless another is chosen.
@@ -20,6 +25,10 @@ const REGISTRY_LOGIN: [&str; 2] = ["basic.auth.user.info", "basic.auth.credentia
 const SQL: &str = "mainstem.console.sql.url";
 /// The name of a Connect cluster follows it.
 const CONNECT_PREFIX: &str = "mainstem.console.connect.url.";
+/// `ssl.*` follows them: for all HTTP servers that the console calls, and for the registry alone.
+const TLS_PREFIXES: [&str; 2] = ["mainstem.console.", "schema.registry."];
+/// The scope of the console's own token.
+const OWN_SCOPE: &str = "sasl.oauthbearer.scope";
 /// Somebody is waiting for each response.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,11 +37,14 @@ const API_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Settings {
     pub(crate) client: client::Config,
     pub(crate) registry: Option<Upstream>,
+    /// `schema.registry.ssl.*`, for the client that decodes records.
+    pub(crate) registry_tls: Properties,
     pub(crate) connect: BTreeMap<String, Upstream>,
     pub(crate) sql: Option<Upstream>,
     pub(crate) is_read_only: bool,
     pub(crate) offers_demo: bool,
     pub(crate) security: Security,
+    pub(crate) provider: Option<Arc<Provider>>,
     notices: Vec<Notice>,
 }
 
@@ -40,8 +52,8 @@ impl Settings {
     /// Checks the settings, and opens the certificates that they name. It connects to nothing.
     ///
     /// It takes the settings of an admin client, `mainstem.http.*`, `schema.registry.url`, `mainstem.console.sql.url`,
-    /// `mainstem.console.connect.url.NAME` and `mainstem.console.read.only`. If the client uses SASL, the port asks for the
-    /// cluster's users, unless `mainstem.http.authentication` is `none`.
+    /// `mainstem.console.connect.url.NAME`, `mainstem.console.read.only`, `mainstem.console.ssl.*` and
+    /// `mainstem.console.oidc.*`. If the client uses SASL, the port asks for the cluster's users, unless `mainstem.http.authentication` is `none`.
     pub fn review(properties: &Properties) -> Result<Self, Refusals> {
         let is_own =
             |key: &str| ["mainstem.", "schema.registry.", "basic.auth."].iter().any(|it| key.starts_with(it));
@@ -51,10 +63,18 @@ impl Settings {
         let policy = policy.obey([REGISTRY, SQL, READ_ONLY]).obey([format!("{CONNECT_PREFIX}*")]);
         let login = Policy::new().obey([REGISTRY_LOGIN[0]]);
         let login = login.refuse_unless(REGISTRY_LOGIN[1], &["USER_INFO", "URL"], "use `USER_INFO`");
-        let policy = policy.include("", &login).include("schema.registry.", &login);
+        let policy =
+            policy.include("", &login).include("schema.registry.", &login).include("", &oidc::policy());
+        let policy =
+            TLS_PREFIXES.iter().fold(policy, |policy, prefix| policy.include(prefix, client::tls::policy()));
         let mut notices = policy.review(own.iter().map(|(key, value)| (key.as_str(), value.as_str())))?;
         let mut read = || {
-            let client = client_config(&of_client, &mut notices)?;
+            let [common, of_registry] = TLS_PREFIXES.map(|prefix| tls_settings(&own, prefix));
+            let tls = read_tls(TLS_PREFIXES[0], &common)?;
+            let of_registry = if of_registry.is_empty() { common } else { of_registry };
+            let registry_tls = read_tls(TLS_PREFIXES[1], &of_registry)?;
+            let provider = oidc::read(&own, &tls)?.map(Arc::new);
+            let client = client_config(of_client.clone(), provider.as_ref(), &mut notices)?;
             let users = client.sasl.as_ref().map(|sasl| {
                 let users = ClusterUsers::new(client.bootstrap.clone(), client.tls.clone(), sasl);
                 own.entry(AUTHENTICATION.to_owned()).or_insert_with(|| "cluster".to_owned());
@@ -62,11 +82,19 @@ impl Settings {
             });
             let security = SecuritySettings::read(Dialect::Mainstem, &own)?;
             notices.extend_from_slice(security.notices());
+            if provider.is_some() && !security.has_login() {
+                let reason = "the brokers check the tokens, so single sign-on needs a listener with SASL, and a port with a login";
+                return Err(Refusal::new(oidc::ISSUER, &own[oidc::ISSUER], reason));
+            }
+            let registry = registry_url(&own).map(|url| upstream(REGISTRY, &url, &registry_tls, "/subjects"));
+            let with_prefix = |(key, value)| (format!("schema.registry.{key}"), value);
             Ok(Self {
                 client,
-                registry: registry_url(&own).map(|url| upstream(REGISTRY, &url, "/subjects")).transpose()?,
-                connect: connect_clusters(&own)?,
-                sql: own.get(SQL).map(|url| upstream(SQL, url, "/info")).transpose()?,
+                provider,
+                registry: registry.transpose()?,
+                registry_tls: of_registry.into_iter().map(with_prefix).collect(),
+                connect: connect_clusters(&own, &tls)?,
+                sql: own.get(SQL).map(|url| upstream(SQL, url, &tls, "/info")).transpose()?,
                 is_read_only: is_read_only(&own)?,
                 offers_demo: false,
                 security: security.open(users)?,
@@ -94,14 +122,46 @@ impl Settings {
     }
 }
 
-fn client_config(properties: &Properties, notices: &mut Vec<Notice>) -> Result<client::Config, Refusal> {
+/// Returns the settings `ssl.*` behind a prefix, without it.
+fn tls_settings(settings: &Properties, prefix: &str) -> Properties {
+    let own = settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
+    own.filter(|(key, _)| key.starts_with("ssl"))
+        .map(|(key, value)| (key.to_owned(), value.clone()))
+        .collect()
+}
+
+fn read_tls(prefix: &str, settings: &Properties) -> Result<Tls, Refusal> {
+    let refuse = |reason: String| Refusal::new(&format!("{prefix}ssl.*"), "[hidden]", reason);
+    let (tls, _) = Tls::from_settings(settings).map_err(|error| refuse(error.to_string()))?;
+    if !settings.is_empty() {
+        tls.client_config().map_err(|error| refuse(terminal::with_causes(&error)))?;
+    }
+    Ok(tls)
+}
+
+fn client_config(
+    mut properties: Properties,
+    provider: Option<&Arc<Provider>>,
+    notices: &mut Vec<Notice>,
+) -> Result<client::Config, Refusal> {
     let mut config = client::Config {
         client_id: "mainstem-console".to_owned(),
         bootstrap_timeout: API_TIMEOUT / 2,
         api_timeout: API_TIMEOUT,
         ..client::Config::new(Vec::<Address>::new())
     };
-    let warnings = client::Properties::from_iter(properties.clone()).apply(&mut config);
+    let mechanism = properties.get("sasl.mechanism").or(properties.get("sasl.mechanisms"));
+    if let Some(provider) =
+        provider.filter(|_| mechanism.is_some_and(|it| it.trim().eq_ignore_ascii_case("OAUTHBEARER")))
+    {
+        if !provider.has_secret() {
+            let reason = "with OAUTHBEARER, the console needs it to fetch a token for its charts";
+            return Err(Refusal::new(oidc::CLIENT_SECRET, "", reason));
+        }
+        let tokens = ClientCredentials::new(Arc::clone(provider), properties.remove(OWN_SCOPE));
+        config.sasl = Some(Sasl::OauthBearer(Arc::new(tokens)));
+    }
+    let warnings = client::Properties::from_iter(properties).apply(&mut config);
     let warnings =
         warnings.map_err(|error| Refusal::new("client properties", "[hidden]", error.to_string()))?;
     notices.extend(warnings.into_iter().map(Notice::from));
@@ -123,15 +183,15 @@ fn registry_url(settings: &Properties) -> Option<String> {
     Some(url.replacen("://", &credentials, 1))
 }
 
-fn upstream(key: &str, url: &str, probe: &'static str) -> Result<Upstream, Refusal> {
+fn upstream(key: &str, url: &str, tls: &Tls, probe: &'static str) -> Result<Upstream, Refusal> {
     let refuse = |reason: &str| Refusal::new(key, &web::without_credentials(url), reason);
     if url.contains(',') {
         return Err(refuse("the console takes one URL; name one server, or a load balancer"));
     }
-    Ok(Upstream::new(Url::parse(url.trim()).map_err(|error| refuse(error.reason()))?, probe))
+    Ok(Upstream::new(Url::parse(url.trim()).map_err(|error| refuse(error.reason()))?, tls.clone(), probe))
 }
 
-fn connect_clusters(settings: &Properties) -> Result<BTreeMap<String, Upstream>, Refusal> {
+fn connect_clusters(settings: &Properties, tls: &Tls) -> Result<BTreeMap<String, Upstream>, Refusal> {
     let mut clusters = BTreeMap::new();
     for (key, url) in settings {
         let Some(name) = key.strip_prefix(CONNECT_PREFIX) else { continue };
@@ -140,7 +200,7 @@ fn connect_clusters(settings: &Properties) -> Result<BTreeMap<String, Upstream>,
             let reason = "the name of a Connect cluster has only letters, digits, `-` and `_`";
             return Err(Refusal::new(key, &web::without_credentials(url), reason));
         }
-        clusters.insert(name.to_owned(), upstream(key, url, "/connectors")?);
+        clusters.insert(name.to_owned(), upstream(key, url, tls, "/connectors")?);
     }
     Ok(clusters)
 }
@@ -172,6 +232,8 @@ mod tests {
             ("mainstem.console.connect.url.a/b", "http://a:1"),
             (SQL, "ftp://a"),
             (AUTHENTICATION, "cluster"),
+            (oidc::ISSUER, "https://a"),
+            ("mainstem.console.ssl.truststore.location", "/no/such/file"),
         ] {
             assert!(review(&[setting]).is_err(), "{setting:?}");
         }
@@ -189,5 +251,21 @@ mod tests {
         assert!(has_login(&sasl));
         assert!(!has_login(&[&sasl[..], &[(AUTHENTICATION, "none")]].concat()));
         assert!(!has_login(&[]));
+
+        let sign_on = [
+            (oidc::ISSUER, "https://a"),
+            ("mainstem.console.oidc.client.id", "b"),
+            ("mainstem.console.oidc.console.url", "https://c/d/"),
+        ];
+        assert!(has_login(&[&sasl[..], &sign_on].concat()));
+        for (more, expected) in [
+            ((AUTHENTICATION, "none"), "a port with a login"),
+            (("mainstem.console.oidc.parameter.state", "1"), "sets this parameter itself"),
+            (("mainstem.console.oidc.console.url", "c"), "`https://` URL"),
+            (("sasl.mechanism", "OAUTHBEARER"), oidc::CLIENT_SECRET),
+        ] {
+            let refusal = review(&[&sasl[..], &sign_on, &[more]].concat()).unwrap_err().to_string();
+            assert!(refusal.contains(expected), "{refusal}");
+        }
     }
 }

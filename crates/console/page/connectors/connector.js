@@ -78,7 +78,11 @@ export function connectorView(visit) {
     if (current === "Status") fill(tab, status.content);
     else if (!config["connector.class"])
       fill(tab, emptyState("security", "You may not see the settings", "They need the right DescribeConfigs."));
-    else fill(tab, current === "Settings" ? connectorForm(cluster, config, signal) : deadLettersView(config, visit));
+    else
+      fill(
+        tab,
+        current === "Settings" ? connectorForm(cluster, config, false, signal) : deadLettersView(config, visit),
+      );
   };
   const actions = [
     toggle,

@@ -49,25 +49,25 @@ function setting({ name, type, required, default_value, documentation }, value) 
       : input({
           value,
           placeholder: type === "PASSWORD" ? null : default_value,
-          ...(type === "PASSWORD" && { type: "password", autocomplete: "new-password" }),
+          ...(type === "PASSWORD" &&
+            !/^\$\{[^}]*\}$/.test(value ?? "") && { type: "password", autocomplete: "new-password" }),
         });
   const mistake = h("span", { class: "mistake below" });
   const element = field(required ? `${name} (required)` : name, control, [mistake, withCode(documentation ?? "")]);
   return { name, control, mistake, element };
 }
 
-/** @param {string} cluster @param {Record<string, string>} config A new connector has only its class. @param {AbortSignal} signal */
-export function connectorForm(cluster, config, signal) {
+/** @param {string} cluster @param {Record<string, string>} config @param {boolean} isNew @param {AbortSignal} signal */
+export function connectorForm(cluster, config, isNew, signal) {
   const holder = h("div", { class: "stack" });
   const plugin = url`connect/${cluster}/connector-plugins/${config["connector.class"]}/config`;
   const draw = (/** @type {Definition[]} */ definitions) =>
-    holder.hasChildNodes() || fill(holder, form(cluster, plugin, definitions, config));
+    holder.hasChildNodes() || fill(holder, form(cluster, plugin, definitions, config, isNew));
   return live(signal, plugin, draw, holder, 3_600_000);
 }
 
-/** @param {string} cluster @param {string} plugin @param {Definition[]} own @param {Record<string, string>} config */
-function form(cluster, plugin, own, config) {
-  const isNew = config.name === undefined;
+/** @param {string} cluster @param {string} plugin @param {Definition[]} own @param {Record<string, string>} config @param {boolean} isNew */
+function form(cluster, plugin, own, config, isNew) {
   const fixed = ["connector.class", ...(isNew ? [] : ["name"])];
   const definitions = [COMMON[0], ...own, COMMON[1]].filter(
     ({ name }, index, all) => !fixed.includes(name) && all.findIndex((it) => it.name === name) === index,

@@ -3,8 +3,9 @@
 /** @import { Column } from "../ui/table.js" */
 import { setup, url } from "../api.js";
 import { address, go } from "../router.js";
+import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
-import { field, select } from "../ui/form.js";
+import { field, select, textArea } from "../ui/form.js";
 import { count, words } from "../ui/format.js";
 import { action, callout, card, emptyState, figures, link, notConnected, page, stateBadge } from "../ui/layout.js";
 import { live } from "../ui/live.js";
@@ -12,6 +13,7 @@ import { Table } from "../ui/table.js";
 import { allConnectors, pluginName, stateOf } from "./connect.js";
 import { connectorView } from "./connector.js";
 import { connectorForm } from "./form.js";
+import { settingsOf } from "./pasted.js";
 
 /** @type {Column<Connector>[]} */
 const COLUMNS = [
@@ -70,15 +72,35 @@ export function view(visit) {
   );
 }
 
+/** Settings on their way to the form. They may have secrets, so they are not in the address. @type {Record<string, string> | undefined} */
+let pasted;
+
+/** @param {string} cluster */
+function pasteSettings(cluster) {
+  const text = textArea("", { rows: 14, required: true });
+  ask({
+    title: "Paste the settings of a connector",
+    body: field("Settings", text, "JSON, as the REST API of Kafka Connect takes it."),
+    confirm: "Fill the form",
+    run: async () => {
+      pasted = settingsOf(text.value);
+      go(address(["connectors", cluster], { plugin: pasted["connector.class"] }));
+      return "Check the settings, and then create the connector.";
+    },
+  });
+}
+
 /** @param {Visit} visit */
 function newConnectorView({ names: [cluster], query, signal }) {
   const chosen = query.get("plugin");
   if (chosen) {
+    const config = { ...pasted, "connector.class": chosen };
+    pasted = undefined;
     const back = h("a", { class: "button", href: address(["connectors", cluster]) }, "Choose another plugin");
     return page(
       [`New ${pluginName(chosen)} connector`, ["Connectors", "connectors"]],
       back,
-      connectorForm(cluster, { "connector.class": chosen }, signal),
+      connectorForm(cluster, config, true, signal),
     );
   }
   const [sources, sinks] = [0, 1].map(() => h("div", { class: "plugins" }));
@@ -101,7 +123,10 @@ function newConnectorView({ names: [cluster], query, signal }) {
   );
   return page(
     ["New connector", ["Connectors", "connectors"]],
-    setup.connect.length > 1 && field("Connect cluster", clusters),
+    [
+      setup.connect.length > 1 && field("Connect cluster", clusters),
+      action("Paste JSON", () => pasteSettings(cluster)),
+    ],
     live(
       signal,
       url`connect/${cluster}/connector-plugins`,

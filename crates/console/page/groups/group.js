@@ -5,7 +5,7 @@ import { send, url } from "../api.js";
 import { address, go } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
 import { ask } from "../ui/dialog.js";
-import { h } from "../ui/dom.js";
+import { fill, h } from "../ui/dom.js";
 import { UNKNOWN, count, counted, duration, rate, words } from "../ui/format.js";
 import { action, callout, emptyState, figures, link, page, stateTone, tabs } from "../ui/layout.js";
 import { live } from "../ui/live.js";
@@ -55,7 +55,7 @@ const MEMBERS = [
 /** @param {Visit} visit */
 export function groupView({ names: [id], query, signal }) {
   const { current, element: tabBar } = tabs(["groups", id], query, ["Offsets", "Members"]);
-  const [numbers, charts] = [figures(), activityCharts()];
+  const [numbers, notice, charts] = [figures(), h("div"), activityCharts()];
   const positions = new Table({
     label: "Offsets",
     columns: POSITIONS,
@@ -82,6 +82,9 @@ export function groupView({ names: [id], query, signal }) {
       ["Behind by", duration(lagMs)],
       ["Catches up", outlook({ ...group.pace, lag, lagMs })],
     ]);
+    const deleted = group.partitions.reduce((sum, it) => sum + (it.deleted ?? 0), 0);
+    const loss = `The lag includes ${counted(deleted, "record")} that the topic no longer has, so the group will never read them.`;
+    fill(notice, deleted > 0 && callout("warning", loss));
     charts.update(group.chart);
     positions.update(group.partitions);
     members.update(group.members);
@@ -100,7 +103,7 @@ export function groupView({ names: [id], query, signal }) {
   return page(
     [id, ["Groups", "groups"]],
     actions,
-    live(signal, url`api/group?id=${id}`, draw, [numbers.element, charts.element, tabBar, tab]),
+    live(signal, url`api/group?id=${id}`, draw, [numbers.element, notice, charts.element, tabBar, tab]),
   );
 }
 

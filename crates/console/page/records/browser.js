@@ -8,7 +8,7 @@ import { button, callout, emptyState, withCode } from "../ui/layout.js";
 import { searchControls } from "./controls.js";
 import { exportRecords } from "./export.js";
 import { RecordRow } from "./row.js";
-import { Search } from "./search.js";
+import { HELD_BACK, Search } from "./search.js";
 
 /** @param {string} topic @param {Visit} visit */
 export function recordBrowser(topic, { query, signal }) {
@@ -18,6 +18,8 @@ export function recordBrowser(topic, { query, signal }) {
   let wantsLive = query.get("live") !== "off";
   /** The address of a record opens it once. */
   let wantsOpen = query.has("open");
+  /** @type {number | undefined} */
+  let partitions;
   let search = new Search(topic, {}, () => {});
 
   const body = h("tbody");
@@ -96,6 +98,11 @@ export function recordBrowser(topic, { query, signal }) {
       remember({ open: "" });
       rows.get(search.records[0])?.toggle();
     }
+    if (!held)
+      table.classList.toggle(
+        "short-keys",
+        search.records.every(({ key }) => (key?.text.length ?? 0) <= 6),
+      );
     const isSearching = search.state === "searching";
     table.hidden = exportButton.disabled = rows.size === 0;
     progress.hidden = stop.hidden = !isSearching;
@@ -130,7 +137,13 @@ export function recordBrowser(topic, { query, signal }) {
   const bar = h("div", { class: "bar state-bar" }, status, progress, stop, liveButton, exportButton);
   return {
     element: h("div", { class: "card" }, controls.element, bar, notices, table, footer),
-    setPartitions: controls.setPartitions,
+    /** @param {number} count */
+    setPartitions(count) {
+      controls.setPartitions(count);
+      // A live tail follows only the partitions that its search began with.
+      if (count > (partitions ?? count) && search.state === "live") begin();
+      partitions = count;
+    },
     firstRecord: () => search.records.at(0),
   };
 }
@@ -147,6 +160,7 @@ function summary(search, isHeld) {
     counted(search.records.length, "record"),
     hasFilter(search) && `${count(search.scanned)} searched`,
     search.omitted > 0 && `${count(search.omitted)} more came too fast to show`,
+    search.isHeldBack && "an open transaction holds back newer ones",
     isHeld && "new records wait while you read",
   ]
     .filter(Boolean)
@@ -165,6 +179,7 @@ function noticesOf({ failure, warning, notes, state }) {
 /** @param {Search} search */
 function nothingFound(search) {
   const next = search.state === "live" ? " New records appear here as they arrive." : "";
+  if (search.isHeldBack) return emptyState("search", "No committed record was found", HELD_BACK);
   if (hasFilter(search))
     return emptyState("search", "No record matches", `The search has reached the end of the topic.${next}`);
   return emptyState("topic", "No records", `There is nothing to read from this position.${next}`);

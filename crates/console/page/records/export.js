@@ -7,7 +7,7 @@ import { download, fill, h } from "../ui/dom.js";
 import { field, fieldRow, select } from "../ui/form.js";
 import { bytes, counted } from "../ui/format.js";
 import { CSV_HEAD, asCsv, asJson } from "./lines.js";
-import { events } from "./search.js";
+import { HELD_BACK, events } from "./search.js";
 
 /** The file is built in the browser's memory. */
 const MAX_LENGTH = 200 * 2 ** 20;
@@ -25,6 +25,7 @@ async function* allMatches({ topic, parameters }, signal, notes) {
       signal,
     )) {
       if (event.warning) throw new Error(`the file would not be complete: ${event.warning}`);
+      if (event.start?.held) notes.add(HELD_BACK);
       if (event.progress) latest = event.progress.notes;
       if (event.end) latest.forEach((note) => notes.add(note));
       if (event.record) yield event.record;

@@ -25,8 +25,16 @@ function encodingOf(field) {
   return field.format === "binary" ? "hex" : field.format;
 }
 
-/** @param {"Key" | "Value"} name @param {boolean} hasSchema @param {Field | null | undefined} original */
-function part(name, hasSchema, original) {
+/** @param {Field | null | undefined} raw */
+function asHex(raw) {
+  return raw ? { format: "hex", text: raw.text } : null;
+}
+
+/**
+ * @param {"Key" | "Value"} name @param {boolean} hasSchema
+ * @param {Field | null | undefined} original @param {Field | null | undefined} raw Its bytes.
+ */
+function part(name, hasSchema, original, raw) {
   const encodings = [...ENCODINGS];
   if (hasSchema) encodings.unshift(["schema", "JSON with schema"]);
   const wanted = original === undefined ? encodings[0][0] : encodingOf(original);
@@ -42,13 +50,16 @@ function part(name, hasSchema, original) {
     field(name, text, isOptional && "Leave it empty for a record without a key."),
   );
   showField(text, format.value !== "null");
+  const untouched = { format: format.value, text: text.value };
+  const isCopy = () => original !== undefined && format.value === untouched.format && text.value === untouched.text;
   return {
+    isCopy,
     element: [
       element,
       format.value !== wanted &&
         callout(
           "warning",
-          `The ${name.toLowerCase()} of the original is ${original?.format}, which this form cannot write.`,
+          `The ${name.toLowerCase()} of the original is ${original?.format}, which this form can copy but not write.`,
         ),
     ],
     /** Offers a text to begin with. @param {string} example */
@@ -56,23 +67,24 @@ function part(name, hasSchema, original) {
       if (text.value === "") text.value = example;
     },
     read() {
+      if (isCopy()) return asHex(raw);
       if (format.value === "null" || (isOptional && !text.value)) return null;
-      // A text area turns CRLF into LF.
-      return { format: format.value, text: text.value === initial.replace(/\r\n?/g, "\n") ? initial : text.value };
+      return { format: format.value, text: text.value };
     },
   };
 }
 
 /**
  * @param {string} topic
- * @param {KafkaRecord} [original] The record that fills the form.
+ * @param {{ shown: KafkaRecord, raw: KafkaRecord }} [source] The record that fills the form. What is not edited keeps its bytes.
  * @param {KafkaRecord} [newest] An example of the topic's records.
  */
-export async function produceRecord(topic, original, newest) {
+export async function produceRecord(topic, source, newest) {
+  const { shown: original, raw } = source ?? {};
   /** @type {string[]} */
   const subjects = setup.hasRegistry ? await get(url`registry/subjects?subjectPrefix=${topic}-`).catch(() => []) : [];
-  const key = part("Key", subjects.includes(`${topic}-key`), original?.key);
-  const value = part("Value", subjects.includes(`${topic}-value`), original?.value);
+  const key = part("Key", subjects.includes(`${topic}-key`), original?.key, raw?.key);
+  const value = part("Value", subjects.includes(`${topic}-value`), original?.value, raw?.value);
   // People rarely know a schema by heart.
   if (!original && newest?.value?.schemaId && !newest.value.isCut) value.suggest(pretty(newest.value.text));
   const all = original?.headers ?? [];
@@ -84,7 +96,14 @@ export async function produceRecord(topic, original, newest) {
   );
   const headers = textArea(copied.map(({ key, value }) => `${key}=${value?.text}`).join("\n"), { rows: 2 });
   const partition = input({ type: "number", min: 0, placeholder: "Chosen by the key" });
-  const lost = all.filter((header) => !copied.includes(header)).map(({ key }) => key);
+  const others = (raw?.headers ?? []).filter((_, index) => !copied.includes(all[index]));
+  const readHeaders = () => {
+    const isEdited = headers.value !== headers.defaultValue;
+    // An edited key or value begins with the id of its schema, and the old id would contradict it.
+    const stale = [!key.isCopy() && "__key_schema_id", !value.isCopy() && "__value_schema_id"];
+    const kept = (isEdited ? others : (raw?.headers ?? [])).filter((header) => !stale.includes(header.key));
+    return [...(isEdited ? pairs(headers.value) : []), ...kept.map((header) => [header.key, asHex(header.value)])];
+  };
   ask({
     title: `Produce to ${topic}`,
     body: [
@@ -96,12 +115,15 @@ export async function produceRecord(topic, original, newest) {
         field("Partition", partition),
         field("Headers", headers, "One name=value on each line."),
       ),
-      lost.length > 0 &&
-        callout("warning", `These headers are not one line of text, and are not copied: ${lost.join(", ")}`),
+      others.length > 0 &&
+        callout(
+          "plain",
+          `These headers are not one line of text, and are copied as they are: ${others.map(({ key }) => key).join(", ")}`,
+        ),
     ],
     confirm: "Produce",
     run: async () => {
-      const record = { key: key.read(), value: value.read(), headers: pairs(headers.value) };
+      const record = { key: key.read(), value: value.read(), headers: readHeaders() };
       const written = await send("POST", url`api/topics/${topic}/records`, {
         ...record,
         partition: partition.value ? partition.valueAsNumber : null,

@@ -3,7 +3,7 @@
 /** @import { Search } from "./search.js" */
 import { explain } from "../api.js";
 import { address } from "../router.js";
-import { copy } from "../ui/dialog.js";
+import { copy, toast } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { bytes, time } from "../ui/format.js";
 import { icon } from "../ui/icons.js";
@@ -35,7 +35,7 @@ export class RecordRow {
 
   /** @param {Search} search @param {KafkaRecord} record @param {AbortSignal} signal @param {boolean} isNew */
   constructor(search, record, signal, isNew) {
-    this.#load = async () => detailsView(search.topic, await search.whole(record, signal));
+    this.#load = async () => detailsView(search, await search.whole(record, signal), signal);
     const [day, clock] = time(record.timestamp).split(" ");
     const text = clock ? [h("span", { class: "minor quiet" }, day), clock] : day;
     const title = `Partition ${record.partition}, offset ${record.offset}`;
@@ -79,8 +79,14 @@ function preview(field) {
   return field.isJson ? colouredLine(text) : text;
 }
 
-/** @param {string} topic @param {KafkaRecord} record */
-function detailsView(topic, record) {
+/** @param {Search} search @param {KafkaRecord} record @param {AbortSignal} signal */
+function detailsView(search, record, signal) {
+  const { topic } = search;
+  const produceCopy = () =>
+    search.raw(record, signal).then(
+      (raw) => produceRecord(topic, { shown: record, raw }),
+      (error) => toast(explain(error), "warning"),
+    );
   const { partition, offset, timestamp, compression, headers } = record;
   const own = address(["topics", topic], { from: "offset", at: offset, partition, open: "true" });
   const facts = [`Partition ${partition}`, `Offset ${offset}`, `Timestamp ${timestamp}`, `Compression ${compression}`];
@@ -101,7 +107,7 @@ function detailsView(topic, record) {
       { class: "part-head" },
       h("p", { class: "quiet grow" }, facts.join(" · ")),
       button("Copy link", () => copy(location.origin + own)),
-      action("Produce a copy", () => produceRecord(topic, record)),
+      action("Produce a copy", produceCopy),
     ),
     fieldView("Key", record.key),
     fieldView("Value", record.value),

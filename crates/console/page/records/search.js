@@ -17,6 +17,9 @@ export async function* events(topic, parameters, signal) {
   throw new Failure(0, "The connection to the console's server broke.");
 }
 
+export const HELD_BACK =
+  "An open transaction holds back newer records. To see them, include uncommitted records under Options.";
+
 /** Whether the list has only a part of the record. @param {KafkaRecord} record */
 export function isCut({ key, value, headers, hasMoreHeaders }) {
   return hasMoreHeaders || [key, value, ...headers.map((header) => header.value)].some((field) => field?.isCut);
@@ -42,6 +45,8 @@ export class Search {
   /** @type {Failure | undefined} */
   failure;
   #tail = "";
+  /** The offsets that open transactions held back at the start, written as a cursor. */
+  #held = "";
   #abort = new AbortController();
   #onchange;
 
@@ -50,6 +55,13 @@ export class Search {
     this.topic = topic;
     this.parameters = parameters;
     this.#onchange = onchange;
+  }
+
+  /** Whether an open transaction hides records that the live tail has not reached since. */
+  get isHeldBack() {
+    const starts = (/** @type {string} */ cursor) => cursor.match(/\d+_\d+(?=_)/g) ?? [];
+    const tail = new Set(starts(this.#tail));
+    return starts(this.#held).some((start) => tail.has(start));
   }
 
   stop() {
@@ -98,10 +110,20 @@ export class Search {
   async whole(record, signal) {
     if (!isCut(record)) return record;
     const { keyFormat = "auto", valueFormat = "auto" } = this.parameters;
+    return this.#fetch(record, { keyFormat, valueFormat }, signal);
+  }
+
+  /** Returns a record in hexadecimal digits, for an exact copy. @param {KafkaRecord} record @param {AbortSignal} signal */
+  raw(record, signal) {
+    return this.#fetch(record, { keyFormat: "hex", valueFormat: "hex", headerFormat: "hex" }, signal);
+  }
+
+  /** @param {KafkaRecord} record @param {Record<string, string>} formats @param {AbortSignal} signal */
+  async #fetch(record, formats, signal) {
     const position = { from: "offset", at: record.offset, partition: String(record.partition), limit: "1" };
     for await (const event of events(
       this.topic,
-      { ...position, keyFormat, valueFormat, uncommitted: "true", whole: "true" },
+      { ...position, ...formats, uncommitted: "true", whole: "true" },
       signal,
     )) {
       if (event.record?.offset === record.offset) return event.record;
@@ -131,7 +153,7 @@ export class Search {
       for await (const { start, record, cursor, progress, warning } of events(this.topic, parameters, signal)) {
         if (signal.aborted) return;
         this.failure = undefined;
-        if (start) this.#tail = start.tail;
+        if (start) [this.#tail, this.#held] = [start.tail, start.held];
         if (warning) this.warning = warning;
         if (record) records.push(record);
         if (cursor !== undefined) take(records.splice(0), cursor);

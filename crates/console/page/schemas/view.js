@@ -2,7 +2,9 @@
 /** @import { SchemaVersion, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
 import { Failure, get, setup } from "../api.js";
+import { remember } from "../router.js";
 import { h } from "../ui/dom.js";
+import { checkbox } from "../ui/form.js";
 import { action, emptyState, link, notConnected, page } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
@@ -51,21 +53,26 @@ export function view(visit) {
     "Producers and connectors register theirs when they first write.",
   );
   const table = new Table({ label: "Subjects", columns: COLUMNS, key: ({ subject }) => subject, empty });
+  /** @type {Row[]} */
+  let all = [];
+  const draw = (rows = all) => {
+    all = rows;
+    table.update(rows.filter(({ subject }) => internal.control.checked || !subject.startsWith("_confluent-")));
+  };
+  const onchange = () => {
+    remember({ internal: internal.control.checked ? "true" : "" });
+    draw();
+  };
+  const internal = checkbox("Show the subjects of queries", { checked: visit.query.has("internal"), onchange });
   const list = h(
     "div",
     { class: "card" },
-    h("div", { class: "bar" }, table.filterField("Filter subjects", visit.query)),
+    h("div", { class: "bar" }, table.filterField("Filter subjects", visit.query), internal.element),
     table.element,
   );
   return page(
     ["Schemas"],
     action("Register schema", () => registerSchema(), { class: "main", icon: "plus" }),
-    live(
-      visit.signal,
-      () => load(visit.signal),
-      (rows) => table.update(rows),
-      list,
-      15_000,
-    ),
+    live(visit.signal, () => load(visit.signal), draw, list, 15_000),
   );
 }

@@ -5,12 +5,15 @@ import { send } from "../api.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { checkbox, field, input } from "../ui/form.js";
-import { UNKNOWN, settingInWords } from "../ui/format.js";
+import { UNKNOWN, settingFromWords, settingInWords } from "../ui/format.js";
 import { action, badge, callout, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
 
 const OF_TOPIC = "DYNAMIC_TOPIC_CONFIG";
+
+/** What people look for most often comes right after what was changed. */
+const COMMON = ["cleanup.policy", "max.message.bytes", "min.insync.replicas", "retention.bytes", "retention.ms"];
 
 /** @type {Record<string, string>} */
 const SOURCES = {
@@ -42,7 +45,8 @@ export function configsView({ signal, query }, path, topic) {
     columns.push({ title: "Actions", cell, kind: "buttons" });
   }
   const table = new Table({ label: "Settings", columns, key: ({ name }) => name });
-  const rank = (/** @type {Config} */ { source }) => (source === OF_TOPIC ? 0 : SOURCES[source] ? 1 : 2);
+  const rank = (/** @type {Config} */ { name, source }) =>
+    source === OF_TOPIC ? 0 : topic !== undefined && COMMON.includes(name) ? 1 : SOURCES[source] ? 2 : 3;
   const draw = (/** @type {{ configs: Config[] }} */ { configs }) =>
     table.update(configs.toSorted((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name)));
   const bar = h("div", { class: "bar" }, table.filterField("Filter settings", query));
@@ -62,9 +66,17 @@ function valueView({ name, value, isSensitive }) {
 function edit(topic, path, { name, value, source, inherited, documentation }) {
   const describe = (/** @type {string | null} */ text) => settingInWords(name, text) || text || "empty";
   const change = h("span");
+  const entered = () => settingFromWords(name, control.value);
+  const example = { ms: " You can also write 12 h or 7 days.", bytes: " You can also write 10 MiB." }[
+    name.split(".").at(-1) ?? ""
+  ];
   const update = () => {
     control.disabled = useDefault.control.checked;
-    fill(change, `From ${describe(value)} to ${useDefault.control.checked ? "the default" : describe(control.value)}.`);
+    fill(
+      change,
+      `From ${describe(value)} to ${useDefault.control.checked ? "the default" : describe(entered())}.`,
+      example,
+    );
   };
   const control = input({ value, oninput: update });
   const useDefault = checkbox(inherited === null ? "Use the default" : `Use the default: ${describe(inherited)}`, {
@@ -85,9 +97,9 @@ function edit(topic, path, { name, value, source, inherited, documentation }) {
     command: () =>
       useDefault.control.checked
         ? ["config", "unset", "topic", topic, name]
-        : ["config", "set", "topic", topic, `${name}=${control.value}`],
+        : ["config", "set", "topic", topic, `${name}=${entered()}`],
     run: async () => {
-      await send("POST", path, { [name]: useDefault.control.checked ? null : control.value });
+      await send("POST", path, { [name]: useDefault.control.checked ? null : entered() });
       return `${name} was changed.`;
     },
   });

@@ -68,6 +68,27 @@ export function settingInWords(name, value) {
   return unit === "ms" ? duration(Number(value)) : bytes(Number(value));
 }
 
+/** Each unit with the words for it. `m` is left out, because it could be months. @type {Record<string, [RegExp, number][]>} */
+const UNITS = {
+  ms: [
+    [/^ms$/, 1],
+    [/^(s|secs?|seconds?)$/, 1000],
+    [/^(mins?|minutes?)$/, 60_000],
+    [/^(h|hours?)$/, 3_600_000],
+    [/^(d|days?)$/, 86_400_000],
+    [/^(w|weeks?)$/, 604_800_000],
+  ],
+  bytes: ["b", "kib", "mib", "gib", "tib"].map((word, power) => [new RegExp(`^${word}$`), 1024 ** power]),
+};
+
+/** Returns `604800000` for `7 days`, if the setting has that unit. Other text is returned as it is. @param {string} name @param {string} text */
+export function settingFromWords(name, text) {
+  const [, number, word] = /^\s*(\d+(?:\.\d+)?)\s*([a-z]+)\s*$/.exec(text.toLowerCase()) ?? [];
+  const unit = UNITS[/\.(ms|bytes)$/.exec(name)?.[1] ?? ""]?.find(([pattern]) => pattern.test(word ?? ""));
+  const value = Math.round(Number(number) * (unit?.[1] ?? NaN));
+  return Number.isSafeInteger(value) ? String(value) : text;
+}
+
 /** Returns `Preparing rebalance` for `PreparingRebalance` and for `PREPARING_REBALANCE`. @param {string} name */
 export function words(name) {
   const lower = name

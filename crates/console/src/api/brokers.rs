@@ -1,6 +1,6 @@
 //! Brokers with their disks, the quorum of controllers, and the partitions that are moving.
 use super::{Reply, exact, ids};
-use crate::sessions::Access;
+use crate::access::Access;
 use axum::Json;
 use client::{
     Error, NodeId,

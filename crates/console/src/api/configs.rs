@@ -1,6 +1,6 @@
 //! The settings of topics and brokers.
 use super::{Reply, body, done};
-use crate::sessions::Access;
+use crate::access::Access;
 use axum::{Json, body::Bytes, extract::Path};
 use client::admin::{ConfigChange, ConfigEntry, ConfigSource, DescribeConfigsOptions, Resource};
 use serde_json::{Value, json};

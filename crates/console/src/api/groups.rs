@@ -4,7 +4,7 @@ use super::{
     charts::{Pace, chart},
     done, exact, offsets, sampling,
 };
-use crate::{error::Result, sessions::Access};
+use crate::{access::Access, error::Result};
 use axum::{
     Json,
     extract::Query,
@@ -64,6 +64,9 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
     let names: BTreeSet<_> = known.iter().map(|at| &at.topic).collect();
     let topics: Vec<_> = visible.topics.iter().filter(|topic| names.contains(&topic.name)).cloned().collect();
     let ends = offsets(&access.admin, &topics, OffsetSpec::Latest).await;
+    let starts = offsets(&access.admin, &topics, OffsetSpec::Earliest).await;
+    let deleted =
+        |at: &TopicPartition| Some(starts.get(at)?.saturating_sub(positions.get(at)?.offset).max(0));
     let lag = |at: &TopicPartition| positions.get(at)?.lag(ends.get(at).copied());
     let lagging = positions.iter().filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
     let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect();
@@ -75,6 +78,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
             "offset": exact(positions.get(*at).map(|position| position.offset)),
             "end": exact(ends.get(*at).copied()),
             "lag": lag(at),
+            "deleted": deleted(at),
             "lagMs": if lag(at) == Some(0) { Some(&0) } else { ages.get(*at) },
             "owners": owners.get(at).map_or(&[][..], Vec::as_slice),
         })

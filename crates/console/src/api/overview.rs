@@ -4,8 +4,8 @@ use super::{
     charts::{Pace, chart},
     sampling,
 };
-use crate::{Shared, sessions::Access};
-use axum::{Json, extract::State};
+use crate::{Shared, access::Access};
+use axum::{Json, extract::State, http::HeaderMap};
 use inspect::doctor::{ClusterState, diagnose};
 use serde_json::json;
 use web::{Caller, Credentials};
@@ -14,16 +14,18 @@ use web::{Caller, Credentials};
 const TOP: usize = 5;
 
 /// It needs no broker, so the frame is drawn while the cluster is away.
-pub(super) async fn console(State(console): State<Shared>, caller: Caller) -> Reply {
-    let settings = &console.settings;
-    let user = caller.credentials().map(|credentials| match credentials {
-        Credentials::Password { user, .. } => user.clone(),
-        other => other.to_string(),
+pub(super) async fn console(State(console): State<Shared>, caller: Caller, headers: HeaderMap) -> Reply {
+    let (settings, session) = (&console.settings, console.session(&caller, &headers));
+    let user = caller.credentials().map(|credentials| match (&session, credentials) {
+        (Some(session), _) => session.user().to_owned(),
+        (None, Credentials::Password { user, .. }) => user.clone(),
+        (None, other) => other.to_string(),
     });
     Ok(Json(json!({
         "version": env!("CARGO_PKG_VERSION"),
         "bootstrap": settings.client.bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
         "user": user,
+        "hasSession": session.is_some(),
         "isReadOnly": settings.is_read_only,
         "offersDemo": settings.offers_demo,
         "hasRegistry": settings.registry.is_some(),

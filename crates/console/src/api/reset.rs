@@ -1,6 +1,6 @@
 //! Resets the offsets of a group in two requests: one computes them, and the other commits what the person has seen.
 use super::{Reply, body, done, exact, groups::Group, integer};
-use crate::{error::Error, sessions::Access};
+use crate::{access::Access, error::Error};
 use axum::{Json, body::Bytes, extract::Query, http::StatusCode};
 use client::TopicPartition;
 use inspect::{

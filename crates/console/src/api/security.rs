@@ -1,8 +1,8 @@
 //! Users with SCRAM passwords, ACLs and quotas.
 use super::{Reply, body, done};
 use crate::{
+    access::Access,
     error::{Error, Result},
-    sessions::Access,
 };
 use axum::{Json, body::Bytes, extract::Query};
 use client::{

@@ -4,7 +4,7 @@ use super::{
     charts::{Pace, chart},
     done, exact, ids, integer, offsets, sampling,
 };
-use crate::{error::Result, sessions::Access};
+use crate::{access::Access, error::Result};
 use axum::{
     Json,
     body::Bytes,

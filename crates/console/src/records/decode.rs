@@ -96,6 +96,23 @@ impl<'a> Field<'a> {
         number.unwrap_or_else(|| Self::hex(bytes))
     }
 
+    /// Reads bytes without a schema.
+    pub(super) fn with_format(format: Format, bytes: &'a [u8]) -> Self {
+        let misfit =
+            |what: &str| Self { problem: Some(format!("these bytes are not {what}")), ..Self::hex(bytes) };
+        match format {
+            Format::Auto => Self::plain(bytes),
+            Format::Hex => Self::hex(bytes),
+            Format::Text => {
+                str::from_utf8(bytes).map_or_else(|_| misfit("UTF-8"), |it| Self::new("text", it, bytes))
+            }
+            Format::Integer => {
+                Self::integer(bytes).unwrap_or_else(|| misfit("an integer of 2, 4 or 8 bytes"))
+            }
+            Format::Float => Self::float(bytes).unwrap_or_else(|| misfit("a number of 4 or 8 bytes")),
+        }
+    }
+
     /// Returns the field for the page, with at most `max_length` bytes of its text.
     pub(super) fn to_json(&self, max_length: usize) -> Value {
         let is_document = || {
@@ -137,23 +154,14 @@ impl Decoder {
     }
 
     pub(super) fn decode<'a>(&mut self, side: Side, bytes: &'a [u8], id_header: Option<&[u8]>) -> Field<'a> {
-        let misfit =
-            |what: &str| Field { problem: Some(format!("these bytes are not {what}")), ..Field::hex(bytes) };
         match if side == Side::Key { self.key_format } else { self.value_format } {
-            Format::Hex => Field::hex(bytes),
-            Format::Text => {
-                str::from_utf8(bytes).map_or_else(|_| misfit("UTF-8"), |it| Field::new("text", it, bytes))
-            }
-            Format::Integer => {
-                Field::integer(bytes).unwrap_or_else(|| misfit("an integer of 2, 4 or 8 bytes"))
-            }
-            Format::Float => Field::float(bytes).unwrap_or_else(|| misfit("a number of 4 or 8 bytes")),
             Format::Auto => match self.with_schema(bytes, id_header) {
                 Ok(field) => field.unwrap_or_else(|| Field::plain(bytes)),
                 // A 64-bit integer begins like a schema id.
                 Err(_) if bytes.len() == 8 && id_header.is_none() => Field::plain(bytes),
                 Err(problem) => Field { problem: Some(problem), ..Field::hex(bytes) },
             },
+            chosen => Field::with_format(chosen, bytes),
         }
     }
 

@@ -1,8 +1,8 @@
 //! Writes one record from a form.
 use crate::{
+    access::Access,
     api::{Reply, body, integer},
     error::{Error, Result},
-    sessions::Access,
 };
 use axum::{Json, body::Bytes, extract::Path};
 use client::{
@@ -23,7 +23,14 @@ struct NewRecord {
     key: Option<Input>,
     value: Option<Input>,
     #[serde(default)]
-    headers: Vec<(String, String)>,
+    headers: Vec<(String, HeaderInput)>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum HeaderInput {
+    Text(String),
+    Other(Option<Input>),
 }
 
 #[derive(Deserialize)]
@@ -51,17 +58,20 @@ pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: By
     // A producer would create a topic that was deleted meanwhile.
     access.cluster.fresh_topic(&topic, OnUnknownTopic::Fail).await?;
     let (registry, name) = (access.registry()?, topic.clone());
-    let encode_both = move || {
+    let encode_all = move || {
         let encode = |input: Option<Input>, side| {
             input.map(|it| it.encode(&name, side, registry.as_deref())).transpose()
         };
-        Ok::<_, Error>((encode(key, "key")?, encode(value, "value")?))
+        let header = |(key, value)| match value {
+            HeaderInput::Text(text) => Ok((key, Some(text.into_bytes()))),
+            HeaderInput::Other(input) => Ok((key, encode(input, "header")?)),
+        };
+        let headers = headers.into_iter().map(header).collect::<Result<Vec<(String, _)>>>()?;
+        Ok::<_, Error>((encode(key, "key")?, encode(value, "value")?, headers))
     };
-    let (key, value) = tokio::task::spawn_blocking(encode_both).await??;
-    let headers: Vec<_> = headers
-        .iter()
-        .map(|(key, value)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) })
-        .collect();
+    let (key, value, headers) = tokio::task::spawn_blocking(encode_all).await??;
+    let headers: Vec<_> =
+        headers.iter().map(|(key, value)| Header { key: key.as_bytes(), value: value.as_deref() }).collect();
     let config = producer::Config {
         linger: Duration::ZERO,
         max_block: DELIVERY_TIMEOUT,
@@ -79,7 +89,7 @@ pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: By
 }
 
 impl Input {
-    /// `side` is `key` or `value`. It blocks while it asks the registry.
+    /// `side` is `key`, `value` or `header`. It blocks while it asks the registry.
     fn encode(self, topic: &str, side: &str, registry: Option<&dyn Registry>) -> Result<Vec<u8>> {
         let invalid = |what: String| Error::bad_request(format!("the {side} is not {what}"));
         match self.format {

@@ -2,7 +2,7 @@
 //!
 //! Both can wait for the schema registry and keep a core busy, so they run on a thread for blocking work.
 use super::{
-    decode::{Decoder, Field, Side},
+    decode::{Decoder, Field, Format, Side},
     filter::Filter,
     line,
     page::{Entry, Page},
@@ -35,6 +35,7 @@ pub(super) struct Found {
 pub(super) struct Sieve {
     pub(super) decoder: Decoder,
     filter: Filter,
+    header_format: Format,
     is_whole: bool,
     pub(super) scanned: u64,
     pub(super) matched: u64,
@@ -58,8 +59,8 @@ fn compression(batch: &FetchedBatch) -> &'static str {
 }
 
 impl Sieve {
-    pub(super) fn new(decoder: Decoder, filter: Filter, is_whole: bool) -> Box<Self> {
-        Box::new(Self { decoder, filter, is_whole, scanned: 0, matched: 0 })
+    pub(super) fn new(decoder: Decoder, filter: Filter, header_format: Format, is_whole: bool) -> Box<Self> {
+        Box::new(Self { decoder, filter, header_format, is_whole, scanned: 0, matched: 0 })
     }
 
     /// Adds the records that match to the page.
@@ -109,13 +110,15 @@ impl Sieve {
     fn describe(&mut self, found: &Found) -> Value {
         let (max_length, max_headers) =
             if self.is_whole { (usize::MAX, usize::MAX) } else { (MAX_TEXT_BYTES, MAX_HEADERS) };
+        let decoder = &mut self.decoder;
         let mut field = |side: Side, bytes: &Option<Vec<u8>>| {
             let id_header = found.headers.iter().rfind(|(key, _)| key == side.id_header());
             let id_header = id_header.and_then(|(_, value)| value.as_deref());
-            bytes.as_ref().map(|bytes| self.decoder.decode(side, bytes, id_header).to_json(max_length))
+            bytes.as_ref().map(|bytes| decoder.decode(side, bytes, id_header).to_json(max_length))
         };
         let headers = found.headers.iter().take(max_headers).map(|(key, value)| {
-            let value = value.as_ref().map(|value| Field::plain(value).to_json(max_length));
+            let value =
+                value.as_ref().map(|value| Field::with_format(self.header_format, value).to_json(max_length));
             json!({ "key": String::from_utf8_lossy(key), "value": value })
         });
         json!({

@@ -19,7 +19,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker(&[])?;
-    let files = ["console/modules", "console/cluster", "console/rights", "console/pages"];
+    let files = ["console/modules", "console/cluster", "console/rights", "console/sign-on", "console/pages"];
     run_files(session, &files, &[("BOOTSTRAP", &broker.address)], LONG_TIMEOUT)
 }
 
@@ -28,7 +28,12 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
     let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
     run_files(session, &["console/cluster"], &[("BOOTSTRAP", &kafka.address)], TIMEOUT)?;
     drop(kafka);
-    run_files(session, &["console/rights", "console/pages", "console/large"], &[("LONG", "1")], LONG_TIMEOUT)
+    run_files(
+        session,
+        &["console/rights", "console/sign-on", "console/pages", "console/large"],
+        &[("LONG", "1")],
+        LONG_TIMEOUT,
+    )
 }
 
 fn run_files(

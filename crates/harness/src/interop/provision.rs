@@ -29,8 +29,8 @@ const FRANZ_GO: &str = "v1.22.4";
 const GO: &str = "go-nocgo=1.26";
 const MYSQL: &str = "mysql-server=9";
 const POWERSHELL: &str = "powershell=7";
-/// What drives a browser, and what checks a page's accessibility.
-const BROWSER_TOOLS: [&str; 2] = ["playwright-core@1.66.1", "axe-core@4.14.1"];
+/// What drives a browser, what checks a page's accessibility, and an identity provider for single sign-on.
+const BROWSER_TOOLS: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "oidc-provider@8.8.1"];
 const DEPLOYMENT_TOOLS: &[&str] = &["kubernetes-helm=4", "docker-compose=5"];
 const RDKAFKA_SYS: &str = "4.10.0+2.12.1";
 const KAFKA_PYTHON: &str = "kafka-python==3.0.13";

@@ -2,9 +2,13 @@
 use crate::{
     Console, Shared,
     error::{Error, Result},
+    login::Session,
     read_only,
 };
-use axum::{extract::FromRequestParts, http::request::Parts};
+use axum::{
+    extract::FromRequestParts,
+    http::{HeaderMap, header, request::Parts},
+};
 use client::{
     Admin, Cluster, Sasl,
     sasl::{Scram, Token},
@@ -19,45 +23,62 @@ use std::{
 use tokio::sync::OnceCell;
 use web::{Caller, Credentials};
 
-const MAX_SESSIONS: usize = 64;
+const MAX_CLIENTS: usize = 64;
 const MAX_IDLE: Duration = Duration::from_secs(600);
 
-/// By the header `Authorization`. The console's own client has none.
+/// By the header `Authorization`, or by the id of a session with tokens. The console's own client has neither.
 #[derive(Default)]
-pub(crate) struct Sessions(Mutex<HashMap<Option<String>, Session>>);
+pub(crate) struct Clients(Mutex<HashMap<Option<String>, Slot>>);
 
-struct Session {
+struct Slot {
     cluster: Arc<OnceCell<Cluster>>,
     last_used: Instant,
 }
 
-impl Sessions {
-    fn slot(&self, credentials: Option<&Credentials>) -> Arc<OnceCell<Cluster>> {
-        let mut sessions = self.0.lock();
-        let new = || Session { cluster: Arc::default(), last_used: Instant::now() };
-        let session = sessions.entry(credentials.map(Credentials::to_header)).or_insert_with(new);
-        session.last_used = Instant::now();
-        let slot = Arc::clone(&session.cluster);
-        let oldest = sessions.values().map(|session| session.last_used).min();
-        let evicted = oldest.filter(|_| sessions.len() > MAX_SESSIONS);
-        sessions.retain(|_, session| {
-            Some(session.last_used) != evicted && session.last_used.elapsed() < MAX_IDLE
-        });
-        slot
+impl Clients {
+    fn slot(&self, key: Option<String>) -> Arc<OnceCell<Cluster>> {
+        let mut slots = self.0.lock();
+        let slot =
+            slots.entry(key).or_insert_with(|| Slot { cluster: Arc::default(), last_used: Instant::now() });
+        slot.last_used = Instant::now();
+        let cluster = Arc::clone(&slot.cluster);
+        let oldest = slots.values().map(|slot| slot.last_used).min();
+        let evicted = oldest.filter(|_| slots.len() > MAX_CLIENTS);
+        slots.retain(|_, slot| Some(slot.last_used) != evicted && slot.last_used.elapsed() < MAX_IDLE);
+        cluster
+    }
+
+    pub(crate) fn forget(&self, session: &Session) {
+        self.0.lock().remove(&Some(session.id().to_owned()));
     }
 }
 
 impl Console {
     /// Returns the client with these credentials, or else the console's own.
     pub(crate) async fn cluster(&self, credentials: Option<&Credentials>) -> Result<Cluster> {
-        let slot = self.sessions.slot(credentials);
-        Ok(slot.get_or_try_init(|| Box::pin(connect(&self.settings.client, credentials))).await?.clone())
+        let slot = self.clients.slot(credentials.map(Credentials::to_header));
+        Ok(slot
+            .get_or_try_init(|| Box::pin(connect(&self.settings.client, credentials.map(logins))))
+            .await?
+            .clone())
+    }
+
+    /// Returns the client of a session with tokens. It logs in with whichever token is valid, so it outlives each.
+    pub(crate) async fn cluster_of_session(&self, session: &Arc<Session>) -> Result<Cluster> {
+        let slot = self.clients.slot(Some(session.id().to_owned()));
+        let logins = vec![Sasl::OauthBearer(Arc::clone(session) as _)];
+        Ok(slot.get_or_try_init(|| Box::pin(connect(&self.settings.client, Some(logins)))).await?.clone())
+    }
+
+    /// Returns the session that the port has taken the credentials of a request from.
+    pub(crate) fn session(&self, caller: &Caller, headers: &HeaderMap) -> Option<Arc<Session>> {
+        let has_own = caller.is_unrestricted() || headers.contains_key(header::AUTHORIZATION);
+        self.sessions.get(headers).filter(|_| !has_own)
     }
 }
 
-async fn connect(own: &client::Config, credentials: Option<&Credentials>) -> Result<Cluster> {
-    let Some(credentials) = credentials else { return Ok(Cluster::connect(own.clone()).await?) };
-    let mut logins = logins(credentials);
+async fn connect(own: &client::Config, logins: Option<Vec<Sasl>>) -> Result<Cluster> {
+    let Some(mut logins) = logins else { return Ok(Cluster::connect(own.clone()).await?) };
     logins.sort_by_key(|sasl| Some(sasl.mechanism()) != own.sasl.as_ref().map(Sasl::mechanism));
     let mut refusal = Error::bad_request("the console cannot log in with this kind of credentials");
     for sasl in logins {
@@ -103,7 +124,10 @@ impl FromRequestParts<Shared> for Access {
             return Err(read_only::refusal());
         }
         let Ok(caller) = Caller::from_request_parts(parts, console).await;
-        let cluster = console.cluster(caller.credentials()).await?;
+        let cluster = match console.session(&caller, &parts.headers).filter(|session| session.has_tokens()) {
+            Some(session) => console.cluster_of_session(&session).await?,
+            None => console.cluster(caller.credentials()).await?,
+        };
         Ok(Self { console: Arc::clone(console), caller, admin: Admin::new(&cluster), cluster })
     }
 }
@@ -119,6 +143,8 @@ impl Access {
             ("schema.registry.http.connect.timeout.ms", "3000"),
             ("schema.registry.http.read.timeout.ms", "5000"),
         ];
+        let tls = self.console.settings.registry_tls.iter();
+        settings.extend(tls.map(|(key, value)| (key.as_str(), value.as_str())));
         let authorization = self.caller.credentials().map(Credentials::to_header);
         match (upstream.url().credentials(), &authorization) {
             (Some(own), _) => settings.push(("schema.registry.basic.auth.user.info", own)),
