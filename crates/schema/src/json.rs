@@ -25,12 +25,14 @@
 //! Not here: JSON that is neither a record nor a schema, such as REST bodies. That is read with `serde_json`.
 
 mod reader;
+mod rows;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 pub use self::{
     reader::{Reader, Token},
+    rows::{RowReader, RowWriter, Shape, ValueReader},
     writer::{Output, Writer},
 };
 
@@ -101,6 +103,23 @@ impl Dialect {
         upper_case_escapes: false,
         plain_decimals: false,
     };
+}
+
+/// Returns the number of bytes before the first quote, backslash or control character. It looks at eight at a time.
+#[inline]
+fn unescaped_length(bytes: &[u8]) -> usize {
+    const ONES: u64 = u64::MAX / 0xff;
+    let (words, rest) = bytes.as_chunks::<8>();
+    for (index, word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        // A byte below 0x80 gets its high bit from a subtraction only if it is smaller, or if an earlier one was.
+        let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
+        let found = (equal(b'"') | equal(b'\\') | word.wrapping_sub(ONES * 0x20)) & !word & (ONES * 0x80);
+        if found != 0 {
+            return index * 8 + found.trailing_zeros() as usize / 8;
+        }
+    }
+    words.len() * 8 + rest.iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | 0..=0x1f)).count()
 }
 
 /// The input is not JSON of the reader's dialect. The message has the position.

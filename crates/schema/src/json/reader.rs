@@ -1,6 +1,6 @@
 //! Reads JSON token by token.
 
-use super::{Dialect, Error};
+use super::{Dialect, Error, unescaped_length};
 use std::{borrow::Cow, ops::Range};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -206,6 +206,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline]
     fn number(&mut self) -> Result<&'a str> {
         let start = self.position;
         self.position += usize::from(self.current() == Some(b'-'));
@@ -254,9 +255,7 @@ impl<'a> Reader<'a> {
     /// Advances to the next quote, backslash or control character.
     #[inline]
     fn skip_unescaped(&mut self) {
-        let rest = self.rest();
-        let end = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f));
-        self.position += end.unwrap_or(rest.len());
+        self.position += unescaped_length(self.rest());
     }
 
     fn string_with_escapes(&mut self, start: usize) -> Result<String> {

@@ -1,6 +1,6 @@
 //! Writes JSON without white space.
 
-use super::Dialect;
+use super::{Dialect, unescaped_length};
 use crate::data::Value;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use std::{fmt, io};
@@ -64,8 +64,8 @@ impl<'a, O: Output> Writer<'a, O> {
             Value::Boolean(value) => self.raw(if *value { "true" } else { "false" }),
             Value::Int8(value) => self.number(value),
             Value::Int16(value) => self.number(value),
-            Value::Int32(value) | Value::Date(value) | Value::Time(value) => self.number(value),
-            Value::Int64(value) | Value::Timestamp(value) => self.number(value),
+            Value::Int32(value) | Value::Date(value) | Value::Time(value) => self.integer(i64::from(*value)),
+            Value::Int64(value) | Value::Timestamp(value) => self.integer(*value),
             Value::Float32(value) => self.float(&java::float_to_string(*value), value.is_finite()),
             Value::Float64(value) => self.float(&java::double_to_string(*value), value.is_finite()),
             Value::Decimal(value) if self.dialect.plain_decimals => self.raw(&value.to_plain_string()),
@@ -85,12 +85,18 @@ impl<'a, O: Output> Writer<'a, O> {
 
     /// Writes a string, with its quotes and escapes.
     pub fn string(&mut self, text: &str) {
-        // Characters beyond U+FFFF begin with a byte from 0xf0 on, and no byte of UTF-8 is 0xff.
-        let escaped_from = if self.dialect.escape_supplementary { 0xf0 } else { 0xff };
-        let needs_escape = |byte: u8| matches!(byte, b'"' | b'\\' | 0..=0x1f) || byte >= escaped_from;
+        let has_supplementary = self.dialect.escape_supplementary && !text.is_ascii();
+        let next_escape = |text: &str| {
+            if has_supplementary {
+                // Characters beyond U+FFFF begin with a byte from 0xf0 on.
+                text.bytes().position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f | 0xf0..))
+            } else {
+                Some(unescaped_length(text.as_bytes())).filter(|length| *length < text.len())
+            }
+        };
         self.raw("\"");
         let mut rest = text;
-        while let Some(index) = rest.bytes().position(needs_escape) {
+        while let Some(index) = next_escape(rest) {
             self.raw(&rest[..index]);
             let mut characters = rest[index..].chars();
             self.escape(characters.next().expect("a character begins here"));
@@ -143,6 +149,21 @@ impl<'a, O: Output> Writer<'a, O> {
 
     fn number(&mut self, number: impl fmt::Display) {
         self.out.append_fmt(format_args!("{number}"));
+    }
+
+    /// Takes a third of the time of formatting.
+    fn integer(&mut self, number: i64) {
+        let (mut text, mut start, mut rest) = ([b'-'; 20], 20, number.unsigned_abs());
+        loop {
+            start -= 1;
+            text[start] = b'0' + (rest % 10) as u8;
+            rest /= 10;
+            if rest == 0 {
+                break;
+            }
+        }
+        let text = &text[start - usize::from(number < 0)..];
+        self.raw(std::str::from_utf8(text).expect("digits are UTF-8"));
     }
 
     fn float(&mut self, text: &str, is_finite: bool) {

@@ -1,0 +1,287 @@
+//! Reads JSON objects straight into the columns of a row, and writes rows as objects.
+//!
+//! The reader handles what nearly all records look like. It gives up on everything else, errors included, so that its
+//! caller has the rules for those cases in one place.
+
+use super::{Dialect, Reader, Token, Writer};
+use crate::data::Value;
+use std::{cmp::Ordering, fmt};
+
+/// The most columns that a [`RowReader`] can have.
+const MAX_COLUMNS: usize = 512;
+
+/// The type that a JSON value is read as.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Shape {
+    /// `true` or `false`.
+    Boolean,
+    /// A whole number of 32 bits.
+    Int32,
+    /// A whole number of 64 bits.
+    Int64,
+    /// Any number.
+    Float64,
+    /// A string.
+    String,
+    /// A whole number of days.
+    Date,
+    /// A whole number of milliseconds.
+    Timestamp,
+    /// An array of such values.
+    Array(Box<ValueReader>),
+    /// An object with any names, and such values.
+    Map(Box<ValueReader>),
+    /// An object with these columns.
+    Struct(RowReader),
+    /// Only the reader's function knows the type.
+    Other,
+}
+
+type Convert = Box<dyn Fn(&str) -> Option<Value> + Send + Sync>;
+
+/// Reads the values of one type.
+pub struct ValueReader {
+    shape: Shape,
+    convert: Convert,
+}
+
+impl ValueReader {
+    /// `convert` gets the JSON text of each value that is neither null nor of the shape. If it returns `None`, the
+    /// [`RowReader`] gives up.
+    pub fn new(shape: Shape, convert: impl Fn(&str) -> Option<Value> + Send + Sync + 'static) -> Self {
+        Self { shape, convert: Box::new(convert) }
+    }
+
+    /// A value that is not `wanted` is checked like any other, but may be returned incomplete.
+    #[inline]
+    fn read<'a>(&self, text: &'a str, reader: &mut Reader<'a>, wanted: bool) -> Option<Value> {
+        let start = reader.position();
+        let value = match (reader.token().ok()?, &self.shape) {
+            (Token::Null, _) => Some(Value::Null),
+            (Token::Boolean(value), Shape::Boolean) => Some(Value::Boolean(value)),
+            (Token::Number(digits), Shape::Int32) => digits.parse().ok().map(Value::Int32),
+            (Token::Number(digits), Shape::Int64) => digits.parse().ok().map(Value::Int64),
+            (Token::Number(digits), Shape::Date) => digits.parse().ok().map(Value::Date),
+            (Token::Number(digits), Shape::Timestamp) => digits.parse().ok().map(Value::Timestamp),
+            (Token::Number(_), Shape::Float64) | (Token::String(_), Shape::String) if !wanted => {
+                Some(Value::Null)
+            }
+            (Token::Number(digits), Shape::Float64) => digits.parse().ok().map(Value::Float64),
+            (Token::String(string), Shape::String) => Some(Value::String(string.into())),
+            (token @ (Token::Array | Token::Object), _) => {
+                return self.read_nested(text, reader, (start, token == Token::Array), wanted);
+            }
+            _ => None,
+        };
+        value.or_else(|| (self.convert)(text.get(start..reader.position())?))
+    }
+
+    /// Reads the rest of the array or object that begins at `start`.
+    fn read_nested<'a>(
+        &self,
+        text: &'a str,
+        reader: &mut Reader<'a>,
+        (start, is_array): (usize, bool),
+        wanted: bool,
+    ) -> Option<Value> {
+        let mut first = true;
+        match (&self.shape, is_array) {
+            (Shape::Array(element), true) => {
+                let mut elements = Vec::new();
+                while reader.element(&mut first).ok()? {
+                    elements.extend(Some(element.read(text, reader, wanted)?).filter(|_| wanted));
+                }
+                Some(Value::Array(elements.into()))
+            }
+            (Shape::Map(values), false) => {
+                let mut entries = Vec::new();
+                while let Some(name) = reader.key(&mut first).ok()? {
+                    let value = values.read(text, reader, wanted)?;
+                    entries.extend(wanted.then(|| (Value::String(name.into()), value)));
+                }
+                Some(Value::Map(entries.into()))
+            }
+            (Shape::Struct(fields), false) => {
+                let mut values = vec![Value::Null; if wanted { fields.columns.len() } else { 0 }];
+                fields.read_members(text, reader, &mut values)?;
+                Some(Value::Struct(values.into()))
+            }
+            _ => {
+                while if is_array {
+                    reader.element(&mut first).ok()?
+                } else {
+                    reader.key(&mut first).ok()?.is_some()
+                } {
+                    reader.skip().ok()?;
+                }
+                (self.convert)(text.get(start..reader.position())?)
+            }
+        }
+    }
+}
+
+impl fmt::Debug for ValueReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.shape.fmt(f)
+    }
+}
+
+#[derive(Debug)]
+struct Column {
+    /// In lower case.
+    name: Box<[u8]>,
+    reader: ValueReader,
+    is_wanted: bool,
+}
+
+impl Column {
+    /// Orders by length first, which mostly decides.
+    #[inline]
+    fn compare(&self, name: &[u8]) -> Ordering {
+        let letters = || self.name.iter().copied().cmp(name.iter().map(u8::to_ascii_lowercase));
+        self.name.len().cmp(&name.len()).then_with(letters)
+    }
+}
+
+/// Reads the members of an object into the columns that have their names, in any case of ASCII letters.
+///
+/// ```
+/// use mainstem_schema::{data::Value, json::{Dialect, RowReader, Shape, ValueReader}};
+///
+/// let price = ValueReader::new(Shape::Int64, |_| None);
+/// let reader = RowReader::new([("PRICE", price)]).unwrap();
+/// let mut row = [Value::Null];
+/// assert!(reader.read(br#"{"item": "tea", "price": 7}"#, &Dialect::SQL, &mut row));
+/// assert_eq!(row, [Value::Int64(7)]);
+/// ```
+#[derive(Debug)]
+pub struct RowReader {
+    columns: Vec<Column>,
+    /// The indexes of the columns, in the order of [`Column::compare`].
+    by_name: Vec<usize>,
+}
+
+impl RowReader {
+    /// Returns `None` if two names differ only in case, or if there are more than 512.
+    pub fn new<'a>(columns: impl IntoIterator<Item = (&'a str, ValueReader)>) -> Option<Self> {
+        let column = |(name, reader): (&str, _)| Column {
+            name: name.as_bytes().to_ascii_lowercase().into(),
+            reader,
+            is_wanted: true,
+        };
+        Self::of(columns.into_iter().map(column).collect())
+    }
+
+    fn of(columns: Vec<Column>) -> Option<Self> {
+        let mut by_name: Vec<usize> = (0..columns.len()).collect();
+        by_name.sort_unstable_by(|one, other| columns[*one].compare(&columns[*other].name));
+        let is_ambiguous = by_name.windows(2).any(|pair| columns[pair[0]].name == columns[pair[1]].name);
+        (!is_ambiguous && columns.len() <= MAX_COLUMNS).then_some(Self { columns, by_name })
+    }
+
+    /// Leaves a column of the row as it is. Its values are still checked.
+    ///
+    /// # Panics
+    /// If there is no such column.
+    pub fn ignore(&mut self, column: usize) {
+        self.columns[column].is_wanted = false;
+    }
+
+    /// Reads the object that a text begins with. Columns without a member are left as they are.
+    ///
+    /// Returns `false` if the text is not UTF-8, does not begin with a valid object, has two members for one column, or has a
+    /// value that cannot be converted. Some columns may have been set by then.
+    #[must_use]
+    pub fn read(&self, bytes: &[u8], dialect: &'static Dialect, row: &mut [Value]) -> bool {
+        let Ok(text) = std::str::from_utf8(bytes) else { return false };
+        let mut reader = Reader::from_text(text, dialect);
+        matches!(reader.token(), Ok(Token::Object)) && self.read_members(text, &mut reader, row).is_some()
+    }
+
+    /// Columns beyond the end of `row` are only checked.
+    fn read_members<'a>(&self, text: &'a str, reader: &mut Reader<'a>, row: &mut [Value]) -> Option<()> {
+        let (mut seen, mut first, mut next) = ([0_u64; MAX_COLUMNS / 64], true, 0);
+        while let Some(name) = reader.key(&mut first).ok()? {
+            let Some(index) = self.find(name.as_bytes(), next) else {
+                reader.skip().ok()?;
+                continue;
+            };
+            let (word, bit) = (&mut seen[index / 64], 1 << (index % 64));
+            if *word & bit != 0 {
+                return None;
+            }
+            (*word, next) = (*word | bit, index + 1);
+            let column = &self.columns[index];
+            let slot = row.get_mut(index).filter(|_| column.is_wanted);
+            let value = column.reader.read(text, reader, slot.is_some())?;
+            if let Some(slot) = slot {
+                *slot = value;
+            }
+        }
+        Some(())
+    }
+
+    /// Members mostly come in the order of the columns, so `next` is tried first.
+    #[inline]
+    fn find(&self, name: &[u8], next: usize) -> Option<usize> {
+        if self.columns.get(next).is_some_and(|column| column.name.eq_ignore_ascii_case(name)) {
+            return Some(next);
+        }
+        let found = self.by_name.binary_search_by(|index| self.columns[*index].compare(name));
+        found.ok().map(|at| self.by_name[at])
+    }
+}
+
+/// Writes rows as objects. The names are escaped only once.
+#[derive(Debug)]
+pub struct RowWriter {
+    /// What stands before each value.
+    prefixes: Vec<String>,
+    /// The length of an object, roughly, without its strings.
+    length: usize,
+    dialect: &'static Dialect,
+}
+
+impl RowWriter {
+    /// Returns a writer for columns with these names.
+    pub fn new<'a>(names: impl IntoIterator<Item = &'a str>, dialect: &'static Dialect) -> Self {
+        const VALUE_LENGTH: usize = 14;
+        let prefix = |(index, name): (usize, &str)| {
+            let mut prefix = String::from(if index == 0 { "" } else { "," });
+            Writer::new(&mut prefix, dialect).key(name);
+            prefix
+        };
+        let prefixes: Vec<String> = names.into_iter().enumerate().map(prefix).collect();
+        let length = prefixes.iter().map(|prefix| prefix.len() + VALUE_LENGTH).sum::<usize>() + 2;
+        Self { prefixes, length, dialect }
+    }
+
+    /// Returns the object for a row.
+    ///
+    /// `other` gets arrays, maps, structs and numbers that are narrower than `Int32` and `Float64`, with the index of their
+    /// column. It appends them, or returns `false` to end with `None`.
+    pub fn write(
+        &self,
+        row: &[Value],
+        other: &mut dyn FnMut(&mut String, usize, &Value) -> bool,
+    ) -> Option<String> {
+        let length = |value: &Value| if let Value::String(text) = value { text.as_utf8().len() } else { 0 };
+        let mut text = String::with_capacity(self.length + row.iter().map(length).sum::<usize>());
+        text.push('{');
+        for (index, (prefix, value)) in self.prefixes.iter().zip(row).enumerate() {
+            text.push_str(prefix);
+            match value {
+                Value::Array(_)
+                | Value::Map(_)
+                | Value::Struct(_)
+                | Value::Int8(_)
+                | Value::Int16(_)
+                | Value::Float32(_) => other(&mut text, index, value).then_some(())?,
+                scalar => Writer::new(&mut text, self.dialect).scalar(scalar),
+            }
+        }
+        text.push('}');
+        Some(text)
+    }
+}
