@@ -18,6 +18,7 @@ mod coordinator;
 mod event;
 mod fetcher;
 mod group;
+mod idle;
 mod listener;
 mod member;
 mod membership;
@@ -120,7 +121,10 @@ impl Consumer {
     }
 
     fn cluster(&self) -> Cluster {
-        self.state().cluster.clone()
+        let mut state = self.state();
+        // The caller's requests would wait behind them.
+        state.interrupt_long_fetches(Instant::now());
+        state.cluster.clone()
     }
 
     fn config(&self) -> Arc<Config> {

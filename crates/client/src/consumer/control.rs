@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{Admin, Error, TopicPartition, admin::IsolationLevel, future::BoxFuture};
 use base::NodeId;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 impl Consumer {
     /// Returns the assigned partitions. After a rebalance, they change when the listener has returned.
@@ -88,6 +88,17 @@ impl Consumer {
     /// Returns the paused partitions.
     pub fn paused(&self) -> Vec<TopicPartition> {
         self.state().fetcher.paused().cloned().collect()
+    }
+
+    /// Lets fetches wait up to `max_wait` for records after some seconds without any, so that an idle consumer sends few
+    /// requests. Records still arrive at once. Changing the partitions or positions then costs a new connection.
+    ///
+    /// The wait is at most a third of the request timeout. It has no effect if `fetch.min.bytes` is above 1.
+    pub fn set_idle_max_wait(&mut self, max_wait: Duration) {
+        let mut state = self.state();
+        let max_wait = max_wait.min(state.cluster.config().request_timeout / 3);
+        state.idle.max_wait =
+            (max_wait > state.config.max_wait && state.config.min_bytes <= 1).then_some(max_wait);
     }
 
     fn set_paused(&mut self, partitions: &[TopicPartition], is_paused: bool) -> Result<(), Error> {

@@ -358,6 +358,15 @@ impl Fetcher {
         self.partitions.keys().map(|at| at.topic.clone()).collect()
     }
 
+    /// Whether each partition is in a fetch, or needs none.
+    pub(super) fn is_all_requested(&self) -> bool {
+        self.partitions.values().all(|state| {
+            matches!(state.under_way, Some(RequestKind::Records(_)))
+                || state.is_held_back()
+                || state.is_finished()
+        })
+    }
+
     /// Returns the requests that can be sent now.
     pub(super) fn plan(&mut self, now: Instant, metadata: &Metadata) -> Plan {
         let mut plan = Plan::default();

@@ -3,6 +3,7 @@ use super::{
     Config,
     aborted::AbortedTransactions,
     fetcher::{Ends, EpochRequest, PartitionResponse, Target},
+    idle::LongWait,
     position::EpochEnd,
     session::{Fetch, Session},
 };
@@ -19,7 +20,7 @@ use std::{
 };
 
 /// A broker's response to a fetch.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct FetchResult {
     pub(super) responses: Vec<PartitionResponse>,
     pub(super) leaders: Vec<LeaderHint>,
@@ -60,6 +61,26 @@ pub(super) async fn fetch(
         }
         may_repeat = false;
     }
+}
+
+/// As [`fetch`], with a longer wait. A fetch that is ended early returns nothing.
+pub(super) async fn fetch_long(
+    cluster: &Cluster,
+    (config, (max_wait, ended)): (&Config, LongWait),
+    node: NodeId,
+    targets: &[Target],
+    session: &mut Session,
+) -> Result<FetchResult, Error> {
+    let config = Config { max_wait, ..config.clone() };
+    let fetched = tokio::select! {
+        biased;
+        _ = ended => None,
+        fetched = Box::pin(fetch(cluster, &config, node, targets, session)) => Some(fetched),
+    };
+    fetched.unwrap_or_else(|| {
+        session.begin_anew();
+        Ok(FetchResult::default())
+    })
 }
 
 fn is_about_session(code: ErrorCode) -> bool {

@@ -7,10 +7,11 @@ use super::{
     batch::{FetchedBatch, behind, open},
     fetcher::{EpochRequest, Event, Fetcher, Target},
     group::{Group, GroupDone},
+    idle::IdleFetches,
     offsets::{Span, Start},
     position::{EpochEnd, Position},
     queue::Queue,
-    requests::{FetchResult, epoch_ends, fetch},
+    requests::{FetchResult, epoch_ends, fetch, fetch_long},
     session::Session,
     sessions::Sessions,
     stats::Stats,
@@ -42,6 +43,7 @@ pub(super) struct State {
     pub(super) refresh: RefreshClock,
     /// Batches whose records are returned one by one, at most one for each partition.
     pub(super) begun: Vec<StartedBatch>,
+    pub(super) idle: IdleFetches,
     sessions: Sessions,
     queue: Queue,
     unreadable: UnreadableBatches,
@@ -85,6 +87,7 @@ impl State {
             refresh: RefreshClock::new(Instant::now(), cluster.config()),
             fetcher: Fetcher::new(backoff, metadata_max_age.min(FOREVER)),
             group: Group::new(cluster, &config),
+            idle: IdleFetches::new(Instant::now()),
             sessions: Sessions::new(&own),
             cluster: own,
             config: Arc::new(config),
@@ -274,8 +277,11 @@ impl State {
         }
         if self.queue.bytes() < self.config.prefetch.max(1) {
             let plan = self.fetcher.plan(now, &self.cluster.metadata());
+            if self.idle.max_wait.is_some() && !self.fetcher.is_all_requested() {
+                self.interrupt_long_fetches(now);
+            }
             for (node, targets) in plan.requests {
-                self.fetch(node, targets);
+                self.fetch(now, node, targets);
             }
             for (node, epoch_requests) in plan.epoch_requests {
                 self.check(node, epoch_requests);
@@ -325,12 +331,21 @@ impl State {
         }
     }
 
-    fn fetch(&mut self, node: NodeId, targets: Vec<Target>) {
+    /// Frees the connections for other requests.
+    pub(super) fn interrupt_long_fetches(&mut self, now: Instant) {
+        self.idle.interrupt(now).into_iter().for_each(|node| self.cluster.disconnect(node));
+    }
+
+    fn fetch(&mut self, now: Instant, node: NodeId, targets: Vec<Target>) {
+        let long_wait = self.idle.begin(now, node);
         let (cluster, config) = (self.cluster.clone(), self.config.clone());
         let mut session = self.sessions.take(node);
         self.jobs.spawn(boxed(async move {
             let sent_at = Instant::now();
-            let result = fetch(&cluster, &config, node, &targets, &mut session).await;
+            let result = match long_wait {
+                Some(wait) => fetch_long(&cluster, (&config, wait), node, &targets, &mut session).await,
+                None => fetch(&cluster, &config, node, &targets, &mut session).await,
+            };
             JobResult::Fetched { node, targets, session, result, latency: sent_at.elapsed() }
         }));
     }
@@ -364,6 +379,7 @@ impl State {
                         self.fetcher.failed(now, node, &targets, &error)
                     }
                 };
+                self.idle.on_response(now, node, events.is_empty());
                 events.into_iter().for_each(|event| self.handle(event));
             }
             JobResult::Checked(responses) => {
