@@ -89,7 +89,7 @@ pub use run::{Concurrency, TaskHost};
 pub use runtime::{Application, Config, GroupProtocol, Guarantee, LocalStore, Settings, Status};
 pub use runtime::{ApplicationFailure, Handle, Health, RestoreEvent, shutdown_signal};
 pub use runtime::{KeyLocation, Queries, QueryError, QueryServer, QueryStore, Scan, StoreEntry, StoreType};
-pub use runtime::{PageFuture, PageTransport};
+pub use runtime::{PageFuture, PageTransport, ThreadPool};
 pub use store::{ChangeBudget, State};
 pub use task::{Commit, GlobalTables, Part, Progress, Step, StepLimit, Task, TaskOptions};
 pub use time::{

@@ -34,6 +34,7 @@ mod opening;
 mod outputs;
 mod own_topics;
 mod pace;
+mod pool;
 mod positions;
 mod queries;
 mod restoring;
@@ -48,6 +49,7 @@ pub use config::{Config, GroupProtocol, Guarantee};
 pub use handle::Handle;
 pub use health::{ApplicationFailure, Health, Status};
 pub use listeners::RestoreEvent;
+pub use pool::ThreadPool;
 pub use queries::{
     KeyLocation, LocalStore, PageFuture, PageTransport, Queries, QueryError, QueryServer, QueryStore, Scan,
     StoreEntry, StoreType,

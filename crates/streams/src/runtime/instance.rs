@@ -1,24 +1,25 @@
 //! Starts the parts of an instance, and ends them together.
 //!
 //! The network, restores and standbys run in a tokio runtime of the instance. Each stream thread is a thread of the
-//! system beside it, because it calls the program's functions, which may compute or block for long.
+//! system beside it, because it calls the program's functions, which may compute or block for long. With a `pool`, instances
+//! share the runtime, and borrow these threads.
 
 use super::{
     ApplicationFailure, Handle, Settings,
     globals::GlobalReader,
     marks, monitor,
+    pool::Workers,
     shared::Shared,
     thread::{Control, StreamThread},
 };
 use crate::{error::Error, serde::waiting, topology::Topology};
 use std::{
-    future::Future,
+    future::{Future, poll_fn},
     pin::Pin,
     sync::{Arc, Weak},
     time::Duration,
 };
 use tokio::{
-    runtime::{self, Builder, Runtime},
     sync::oneshot,
     task::{JoinError, JoinHandle, JoinSet},
     time::{sleep, timeout},
@@ -45,10 +46,15 @@ impl Drop for Instance {
 /// Starts an instance. The future is boxed, so that the runtime is compiled here and not in each program that polls it.
 pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Handle, Ending)> {
     Box::pin(async move {
-        let workers = Arc::new(Workers::new(settings.config.threads)?);
-        // The client's connections live in the instance's runtime.
-        let begun = workers.handle().spawn::<Job<_>>(Box::pin(begin(topology, settings)));
-        let Begun { shared, threads, mut work } = finished(begun.await)?;
+        let workers = match &settings.tuning.pool {
+            Some(pool) => Arc::clone(&pool.0),
+            None => Arc::new(Workers::new(settings.config.threads)?),
+        };
+        // The client's connections live in the instance's runtime. The set ends the job if this call is dropped.
+        let mut beginning = JoinSet::new();
+        beginning.spawn_on::<Job<_>>(Box::pin(begin(topology, settings)), workers.handle());
+        let Begun { shared, threads, mut work } =
+            finished(beginning.join_next().await.expect("it has a job"))?;
         let instance = Arc::new(Instance { shared: Arc::clone(&shared), _workers: Arc::clone(&workers) });
         for thread in threads {
             work.spawn_on(start_thread(&shared, thread, &workers)?, workers.handle());
@@ -114,21 +120,30 @@ fn start_thread(
     thread: StreamThread,
     workers: &Arc<Workers>,
 ) -> Result<Job<()>, Error> {
-    let (control, workers) = (thread.control(), Arc::clone(workers));
+    let (control, owner, kept) = (thread.control(), Arc::downgrade(shared), Arc::clone(workers));
     let (report, outcome) = oneshot::channel();
-    let owner = SerdeOwner(Arc::downgrade(shared));
-    let run = move || {
-        waiting::set_owner(Box::new(owner));
-        let _ = report.send(workers.handle().block_on(Box::pin(thread.run())));
-    };
-    std::thread::Builder::new()
-        .name("streams".to_owned())
-        .spawn(run)
-        .map_err(|error| Error::Thread(error.into()))?;
+    let run = Box::pin(async move {
+        let mut run = Box::pin(thread.run());
+        let linked = poll_fn(|context| {
+            waiting::set_owner(Box::new(SerdeOwner(owner.clone())));
+            run.as_mut().poll(context)
+        });
+        let outcome = linked.await;
+        drop(run);
+        let _ = report.send(outcome);
+        // The runtime must outlive the loop.
+        drop(kept);
+    });
+    if shared.tuning.pool.is_some() {
+        workers.run_on_demand(run);
+    } else {
+        let (thread, workers) = (std::thread::Builder::new().name("streams".to_owned()), Arc::clone(workers));
+        thread.spawn(move || workers.handle().block_on(run)).map_err(|error| Error::Thread(error.into()))?;
+    }
     Ok(Box::pin(wait_for_thread(Arc::clone(shared), control, outcome)))
 }
 
-/// Lets serdes on this thread, which must be one of the instance, report their outages and notice a stop.
+/// Lets serdes on this thread report their outages to the instance, and notice its stop.
 pub(super) fn link_serdes(shared: &Arc<Shared>) {
     waiting::set_owner(Box::new(SerdeOwner(Arc::downgrade(shared))));
 }
@@ -195,32 +210,4 @@ async fn supervise(shared: Arc<Shared>, mut work: JoinSet<Result<(), Error>>) ->
     let failure = |error: &Error| ApplicationFailure(transport::Chain(error).to_string().into());
     shared.end(outcome.as_ref().copied().map_err(failure));
     outcome
-}
-
-/// The runtime of an instance. It ends when it is dropped, without waiting for its tasks.
-struct Workers(Option<Runtime>);
-
-impl Workers {
-    fn new(stream_threads: usize) -> Result<Self, Error> {
-        // One more, so that the network does not wait for a restore.
-        let threads = stream_threads.max(1).saturating_add(1);
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(threads)
-            .thread_name("streams-io")
-            .enable_all()
-            .build();
-        Ok(Self(Some(runtime.map_err(|error| Error::Thread(error.into()))?)))
-    }
-
-    fn handle(&self) -> &runtime::Handle {
-        self.0.as_ref().expect("it is there until it is dropped").handle()
-    }
-}
-
-impl Drop for Workers {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
-    }
 }

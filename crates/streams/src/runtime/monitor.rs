@@ -35,8 +35,10 @@ pub(super) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
         let is_calm =
             monitor.away_since.is_none() && monitor.missing_since.is_none() && monitor.leaderless.is_none();
         let pause = if is_calm { interval } else { interval.min(RETRY_INTERVAL) };
-        sleep(MIN_INTERVAL).await;
-        let _ = timeout(pause - MIN_INTERVAL, shared.look_at_topics.notified()).await;
+        let began = Instant::now();
+        if timeout(pause, shared.look_at_topics.notified()).await.is_ok() {
+            sleep(MIN_INTERVAL.saturating_sub(began.elapsed())).await;
+        }
         monitor.check().await?;
     }
 }

@@ -2,15 +2,15 @@
 
 use super::{
     Config,
-    layout::{Layout, Shape},
+    layout::{Layout, Shape, Shapes},
 };
 use crate::{error::Error, topology::Topology};
 use client::{
     Admin, ErrorCode, OnUnknownTopic,
-    admin::{CreateOptions, NewTopic},
+    admin::{CreateOptions, DescribeTopicsOptions, NewTopic, TopicRef},
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -41,12 +41,7 @@ pub(super) async fn prepare(
 ) -> Result<Layout, Error> {
     let began = Instant::now();
     let mut layout = loop {
-        let existing = admin
-            .list_topics()
-            .await?
-            .iter()
-            .map(|topic| (Arc::clone(&topic.name), Shape::from(&**topic)))
-            .collect();
+        let existing = existing(admin, topology, &config.application_id).await?;
         match Layout::plan(topology, &config.application_id, &existing, before) {
             Err(Error::Topics(_)) if began.elapsed() < SOURCE_TOPIC_TIMEOUT => sleep(PAUSE).await,
             planned => break planned?,
@@ -87,6 +82,38 @@ pub(super) async fn prepare(
         layout.shapes.insert(Arc::clone(&topic.name), Shape::from(&*topic));
     }
     Ok(layout)
+}
+
+/// Returns the topics of the topology that exist. Only patterns need all topics, which the client then keeps in memory.
+async fn existing(admin: &Admin, topology: &Topology, application_id: &str) -> Result<Shapes, client::Error> {
+    if topology.has_patterns() {
+        let all = admin.list_topics().await?;
+        return Ok(all.iter().map(|topic| (Arc::clone(&topic.name), Shape::from(&**topic))).collect());
+    }
+    let mut names = BTreeSet::new();
+    for part in topology.subtopologies(application_id) {
+        let changelogs = part.changelogs.iter().map(|changelog| &changelog.topic);
+        let all = part.inputs().chain(&part.repartition_sinks).chain(changelogs);
+        names.extend(all.map(|name| TopicRef::Name(name.to_string())));
+    }
+    let mut shapes = Shapes::new();
+    for (_, described) in
+        admin.describe_topics(&Vec::from_iter(names), DescribeTopicsOptions::default()).await
+    {
+        // A list of all topics would not have these either.
+        let absent = [
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            ErrorCode::INVALID_TOPIC_EXCEPTION,
+        ];
+        let topic = match described {
+            Err(error) if error.code().is_some_and(|code| absent.contains(&code)) => continue,
+            described => described?,
+        };
+        let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+        shapes.insert(topic.name.into(), Shape { id: topic.id, partitions });
+    }
+    Ok(shapes)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ mod tests;
 
 pub(crate) use clients::{Client, Clients};
 
-use super::{Config, GroupProtocol, Guarantee, Health, RestoreEvent, listeners::Listeners};
+use super::{Config, GroupProtocol, Guarantee, Health, RestoreEvent, ThreadPool, listeners::Listeners};
 use crate::{Decision, Error, ErrorKind, ErrorPolicy, State, TopicPartition};
 use ::config::policy::{Notice, Policy, Refusal, Refusals, Verdict};
 use client::properties::{self, admin_policy};
@@ -80,6 +80,8 @@ pub(crate) struct Tuning {
     pub(crate) probing_interval: Duration,
     pub(crate) stop_timeout: Duration,
     pub(crate) listeners: Listeners,
+    /// Set if the instance has no threads of its own.
+    pub(crate) pool: Option<ThreadPool>,
 }
 
 impl Default for Tuning {
@@ -100,6 +102,7 @@ impl Default for Tuning {
             probing_interval: Duration::from_secs(600),
             stop_timeout: Duration::from_secs(2),
             listeners: Listeners::default(),
+            pool: None,
         }
     }
 }
@@ -245,6 +248,11 @@ impl Settings {
     /// until the group has noticed that the earlier process is gone.
     pub fn follow_state_at_start(&mut self) {
         self.tuning.follows_at_start = true;
+    }
+
+    /// Runs the instance on the threads of a pool instead of its own.
+    pub fn share_threads(&mut self, pool: &ThreadPool) {
+        self.tuning.pool = Some(pool.clone());
     }
 
     /// Sets how long a stop may take after the record that is being processed. The default is two seconds.

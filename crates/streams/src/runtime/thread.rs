@@ -16,6 +16,7 @@ mod assignment;
 mod circles;
 mod committing;
 mod fetching;
+mod idling;
 mod step_size;
 mod stepping;
 
@@ -112,6 +113,8 @@ pub(super) struct StreamThread {
     /// Offsets before which nobody needs the records of repartition topics.
     processed: BTreeMap<TopicPartition, i64>,
     purge_at: Instant,
+    /// When it last had something to do or to watch.
+    busy_at: Instant,
     drops: Drops,
 }
 
@@ -169,7 +172,7 @@ impl StreamThread {
             layout: shared.layout(),
             session: member.session(),
             member,
-            consumer: Consumer::new(&shared.main.cluster, shared.main.config.clone()),
+            consumer: idling::consumer(&shared),
             outputs,
             tasks: BTreeMap::new(),
             readers: HashMap::new(),
@@ -197,6 +200,7 @@ impl StreamThread {
             activity: Activity::Rebalancing,
             processed: BTreeMap::new(),
             purge_at: now + shared.tuning.purge_interval,
+            busy_at: now,
             drops: Drops::default(),
             shared,
         })
@@ -265,6 +269,7 @@ impl StreamThread {
         self.follow_layout().await?;
         self.follow_pause();
         self.fetch().await?;
+        let is_idle = self.is_idle();
         let mut pause = PAUSE;
         if self.check_session()? {
             pause = self.step().await?;
@@ -273,7 +278,10 @@ impl StreamThread {
                 pause = Duration::ZERO;
             }
         }
-        let pause = pause.min(self.report());
+        let mut pause = pause.min(self.report());
+        if is_idle && self.is_idle() {
+            pause = idling::SLEEP;
+        }
         tokio::select! {
             biased;
             _ = self.stop.changed() => {}

@@ -4,7 +4,7 @@
 #![cfg_attr(not(feature = "registry"), allow(dead_code, reason = "only the serdes of a registry wait"))]
 
 use std::{
-    cell::{Cell, OnceCell},
+    cell::{Cell, RefCell},
     thread,
     time::{Duration, Instant},
 };
@@ -17,7 +17,7 @@ use tokio::{
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 thread_local! {
-    static OWNER: OnceCell<Box<dyn Owner>> = const { OnceCell::new() };
+    static OWNER: RefCell<Option<Box<dyn Owner>>> = const { RefCell::new(None) };
     static MAY_WAIT: Cell<bool> = const { Cell::new(true) };
 }
 
@@ -29,9 +29,9 @@ pub(crate) trait Owner {
     fn is_stopping(&self) -> bool;
 }
 
-/// Links this thread to an instance, until the thread ends.
+/// Links this thread to an instance, until it is linked to another one.
 pub(crate) fn set_owner(owner: Box<dyn Owner>) {
-    OWNER.with(|slot| drop(slot.set(owner)));
+    OWNER.set(Some(owner));
 }
 
 /// Makes a call in which serdes report an outage at once. For callers that have a timeout of their own.
@@ -53,8 +53,8 @@ pub(super) fn may_wait() -> bool {
 }
 
 fn set_waiting(is_waiting: bool) {
-    OWNER.with(|slot| {
-        if let Some(owner) = slot.get() {
+    OWNER.with_borrow(|slot| {
+        if let Some(owner) = slot {
             owner.set_waiting(is_waiting);
         }
     });
@@ -88,7 +88,7 @@ pub(super) fn pause(time: Duration) -> bool {
 
 fn sleep(time: Duration) -> bool {
     let began = Instant::now();
-    while !OWNER.with(|slot| slot.get().is_some_and(|owner| owner.is_stopping())) {
+    while !OWNER.with_borrow(|slot| slot.as_ref().is_some_and(|owner| owner.is_stopping())) {
         let left = time.saturating_sub(began.elapsed());
         if left.is_zero() {
             return true;

@@ -290,7 +290,7 @@ impl StreamThread {
     }
 
     /// Async calls run in the instance's runtime. Partitioners get the numbers of partitions that the producer knows.
-    async fn task_host(&self) -> Result<TaskHost, client::Error> {
+    async fn task_host(&mut self) -> Result<TaskHost, client::Error> {
         let cluster = self.shared.producer.cluster.clone();
         for topic in self.layout.topology.partitioned_topics(&self.shared.config.application_id) {
             cluster.topic(&topic, OnUnknownTopic::Create).await?;

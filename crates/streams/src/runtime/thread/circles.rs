@@ -27,11 +27,10 @@ impl StreamThread {
     pub(super) async fn span_end(&mut self, unit: i32, group: &[TaskId]) -> Result<i64, Error> {
         let first = || Span { end: i64::MIN, has_sent: true, sent_up_to: BTreeMap::new() };
         let span = self.spans.entry(unit).or_insert_with(first);
-        let tasks = || group.iter().map(|id| &self.tasks[id]);
-        let Some(next) = tasks().filter_map(|running| running.task.next_time()).min() else {
+        let Some(next) = group.iter().filter_map(|id| self.tasks[id].task.next_time()).min() else {
             return Ok(span.end);
         };
-        if next <= span.end || tasks().any(|running| running.task.pending_calls() > 0) {
+        if next <= span.end || group.iter().any(|id| self.tasks[id].task.pending_calls() > 0) {
             return Ok(span.end);
         }
         if span.has_sent {
@@ -60,9 +59,10 @@ impl StreamThread {
             return Ok(());
         }
         let topics = &self.shared.flow.circles[&unit].topics;
-        let inputs =
-            group.iter().flat_map(|id| self.tasks[id].inputs.keys()).filter(|at| topics.contains(&at.topic));
-        let requested = inputs.map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+        let requested = (group.iter().flat_map(|id| self.tasks[id].inputs.keys()))
+            .filter(|at| topics.contains(&at.topic))
+            .map(|at| (at.clone(), OffsetSpec::Latest))
+            .collect();
         let mut sent_up_to = BTreeMap::new();
         for (at, listed) in self.shared.admin.list_offsets(&requested, IsolationLevel::ReadUncommitted).await
         {

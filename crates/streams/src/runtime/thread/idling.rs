@@ -1,0 +1,46 @@
+//! Lets the stream threads of a pool wake up seldom while they have nothing to do, because a program may have thousands.
+//!
+//! Records, the group and a stop still wake them at once.
+
+use super::{StreamThread, assignment::NextRound};
+use crate::runtime::{health::Activity, shared::Shared};
+use client::{Consumer, consumer};
+use std::time::{Duration, Instant};
+
+/// A stream thread is idle after this time without work. By then its metrics are up to date.
+const IDLE_AFTER: Duration = Duration::from_secs(3);
+/// How long it sleeps then. A fetch ends a little earlier, so that it seldom needs a wake-up of its own.
+pub(super) const SLEEP: Duration = Duration::from_millis(10_500);
+const FETCH_MAX_WAIT: Duration = Duration::from_secs(10);
+
+/// Returns the consumer of a stream thread.
+pub(super) fn consumer(shared: &Shared) -> Consumer {
+    let mut consumer = Consumer::new(&shared.main.cluster, shared.main.config.clone());
+    if shared.tuning.pool.is_some() && shared.main.config.max_wait == consumer::Config::default().max_wait {
+        consumer.set_idle_max_wait(FETCH_MAX_WAIT);
+    }
+    consumer
+}
+
+impl StreamThread {
+    pub(super) fn is_idle(&mut self) -> bool {
+        if self.shared.tuning.pool.is_none() {
+            return false;
+        }
+        let is_calm = self.activity == Activity::Running
+            && self.next_round == NextRound::Never
+            && self.pending.is_none()
+            && self.trouble.is_none()
+            && self.histories.is_empty()
+            && self.tasks.values().all(|running| {
+                running.task.waiting() + running.task.pending_calls() == 0
+                    && running.timer.is_none()
+                    && !running.needs_commit(&self.consumer)
+            });
+        let now = Instant::now();
+        if !is_calm {
+            self.busy_at = now;
+        }
+        now - self.busy_at >= IDLE_AFTER
+    }
+}
