@@ -8,6 +8,7 @@ mod grouped;
 mod joined;
 
 mod options;
+mod records;
 mod stream;
 mod suppressed;
 mod table;
@@ -19,6 +20,7 @@ pub use cogrouped::{CogroupWindowing, CogroupedSessions, CogroupedStream, Cogrou
 pub use grouped::{GroupedStream, GroupedTable};
 pub use joined::StreamJoined;
 pub use options::{Consumed, Grouped, Joined, Materialized, Produced, Repartitioned};
+pub use records::RecordContext;
 pub use stream::{Branches, KStream};
 pub use suppressed::Suppressed;
 pub use table::{GlobalTable, KTable};

@@ -74,8 +74,9 @@ pub use driver::{TestDriver, TestInput, TestOutput};
 pub use drops::DropReason;
 pub use dsl::{
     Branches, CogroupWindowing, CogroupedSessions, CogroupedStream, CogroupedWindows, Consumed, GlobalTable,
-    Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized, Produced, Repartitioned,
-    SessionStream, StreamJoined, StreamsBuilder, Suppressed, TableReader, WindowedStream, Windowing,
+    Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized, Produced, RecordContext,
+    Repartitioned, SessionStream, StreamJoined, StreamsBuilder, Suppressed, TableReader, WindowedStream,
+    Windowing,
 };
 pub use error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord};
 pub use operators::calls::AsyncProcessor;

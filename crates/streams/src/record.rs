@@ -1,7 +1,7 @@
 //! What flows through a topology: records, changes of tables, and their bytes at the edges.
 
 use bytes::Bytes;
-use std::{fmt, sync::Arc};
+use std::{any::Any, fmt, sync::Arc};
 
 /// What keys and values of a topology must be able to do. Every fitting type has it by itself.
 ///
@@ -153,6 +153,9 @@ impl InputRecord {
         length(&self.key) + length(&self.value) + headers
     }
 }
+
+/// The [`StreamRecord`] of an input record, if it was kept when its time was extracted.
+pub(crate) type Decoded = Option<Box<dyn Any + Send + Sync>>;
 
 /// A record that a task wants to have sent.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use crate::{
     drops::Drops,
     error::{Error, ErrorPolicy, Failure},
     operators::stream_join::JoinClock,
-    record::{Datum, Headers, InputRecord, OutputRecord, Record},
+    record::{Datum, Decoded, Headers, InputRecord, OutputRecord, Record},
     store::{FlushedEntry, Globals, StoreId, Stores},
     time::{
         punctuation::{Punctuations, Timer},
@@ -104,6 +104,11 @@ pub(crate) trait Operator: Send + 'static {
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, message: Self::In) -> Result<(), Failure>;
 
+    /// The cached store that this operator owns is flushed next. Changes that the operator has kept go into it now.
+    fn write_back(&mut self, _run: &mut Run) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// An entry of a cached store that this operator owns has been written, and goes downstream now.
     fn flushed(
         &mut self,
@@ -143,6 +148,7 @@ pub(crate) trait Operator: Send + 'static {
 pub(crate) trait Node: Send {
     fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error>;
     fn process(&mut self, run: &mut Run, at: usize, batch: Box<dyn Batch>) -> Result<(), Failure>;
+    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure>;
     fn flushed(&mut self, run: &mut Run, at: usize, entry: FlushedEntry) -> Result<(), Failure>;
     fn catch_up(&mut self, run: &mut Run, at: usize) -> Result<(), Failure>;
     fn punctuate(&mut self, run: &mut Run, at: usize, timer: Timer, time: i64) -> Result<(), Failure>;
@@ -167,6 +173,7 @@ impl<O: Operator> Node for O {
         let batch = batch.into_any().downcast::<Vec<(Index, O::In)>>();
         let batch = batch.expect("the typed streams of the DSL connect only operators that fit");
         let mut context = Context::new(run, at);
+        context.expected = batch.len();
         for (origin, message) in *batch {
             context.run.enter(origin, &message)?;
             let processed = match message.timestamp() {
@@ -178,6 +185,10 @@ impl<O: Operator> Node for O {
             }
         }
         context.finish()
+    }
+
+    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
+        Operator::write_back(self, run)
     }
 
     fn flushed(&mut self, run: &mut Run, at: usize, entry: FlushedEntry) -> Result<(), Failure> {
@@ -265,6 +276,8 @@ pub(crate) struct Context<'a, M: Message> {
     pub(crate) run: &'a mut Run,
     pub(crate) node: usize,
     by_record: bool,
+    /// How many messages will probably be forwarded.
+    expected: usize,
     pending: Vec<(Index, M)>,
     /// Messages for one child only, which [`Context::forward_to`] has put aside.
     pending_for: Vec<(usize, Vec<(Index, M)>)>,
@@ -273,7 +286,7 @@ pub(crate) struct Context<'a, M: Message> {
 impl<'a, M: Message> Context<'a, M> {
     fn new(run: &'a mut Run, node: usize) -> Self {
         let by_record = run.nodes[node].by_record;
-        Self { run, node, by_record, pending: Vec::new(), pending_for: Vec::new() }
+        Self { run, node, by_record, expected: 1, pending: Vec::new(), pending_for: Vec::new() }
     }
 
     /// Hands a message to all operators behind this one.
@@ -281,6 +294,9 @@ impl<'a, M: Message> Context<'a, M> {
         let message = (self.run.origin, message);
         if self.by_record {
             return self.run.scoped(|run| run.forward(self.node, Box::new(vec![message])));
+        }
+        if self.pending.capacity() == 0 {
+            self.pending.reserve_exact(std::mem::take(&mut self.expected));
         }
         self.pending.push(message);
         Ok(())
@@ -389,6 +405,8 @@ pub(crate) struct Run {
     pub(crate) partition: Option<TopicPartition>,
     input: Vec<InputRecord>,
     origin: Index,
+    /// Those of them that are decoded already, by the same index.
+    pub(crate) decoded: Vec<Decoded>,
     /// The copy of one of them that caches share.
     copied: Option<(Index, Arc<InputRecord>)>,
     /// Origin and size of what is processed while there is no input at hand, such as the entry of a cache.
@@ -433,6 +451,7 @@ impl Run {
             partition: None,
             input: Vec::new(),
             origin: 0,
+            decoded: Vec::new(),
             copied: None,
             carried: None,
             carried_size: 0,
@@ -469,6 +488,11 @@ impl Run {
         self.input.clear();
         result?;
         self.tick()
+    }
+
+    /// Takes the decoded form of the input record at hand, if it was kept.
+    pub(crate) fn take_decoded<T: 'static>(&mut self) -> Option<T> {
+        Some(*self.decoded.get_mut(self.origin)?.take()?.downcast().ok()?)
     }
 
     /// Sends on what joins have held back until the record at hand has gone down all paths.

@@ -77,6 +77,14 @@ pub trait Serde<T>: Send + Sync + 'static {
     fn has_schema_id(&self) -> bool {
         false
     }
+
+    /// Returns a function that estimates the memory of a value in bytes, if stores may keep values decoded.
+    ///
+    /// An aggregate in a cached store is then serialized once for each commit, and a table that a stream is joined with
+    /// deserializes each row once. Return it only if serializing never fails, and reading the bytes gives the same value.
+    fn size_in_memory(&self) -> Option<fn(&T) -> usize> {
+        None
+    }
 }
 
 /// A serde that was chosen at run time. It is a [`Serde`] itself.
@@ -97,6 +105,10 @@ impl<T: 'static> Serde<T> for DynSerde<T> {
 
     fn has_schema_id(&self) -> bool {
         (**self).has_schema_id()
+    }
+
+    fn size_in_memory(&self) -> Option<fn(&T) -> usize> {
+        (**self).size_in_memory()
     }
 }
 

@@ -10,6 +10,7 @@
 mod changelog;
 mod commit;
 mod cursor;
+mod decoded;
 mod globals;
 mod groups;
 mod key_range;
@@ -25,6 +26,7 @@ mod windowed;
 
 pub(crate) use commit::FlushedEntry;
 pub(crate) use cursor::{Cursor, Page, Selection, StoredEntry};
+pub(crate) use decoded::ChangedAggregates;
 pub(crate) use globals::Globals;
 pub(crate) use groups::Suffix;
 pub(crate) use key_range::KeyRange;
@@ -44,6 +46,7 @@ use crate::{
 };
 use bytes::Bytes;
 use changelog::PendingLog;
+use decoded::LookupCache;
 use groups::Groups;
 use segment_keys::SegmentKeys;
 use std::{
@@ -88,6 +91,7 @@ struct Store {
     pending_bytes: usize,
     /// The entries that are in memory, if it has.
     groups: Groups,
+    lookups: LookupCache,
     dirty: HashMap<Bytes, DirtyEntry>,
     turns: BTreeMap<u64, Bytes>,
     next_turn: u64,
@@ -179,6 +183,7 @@ impl Stores {
                 pending_bytes: 0,
                 saved_observed: None,
                 groups: Groups::new(state.room_for_entries()),
+                lookups: LookupCache::new(state.room_for_lookups()),
                 dirty: HashMap::new(),
                 turns: BTreeMap::new(),
                 next_turn: 0,
@@ -310,6 +315,7 @@ impl Stores {
         store.writes.clear();
         (store.pending_bytes, store.saved_observed) = (0, None);
         store.groups.clear();
+        store.lookups.clear();
         store.segments.clear();
         store.segment_keys = SegmentKeys::default();
         (store.observed, store.flushed) = (-1, -1);

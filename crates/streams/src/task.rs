@@ -258,12 +258,16 @@ impl Task {
         let partition = self.inputs.find(at).ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
         let known = &mut self.inputs.partitions[partition];
         let extract = self.timestamps.get(&known.source).and_then(Option::as_ref);
+        let mut decoded = Vec::with_capacity(extract.map_or(0, |_| records.len()));
         for record in &mut records {
             if let Some(extract) = extract {
-                record.timestamp = extract(&at.topic, record, known.time)?;
+                let (time, kept) = extract(&at.topic, record, known.time)?;
+                record.timestamp = time;
+                decoded.push(kept);
             }
             known.time = known.time.max(record.timestamp);
         }
+        known.decoded.extend(decoded);
         self.inputs.offer(partition, records);
         Ok(())
     }

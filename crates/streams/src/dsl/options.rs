@@ -3,7 +3,7 @@
 use crate::{
     error::{Failure, call},
     operators::edges::Partitioner,
-    record::{Datum, InputRecord, Record, StreamRecord},
+    record::{Datum, Decoded, InputRecord, Record, StreamRecord},
     serde::{DynSerde, MissingSerde, Serde},
     store::{Format, StoreKind, StoreSpec, decode},
     time::windows::millis,
@@ -65,8 +65,26 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
     /// Records that cannot be read keep the time that they came with.
     #[must_use]
     pub fn timestamps(
+        self,
+        extract: impl Fn(&StreamRecord<K, V>, i64) -> i64 + Send + Sync + 'static,
+    ) -> Self {
+        self.extracting(extract, |_| None)
+    }
+
+    /// As [`timestamps`](Self::timestamps), but each record is deserialized once instead of twice. In return, the records
+    /// that wait in a task take memory in both forms.
+    #[must_use]
+    pub fn decoded_timestamps(
+        self,
+        extract: impl Fn(&StreamRecord<K, V>, i64) -> i64 + Send + Sync + 'static,
+    ) -> Self {
+        self.extracting(extract, |record| Some(Box::new(record)))
+    }
+
+    fn extracting(
         mut self,
         extract: impl Fn(&StreamRecord<K, V>, i64) -> i64 + Send + Sync + 'static,
+        keep: fn(StreamRecord<K, V>) -> Decoded,
     ) -> Self {
         let (keys, values) = (Arc::clone(&self.keys), Arc::clone(&self.values));
         self.timestamps = Some(Arc::new(move |topic: &str, record: &InputRecord, time: i64| {
@@ -75,19 +93,19 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
                     record.clone().with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id())
                 });
             let record = joined.as_ref().unwrap_or(record);
-            let read = || -> Result<i64, Failure> {
+            let read = || -> Result<(i64, Decoded), Failure> {
                 let key = record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
                 let value = record.value.as_ref().map(|value| decode(&values, topic, value)).transpose()?;
                 let (timestamp, headers) = (record.timestamp, record.headers.clone());
                 let typed = Record { key, value, timestamp, headers };
-                call(|| extract(&typed, time))
+                Ok((call(|| extract(&typed, time))?, keep(typed)))
             };
             match read() {
                 // The source may be able to read it later, and would give it a wrong time.
                 Err(failure) if failure.stops_task() => {
                     Err(failure.into_error("timestamps", &format!("{topic} at offset {}", record.offset)))
                 }
-                time => Ok(time.unwrap_or(record.timestamp)),
+                read => Ok(read.unwrap_or((record.timestamp, None))),
             }
         }));
         self

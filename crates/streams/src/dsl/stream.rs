@@ -120,7 +120,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     }
 
     /// Adds an operator that leaves the key as it is.
-    fn then_values<V2: Datum>(
+    pub(super) fn then_values<V2: Datum>(
         &self,
         prefix: &str,
         process: impl Fn(&mut Context<'_, StreamRecord<K, V2>>, StreamRecord<K, V>) -> Result<(), Failure>

@@ -5,8 +5,8 @@ use crate::{
     drops::DropReason,
     error::{Error, Failure, call},
     record::{Change, Datum, Record, StreamRecord, TableRecord},
-    run::{Context, InitContext, NodeFactory, Operator, factory},
-    store::FlushedEntry,
+    run::{Context, InitContext, NodeFactory, Operator, Run, factory},
+    store::{ChangedAggregates, FlushedEntry, ValueAndTimestamp},
 };
 use std::sync::Arc;
 
@@ -79,6 +79,7 @@ struct StreamAggregate<K, V, A> {
     table: Arc<StoredTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
     store: Option<TableStore<K, A>>,
+    changed: Option<ChangedAggregates<A>>,
 }
 
 /// Aggregates the records of a stream by key. Records with a null key or value are skipped.
@@ -86,7 +87,12 @@ pub(crate) fn stream_aggregate<K: Datum, V: Datum, A: Datum>(
     table: Arc<StoredTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
 ) -> NodeFactory {
-    factory(move || StreamAggregate { table: Arc::clone(&table), fold: Arc::clone(&fold), store: None })
+    factory(move || StreamAggregate {
+        table: Arc::clone(&table),
+        fold: Arc::clone(&fold),
+        store: None,
+        changed: None,
+    })
 }
 
 impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
@@ -95,7 +101,13 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
 
     fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
         self.store = self.table.open(opening)?;
+        let store = self.store.as_ref().map(|it| &it.store);
+        self.changed = store.and_then(|store| ChangedAggregates::open(opening, store.id, &store.format));
         Ok(())
+    }
+
+    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.table.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
@@ -104,7 +116,15 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             context.run.drop_record(DropReason::null(has_key));
             return Ok(());
         };
-        let found = store.get(context.run, &key)?;
+        let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.table.format);
+        let changed = match &mut self.changed {
+            Some(changed) => Some((changed.index(context.run, &format.key(&key)?), changed)),
+            None => None,
+        };
+        let found = match changed.as_ref().and_then(|(index, changed)| changed.get(*index, suffix)) {
+            Some(found) => Some(found.clone()),
+            None => store.get(context.run, &key)?,
+        };
         // Java sends the start as the old value of a new key. An aggregate behind it would subtract a row that never was.
         let sends_old = store.old_values && (found.is_some() || !store.feeds_regroup);
         let (old, timestamp) = match found {
@@ -113,6 +133,10 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         };
         let sent = old.as_ref().filter(|_| sends_old).cloned();
         let new = call(|| self.fold.add(&key, value, old))?;
+        if let Some((index, changed)) = changed {
+            changed.put(context.run, index, suffix, ValueAndTimestamp { value: new, timestamp });
+            return Ok(());
+        }
         let value = Change::latest(Some(new), sent);
         store.put(context, Record { key, value, timestamp, headers: record.headers })
     }

@@ -40,6 +40,9 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
             let error = format!("the timestamp {} is negative", record.timestamp);
             return Err(Failure::Record(ErrorKind::Deserialize, error.into()));
         }
+        if let Some(decoded) = context.run.take_decoded::<Self::Out>() {
+            return context.forward(decoded.at(record.timestamp));
+        }
         let record = record.with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
         let topic = context.run.partition.as_ref().map_or("", |partition| &*partition.topic);
         let key = record.key.map(|key| decode(&self.keys, topic, &key)).transpose()?;

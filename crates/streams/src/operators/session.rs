@@ -10,7 +10,10 @@ use crate::{
     error::{Error, Failure, call},
     record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
     run::{Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{FlushedEntry, Format, Sessions, StoreSpec, ValueAndTimestamp, session_key, split_session_key},
+    store::{
+        ChangedAggregates, FlushedEntry, Format, Sessions, StoreSpec, Suffix, ValueAndTimestamp, session_key,
+        split_session_key,
+    },
     time::windows::{SessionWindows, Window, Windowed},
 };
 use bytes::Bytes;
@@ -66,6 +69,8 @@ struct SessionAggregate<K, V, A> {
     fold: Arc<dyn Fold<K, V, A>>,
     merge: Merge<K, A>,
     store: Option<Sessions<K, A>>,
+    /// A session is either here or in the store.
+    changed: Option<ChangedAggregates<A>>,
     closing: Option<FinalResults>,
     cached: bool,
     old_values: bool,
@@ -87,6 +92,7 @@ pub(crate) fn sessions<K: Datum, V: Datum, A: Datum>(
         fold: Arc::clone(&fold),
         merge: Arc::clone(&merge),
         store: None,
+        changed: None,
         closing: None,
         cached: false,
         old_values: false,
@@ -152,8 +158,13 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         self.feeds_regroup = opening.plan.feeds_regroup;
         self.clock = opening.join_clock(&self.table.spec.name);
         self.closing = Some(closing);
+        self.changed = ChangedAggregates::open(opening, store.id, &store.format).filter(|_| self.cached);
         self.store = Some(store);
         Ok(())
+    }
+
+    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.table.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
@@ -166,7 +177,20 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         let SessionWindows { gap, grace } = self.windows;
         let close = self.observed - grace - gap;
         let keyed = store.format.keyed(&key)?;
-        let found = store.overlapping(&mut context.run.stores, &keyed, timestamp - gap, timestamp + gap)?;
+        let mut found =
+            store.overlapping(&mut context.run.stores, &keyed, timestamp - gap, timestamp + gap)?;
+        let changed =
+            self.changed.as_mut().map(|changed| (changed.index(context.run, &keyed.bytes), changed));
+        if let Some((index, changed)) = &changed {
+            // Sessions do not overlap, so their starts are in order, too.
+            let near = changed
+                .since(*index, timestamp - gap)
+                .take_while(|(at, _)| at.session_start() <= timestamp + gap);
+            found.extend(
+                near.map(|(at, value)| (Window { start: at.session_start(), end: at.time() }, value.clone())),
+            );
+            found.sort_by_key(|(session, _)| (session.end, session.start));
+        }
         let own = Window { start: timestamp, end: timestamp };
         let mut window = own;
         let mut aggregate = call(|| self.fold.start())?;
@@ -176,6 +200,20 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         }
         if window.end < close {
             context.run.drop_record(DropReason::Late);
+        } else if let Some((index, changed)) = changed {
+            let new = call(|| match value {
+                Some(value) => Some(self.fold.add(&key, value, aggregate)),
+                None => self.fold.add_null(aggregate),
+            })?;
+            for (session, _) in found {
+                if !changed.remove(context.run, index, Suffix::session(session.start, session.end)) {
+                    store.put(context.run, &keyed, session, None)?;
+                }
+            }
+            if let Some(value) = new {
+                let suffix = Suffix::session(window.start, window.end);
+                changed.put(context.run, index, suffix, ValueAndTimestamp { value, timestamp: window.end });
+            }
         } else {
             // Java sends no old value for a session that keeps its window, so an aggregate behind it would count it twice.
             let replaced = found.first().filter(|_| self.feeds_regroup && window == own);

@@ -127,7 +127,7 @@ impl<K: Datum, V: Datum> Getter<K, V> for KeyValues<K, V> {
     }
 
     fn get_at(&self, run: &Run, key: &K, time: i64) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        self.get_at(&run.stores, key, Some(time))
+        self.look_up(&run.stores, key, time)
     }
 
     fn identify(&self, key: &K) -> Result<Bytes, Failure> {

@@ -10,8 +10,8 @@ use crate::{
     record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
     run::{Context, InitContext, NodeFactory, Operator, Run, factory},
     store::{
-        EncodedKey, FlushedEntry, Format, StoreId, StoreSpec, Stores, ValueAndTimestamp, Windows,
-        split_window_key,
+        ChangedAggregates, EncodedKey, FlushedEntry, Format, StoreId, StoreSpec, Stores, Suffix,
+        ValueAndTimestamp, Windows, split_window_key,
     },
     time::windows::{SlidingWindows, TimeWindows, Window, Windowed},
 };
@@ -218,6 +218,7 @@ struct TimeWindowed<K, V, A> {
     table: Arc<WindowedTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
     output: Option<Output<K, A>>,
+    changed: Option<ChangedAggregates<A>>,
     /// Largest timestamp that the operators of the store had seen at this one's last record.
     observed: i64,
     clock: usize,
@@ -231,6 +232,7 @@ pub(crate) fn time_windowed<K: Datum, V: Datum, A: Datum>(
 ) -> NodeFactory {
     factory(move || TimeWindowed {
         windows,
+        changed: None,
         table: Arc::clone(&table),
         fold: Arc::clone(&fold),
         output: None,
@@ -240,13 +242,6 @@ pub(crate) fn time_windowed<K: Datum, V: Datum, A: Datum>(
 }
 
 impl<K: Datum, V: Datum, A: Datum> TimeWindowed<K, V, A> {
-    fn add(&self, key: &K, value: Option<V>, aggregate: Option<A>) -> Result<Option<A>, Failure> {
-        call(|| match value {
-            Some(value) => Some(self.fold.add(key, value, aggregate)),
-            None => self.fold.add_null(aggregate),
-        })
-    }
-
     fn send_closed(
         &mut self,
         context: &mut Context<'_, Out<K, A>>,
@@ -275,8 +270,14 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
 
     fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
         self.clock = opening.join_clock(&self.table.spec.name);
-        self.output = Some(Output::open(opening, &self.table)?);
+        let output = Output::open(opening, &self.table)?;
+        let changed = ChangedAggregates::open(opening, output.store.id, &self.table.format);
+        (self.changed, self.output) = (changed.filter(|_| output.cached), Some(output));
         Ok(())
+    }
+
+    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.table.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
@@ -288,18 +289,33 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
         let close = self.observed - self.windows.grace;
         let Some(output) = &self.output else { return Ok(()) };
         let keyed = output.store.format.keyed(&key)?;
+        let (fold, mut index) = (&self.fold, None);
         for start in self.windows.starts(timestamp) {
             if start + self.windows.size <= close {
                 context.run.drop_record(DropReason::Late);
                 continue;
             }
-            let (old, time) = match output.store.read(&mut context.run.stores, &keyed, start)? {
-                Some(old) => (Some(old.value), timestamp.max(old.timestamp)),
-                None => (call(|| self.fold.start())?, timestamp),
+            let suffix = Suffix::window(start, 0);
+            let changed = self.changed.as_mut().map(|changed| {
+                (*index.get_or_insert_with(|| changed.index(context.run, &keyed.bytes)), changed)
+            });
+            let found = match changed.as_ref().and_then(|(index, changed)| changed.get(*index, suffix)) {
+                Some(found) => Some(found.clone()),
+                None => output.store.read(&mut context.run.stores, &keyed, start)?,
             };
-            let new = self.add(&key, value.clone(), old.clone())?;
-            let new = new.map(|value| ValueAndTimestamp { value, timestamp: time });
-            output.put(context, &keyed, start, old, new, (timestamp, &headers))?;
+            let (old, time) = match found {
+                Some(old) => (Some(old.value), timestamp.max(old.timestamp)),
+                None => (call(|| fold.start())?, timestamp),
+            };
+            let sent = old.as_ref().filter(|_| !output.cached).cloned();
+            let new = call(|| match value.clone() {
+                Some(value) => Some(fold.add(&key, value, old)),
+                None => fold.add_null(old),
+            })?;
+            match (new.map(|value| ValueAndTimestamp { value, timestamp: time }), changed) {
+                (Some(new), Some((index, changed))) => changed.put(context.run, index, suffix, new),
+                (new, _) => output.put(context, &keyed, start, sent, new, (timestamp, &headers))?,
+            }
         }
         self.send_closed(context, close, &headers)
     }

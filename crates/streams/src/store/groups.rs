@@ -66,7 +66,7 @@ impl ReadCacheBudget {
         true
     }
 
-    fn give_back(&mut self) {
+    pub(super) fn give_back(&mut self) {
         self.taken.fetch_sub(std::mem::take(&mut self.own), Ordering::Relaxed);
     }
 }

@@ -20,6 +20,7 @@ impl Store {
     /// Keeps a write for the next commit.
     pub(super) fn write(&mut self, place: Bytes, value: Option<Bytes>) {
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
+        self.lookups.remove(&place);
         let added = WRITE_OVERHEAD + place.len();
         self.pending_bytes += length(&value);
         match self.writes.insert(place, value) {

@@ -86,7 +86,12 @@ impl State {
         ReadCacheBudget::new(&self.kept, self.backend.memory_for_reads() / 4 * 3)
     }
 
-    /// The other quarter.
+    /// Lookups may fill half of that, so that windows always find room.
+    pub(super) fn room_for_lookups(&self) -> ReadCacheBudget {
+        ReadCacheBudget::new(&self.kept, self.backend.memory_for_reads() / 8 * 3)
+    }
+
+    /// The last quarter of the memory for reads.
     pub(super) fn room_for_hashes(&self) -> ReadCacheBudget {
         ReadCacheBudget::new(&self.hashed, self.backend.memory_for_reads() / 4)
     }

@@ -3,7 +3,7 @@
 use super::{Cause, Put, StoreId, StoreKind, Stores, Version, groups::Suffix, layout};
 use crate::{
     error::{BoxError, Error, ErrorKind, Failure, guard},
-    record::Headers,
+    record::{Datum, Headers},
     run::{InitContext, Run},
     serde::DynSerde,
     time::windows::{Window, Windowed},
@@ -19,7 +19,7 @@ pub(crate) struct ValueAndTimestamp<V> {
 }
 
 impl Run {
-    fn cause(&mut self, store: StoreId) -> Cause {
+    pub(super) fn cause(&mut self, store: StoreId) -> Cause {
         // An uncached store has already forwarded the change.
         if !self.stores.is_cached(store) {
             return Cause { timestamp: self.timestamp, headers: Headers::default(), origin: None };
@@ -156,6 +156,22 @@ impl<K: 'static, V: 'static> KeyValues<K, V> {
         }
         let bytes = stores.get(self.id, &key)?;
         bytes.map(|bytes| self.format.read_stamped(&bytes)).transpose()
+    }
+
+    /// As [`get_at`](Self::get_at), for a key that will probably be read again before it changes.
+    pub(crate) fn look_up(
+        &self,
+        stores: &Stores,
+        key: &K,
+        at: i64,
+    ) -> Result<Option<ValueAndTimestamp<V>>, Failure>
+    where
+        V: Datum,
+    {
+        match stores.kind(self.id) {
+            StoreKind::Versioned { .. } => self.get_at(stores, key, Some(at)),
+            _ => stores.look_up(self.id, &self.format.key(key)?, &self.format),
+        }
     }
 
     /// Sets or deletes a value. `timestamp` is that of the value, or of the deletion.

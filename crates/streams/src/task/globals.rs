@@ -99,7 +99,7 @@ impl GlobalTable {
     fn update(&mut self, globals: &Globals, record: &InputRecord) -> Result<Option<DropReason>, Failure> {
         let GlobalSource { topic, timestamps, check, .. } = &self.source;
         let extracted = timestamps.as_ref().map(|extract| extract(topic, record, self.time)).transpose()?;
-        let timestamp = extracted.unwrap_or(record.timestamp);
+        let timestamp = extracted.as_ref().map_or(record.timestamp, |(time, _)| *time);
         match timestamp {
             ..0 if extracted.is_some() => return Ok(Some(DropReason::NegativeTimestamp)),
             ..0 => {

@@ -206,6 +206,9 @@ impl Task {
                 let times = run.records.iter().map(|record| record.timestamp);
                 let newest = times.filter(|time| *time <= LONGEST).max().unwrap_or(-1);
                 partition.processed_time = partition.processed_time.max(newest);
+                let count = run.records.len().min(partition.decoded.len());
+                self.run.decoded.clear();
+                self.run.decoded.extend(partition.decoded.drain(..count));
                 self.run.process(partition.source, partition.at.clone(), run.records, newest)?;
             }
             if let (Some(deadline), Some(began)) = (limit.deadline, &mut began) {
@@ -275,6 +278,9 @@ impl Task {
         }
         for (store, owner) in run.stores.cached().into_iter().skip(flush.next_store) {
             flush.next_store += 1;
+            if let Some(owner) = owner {
+                run.with_node(owner, |run, node| node.write_back(run))?;
+            }
             let entries = run.stores.flush(store)?;
             flush.has_sent |= !entries.is_empty();
             if let Some(owner) = owner.filter(|_| !entries.is_empty()) {

@@ -2,7 +2,7 @@
 //!
 //! Ties go as in Kafka Streams, where they follow from the layout of Java's `PriorityQueue`; so that is what [`Heap`] is.
 
-use crate::record::InputRecord;
+use crate::record::{Decoded, InputRecord};
 use client::TopicPartition;
 use std::collections::VecDeque;
 
@@ -14,12 +14,14 @@ pub(crate) struct InputRun {
 }
 
 /// An input partition with the records that wait.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Partition {
     pub(crate) at: TopicPartition,
     /// The source that reads it.
     pub(crate) source: usize,
     pub(crate) waiting: VecDeque<InputRecord>,
+    /// One for each record that waits, if the source extracts timestamps.
+    pub(crate) decoded: VecDeque<Decoded>,
     /// The size of the records that wait.
     pub(crate) waiting_bytes: usize,
     /// Largest timestamp of any record that was offered; -1 before the first.
@@ -32,13 +34,13 @@ pub(crate) struct Partition {
 
 impl Partition {
     pub(crate) fn new(at: TopicPartition, source: usize) -> Self {
-        let waiting = VecDeque::new();
-        Self { at, source, waiting, waiting_bytes: 0, time: -1, processed_time: -1, position: None }
+        let (waiting, decoded) = (VecDeque::new(), VecDeque::new());
+        Self { at, source, waiting, decoded, waiting_bytes: 0, time: -1, processed_time: -1, position: None }
     }
 }
 
 /// The input partitions of a task.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct PartitionGroup {
     pub(crate) partitions: Vec<Partition>,
     heap: Heap,
@@ -79,7 +81,12 @@ impl PartitionGroup {
     pub(crate) fn next(&mut self, limit: usize, up_to: i64) -> Option<InputRun> {
         self.next_time().filter(|time| *time <= up_to)?;
         let (_, partition) = self.heap.pop()?;
-        let mut records = Vec::with_capacity(limit.min(8));
+        let mut records =
+            Vec::with_capacity(limit.min(self.partitions[partition].waiting.len()).min(if self.is_empty() {
+                1024
+            } else {
+                8
+            }));
         loop {
             let Partition { waiting, waiting_bytes, .. } = &mut self.partitions[partition];
             records.extend(waiting.pop_front().inspect(|record| *waiting_bytes -= record.size()));

@@ -3,7 +3,7 @@
 use super::{TopicPattern, describe, stretches, timing};
 use crate::{
     error::{Error, Failure},
-    record::InputRecord,
+    record::{Decoded, InputRecord},
     run::{Concurrency, NodeFactory},
     store::StoreSpec,
 };
@@ -72,6 +72,8 @@ pub(crate) struct PlanNode {
     pub(crate) rejoins: bool,
     /// Whether an aggregate behind it subtracts its old values.
     pub(crate) feeds_regroup: bool,
+    /// Whether another operator uses one of its stores.
+    pub(crate) shares_stores: bool,
 }
 
 /// What planning must know of an operator besides its stores.
@@ -140,7 +142,8 @@ pub(crate) enum SinkTopic {
 
 /// How a source finds the time of a record: from its topic, the record and the largest time of its partition so far.
 /// A negative time skips the record. Only an outage is an error.
-pub(crate) type Timestamps = Option<Arc<dyn Fn(&str, &InputRecord, i64) -> Result<i64, Error> + Send + Sync>>;
+pub(crate) type Timestamps =
+    Option<Arc<dyn Fn(&str, &InputRecord, i64) -> Result<(i64, Decoded), Error> + Send + Sync>>;
 
 /// Collects the operators in the order in which the graph is written out.
 #[derive(Default)]
@@ -194,6 +197,7 @@ impl Builder {
             stage: 0,
             rejoins: false,
             feeds_regroup: false,
+            shares_stores: false,
         };
         self.nodes.push(node);
     }

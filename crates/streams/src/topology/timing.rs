@@ -7,6 +7,8 @@ pub(super) fn mark(plan: &mut Plan) {
     let ancestors = ancestors(plan);
     remove_caches_before_lookups(plan, &ancestors);
     for at in 0..plan.nodes.len() {
+        let users = |store| plan.nodes.iter().filter(|node| node.stores.contains(store)).count();
+        plan.nodes[at].shares_stores = plan.nodes[at].stores.iter().any(|store| users(store) > 1);
         match (plan.nodes[at].role, &plan.nodes[at].parents[..]) {
             (Role::TableJoin, &[left, right]) => {
                 plan.nodes[at].rejoins = !ancestors[left].is_disjoint(&ancestors[right]);

@@ -7,6 +7,7 @@
 
 mod backlog;
 mod calls;
+mod decoded;
 mod drops;
 mod errors;
 mod exactly_once;

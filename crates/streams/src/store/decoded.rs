@@ -1,0 +1,241 @@
+//! Keeps values decoded in front of a store, if their serde allows it ([`Serde::size_in_memory`]).
+//!
+//! An aggregate that changes often is then encoded once for each commit, and a row that is looked up often is decoded once.
+
+use super::{Cause, Format, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp, groups::ReadCacheBudget};
+use crate::{
+    error::Failure,
+    record::Datum,
+    run::{InitContext, Run},
+    serde::Serde,
+};
+use bytes::Bytes;
+use std::{
+    any::Any,
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+/// What an entry takes besides its key and value, here or later in its store.
+const ENTRY_SIZE: usize = 300;
+
+/// The aggregates that have changed since their cached store was last flushed. The store does not know them yet.
+pub(crate) struct ChangedAggregates<A> {
+    store: StoreId,
+    size_of: fn(&A) -> usize,
+    indexes: HashMap<Bytes, KeyIndex>,
+    /// Each key with its aggregates, by suffix.
+    keys: Vec<(Bytes, Vec<Changed<A>>)>,
+    next_turn: u64,
+    /// The part of [`Run::held`] that these entries make.
+    records: usize,
+    bytes: usize,
+}
+
+/// A key in [`ChangedAggregates`], until they are written back.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyIndex(usize);
+
+struct Changed<A> {
+    suffix: Suffix,
+    aggregate: ValueAndTimestamp<A>,
+    /// Its place in the order of last changes.
+    turn: u64,
+    size: usize,
+    cause: Cause,
+}
+
+impl<A: Datum> ChangedAggregates<A> {
+    /// The suffix in a store without windows.
+    pub(crate) const NO_WINDOW: Suffix = Suffix(0, 0);
+
+    /// Returns `None` if anybody could see the store between two flushes, or if the serde does not allow it.
+    pub(crate) fn open<K>(opening: &InitContext<'_>, store: StoreId, format: &Format<K, A>) -> Option<Self> {
+        let is_versioned = matches!(opening.stores.kind(store), StoreKind::Versioned { .. });
+        let is_private = opening.stores.is_cached(store) && !is_versioned && !opening.plan.shares_stores;
+        let size_of = format.values.size_in_memory().filter(|_| is_private)?;
+        Some(Self {
+            store,
+            size_of,
+            indexes: HashMap::new(),
+            keys: Vec::new(),
+            next_turn: 0,
+            records: 0,
+            bytes: 0,
+        })
+    }
+
+    pub(crate) fn index(&mut self, run: &mut Run, key: &[u8]) -> KeyIndex {
+        if let Some(index) = self.indexes.get(key) {
+            return *index;
+        }
+        let (index, key) = (KeyIndex(self.keys.len()), Bytes::copy_from_slice(key));
+        self.count(run, (0, ENTRY_SIZE + key.len()), (0, 0));
+        self.indexes.insert(key.clone(), index);
+        self.keys.push((key, Vec::with_capacity(1)));
+        index
+    }
+
+    pub(crate) fn get(&self, key: KeyIndex, suffix: Suffix) -> Option<&ValueAndTimestamp<A>> {
+        Some(&self.keys[key.0].1[self.find(key, suffix).ok()?].aggregate)
+    }
+
+    /// The aggregates of a key whose suffix has this time or a later one, in the order of their suffixes.
+    pub(crate) fn since(&self, key: KeyIndex, time: i64) -> impl Iterator<Item = (Suffix, &A)> {
+        let entries = &self.keys[key.0].1;
+        let first = entries.partition_point(|entry| entry.suffix.time() < time);
+        entries[first..].iter().map(|entry| (entry.suffix, &entry.aggregate.value))
+    }
+
+    /// Sets an aggregate, as a change by the record at hand.
+    pub(crate) fn put(
+        &mut self,
+        run: &mut Run,
+        key: KeyIndex,
+        suffix: Suffix,
+        aggregate: ValueAndTimestamp<A>,
+    ) {
+        let cause = run.cause(self.store);
+        let size = ENTRY_SIZE + (self.size_of)(&aggregate.value) + cause.size();
+        let changed = Changed { suffix, aggregate, turn: self.next_turn, size, cause };
+        self.next_turn += 1;
+        let (found, entries) = (self.find(key, suffix), &mut self.keys[key.0].1);
+        let freed = match found {
+            Ok(at) => (1, std::mem::replace(&mut entries[at], changed).size),
+            Err(at) => {
+                entries.insert(at, changed);
+                (0, 0)
+            }
+        };
+        self.count(run, (1, size), freed);
+    }
+
+    /// Forgets an aggregate. Returns whether it was here.
+    pub(crate) fn remove(&mut self, run: &mut Run, key: KeyIndex, suffix: Suffix) -> bool {
+        let Ok(at) = self.find(key, suffix) else { return false };
+        let size = self.keys[key.0].1.remove(at).size;
+        self.count(run, (0, 0), (1, size));
+        true
+    }
+
+    /// Writes all aggregates to the store, in the order of their last changes.
+    pub(crate) fn write_back<K: 'static>(
+        &mut self,
+        run: &mut Run,
+        format: &Format<K, A>,
+    ) -> Result<(), Failure> {
+        self.count(run, (0, 0), (self.records, self.bytes));
+        self.indexes = HashMap::new();
+        let (keys, mut entries) = (std::mem::take(&mut self.keys), Vec::new());
+        let kind = run.stores.kind(self.store);
+        for (key, changes) in keys {
+            for Changed { suffix, aggregate: ValueAndTimestamp { value, timestamp }, turn, cause, .. } in
+                changes
+            {
+                let value = if kind.is_stamped() {
+                    format.stamped(ValueAndTimestamp { value: &value, timestamp })?
+                } else {
+                    format.value(&value)?
+                };
+                entries.push(Encoded { turn, key: key.clone(), suffix, value, cause });
+            }
+        }
+        run.stores.put_in_turn(self.store, entries)
+    }
+
+    fn find(&self, key: KeyIndex, suffix: Suffix) -> Result<usize, usize> {
+        self.keys[key.0].1.binary_search_by_key(&suffix, |entry| entry.suffix)
+    }
+
+    /// Takes numbers of records and of bytes.
+    fn count(&mut self, run: &mut Run, added: (usize, usize), freed: (usize, usize)) {
+        (self.records, self.bytes) = (self.records + added.0 - freed.0, self.bytes + added.1 - freed.1);
+        run.held.records = (run.held.records + added.0).saturating_sub(freed.0);
+        run.held.bytes = (run.held.bytes + added.1).saturating_sub(freed.1);
+    }
+}
+
+struct Encoded {
+    turn: u64,
+    key: Bytes,
+    suffix: Suffix,
+    value: Bytes,
+    cause: Cause,
+}
+
+/// The values of a store without windows that were looked up. A write takes its key out.
+pub(super) struct LookupCache(Mutex<Lookups>);
+
+struct Lookups {
+    values: HashMap<Bytes, Box<dyn Any + Send>>,
+    room: ReadCacheBudget,
+}
+
+impl LookupCache {
+    pub(super) fn new(room: ReadCacheBudget) -> Self {
+        Self(Mutex::new(Lookups { values: HashMap::new(), room }))
+    }
+
+    pub(super) fn remove(&mut self, key: &[u8]) {
+        let values = &mut self.0.get_mut().unwrap_or_else(PoisonError::into_inner).values;
+        if !values.is_empty() {
+            values.remove(key);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Lookups> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn clear(&self) {
+        let mut lookups = self.lock();
+        lookups.values = HashMap::new();
+        lookups.room.give_back();
+    }
+
+    /// A full cache begins anew.
+    fn insert(&self, key: &[u8], value: Box<dyn Any + Send>, size: usize) {
+        let has_room = self.lock().room.take(ENTRY_SIZE / 2 + key.len() + size);
+        if has_room {
+            self.lock().values.insert(Bytes::copy_from_slice(key), value);
+        } else {
+            self.clear();
+        }
+    }
+}
+
+impl Stores {
+    fn put_in_turn(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
+        entries.sort_unstable_by_key(|entry| entry.turn);
+        let has_windows = self.kind(id).retention().is_some();
+        for Encoded { key, suffix, value, cause, .. } in entries {
+            if has_windows {
+                self.put_window(id, &key, suffix, Some(value), cause)?;
+            } else {
+                self.put(id, &key, Some(value), cause)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the value of a key that will probably be read again before it changes.
+    pub(super) fn look_up<K: 'static, V: Datum>(
+        &self,
+        id: StoreId,
+        key: &[u8],
+        format: &Format<K, V>,
+    ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        let cache = &self.stores[id.0].lookups;
+        let read = || self.get(id, key)?.map(|bytes| format.read_stamped(&bytes)).transpose();
+        let Some(size_of) = format.values.size_in_memory() else { return read() };
+        let known = cache.lock().values.get(key).and_then(|known| known.downcast_ref().cloned());
+        if known.is_some() {
+            return Ok(known);
+        }
+        let found = read()?;
+        if let Some(found) = &found {
+            cache.insert(key, Box::new(found.clone()), size_of(&found.value));
+        }
+        Ok(found)
+    }
+}
