@@ -3,6 +3,7 @@
 //! A [`Codec`] knows the columns that a key or a value consists of. What cannot be read is an error of the record.
 mod delimited;
 mod examples;
+mod objects;
 mod registered;
 
 pub(crate) use examples::parse_exactly;
@@ -17,6 +18,7 @@ use crate::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use json::{Dates, Json};
+use objects::Objects;
 use registered::RegistryCodec;
 use schema::data::{Decimal, Value};
 use std::sync::Arc;
@@ -31,6 +33,8 @@ pub struct Codec {
     delimiter: char,
     /// For formats of the registry.
     registered: Option<Arc<RegistryCodec>>,
+    /// For the formats whose records are JSON objects.
+    objects: Option<Arc<Objects>>,
 }
 
 impl Codec {
@@ -58,7 +62,17 @@ impl Codec {
         let registered =
             if columns.is_empty() { None } else { RegistryCodec::new(info, topic, &columns, bare)? };
         let registered = registered.map(Arc::new);
-        Ok(Self { format, columns, bare, delimiter, registered })
+        Ok(Self { format, columns, bare, delimiter, registered, objects: None }.with_objects(&|_| true))
+    }
+
+    fn with_objects(self, wanted: &dyn Fn(&Field) -> bool) -> Self {
+        let has_objects = matches!(self.format, Format::Json | Format::JsonSr) && !self.bare;
+        Self { objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted))), ..self }
+    }
+
+    /// Returns a codec that may read the other columns as NULL. It refuses the same records.
+    pub(crate) fn reading_only(&self, wanted: &dyn Fn(&Field) -> bool) -> Self {
+        self.clone().with_objects(wanted)
     }
 
     /// Whether the bytes begin with the id of a schema, which a producer may have put into a header instead.
@@ -74,7 +88,8 @@ impl Codec {
     /// JSON, which holds every type, for stores and internal topics.
     pub(crate) fn internal(columns: Vec<Field>) -> Self {
         let format = if columns.is_empty() { Format::None } else { Format::Json };
-        Self { format, columns, bare: false, delimiter: ',', registered: None }
+        Self { format, columns, bare: false, delimiter: ',', registered: None, objects: None }
+            .with_objects(&|_| true)
     }
 
     /// Keys in stores and internal topics. Kafka's own serializers keep them in ksqlDB's order where they can.
@@ -86,7 +101,14 @@ impl Codec {
             )
         });
         if columns.len() == 1 && as_kafka {
-            Self { format: Format::Kafka, columns, bare: true, delimiter: ',', registered: None }
+            Self {
+                format: Format::Kafka,
+                columns,
+                bare: true,
+                delimiter: ',',
+                registered: None,
+                objects: None,
+            }
         } else {
             Self::internal(columns)
         }
@@ -95,6 +117,34 @@ impl Codec {
     /// The columns of a key or value; `None` for a record that has none.
     pub fn read(&self, bytes: Option<&[u8]>) -> Result<Option<Vec<Value>>, RowError> {
         let Some(bytes) = bytes else { return Ok(None) };
+        if self.objects.is_some() {
+            let mut row = vec![Value::Null; self.columns.len()];
+            if self.read_quickly(bytes, &mut row) {
+                return Ok(Some(row));
+            }
+        }
+        self.read_slowly(bytes)
+    }
+
+    /// As [`read`](Self::read), with so many NULLs behind the columns.
+    pub(crate) fn read_row(&self, bytes: &[u8], extra: usize) -> Result<Option<Arc<[Value]>>, RowError> {
+        let mut row: Arc<[Value]> = (0..self.columns.len() + extra).map(|_| Value::Null).collect();
+        let slots = Arc::get_mut(&mut row).expect("the row is new");
+        if !self.read_quickly(bytes, slots) {
+            let Some(values) = self.read_slowly(bytes)? else { return Ok(None) };
+            slots.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+        }
+        Ok(Some(row))
+    }
+
+    fn read_quickly(&self, bytes: &[u8], row: &mut [Value]) -> bool {
+        let Some(objects) = &self.objects else { return false };
+        let json =
+            if self.format == Format::JsonSr { registered::without_id(bytes).ok() } else { Some(bytes) };
+        json.is_some_and(|json| objects.read(json, row))
+    }
+
+    fn read_slowly(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, RowError> {
         let text = || std::str::from_utf8(bytes).map_err(|_| RowError::from("this is not UTF-8"));
         match (&self.registered, self.format) {
             (Some(_), Format::JsonSr) => {
@@ -145,20 +195,15 @@ impl Codec {
                 }
                 delimited::write(values, self.delimiter).map(|text| Some(text.into_bytes()))
             }
-            Format::Json => {
-                let mut text = String::new();
-                if self.bare {
-                    if values[0].is_null() {
-                        return Ok(None);
-                    }
+            Format::Json => match &self.objects {
+                Some(objects) => objects.write(values, &self.columns).map(Some),
+                None if values[0].is_null() => Ok(None),
+                None => {
+                    let mut text = String::new();
                     json::write(&mut text, &values[0], &self.columns[0].kind, Dates::Numbers)?;
-                } else {
-                    let record = Value::Struct(values.into());
-                    let kind = SqlType::Struct(self.columns.as_slice().into());
-                    json::write(&mut text, &record, &kind, Dates::Numbers)?;
+                    Ok(Some(text.into_bytes()))
                 }
-                Ok(Some(text.into_bytes()))
-            }
+            },
             _ => Ok(None),
         }
     }

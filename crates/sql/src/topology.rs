@@ -18,6 +18,7 @@ mod survey;
 mod tables;
 mod totals;
 mod union;
+mod usage;
 
 pub(crate) use edges::RowCallback;
 pub(crate) use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
@@ -36,10 +37,10 @@ use crate::{
     eval::{LogEntry, Scope, Scratch},
     format::{Codec, Topic},
     functions::Functions,
-    plan::{EarlierRows, KeyPart, SinkStep, SourceStep, Step, TransientPlan},
+    plan::{EarlierRows, SinkStep, SourceStep, Step, TransientPlan},
     text::{Error, Expression, Field},
 };
-use edges::{EdgeKeys, Key, KeySerde, Read, Reader, RowSink, Write, Writer};
+use edges::{EdgeKeys, EdgeValues, Key, KeySerde, Reader, RowSink, Writer};
 use layout::StatePlan;
 use rows::{Explode, Filter, Row, Select};
 use schema::{data::Value, registry::Registry};
@@ -107,6 +108,7 @@ pub(crate) fn laid_out(
     };
     let mut topology_builder = TopologyBuilder::new(functions, host, StatePlan::new(plan, layout));
     topology_builder.state.inventory.table = topology_builder.sink(sink)?;
+    topology_builder.prune_columns(plan);
     let topology = topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))?;
     Ok((topology, topology_builder.state.inventory))
 }
@@ -141,13 +143,12 @@ pub(crate) fn keyed_transient(
     let mut topology_builder =
         TopologyBuilder::new(functions, host, StatePlan::new(&plan.physical_plan, layout));
     let relation = topology_builder.build(&plan.physical_plan)?;
-    let key_parts: Arc<[Option<KeyPart>]> = plan.key_parts.as_slice().into();
-    let is_table = plan.is_table;
-    records(relation.flow).process(&[], move || RowSink {
-        key_parts: Arc::clone(&key_parts),
-        is_table,
-        take: Arc::clone(&take),
+    let sink = RowSink { key_parts: plan.key_parts.clone(), is_table: plan.is_table, take };
+    records(relation.flow).try_map_records(move |record, _| {
+        sink.add(&record);
+        Ok(record)
     });
+    topology_builder.prune_columns(&plan.physical_plan);
     topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))
 }
 
@@ -173,6 +174,8 @@ struct TopologyBuilder<'a> {
     names: BTreeMap<String, usize>,
     /// The rows of each topic that is read. Subqueries can read one twice.
     topics: BTreeMap<String, KStream<Key, Row>>,
+    /// Their readers.
+    readers: BTreeMap<String, Arc<Reader>>,
     /// Whether windows send one result, when they close.
     only_final: bool,
     /// Whether the next aggregate must have a row without any input.
@@ -183,7 +186,18 @@ struct TopologyBuilder<'a> {
 impl<'a> TopologyBuilder<'a> {
     fn new(functions: &'a Functions, host: Arc<Host>, state: StatePlan) -> Self {
         let (builder, names, topics) = (StreamsBuilder::new(), BTreeMap::new(), BTreeMap::new());
-        Self { builder, functions, host, names, topics, only_final: false, is_total: false, state }
+        let readers = BTreeMap::new();
+        Self { builder, functions, host, names, topics, readers, only_final: false, is_total: false, state }
+    }
+
+    /// Tells the readers of the built plan which columns it uses. A repartition topic behind a source gets all of them.
+    fn prune_columns(&self, plan: &Step) {
+        for (topic, used) in usage::used_columns(plan) {
+            let is_repartitioned = self.state.inventory.repartitioned.iter().any(|known| known == topic);
+            if let Some(reader) = self.readers.get(topic).filter(|_| !is_repartitioned) {
+                reader.read_only(&used);
+            }
+        }
     }
 
     /// A name for a store, an internal topic or an operator of a step.
@@ -277,13 +291,20 @@ impl<'a> TopologyBuilder<'a> {
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(&step.topic_name, false))?);
         let timestamps = Arc::clone(&reader);
         // A record without a time fails in the next step, which says why. It must not move the stream time.
-        let consumed =
-            Consumed::with(EdgeKeys(KeySerde::new(codec, &key, step.window_info)), reader.values())
-                .timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
+        let consumed = Consumed::with(
+            EdgeKeys(KeySerde::new(codec, &key, step.window_info)),
+            EdgeValues(Arc::clone(&reader)),
+        )
+        .decoded_timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
         let count = self.state.layout.counts.read.of(&step.topic_name);
         let stream = self.topics.entry(step.topic_name.clone()).or_insert_with(|| {
-            let stream = self.builder.stream(&step.topic_name, consumed);
-            stream.process_values(&[], move || Read(Arc::clone(&reader), Arc::clone(&count)))
+            self.readers.insert(step.topic_name.clone(), Arc::clone(&reader));
+            self.builder.stream(&step.topic_name, consumed).try_map_records(move |record, context| {
+                let origin = context.origin.map_or((0, 0), |(at, offset)| (at.partition, offset));
+                let record = reader.row(record, origin)?;
+                count.add(context.wall_time);
+                Ok(record)
+            })
         });
         Ok(Relation {
             flow: Flow::Stream(stream.clone()),
@@ -338,8 +359,11 @@ impl<'a> TopologyBuilder<'a> {
         let table =
             reader.and_then(|reader| StoredTable::new(&sink.source, reader, keys(), Arc::clone(&writer)));
         let (keys, counts) = (EdgeKeys(keys()), Arc::clone(&self.state.layout.counts.written));
-        let written =
-            records(relation.flow).process(&[], move || Write(Arc::clone(&writer), Arc::clone(&counts)));
+        let written = records(relation.flow).try_map_records(move |record, context| {
+            let record = writer.encode(record)?;
+            counts.add(context.wall_time);
+            Ok(record)
+        });
         written.to(&sink.topic_name, Produced::with(keys, Raw));
         Ok(table)
     }

@@ -29,6 +29,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
     time::Duration,
 };
+use streams::ThreadPool;
 use tokio::{
     sync::{Mutex as AsyncMutex, mpsc, watch},
     task::JoinHandle,
@@ -67,6 +68,8 @@ struct Shared {
     /// Without a server, state is in memory, and there is no processing log.
     services: OnceLock<Arc<Services>>,
     changed: mpsc::UnboundedSender<QueryChange>,
+    /// The threads of all queries. They start with the first one.
+    pool: Mutex<Option<ThreadPool>>,
     /// The topics with windows of each query, and for how long they keep them.
     windows: Mutex<BTreeMap<String, BTreeMap<String, Duration>>>,
 }
@@ -88,6 +91,7 @@ impl Applications {
             host,
             services: OnceLock::new(),
             changed,
+            pool: Mutex::default(),
             windows: Mutex::default(),
         });
         tokio::spawn(remove_old_windows(Arc::downgrade(&shared)));
@@ -192,6 +196,12 @@ async fn remove_old_windows(shared: Weak<Shared>) {
 impl Shared {
     fn windows(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<String, Duration>>> {
         self.windows.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn pool(&self) -> Result<ThreadPool, streams::Error> {
+        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = pool.clone().map_or_else(ThreadPool::new, Ok)?;
+        Ok(pool.insert(found).clone())
     }
 
     /// Deletes the topics and the state of a query that nobody wants any more.

@@ -49,8 +49,8 @@ impl Aggregators {
         self.carried.iter().map(|_| Value::Null).chain(states).collect()
     }
 
-    fn states<'a>(&self, state: &'a Row) -> impl Iterator<Item = &'a Value> {
-        state.iter().skip(self.carried.len())
+    fn states<'a>(&self, state: &'a Row) -> std::slice::Iter<'a, Value> {
+        state.get(self.carried.len()..).unwrap_or_default().iter()
     }
 
     /// Changes each state. What fails leaves its state as it is.
@@ -64,9 +64,15 @@ impl Aggregators {
             let changed =
                 self.aggregators.iter().zip(self.states(state)).map(|((aggregation, programs), state)| {
                     let what = "Error computing the argument of an aggregate function";
-                    let arguments: Vec<Value> =
-                        programs.iter().map(|program| program.evaluate(row, scratch, &what)).collect();
-                    let changed = change(aggregation, state.clone(), &arguments);
+                    let mut evaluate = |program: &Program| program.evaluate(row, scratch, &what);
+                    let changed = match &programs[..] {
+                        [only] => change(aggregation, state.clone(), &[evaluate(only)]),
+                        _ => change(
+                            aggregation,
+                            state.clone(),
+                            &programs.iter().map(evaluate).collect::<Vec<_>>(),
+                        ),
+                    };
                     logged(changed, scratch).unwrap_or_else(|| state.clone())
                 });
             self.carried.iter().map(|index| row[*index].clone()).chain(changed).collect()

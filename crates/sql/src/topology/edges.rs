@@ -1,20 +1,24 @@
 //! Reads records of topics into rows, and writes rows back.
 use super::{
     ResultRow,
-    failures::{RecordError, Tally, Target},
-    rows::{Row, TimestampAt},
+    failures::{RecordError, Target},
+    rows::{Row, TimestampAt, row_size},
 };
 use crate::{
     catalogue::{WindowInfo, WindowKind},
+    eval::RowError,
     format::{Codec, Topic},
     plan::{KeyPart, SinkStep, SourceStep},
-    text::{ColumnRole, Error, Field},
+    text::{Column, ColumnRole, Error, Field},
 };
 use bytes::Bytes;
 use schema::data::Value;
-use std::sync::Arc;
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock},
+};
 use streams::{
-    BoxError, Processor, ProcessorContext, StreamRecord, Window,
+    Headers, StreamRecord, Window,
     serde::{Serde, SerdeError},
 };
 
@@ -145,22 +149,25 @@ impl Serde<Key> for EdgeKeys {
     }
 }
 
-/// The values of a source as bytes, which a [`Reader`] reads in the next step.
-pub(super) struct EdgeValues {
-    has_schema_id: bool,
-}
+/// The value of a record as a row with room for what [`Reader::row`] adds. `None` if the bytes say NULL.
+///
+/// An error is raised only in the next step, so that the record gets a time that moves no clock.
+pub(super) type DecodedValue = Result<Option<Row>, RowError>;
 
-impl Serde<Bytes> for EdgeValues {
-    fn serialize(&self, _: &str, bytes: &Bytes) -> Result<Bytes, SerdeError> {
-        Ok(bytes.clone())
+/// The values of a source.
+pub(super) struct EdgeValues(pub Arc<Reader>);
+
+impl Serde<DecodedValue> for EdgeValues {
+    fn serialize(&self, topic: &str, _: &DecodedValue) -> Result<Bytes, SerdeError> {
+        Err(format!("the values of a source cannot be written to `{topic}`").into())
     }
 
-    fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Bytes, SerdeError> {
-        Ok(bytes.clone())
+    fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<DecodedValue, SerdeError> {
+        Ok(self.0.decode(bytes))
     }
 
     fn has_schema_id(&self) -> bool {
-        self.has_schema_id
+        self.0.has_schema_id()
     }
 }
 
@@ -179,100 +186,118 @@ impl Serde<Row> for RowSerde {
     }
 
     fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Row, SerdeError> {
-        Ok(self.0.read(Some(bytes))?.unwrap_or_default().into())
+        Ok(self.0.read_row(bytes, 0)?.unwrap_or_default())
+    }
+
+    fn size_in_memory(&self) -> Option<fn(&Row) -> usize> {
+        Some(row_size)
     }
 }
 
 /// Reads values, and appends what expressions can see besides.
 pub(super) struct Reader {
-    step: SourceStep,
     codec: Codec,
+    /// Takes the place of `codec` once it is known which columns the query uses.
+    pruned: OnceLock<Codec>,
     timestamp: Option<TimestampAt>,
-    key_width: usize,
+    /// For each column of headers, the name of its header. `None` takes all.
+    headers: Vec<Option<String>>,
+    is_windowed: bool,
+    /// The number of columns behind those of the value.
+    extra: usize,
 }
 
 impl Reader {
     pub(super) fn new(step: &SourceStep, key: &[Field], topic: Topic<'_>) -> Result<Self, Error> {
-        let columns = step.source_schema.fields();
-        let formats = &step.formats;
+        const PSEUDOCOLUMNS: usize = 3;
+        let (columns, formats) = (step.source_schema.fields(), &step.formats);
+        let header = |column: &Column| match &column.role {
+            ColumnRole::Headers(name) => name.clone(),
+            _ => None,
+        };
+        let headers: Vec<_> = step.source_schema.headers().map(header).collect();
+        let is_windowed = step.window_info.is_some();
         Ok(Self {
             timestamp: TimestampAt::new(step.timestamp_column.as_ref(), key, &columns)?,
             codec: Codec::for_topic(&formats.value_format, &formats.value_features, columns, topic)?,
-            key_width: key.len(),
-            step: step.clone(),
+            pruned: OnceLock::new(),
+            extra: headers.len() + PSEUDOCOLUMNS + 2 * usize::from(is_windowed) + key.len(),
+            headers,
+            is_windowed,
         })
     }
 
-    pub(super) fn values(&self) -> EdgeValues {
-        EdgeValues { has_schema_id: self.codec.has_schema_id() }
+    /// Lets the other columns of the value be read as NULL.
+    pub(super) fn read_only(&self, used: &BTreeSet<&str>) {
+        self.pruned.get_or_init(|| self.codec.reading_only(&|column| used.contains(&*column.name)));
     }
 
-    fn key(&self, key: Option<&Key>) -> Row {
-        key.map_or_else(|| vec![Value::Null; self.key_width].into(), |key| Arc::clone(&key.columns))
+    pub(super) fn has_schema_id(&self) -> bool {
+        self.codec.has_schema_id()
+    }
+
+    pub(super) fn decode(&self, bytes: &[u8]) -> DecodedValue {
+        self.pruned.get().unwrap_or(&self.codec).read_row(bytes, self.extra)
     }
 
     /// The time of a record. `None` if it has none, so that [`row`](Self::row) fails.
-    pub(super) fn time(&self, record: &StreamRecord<Key, Bytes>) -> Option<i64> {
+    pub(super) fn time(&self, record: &StreamRecord<Key, DecodedValue>) -> Option<i64> {
         let Some(timestamp) = &self.timestamp else { return Some(record.timestamp) };
-        let key = self.key(record.key.as_ref());
-        match self.codec.read(record.value.as_deref()).ok()? {
-            Some(row) => timestamp.read(&key, &row).ok(),
+        let key = columns_of(record.key.as_ref());
+        match &record.value {
+            Some(Err(_)) => None,
+            Some(Ok(Some(row))) => timestamp.read(key, row).ok(),
             // A tombstone has no value to take a time from.
-            None => Some(timestamp.read(&key, &[]).unwrap_or(record.timestamp)),
+            Some(Ok(None)) | None => Some(timestamp.read(key, &[]).unwrap_or(record.timestamp)),
         }
     }
 
+    /// Gives a record its complete row.
     pub(super) fn row(
         &self,
-        record: &StreamRecord<Key, Bytes>,
+        mut record: StreamRecord<Key, DecodedValue>,
         (partition, offset): (i32, i64),
-    ) -> Result<Option<Row>, RecordError> {
-        let read = self.codec.read(record.value.as_deref());
+    ) -> Result<StreamRecord<Key, Row>, RecordError> {
+        let read = record.value.take().unwrap_or(Ok(None));
         let Some(mut row) = read.map_err(|error| RecordError::Unreadable(Target::Value, error))? else {
-            return Ok(None);
+            return Ok(record.with_value(None));
         };
+        let key = columns_of(record.key.as_ref());
         if let Some(timestamp) = &self.timestamp {
-            timestamp.read(&self.key(record.key.as_ref()), &row).map_err(RecordError::NoTimestamp)?;
+            timestamp.read(key, &row).map_err(RecordError::NoTimestamp)?;
         }
-        let bytes = |value: &Option<Bytes>| value.as_deref().map_or(Value::Null, Value::from);
-        for column in self.step.source_schema.headers() {
-            let headers = record.headers.iter();
-            row.push(match &column.role {
-                ColumnRole::Headers(Some(wanted)) => {
-                    let found = headers.filter(|(name, _)| name == wanted).last();
-                    found.map_or(Value::Null, |(_, value)| bytes(value))
-                }
-                _ => Value::array(
-                    headers.map(|(name, value)| Value::Struct([name.as_str().into(), bytes(value)].into())),
-                ),
-            });
-        }
-        row.extend([Value::Int64(record.timestamp), Value::Int32(partition), Value::Int64(offset)]);
-        if self.step.window_info.is_some() {
+        let first = row.len() - self.extra;
+        let mut slots = Arc::make_mut(&mut row)[first..].iter_mut();
+        let mut add = |value| slots.next().into_iter().zip([value]).for_each(|(slot, value)| *slot = value);
+        self.headers.iter().for_each(|name| add(header_column(&record.headers, name.as_deref())));
+        add(Value::Int64(record.timestamp));
+        add(Value::Int32(partition));
+        add(Value::Int64(offset));
+        if self.is_windowed {
             let window = record.key.as_ref().and_then(|key| key.window);
-            let bound = |of: fn(Window) -> i64| window.map_or(Value::Null, |window| Value::Int64(of(window)));
-            row.extend([bound(|window| window.start), bound(|window| window.end)]);
+            add(window.map_or(Value::Null, |window| Value::Int64(window.start)));
+            add(window.map_or(Value::Null, |window| Value::Int64(window.end)));
         }
-        row.extend_from_slice(&self.key(record.key.as_ref()));
-        Ok(Some(row.into()))
+        key.iter().cloned().for_each(add);
+        Ok(record.with_value(Some(row)))
     }
 }
 
-pub(super) struct Read(pub Arc<Reader>, pub Arc<Tally>);
+fn columns_of(key: Option<&Key>) -> &[Value] {
+    key.map_or(&[], |key| &key.columns)
+}
 
-impl Processor<Key, Bytes> for Read {
-    type Key = Key;
-    type Value = Row;
-
-    fn process(
-        &mut self,
-        context: &mut ProcessorContext<'_, '_, Key, Row>,
-        record: StreamRecord<Key, Bytes>,
-    ) -> Result<(), BoxError> {
-        let origin = context.origin().map_or((0, 0), |(at, offset)| (at.partition, offset));
-        let row = self.0.row(&record, origin)?;
-        self.1.add(context.wall_time());
-        context.forward(record.with_value(row))
+/// The last header with a name, or without one, all headers.
+fn header_column(headers: &Headers, wanted: Option<&str>) -> Value {
+    let bytes = |value: &Option<Bytes>| value.as_deref().map_or(Value::Null, Value::from);
+    let headers = headers.iter();
+    match wanted {
+        Some(wanted) => {
+            headers.filter(|(name, _)| name == wanted).last().map_or(Value::Null, |(_, value)| bytes(value))
+        }
+        None => Value::array(
+            headers.map(|(name, value)| Value::Struct([name.as_str().into(), bytes(value)].into())),
+        ),
     }
 }
 
@@ -300,8 +325,8 @@ impl Writer {
         mut record: StreamRecord<Key, Row>,
     ) -> Result<StreamRecord<Key, Bytes>, RecordError> {
         if let (Some(timestamp), Some(row)) = (&self.timestamp, &record.value) {
-            let key = record.key.as_ref().map_or(&[][..], |key| &key.columns[..]);
-            record.timestamp = timestamp.read(key, row).map_err(RecordError::NoTimestamp)?;
+            record.timestamp =
+                timestamp.read(columns_of(record.key.as_ref()), row).map_err(RecordError::NoTimestamp)?;
         }
         let value = self.codec.write(record.value.as_deref());
         let value = value.map_err(|error| RecordError::Unwritable(Target::Value, error))?;
@@ -310,29 +335,12 @@ impl Writer {
     }
 }
 
-pub(super) struct Write(pub Arc<Writer>, pub Arc<Tally>);
-
-impl Processor<Key, Row> for Write {
-    type Key = Key;
-    type Value = Bytes;
-
-    fn process(
-        &mut self,
-        context: &mut ProcessorContext<'_, '_, Key, Bytes>,
-        record: StreamRecord<Key, Row>,
-    ) -> Result<(), BoxError> {
-        let record = self.0.encode(record)?;
-        self.1.add(context.wall_time());
-        context.forward(record)
-    }
-}
-
 /// Takes the rows of a query that no topic gets. The text of their keys is the same for all rows of a key.
 pub(crate) type RowCallback = Arc<dyn Fn(&dyn std::fmt::Debug, ResultRow) + Send + Sync>;
 
 pub(super) struct RowSink {
     /// Which columns a deleted row still has.
-    pub key_parts: Arc<[Option<KeyPart>]>,
+    pub key_parts: Vec<Option<KeyPart>>,
     pub is_table: bool,
     pub take: RowCallback,
 }
@@ -350,17 +358,8 @@ impl RowSink {
         };
         self.key_parts.iter().map(part).collect()
     }
-}
 
-impl Processor<Key, Row> for RowSink {
-    type Key = Key;
-    type Value = Row;
-
-    fn process(
-        &mut self,
-        _: &mut ProcessorContext<'_, '_, Key, Row>,
-        record: StreamRecord<Key, Row>,
-    ) -> Result<(), BoxError> {
+    pub(super) fn add(&self, record: &StreamRecord<Key, Row>) {
         match &record.value {
             Some(row) => (self.take)(&record.key, ResultRow { columns: row.to_vec(), is_tombstone: false }),
             None if self.is_table => {
@@ -371,6 +370,5 @@ impl Processor<Key, Row> for RowSink {
             }
             None => {}
         }
-        Ok(())
     }
 }

@@ -5,7 +5,7 @@
 //! reader tells the two apart by their first bytes.
 use super::{
     edges::KeyCodec,
-    rows::Row,
+    rows::{Row, row_size},
     states::{Conversion, StoredColumn},
 };
 use crate::{
@@ -164,6 +164,10 @@ impl Serde<Row> for InternalCodec {
     fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Row, SerdeError> {
         Ok(self.read(bytes)?.into())
     }
+
+    fn size_in_memory(&self) -> Option<fn(&Row) -> usize> {
+        Some(row_size)
+    }
 }
 
 /// Keys of stores and repartition topics. Equal keys always get equal bytes.
@@ -258,6 +262,10 @@ impl<T: 'static> Serde<T> for InEachSubject<T> {
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         self.first.partition_bytes(key)
+    }
+
+    fn size_in_memory(&self) -> Option<fn(&T) -> usize> {
+        self.first.size_in_memory()
     }
 }
 

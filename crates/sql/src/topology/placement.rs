@@ -12,7 +12,6 @@ use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::{Key, KeySerde},
     internal::InternalCodec,
-    rows::Row,
     states::StoredColumn,
     stream,
 };
@@ -31,7 +30,7 @@ use std::{
     },
 };
 use streams::{
-    BoxError, Processor, ProcessorContext, Repartitioned, StreamRecord,
+    Repartitioned,
     serde::{DynSerde, Serde},
 };
 
@@ -127,24 +126,6 @@ impl PartitionCheck {
     }
 }
 
-struct Check(Arc<PartitionCheck>);
-
-impl Processor<Key, Row> for Check {
-    type Key = Key;
-    type Value = Row;
-
-    fn process(
-        &mut self,
-        context: &mut ProcessorContext<'_, '_, Key, Row>,
-        record: StreamRecord<Key, Row>,
-    ) -> std::result::Result<(), BoxError> {
-        if let (Some(key), Some((at, _))) = (&record.key, context.origin()) {
-            self.0.check(key, at.partition).map_err(MisplacedKey)?;
-        }
-        context.forward(record)
-    }
-}
-
 impl TopologyBuilder<'_> {
     /// Whether a source goes through the repartition topic that ksqlDB uses for keys of another format.
     pub(super) fn converts_keys(&self, step: &Step, source: &SourceStep) -> bool {
@@ -232,7 +213,12 @@ impl TopologyBuilder<'_> {
             has_misplaced_key: AtomicBool::new(false),
         });
         self.state.inventory.checks.push(Arc::clone(&check));
-        let checked = records.process_values(&[], move || Check(Arc::clone(&check)));
+        let checked = records.try_map_records(move |record, context| {
+            if let (Some(key), Some((at, _))) = (&record.key, context.origin) {
+                check.check(key, at.partition).map_err(MisplacedKey)?;
+            }
+            Ok(record)
+        });
         Ok(Relation { flow: Flow::Stream(checked), ..relation })
     }
 

@@ -15,6 +15,27 @@ type Result<T> = std::result::Result<T, Error>;
 /// The values of a row, in the order of its columns.
 pub(super) type Row = Arc<[Value]>;
 
+/// Estimates the memory of a row, in bytes.
+pub(super) fn row_size(row: &Row) -> usize {
+    row.iter().map(value_size).sum()
+}
+
+fn value_size(value: &Value) -> usize {
+    /// What a value on the heap takes besides its content.
+    const ALLOCATION: usize = 64;
+    size_of::<Value>()
+        + match value {
+            Value::String(text) => ALLOCATION + text.as_utf8().len(),
+            Value::Bytes(bytes) => ALLOCATION + bytes.len(),
+            Value::Decimal(_) => ALLOCATION,
+            Value::Array(values) | Value::Struct(values) => values.iter().map(value_size).sum(),
+            Value::Map(entries) => {
+                entries.iter().map(|(key, value)| value_size(key) + value_size(value)).sum()
+            }
+            _ => 0,
+        }
+}
+
 fn kind_of(program: &Program) -> SqlType {
     program.kind.clone().unwrap_or(SqlType::String)
 }

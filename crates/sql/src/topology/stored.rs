@@ -1,7 +1,7 @@
 //! What pull queries and push queries need to know about records, outside a topology.
 use super::{
     Host, Result,
-    edges::{Key, KeySerde, Reader, Writer},
+    edges::{DecodedValue, Key, KeySerde, Reader, Writer},
     failures::{RecordError, Target},
     rows::Row,
 };
@@ -161,21 +161,23 @@ impl SourceReader {
         })
     }
 
-    fn with_key(&self, record: &InputRecord) -> std::result::Result<StreamRecord<Key, Bytes>, RecordError> {
-        let record = record
-            .clone()
-            .with_schema_ids_in_front(self.keys.has_schema_id(), self.reader.values().has_schema_id());
+    fn with_key(
+        &self,
+        record: &InputRecord,
+    ) -> std::result::Result<StreamRecord<Key, DecodedValue>, RecordError> {
+        let record =
+            record.clone().with_schema_ids_in_front(self.keys.has_schema_id(), self.reader.has_schema_id());
         let unreadable = |error: BoxError| RecordError::Unreadable(Target::Key, error.to_string().into());
         let key =
             record.key.as_ref().map(|key| self.keys.deserialize("", key)).transpose().map_err(unreadable)?;
-        Ok(StreamRecord::new(key, record.value, record.timestamp))
+        Ok(StreamRecord::new(key, record.value.map(|value| self.reader.decode(&value)), record.timestamp))
     }
 
     /// Returns the row of a record with its pseudocolumns. `None` for a tombstone.
     pub(super) fn row(&self, record: &InputRecord) -> std::result::Result<Option<Row>, RecordError> {
         let keyed = self.with_key(record)?;
         let time = self.reader.time(&keyed).unwrap_or(record.timestamp);
-        self.reader.row(&keyed.at(time), (0, record.offset))
+        Ok(self.reader.row(keyed.at(time), (0, record.offset))?.value)
     }
 
     /// Returns the event time of a record, or `None` if a query will skip it.
@@ -189,8 +191,8 @@ impl SourceReader {
         record: &InputRecord,
     ) -> std::result::Result<Option<TableChange>, RecordError> {
         let keyed = self.with_key(record)?;
-        let (Some(key), Some(bytes)) = (&keyed.key, &record.key) else { return Ok(None) };
-        let is_deletion = self.reader.row(&keyed, (0, 0))?.is_none();
+        let (Some(key), Some(bytes)) = (keyed.key.clone(), &record.key) else { return Ok(None) };
+        let is_deletion = self.reader.row(keyed, (0, 0))?.value.is_none();
         let partition_key = self.keys.partition_bytes(bytes);
         Ok(self.key_bytes(&key.columns).map(|key| TableChange { key, partition_key, is_deletion }))
     }

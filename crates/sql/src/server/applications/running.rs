@@ -237,6 +237,7 @@ impl RunningQuery {
             }
         }
         let mut settings = configured(config, &self.settings)?;
+        settings.share_threads(&shared.pool().map_err(|error| explain(&error))?);
         for topic in if is_rebuilt { plan.topics() } else { plan.table_topics() } {
             settings.read_from_start(topic);
         }

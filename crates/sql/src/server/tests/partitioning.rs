@@ -107,6 +107,32 @@ fn a_running_count_keeps_its_state_when_another_partitioner_appears() {
 }
 
 #[test]
+fn unused_columns_are_checked_and_stay_in_a_repartition_topic() {
+    for (partitioner, is_moved) in [(JAVA, false), (KCAT, true)] {
+        let broker = broker();
+        let node = Node::start(&broker);
+        node.must(
+            "CREATE STREAM s (k STRING KEY, n INT, note STRING) WITH (kafka_topic='s', partitions=3, value_format='JSON');",
+        );
+        let values = [r#"{"n":true,"note":"bad"}"#, r#"{"n":1,"note":"kept"}"#];
+        let records = values.iter().flat_map(|value| (0..KEYS).map(move |key| (format!("key-{key}"), value)));
+        node.produce("s", partitioner, &records.collect::<Vec<_>>());
+        node.must("CREATE TABLE c AS SELECT k, COUNT(*) AS n FROM s GROUP BY k;");
+        node.await_count("SELECT * FROM c WHERE n = 1;", KEYS);
+        let topics = node.internal_topics("CTAS_C_1");
+        let moved = topics.iter().find(|topic| topic.ends_with("-repartition"));
+        assert_eq!(moved.is_some(), is_moved, "{topics:?}");
+        if let Some(topic) = moved {
+            let topic = format!("_confluent-ksql-default_query_CTAS_C_1-{topic}");
+            node.must(&format!(
+                "CREATE STREAM m (note STRING) WITH (kafka_topic='{topic}', value_format='JSON');"
+            ));
+            node.await_count("SELECT * FROM m WHERE note = 'kept';", KEYS);
+        }
+    }
+}
+
+#[test]
 fn keys_of_different_formats_are_joined() {
     let broker = broker();
     let node = Node::start(&broker);

@@ -1,0 +1,73 @@
+//! The fast way between JSON objects and rows. What it gives up on is read as a tree, which also explains the errors.
+use super::{
+    from_json,
+    json::{self, Dates, Json},
+};
+use crate::{
+    eval::RowError,
+    text::{Field, SqlType},
+};
+use schema::{
+    data::Value,
+    json::{Dialect, RowReader, RowWriter, Shape, ValueReader},
+};
+
+/// Reads and writes objects with known columns.
+#[derive(Debug)]
+pub(super) struct Objects {
+    /// `None` if the names need the rules of the tree.
+    reader: Option<RowReader>,
+    writer: RowWriter,
+}
+
+impl Objects {
+    /// A column that is not `wanted` is checked, but may be read as NULL.
+    pub(super) fn new(columns: &[Field], wanted: &dyn Fn(&Field) -> bool) -> Self {
+        let mut reader = row_reader(columns);
+        if let Some(reader) = &mut reader {
+            (0..columns.len())
+                .filter(|index| !wanted(&columns[*index]))
+                .for_each(|index| reader.ignore(index));
+        }
+        Self { reader, writer: RowWriter::new(columns.iter().map(|column| &*column.name), &Dialect::SQL) }
+    }
+
+    /// Fills a row of NULLs. Returns `false` if it gives up.
+    pub(super) fn read(&self, bytes: &[u8], row: &mut [Value]) -> bool {
+        self.reader.as_ref().is_some_and(|reader| reader.read(bytes, &Dialect::SQL, row))
+    }
+
+    pub(super) fn write(&self, row: &[Value], columns: &[Field]) -> Result<Vec<u8>, RowError> {
+        let mut outcome = Ok(());
+        let text = self.writer.write(row, &mut |text, index, value| {
+            outcome = json::write(text, value, &columns[index].kind, Dates::Numbers);
+            outcome.is_ok()
+        });
+        outcome.map(|()| text.unwrap_or_default().into_bytes())
+    }
+}
+
+fn row_reader(columns: &[Field]) -> Option<RowReader> {
+    RowReader::new(columns.iter().map(|column| (&*column.name, value_reader(&column.kind))))
+}
+
+fn value_reader(kind: &SqlType) -> ValueReader {
+    let shape = match kind {
+        SqlType::Boolean => Shape::Boolean,
+        SqlType::Integer => Shape::Int32,
+        SqlType::Bigint => Shape::Int64,
+        SqlType::Double => Shape::Float64,
+        SqlType::String => Shape::String,
+        SqlType::Date => Shape::Date,
+        SqlType::Timestamp => Shape::Timestamp,
+        SqlType::Array(element) => Shape::Array(Box::new(value_reader(element))),
+        SqlType::Map(key, value) if **key == SqlType::String => Shape::Map(Box::new(value_reader(value))),
+        SqlType::Struct(fields) => row_reader(fields).map_or(Shape::Other, Shape::Struct),
+        _ => Shape::Other,
+    };
+    let kind = kind.clone();
+    ValueReader::new(shape, move |text| from_json(&Json::parse(text).ok()?, &kind).ok())
+}
+
+#[cfg(test)]
+mod tests;
