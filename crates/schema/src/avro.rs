@@ -18,6 +18,7 @@ mod to_connect;
 pub(crate) mod tree;
 mod write;
 
+pub(crate) use binary::{size_of_length, with_length};
 pub(crate) use to_avro::generate;
 pub use to_avro::{Style, from_connect};
 
@@ -103,6 +104,10 @@ impl Avro {
             binary::remove_length(bytes, start);
         }
         Ok(())
+    }
+
+    pub(crate) fn is_bare_bytes(&self) -> bool {
+        self.tree.is_bare_bytes()
     }
 
     pub(crate) fn has_tree(&self, tree: &tree::Tree) -> bool {

@@ -3,20 +3,22 @@
 //! A record begins with the [id of its schema](SchemaId). With Protobuf, the indexes of the message in its file come next.
 //! What follows is in the format of that schema. Id and indexes may also be in a header.
 
+mod earlier;
+
 use crate::{
     Error, SchemaId,
     avro::{self, Avro},
     data::{Data, Schema, Value},
     fit::{fit, fits},
     json_schema::{self, Decimals, Encoder, JsonSchema},
-    mapping::{Defaults, Mapping, scrub_full_name, scrub_schema},
+    mapping::{Mapping, scrub_full_name, scrub_schema},
     protobuf::{self, MessageSelector, Nulls, Protobuf},
     registry::{Definition, Format, Registry, definition, references},
 };
 use bytes::Bytes;
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, Once, PoisonError},
 };
 
 /// Under which subject the schema of a key or a value is registered.
@@ -76,6 +78,8 @@ pub struct Codec {
     parsed: Mutex<HashMap<CacheKey, Arc<Form>>>,
     /// The latest ones are at the end.
     writers: Mutex<Vec<Arc<Writer>>>,
+    /// Looks at the first record that could have a length in front.
+    length_check: Once,
 }
 
 /// What a parsed schema depends on.
@@ -132,6 +136,7 @@ impl Codec {
             reader: None,
             parsed: Mutex::default(),
             writers: Mutex::default(),
+            length_check: Once::new(),
         }
     }
 
@@ -166,6 +171,7 @@ impl Codec {
         let (path, rest) = self.split_indexes(rest)?;
         let start = if id_header.is_some() { 0 } else { bytes.len() - rest.len() };
         let parsed = self.parsed_for_reading(id, path)?;
+        let start = start + self.length_to_skip(&parsed, id, &bytes[start..]);
         let value = parsed.read(&Arc::new(bytes.clone()), start)?;
         Ok(Data { schema: Some(Arc::clone(parsed.schema())), value })
     }
@@ -190,21 +196,16 @@ impl Codec {
     /// Writes a key or a value for a topic.
     pub fn encode(&self, topic: &str, schema: &Arc<Schema>, value: &Value) -> Result<Vec<u8>, Error> {
         let writer = self.writer(topic, schema)?;
-        let defaults = self.mapping.defaults();
         if writer.fits {
-            writer.parsed.encode(writer.id, value, defaults)
-        } else {
-            writer.parsed.encode(
-                writer.id,
-                &fit(value, &writer.renamed, writer.parsed.schema(), defaults)?,
-                defaults,
-            )
+            return writer.parsed.encode(writer.id, value, self.mapping);
         }
+        let fitted = fit(value, &writer.renamed, writer.parsed.schema(), self.mapping.defaults())?;
+        writer.parsed.encode(writer.id, &fitted, self.mapping)
     }
 
     /// Writes a value of the schema with this id.
     pub fn encode_with(&self, id: i32, value: &Value) -> Result<Vec<u8>, Error> {
-        self.parsed_for_writing(id)?.encode(id, value, self.mapping.defaults())
+        self.parsed_for_writing(id)?.encode(id, value, self.mapping)
     }
 
     /// Registers the schema of values before the first of them comes. Returns its id.
@@ -302,8 +303,9 @@ impl Codec {
             Ok(Definition::new(self.format, text))
         };
         let id = match self.options.writing {
-            SchemaSource::Register => self.registry.register(&subject, &generate()?)?,
-            SchemaSource::Lookup => self.registry.lookup(&subject, &generate()?)?,
+            SchemaSource::Register | SchemaSource::Lookup => {
+                self.id_in_subject(&subject, &generate()?, &renamed)?
+            }
             SchemaSource::Latest => self.registry.latest(&subject)?.id,
             SchemaSource::Id(id) => id,
         };
@@ -366,8 +368,8 @@ impl Form {
         }
     }
 
-    fn encode(&self, id: i32, value: &Value, defaults: Defaults) -> Result<Vec<u8>, Error> {
-        let mut bytes = Vec::with_capacity(64);
+    fn encode(&self, id: i32, value: &Value, mapping: Mapping) -> Result<Vec<u8>, Error> {
+        let (mut bytes, defaults) = (Vec::with_capacity(64), mapping.defaults());
         SchemaId::Id(id).write(&mut bytes);
         let start = bytes.len();
         match self {
@@ -381,6 +383,10 @@ impl Form {
                 protobuf::write_indexes(message.path(), &mut bytes);
                 message.write(value, &mut bytes)?;
             }
+        }
+        if mapping.bytes_with_length && self.is_bare_bytes() {
+            let payload = bytes.split_off(start);
+            bytes.extend(avro::with_length(&payload));
         }
         Ok(bytes)
     }

@@ -27,6 +27,9 @@ pub struct Mapping {
     /// Whether a key or value that is a Protobuf wrapper, such as `google.protobuf.StringValue`, is a primitive and not a
     /// struct (`wrapper.for.raw.primitives`). Unlike in Confluent's converter, the default is `false`.
     pub wrapper_for_raw_primitives: bool,
+    /// Whether a whole Avro key or value of the type `bytes`, or a decimal, has its length in front, as the release with data
+    /// format 2 wrote it (`mainstem.bytes.with.length`). A record without the right length is read as Confluent writes it.
+    pub bytes_with_length: bool,
 }
 
 impl Default for Mapping {
@@ -38,6 +41,7 @@ impl Default for Mapping {
             additional_properties: true,
             validate_json: false,
             wrapper_for_raw_primitives: false,
+            bytes_with_length: false,
         }
     }
 }

@@ -11,6 +11,7 @@
 
 mod descriptor;
 mod differences;
+mod earlier_form;
 mod from_connect;
 mod json;
 mod lexer;
@@ -25,6 +26,7 @@ pub mod tree;
 mod wire;
 mod write;
 
+pub use earlier_form::earlier_form;
 pub use from_connect::from_connect;
 pub(crate) use wire::{read_indexes, write_indexes};
 
@@ -45,6 +47,8 @@ const INTEGER_TYPE: &str = "io.confluent.connect.protobuf.Type";
 /// Marks a member of a `oneof` that is a wrapper.
 const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
 const PRECISION: &str = "connect.decimal.precision";
+/// The file with Confluent's options.
+const META: &str = "confluent/meta.proto";
 
 /// How a field can be null.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -193,6 +197,9 @@ enum Type {
     Decimal {
         scale: i32,
         precision: Option<u32>,
+        /// The least precision that a record states. Confluent's converter states that of the value. With a file that imports
+        /// [`META`], as those of [`earlier_form()`] do, it is the field's, so that keys keep their bytes.
+        least_precision: u32,
     },
 }
 

@@ -6,7 +6,7 @@ mod formats;
 mod properties;
 mod schema;
 
-pub use self::formats::{Feature, Format, FormatInfo, Formats};
+pub use self::formats::{EARLIER_ENCODING, Feature, Format, FormatInfo, Formats};
 pub(crate) use self::formats::{has_map, map_key};
 pub(crate) use self::properties::feature;
 pub use self::properties::{SourceProperties, WindowInfo, WindowKind};

@@ -146,8 +146,16 @@ pub(super) fn remove_length(bytes: &mut Vec<u8>, start: usize) {
 }
 
 /// Returns a value of the type `bytes` with its length in front.
-pub(super) fn with_length(content: &[u8]) -> Vec<u8> {
+pub(crate) fn with_length(content: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(content.len() + 5);
     prefixed(&mut bytes, content);
     bytes
+}
+
+/// Returns the size of the length in front of a payload, if it begins with the length of its rest.
+pub(crate) fn size_of_length(payload: &[u8]) -> Option<usize> {
+    let size = payload.iter().take(5).position(|byte| byte & 0x80 == 0)? + 1;
+    let mut length = Vec::with_capacity(5);
+    count(&mut length, payload.len() - size);
+    (length == payload[..size]).then_some(size)
 }

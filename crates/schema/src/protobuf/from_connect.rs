@@ -266,7 +266,7 @@ fn meta(schema: &Schema) -> Option<ProtoOption> {
 }
 
 /// Numbers for fields: those that schemas from Protobuf have as a parameter, and else the next free one.
-struct Numbers {
+pub(super) struct Numbers {
     /// The numbers in parameters.
     reserved: BTreeSet<i32>,
     taken: BTreeSet<i32>,
@@ -274,14 +274,14 @@ struct Numbers {
 }
 
 impl Numbers {
-    fn of(fields: &Fields) -> Self {
+    pub(super) fn of(fields: &Fields) -> Self {
         let members = fields.iter().filter_map(|field| union_members(&field.schema)).flatten();
         let reserved = fields.iter().chain(members).filter_map(|field| tag(&field.schema)).collect();
         Self { reserved, taken: BTreeSet::new(), next: 1 }
     }
 
     /// Two fields have one number in their parameters if a transformation has flattened a struct.
-    fn of_field(&mut self, schema: &Schema) -> i32 {
+    pub(super) fn of_field(&mut self, schema: &Schema) -> i32 {
         tag(schema).filter(|number| self.taken.insert(*number)).unwrap_or_else(|| {
             while self.reserved.contains(&self.next) {
                 self.next += 1;
@@ -296,7 +296,7 @@ fn tag(schema: &Schema) -> Option<i32> {
     schema.parameter(TAG)?.parse().ok()
 }
 
-fn checked(name: &str) -> Result<String> {
+pub(super) fn checked(name: &str) -> Result<String> {
     if is_identifier(name) {
         return Ok(name.to_owned());
     }

@@ -1,7 +1,7 @@
 //! From a message of a [`File`] to Kafka Connect's schema, and to the tables with which its records are read.
 use super::{
-    DEFAULT_NAME, ENUM, Enum, Field, INTEGER_TYPE, JsonMessage, Message, MessageSelector, Nulls, PRECISION,
-    Protobuf, Shape, TAG, Type, UNION, WRAPPER, json,
+    DEFAULT_NAME, ENUM, Enum, Field, INTEGER_TYPE, JsonMessage, META, Message, MessageSelector, Nulls,
+    PRECISION, Protobuf, Shape, TAG, Type, UNION, WRAPPER, json,
     syntax::{MAX_DEPTH, snake_case},
     tree::{self, File, Scalar},
 };
@@ -166,10 +166,15 @@ impl<'a> Converter<'a> {
             "google.protobuf.Timestamp" => Type::Timestamp,
             "google.type.Date" => Type::Date,
             "google.type.TimeOfDay" => Type::Time,
-            "confluent.type.Decimal" => Type::Decimal {
-                scale: parameter(field, "scale").and_then(|text| text.parse().ok()).unwrap_or_default(),
-                precision: parameter(field, "precision").and_then(|text| text.parse().ok()),
-            },
+            "confluent.type.Decimal" => {
+                let precision = parameter(field, "precision").and_then(|text| text.parse().ok());
+                let imports_meta = self.file.source.imports.iter().any(|import| import == META);
+                Type::Decimal {
+                    scale: parameter(field, "scale").and_then(|text| text.parse().ok()).unwrap_or_default(),
+                    precision,
+                    least_precision: precision.filter(|_| imports_meta).unwrap_or_default(),
+                }
+            }
             _ if self.open.contains(&index) || json::is_dynamic(message) => {
                 Type::Json(JsonMessage { file: Arc::clone(self.file), message: index })
             }
@@ -282,8 +287,8 @@ fn schema_of(type_: &Type) -> Schema {
         Type::Timestamp => Schema::timestamp(),
         Type::Date => Schema::date(),
         Type::Time => Schema::time(),
-        Type::Decimal { scale, precision: None } => Schema::decimal(*scale),
-        Type::Decimal { scale, precision: Some(precision) } => {
+        Type::Decimal { scale, precision: None, .. } => Schema::decimal(*scale),
+        Type::Decimal { scale, precision: Some(precision), .. } => {
             Schema::decimal(*scale).with_parameter(PRECISION, precision.to_string())
         }
     }

@@ -146,7 +146,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
             let parts = [time / 3_600_000, time / 60_000 % 60, time / 1_000 % 60, time % 1_000 * 1_000_000];
             integers(&parts, bytes)?;
         }
-        (Type::Decimal { scale, .. }, Value::Decimal(decimal)) => nested(bytes, |bytes| {
+        (Type::Decimal { scale, least_precision, .. }, Value::Decimal(decimal)) => nested(bytes, |bytes| {
             if decimal.scale() != *scale {
                 return Err(Error::data(format!(
                     "{decimal} has the scale {} and not {scale}",
@@ -155,9 +155,8 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
             }
             tag(1, 2, bytes);
             prefixed(&decimal.to_signed_bytes(), bytes);
-            for (number, value) in
-                [(2, i64::try_from(decimal.precision()).unwrap_or_default()), (3, i64::from(*scale))]
-            {
+            let precision = i64::try_from(decimal.precision()).unwrap_or_default();
+            for (number, value) in [(2, precision.max((*least_precision).into())), (3, i64::from(*scale))] {
                 if value != 0 {
                     tag(number, 0, bytes);
                     varint(value.cast_unsigned(), bytes);

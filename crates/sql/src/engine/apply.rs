@@ -36,7 +36,8 @@ impl Engine {
         let Some(value) = value else { return Vec::new() };
         let id = CommandId::read(key, offset);
         let (command, done) = match serde_json::from_slice::<Command>(value) {
-            Ok(command) => {
+            Ok(mut command) => {
+                command.keep_earlier_encoding(&self.catalogue);
                 self.skip_number_of(&command);
                 let done = self.apply_command(&command);
                 (command, done)

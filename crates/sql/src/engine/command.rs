@@ -49,6 +49,15 @@ impl Command {
         }
     }
 
+    /// Lets the topics of a command that the release with data format 2 wrote keep their bytes.
+    pub(super) fn keep_earlier_encoding(&mut self, catalogue: &Catalogue) {
+        let is_earlier = !self.original_properties.contains_key(super::stored_settings::REVIEWED)
+            && !self.is_from_ksqldb();
+        if let Some(plan) = self.plan.as_mut().filter(|_| is_earlier) {
+            plan.keep_earlier_encoding(catalogue);
+        }
+    }
+
     /// Whether ksqlDB wrote the command. It stores all its settings, also those that nobody has set.
     pub(super) fn is_from_ksqldb(&self) -> bool {
         let has = |name: &str| self.original_properties.contains_key(name);

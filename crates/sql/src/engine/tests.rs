@@ -408,3 +408,43 @@ fn properties_of_a_with_clause_are_obeyed_or_refused() {
     server.fails("INSERT INTO orders WITH (partitions=2) SELECT * FROM orders;", "takes only QUERY_ID");
     server.fails("ASSERT TOPIC orders WITH (retention_ms=1);", "and not RETENTION_MS");
 }
+
+#[test]
+fn keys_of_data_format_2_keep_their_bytes() {
+    use crate::format::{Codec, Topic};
+    let registry: std::sync::Arc<dyn schema::registry::Registry> =
+        std::sync::Arc::new(schema::registry::Memory::default());
+    let key = |server: &Server, name: &str| {
+        let source = server.engine.catalogue.source(name).unwrap();
+        let field =
+            |it: &crate::text::Column| crate::text::Field { name: it.name.clone(), kind: it.kind.clone() };
+        let (formats, topic) = (&source.formats, Topic { registry: Some(&registry), name, is_key: true });
+        let columns = source.schema.key().map(field).collect();
+        let codec = Codec::for_topic(&formats.key_format, &formats.key_features, columns, topic).unwrap();
+        codec.write(Some(&[schema::data::Value::Decimal("1.05".parse().unwrap())])).unwrap().unwrap()
+    };
+    let cases: [(&str, &[u8], &[u8]); 2] = [
+        ("AVRO", &[0, 0, 0, 0, 1, 2, 105], &[0, 0, 0, 0, 1, 105]),
+        ("PROTOBUF_NOSR", &[10, 7, 10, 1, 105, 16, 10, 24, 2], &[10, 7, 10, 1, 105, 16, 3, 24, 2]),
+    ];
+    for (format, earlier, today) in cases {
+        let (mut new, mut old) = (Server::default(), Server::default());
+        let with = format!("WITH (kafka_topic='orders', key_format='{format}', value_format='JSON')");
+        new.ok(&format!(
+            "CREATE STREAM a (id DECIMAL(10, 2) KEY, v INT) {with}; CREATE STREAM b AS SELECT * FROM a;"
+        ));
+        for (id, value) in &new.log {
+            let mut command: Value = serde_json::from_slice(value).unwrap();
+            command["originalProperties"] = serde_json::json!({});
+            old.receive(id.clone(), command.to_string().into_bytes());
+        }
+        assert_eq!([key(&new, "A"), key(&new, "B")], [today, today]);
+        assert_eq!([key(&old, "A"), key(&old, "B")], [earlier, earlier]);
+        let plan = serde_json::to_string(&*old.engine.queries.values().next().unwrap().plan).unwrap();
+        assert_eq!(plan.matches(crate::catalogue::EARLIER_ENCODING).count(), 2, "{plan}");
+        old.ok(&format!("CREATE OR REPLACE STREAM a (id DECIMAL(10, 2) KEY, v INT, w INT) {with};"));
+        old.ok("CREATE OR REPLACE STREAM b AS SELECT * FROM a;");
+        old.ok(&format!("CREATE STREAM c WITH (key_format='{format}') AS SELECT * FROM a;"));
+        assert_eq!([key(&old, "A"), key(&old, "B"), key(&old, "C")], [earlier, earlier, today]);
+    }
+}

@@ -1,13 +1,13 @@
 //! Keys and values whose schemas are in a registry: AVRO, JSON_SR and PROTOBUF.
 use super::{exact, from_json, json::Json};
 use crate::{
-    catalogue::{Format, FormatInfo},
+    catalogue::{EARLIER_ENCODING, Format, FormatInfo},
     eval::RowError,
     text::{Field, SqlType},
 };
 use bytes::Bytes;
 use schema::{
-    Codec, Error, Options, SchemaId, Writing,
+    Codec, Error, Mapping, Options, SchemaId, Writing,
     data::{Data, Kind, Schema, Value, java_f64},
     json_schema::Decimals,
     protobuf::{self, Nulls, Protobuf, Which},
@@ -91,7 +91,11 @@ pub(crate) fn schema_codec(
     is_key: bool,
 ) -> Codec {
     let unwraps = info.properties.get("unwrapPrimitives").is_some_and(|value| value == "true");
-    Codec::new(Arc::clone(registry), format, is_key, options(info)).with_unwrapped_primitives(unwraps)
+    let mut mapping = Mapping::default();
+    mapping.bytes_with_length = info.properties.contains_key(EARLIER_ENCODING);
+    Codec::new(Arc::clone(registry), format, is_key, options(info))
+        .with_unwrapped_primitives(unwraps)
+        .with_mapping(mapping)
 }
 
 impl RegistryCodec {
@@ -106,7 +110,9 @@ impl RegistryCodec {
         let (records, schema) = match (format_of(info.format), topic.registry) {
             (None, _) if info.format == Format::ProtobufNosr => {
                 let (schema, nulls) = (schema()?, options(info).nulls);
-                let file = protobuf::from_connect(&schema, nulls)?;
+                let is_earlier = info.properties.contains_key(EARLIER_ENCODING);
+                let file =
+                    if is_earlier { protobuf::earlier_form } else { protobuf::from_connect }(&schema, nulls)?;
                 (Records::Columns(Protobuf::parse(&file, [], Which::At(&[0]), nulls)?), schema)
             }
             (None, _) => return Ok(None),

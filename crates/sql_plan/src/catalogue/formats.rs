@@ -29,6 +29,9 @@ pub enum Format {
 /// The property with which Protobuf's wrapper types are their values. Sources of the first releases lack it.
 pub(super) const UNWRAP_PRIMITIVES: &str = "unwrapPrimitives";
 
+/// The property with which keys or values have the bytes of data format 2. See [`Plan::keep_earlier_encoding`](crate::plan::Plan::keep_earlier_encoding).
+pub const EARLIER_ENCODING: &str = "mainstemEarlierEncoding";
+
 const ALL: [(&str, Format); 8] = [
     ("NONE", Format::None),
     ("DELIMITED", Format::Delimited),
@@ -254,6 +257,12 @@ impl Formats {
             if !old.properties.contains_key(UNWRAP_PRIMITIVES) {
                 new.properties.remove(UNWRAP_PRIMITIVES);
             }
+            new.properties.remove(EARLIER_ENCODING);
+            new.properties.extend(
+                old.properties
+                    .get_key_value(EARLIER_ENCODING)
+                    .map(|(name, value)| (name.clone(), value.clone())),
+            );
         }
         self
     }

@@ -51,6 +51,7 @@ const DEFAULT_URL: &str = "http://localhost:8081";
 pub struct SchemaRegistry {
     registry: Arc<dyn Registry>,
     timeout: Duration,
+    bytes_with_length: bool,
 }
 
 impl SchemaRegistry {
@@ -93,18 +94,29 @@ impl SchemaRegistry {
         for notice in notices.iter().chain(config.notices()) {
             tracing::warn!("{notice}");
         }
-        Ok(Self { registry: Arc::new(Client::new(config)), timeout: DEFAULT_TIMEOUT })
+        Ok(Self {
+            registry: Arc::new(Client::new(config)),
+            timeout: DEFAULT_TIMEOUT,
+            bytes_with_length: false,
+        })
     }
 
     /// Keeps schemas in this process, for tests.
     pub fn in_memory() -> Self {
-        Self { registry: Arc::new(Memory::default()), timeout: DEFAULT_TIMEOUT }
+        Self { registry: Arc::new(Memory::default()), timeout: DEFAULT_TIMEOUT, bytes_with_length: false }
     }
 
     /// Sets how long a registry that is down is retried before the task begins again from its last commit. Default: 2 minutes.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
+    }
+
+    /// Makes serdes for which a whole Avro key or value of bytes or a decimal has its length in front, as the release with
+    /// data format 2 wrote it. Confluent's serializers write none.
+    #[must_use]
+    pub fn bytes_with_length(self) -> Self {
+        Self { bytes_with_length: true, ..self }
     }
 
     /// Returns a serde that writes with this Avro schema. Records of other versions are resolved against it.
@@ -138,6 +150,7 @@ impl SchemaRegistry {
     fn codec(&self, format: Format) -> Codec {
         let mut mapping = Mapping::default();
         mapping.ignore_default_for_nullables = true;
+        mapping.bytes_with_length = self.bytes_with_length;
         Codec::new(Arc::clone(&self.registry), format, false, Options::default()).with_mapping(mapping)
     }
 

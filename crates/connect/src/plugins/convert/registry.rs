@@ -142,6 +142,11 @@ fn avro_definition() -> ConfigDef {
             false,
             "Whether a map whose keys are optional strings is a map in Avro, and not an array of entries.",
         ))
+        .define(flag(
+            "mainstem.bytes.with.length",
+            false,
+            "Whether a whole key or value of bytes or a decimal has its length in front, as Mainstem with data format 2 wrote it.",
+        ))
         .define(scrub_invalid_names())
         .define(ignore_default_for_nullables())
         .with_policy(policy::avro())
@@ -236,6 +241,7 @@ impl RegistryConverter {
                     enhanced: config.boolean("enhanced.avro.schema.support"),
                     optional_map_keys: config.boolean("allow.optional.map.keys"),
                 };
+                mapping.bytes_with_length = config.boolean("mainstem.bytes.with.length");
             }
             Format::Json => {
                 if config.string("decimal.format").eq_ignore_ascii_case("NUMERIC") {

@@ -69,6 +69,11 @@ impl Resolver {
         Ok(Self { writer, steps })
     }
 
+    /// Whether the writer's whole schema is of the type `bytes`.
+    pub(crate) fn reads_bare_bytes(&self) -> bool {
+        self.writer.is_bare_bytes()
+    }
+
     pub(crate) fn translate(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<()> {
         let bare = self.writer.is_bare_bytes().then(|| with_length(payload));
         self.run(0, &mut Input::new(bare.as_deref().unwrap_or(payload), 0), out, 0)
