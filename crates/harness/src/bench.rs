@@ -19,6 +19,7 @@ mod failover;
 mod http;
 mod moves;
 mod peers;
+mod postgres;
 mod probe;
 mod registry;
 mod report;

@@ -6,20 +6,20 @@
 use super::{
     FAST_FILE_DELETION, Metric, RUN_TIMEOUT, Scoreboard,
     connect::{create_topic, memory, records},
+    postgres::Postgres,
     processor_seconds,
 };
 use crate::interop::{
     broker::{self, Broker, Kind},
     capture::libraries,
     connect::worker::{Java, Worker},
-    process::{self, Process},
+    process,
     provision::{self, Need},
 };
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
-use std::{fs, path::PathBuf, process::Command, thread, time::Duration};
+use std::{fs, thread, time::Duration};
 
-const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
 const SINGLE_COMMITS: usize = 1000;
 
 const CHANGES: Metric = ("transactions of 1,000 inserts", "changes/CPU-s");
@@ -140,77 +140,4 @@ fn p99_of_last(broker: &Broker, topic: &str) -> Result<f64> {
     ensure!(latencies.len() == SINGLE_COMMITS, "{} events have times", latencies.len());
     latencies.sort_unstable();
     Ok(latencies[SINGLE_COMMITS * 99 / 100] as f64)
-}
-
-struct Postgres {
-    port: u16,
-    /// It lies in the system's temporary folder, which the server's user can reach.
-    data: PathBuf,
-    process: Process,
-}
-
-impl Postgres {
-    fn start(logs: &std::path::Path) -> Result<Self> {
-        let command = |program: &str| {
-            let mut command: Command = process::command("setpriv");
-            command
-                .args([
-                    "--reuid=postgres",
-                    "--regid=postgres",
-                    "--clear-groups",
-                    &format!("{POSTGRES}/{program}"),
-                ])
-                .current_dir("/");
-            command
-        };
-        let ([port], data) = (
-            broker::free_ports()?,
-            std::env::temp_dir().join(format!("mainstem-bench-{}", std::process::id())),
-        );
-        process::capture(
-            command("initdb").args(["--no-sync", "--auth=trust", "-D"]).arg(&data),
-            b"",
-            RUN_TIMEOUT,
-        )?
-        .ok()?;
-        let mut server = command("postgres");
-        server.arg("-D").arg(&data).arg(format!("--port={port}"));
-        server.args([
-            "--wal_level=logical",
-            "--fsync=off",
-            "--listen_addresses=127.0.0.1",
-            "--unix_socket_directories=",
-        ]);
-        let postgres = Self {
-            port,
-            data,
-            process: Process::start("PostgreSQL", &mut server, &logs.join("postgres.log"))?,
-        };
-        process::until("PostgreSQL", RUN_TIMEOUT, || Ok(postgres.run("SELECT 1").ok()))?;
-        Ok(postgres)
-    }
-
-    /// Each statement is a transaction.
-    fn run(&self, sql: &str) -> Result<()> {
-        let mut psql = process::command(format!("{POSTGRES}/psql"));
-        psql.args([
-            "-q",
-            "-h",
-            "127.0.0.1",
-            "-U",
-            "postgres",
-            "-v",
-            "ON_ERROR_STOP=1",
-            "-p",
-            &self.port.to_string(),
-        ]);
-        process::capture(&mut psql, sql.as_bytes(), RUN_TIMEOUT)?.ok().map(drop)
-    }
-}
-
-impl Drop for Postgres {
-    fn drop(&mut self) {
-        let _ = self.process.signal("QUIT").and_then(|()| self.process.wait(RUN_TIMEOUT));
-        let _ = fs::remove_dir_all(&self.data);
-    }
 }
