@@ -108,7 +108,7 @@ mod tests {
         let id = Schema::decimal(2).with_parameter("connect.decimal.precision", "10");
         let schema =
             Schema::structure().field("id", id).field("tags", Schema::map(Schema::string(), Schema::int32()));
-        let value = [Value::Decimal("1.05".parse().unwrap()), Value::Map([].into())];
+        let value = [Value::Decimal(Box::new("1.05".parse().unwrap())), Value::Map([].into())];
         (schema.build().unwrap().into(), Value::Struct(value.into()))
     }
 

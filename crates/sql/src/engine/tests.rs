@@ -421,7 +421,10 @@ fn keys_of_data_format_2_keep_their_bytes() {
         let (formats, topic) = (&source.formats, Topic { registry: Some(&registry), name, is_key: true });
         let columns = source.schema.key().map(field).collect();
         let codec = Codec::for_topic(&formats.key_format, &formats.key_features, columns, topic).unwrap();
-        codec.write(Some(&[schema::data::Value::Decimal("1.05".parse().unwrap())])).unwrap().unwrap()
+        codec
+            .write(Some(&[schema::data::Value::Decimal(Box::new("1.05".parse().unwrap()))]))
+            .unwrap()
+            .unwrap()
     };
     let cases: [(&str, &[u8], &[u8]); 2] = [
         ("AVRO", &[0, 0, 0, 0, 1, 2, 105], &[0, 0, 0, 0, 1, 105]),
