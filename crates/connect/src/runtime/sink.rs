@@ -8,9 +8,10 @@ use crate::{
     Result,
     connector::{Durable, Offsets, SinkTask},
     payload::Parts,
-    record::SinkRecord,
+    record::{Record, SinkRecord},
     runtime::{
         budget::Permit,
+        chain::Chain,
         dead_letters::{DeadLetter, DeadLetters},
         failures::{Failure, Stage},
         task::{Command, Context},
@@ -23,13 +24,15 @@ use client::{
 };
 use std::{
     collections::VecDeque,
+    convert::Infallible,
+    future::pending,
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::{select, time::sleep};
+use tokio::{select, task::yield_now, time::sleep};
 
-/// How many records a task gets at once, as by Kafka's `max.poll.records`.
-const BATCH: usize = 500;
+/// How many records are decoded ahead before the task's call gets its next turn.
+const DECODED_AT_ONCE: usize = 64;
 /// The maximum wait for records, after which commits get their turn.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait while other tasks use all memory.
@@ -47,6 +50,8 @@ const OVERHEAD: usize = 100;
 /// A record as it was read, with the memory of its batch.
 struct ConsumedEntry {
     record: ConsumedRecord,
+    /// The result of the converters, if they ran while the task wrote the batch before.
+    decoded: Option<Box<Record>>,
     _memory: Arc<Permit>,
 }
 
@@ -62,6 +67,7 @@ pub(crate) struct Sink {
     pub(crate) task: Box<dyn SinkTask>,
     pub(crate) dead_letters: Option<DeadLetters>,
     looks_at: Parts,
+    max_batch_records: usize,
     /// Records that were read and are not converted yet.
     read: VecDeque<ConsumedEntry>,
     /// Records for the next call of the task.
@@ -84,7 +90,7 @@ impl Sink {
         task: Box<dyn SinkTask>,
         dead_letters: Option<DeadLetters>,
     ) -> Self {
-        let looks_at = task.looks_at();
+        let (looks_at, max_batch_records) = (task.looks_at(), task.max_batch_records().max(1));
         context.chain.has_exact_numbers = task.wants_exact_numbers();
         let (taken, committed) = (Offsets::new(), Offsets::new());
         let (read, batch, raw, refused) = (VecDeque::new(), Vec::new(), Vec::new(), Vec::new());
@@ -93,6 +99,7 @@ impl Sink {
             task,
             dead_letters,
             looks_at,
+            max_batch_records,
             read,
             batch,
             raw,
@@ -175,7 +182,7 @@ impl Sink {
                 None => {}
             }
             let is_due = self.timer().is_some_and(|at| at.max(not_before) <= Instant::now());
-            if is_due || !is_paused && (!is_more || self.read.len() >= BATCH) {
+            if is_due || !is_paused && (!is_more || self.read.len() >= self.max_batch_records) {
                 if !is_paused && self.batch.is_empty() {
                     self.convert().await?;
                 }
@@ -212,7 +219,11 @@ impl Sink {
         let size = |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
         let memory = Arc::new(self.context.budget.take(records.iter().map(size).sum()));
         self.context.metrics.read.add(records.len() as u64);
-        self.read.extend(records.into_iter().map(|record| ConsumedEntry { record, _memory: memory.clone() }));
+        self.read.extend(records.into_iter().map(|record| ConsumedEntry {
+            record,
+            decoded: None,
+            _memory: memory.clone(),
+        }));
         Ok(())
     }
 
@@ -225,8 +236,13 @@ impl Sink {
         }
         let started = Instant::now();
         self.last_put = started;
-        let Self { context, task, batch, .. } = self;
-        let reply = match Context::within(context.stall, "`put`", task.put(batch)).await {
+        let Self { context, task, batch, read, .. } = self;
+        let outcome = select! {
+            biased;
+            outcome = Context::within(context.stall, "`put`", task.put(batch)) => outcome,
+            never = decode_ahead(&mut context.chain, self.looks_at, read.iter_mut().take(self.max_batch_records)) => match never {},
+        };
+        let reply = match outcome {
             Ok(reply) => reply,
             Err(error) if error.is_retriable() => {
                 context.tries_again("the task cannot take records", &error);
@@ -263,12 +279,14 @@ impl Sink {
 
     /// Makes the next batch out of what was read.
     async fn convert(&mut self) -> Result<()> {
-        let count = self.read.len().min(BATCH);
+        let count = self.read.len().min(self.max_batch_records);
         let raw: Vec<_> = self.read.drain(..count).collect();
-        for read in raw {
-            let raw = &read.record;
-            let looks_at = self.looks_at;
-            let decoded = self.context.repeat(|chain| chain.decode(raw, looks_at)).await;
+        for mut read in raw {
+            let (raw, looks_at) = (&read.record, self.looks_at);
+            let decoded = match read.decoded.take() {
+                Some(record) => Ok(*record),
+                None => self.context.repeat(|chain| chain.decode(raw, looks_at)).await,
+            };
             match decoded.and_then(|record| self.context.transform(record)) {
                 Ok(Some(record)) => {
                     self.context.report_topic(&raw.at.topic);
@@ -386,6 +404,24 @@ impl Sink {
         self.committed.retain(|at, _| !is_gone(at));
         Context::within(self.context.stall, "`revoked`", self.task.revoked(partitions)).await
     }
+}
+
+/// Decodes the next records while the task waits for the other system.
+///
+/// It stops at a record that cannot be decoded. That one is tried again in its turn, with retries and dead letters.
+async fn decode_ahead(
+    chain: &mut Chain,
+    looks_at: Parts,
+    next: impl Iterator<Item = &mut ConsumedEntry>,
+) -> Infallible {
+    for (count, entry) in next.filter(|entry| entry.decoded.is_none()).enumerate() {
+        if count % DECODED_AT_ONCE == 0 {
+            yield_now().await;
+        }
+        let Ok(record) = chain.decode(&entry.record, looks_at) else { break };
+        entry.decoded = Some(record.into());
+    }
+    pending().await
 }
 
 /// Names a record as people look for it.

@@ -27,7 +27,14 @@ use schema::{
     data::{Data, Decimal, Field, Kind, Logical, Schema, Value},
     json::{Dialect, Token},
 };
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
+
+const SIZE_MARGIN: usize = 64;
+/// A small record after a large one wastes no more than this.
+const MAX_EXPECTED_SIZE: usize = 8 << 10;
 
 pub(super) fn definition() -> ConfigDef {
     let key = |name, kind, default: &str| Key::new(name, kind).default(default);
@@ -79,6 +86,8 @@ pub(super) struct Json {
     fixed: Option<Arc<Schema>>,
     schemas: SchemaCache,
     encoder: Encoder,
+    /// A little more than the size of the last record, so that a buffer seldom grows.
+    expected_size: AtomicUsize,
 }
 
 impl Json {
@@ -92,7 +101,13 @@ impl Json {
             "" => None,
             text => schemas.read(&Arc::new(text.to_owned().into()), 0..text.len(), encoder.defaults)?,
         };
-        Ok(Self { has_schemas: config.boolean("schemas.enable"), fixed, schemas, encoder })
+        Ok(Self {
+            has_schemas: config.boolean("schemas.enable"),
+            fixed,
+            schemas,
+            encoder,
+            expected_size: AtomicUsize::new(SIZE_MARGIN),
+        })
     }
 
     fn read(&self, bytes: Option<&Bytes>, is_exact: bool) -> Result<Data> {
@@ -121,10 +136,7 @@ impl Json {
         let mut first = true;
         while let Some(name) = reader.key(&mut first)? {
             match &*name {
-                "schema" => {
-                    let range = reader.skip()?;
-                    schema = Some(self.schemas.read(reader.buffer(), range, self.encoder.defaults)?);
-                }
+                "schema" => schema = Some(self.schemas.read_next(reader, self.encoder.defaults)?),
                 "payload" => match &schema {
                     Some(schema) => value = Some(decode(reader, schema.as_deref(), self.encoder.defaults)?),
                     None => payload = Some(reader.skip()?),
@@ -156,7 +168,7 @@ impl Converter for Json {
         if data.schema.is_none() && data.value.is_null() {
             return Ok(None);
         }
-        let mut json = Vec::with_capacity(128);
+        let mut json = Vec::with_capacity(self.expected_size.load(Relaxed));
         if self.has_schemas {
             json.extend_from_slice(b"{\"schema\":");
             match &data.schema {
@@ -173,6 +185,7 @@ impl Converter for Json {
         if self.has_schemas {
             json.push(b'}');
         }
+        self.expected_size.store((json.len() + SIZE_MARGIN).min(MAX_EXPECTED_SIZE), Relaxed);
         Ok(Some(json.into()))
     }
 

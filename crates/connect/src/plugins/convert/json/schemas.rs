@@ -1,4 +1,4 @@
-//! SchemaCache as JSON: `{"type": "struct", "fields": [...], "optional": false}`.
+//! Schemas as JSON: `{"type": "struct", "fields": [...], "optional": false}`.
 
 use super::{
     decode,
@@ -22,6 +22,8 @@ use std::{
 pub(super) struct SchemaCache {
     capacity: usize,
     by_text: Mutex<HashMap<Vec<u8>, Option<Arc<Schema>>>>,
+    /// The object that was read last, which the next record most likely has too.
+    last: Mutex<Option<(Vec<u8>, Arc<Schema>)>>,
     /// By the address of the schema, which stays its own as long as the schema is here.
     by_schema: Mutex<HashMap<usize, (Arc<Schema>, Bytes)>>,
 }
@@ -32,7 +34,25 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl SchemaCache {
     pub(super) fn new(capacity: usize) -> Self {
-        Self { capacity, by_text: Mutex::default(), by_schema: Mutex::default() }
+        Self { capacity, by_text: Mutex::default(), last: Mutex::default(), by_schema: Mutex::default() }
+    }
+
+    /// Reads the schema that comes next, and passes over it.
+    pub(super) fn read_next(&self, reader: &mut Reader<'_>, defaults: bool) -> Result<Option<Arc<Schema>>> {
+        let (buffer, start) = (reader.buffer(), reader.position());
+        // An object ends with its brace, so the same bytes are the same value whatever follows.
+        if let Some((text, schema)) =
+            lock(&self.last).as_ref().filter(|(text, _)| buffer[start..].starts_with(text))
+        {
+            *reader = reader.at(start + text.len());
+            return Ok(Some(Arc::clone(schema)));
+        }
+        let schema = self.read(buffer, reader.skip()?, defaults)?;
+        let text = &buffer[start..reader.position()];
+        if let Some(schema) = schema.as_ref().filter(|_| text.ends_with(b"}")) {
+            *lock(&self.last) = Some((text.to_vec(), Arc::clone(schema)));
+        }
+        Ok(schema)
     }
 
     /// Reads the schema in `range`. The schema `null` is `None`.
