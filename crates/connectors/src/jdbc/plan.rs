@@ -432,7 +432,13 @@ impl<'a> Row<'a> {
     ) -> Result<(Option<Shape>, Vec<Cell>), Reason> {
         let table = table.ok_or_else(|| Reason::NoTable(self.table.clone()))?;
         let fields = || self.keys.iter().chain(&self.others);
-        let found: Vec<Option<&Column>> = fields().map(|field| table.column(field.name)).collect();
+        // Fields mostly have the order of the columns, so a wide table needs no search for each of them.
+        let mut rest = table.columns.iter();
+        let find = |field: &FieldValue<'_>| {
+            let next = rest.as_slice().iter().take(self.keys.len() + 1).position(|it| it.name == field.name);
+            next.map_or_else(|| table.column(field.name), |skipped| rest.nth(skipped))
+        };
+        let found: Vec<Option<&Column>> = fields().map(find).collect();
         if found.contains(&None) {
             let missing = fields().zip(&found).filter(|(_, column)| column.is_none());
             let missing = missing.map(|(field, _)| field.name.to_owned()).collect();
@@ -505,9 +511,12 @@ impl Group {
             return;
         }
         let keys = self.shape.keys.len();
-        let mut seen = HashSet::new();
-        let mut last: Vec<bool> =
-            self.rows.iter().rev().map(|row| seen.insert(format!("{:?}", &row[..keys]))).collect();
+        let (mut numbers, mut others) = (HashSet::with_capacity(self.rows.len()), HashSet::new());
+        let is_new = |row: &Vec<Cell>| match &row[..keys] {
+            [Cell::Integer(number)] => numbers.insert(*number),
+            key => others.insert(format!("{key:?}")),
+        };
+        let mut last: Vec<bool> = self.rows.iter().rev().map(is_new).collect();
         self.rows.retain(|_| last.pop().unwrap_or(true));
     }
 }

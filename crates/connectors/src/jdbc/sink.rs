@@ -409,9 +409,13 @@ impl Task {
                 continue;
             }
             let columns = shape.keys.len() + shape.others.len();
-            let mut rows = group.rows.into_iter();
+            let (mut rows, mut last_count) = (group.rows.into_iter(), 0);
             while rows.len() > 0 {
-                let mut count = if shape.takes_several() { rows_at_once(rows.len(), columns) } else { 1 };
+                let mut count = if shape.takes_several() {
+                    rows_at_once(quoting.dialect, rows.len(), columns)
+                } else {
+                    1
+                };
                 while count > 1
                     && rows.as_slice()[..count].iter().map(|row| driver::size(row)).sum::<usize>()
                         > MAX_STATEMENT_BYTES
@@ -419,11 +423,12 @@ impl Task {
                     count /= 2;
                 }
                 let parameters = rows.by_ref().take(count).flatten().collect();
-                let sql = shape.statement(quoting, count);
                 match writes.last_mut() {
-                    Some(write) if write.sql == sql => write.parameters.push(parameters),
-                    _ => writes.push(Write { sql, parameters: vec![parameters] }),
+                    Some(write) if count == last_count => write.parameters.push(parameters),
+                    _ => writes
+                        .push(Write { sql: shape.statement(quoting, count), parameters: vec![parameters] }),
                 }
+                last_count = count;
             }
         }
         writes
@@ -438,6 +443,10 @@ impl SinkTask for Task {
 
     fn wants_exact_numbers(&self) -> bool {
         true
+    }
+
+    fn max_batch_records(&self) -> usize {
+        self.settings.batch_rows
     }
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {

@@ -125,11 +125,12 @@ impl Shape {
 }
 
 /// How many rows the next statement takes of `left`: a power of two, so that few different statements are needed.
-pub(crate) fn rows_at_once(left: usize, columns: usize) -> usize {
+pub(crate) fn rows_at_once(dialect: Dialect, left: usize, columns: usize) -> usize {
     /// PostgreSQL, MySQL and SQLite all take this many parameters.
     const MAX_PARAMETERS: usize = 32_000;
-    const MAX_ROWS: usize = 256;
-    let most = (MAX_PARAMETERS / columns.max(1)).clamp(1, MAX_ROWS).min(left.max(1));
+    // PostgreSQL plans a statement anew for its first five runs, and takes many runs without a round trip.
+    let max_rows = if dialect == Dialect::Postgres { 32 } else { 256 };
+    let most = (MAX_PARAMETERS / columns.max(1)).clamp(1, max_rows).min(left.max(1));
     1 << most.ilog2()
 }
 
@@ -346,8 +347,9 @@ mod tests {
         for (left, columns, rows) in
             [(1, 3, 1), (3, 3, 2), (3_000, 3, 256), (300, 200, 128), (5, 100_000, 1), (0, 0, 1)]
         {
-            assert_eq!(rows_at_once(left, columns), rows, "{left} {columns}");
+            assert_eq!(rows_at_once(Dialect::Mysql, left, columns), rows, "{left} {columns}");
         }
+        assert_eq!(rows_at_once(Dialect::Postgres, 3_000, 3), 32);
     }
 
     #[test]

@@ -65,12 +65,14 @@ pub(crate) fn fit_epoch(
 pub(crate) fn keep_digits(cell: Cell, column: &Column, dialect: Dialect) -> Result<Cell, TypeMismatch> {
     const MAX_SCALE: i32 = 30;
     let (Kind::Numeric { scale, .. }, Cell::Decimal(number)) = (&column.kind, &cell) else { return Ok(cell) };
+    if dialect == Dialect::Postgres {
+        return Ok(cell);
+    }
     let text = number.to_plain_string();
     let (whole, places) = text.split_once('.').unwrap_or((&text, ""));
     let places = places.trim_end_matches('0');
     let is_kept = match dialect {
-        Dialect::Postgres => true,
-        Dialect::Mysql => *scale < MAX_SCALE || places.len() <= MAX_SCALE as usize,
+        Dialect::Postgres | Dialect::Mysql => *scale < MAX_SCALE || places.len() <= MAX_SCALE as usize,
         Dialect::Sqlite => {
             let digits = format!("{}{places}", whole.trim_start_matches('-'));
             let digits = digits.trim_start_matches('0');
