@@ -1,8 +1,9 @@
 // A console on a cluster with users and ACLs, a read-only console, and a broker that goes away.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { createServer as createSecureServer } from "node:https";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { openBrowser } from "./browser.mjs";
@@ -84,7 +85,7 @@ test("a password begins a session, and signing out ends it with its live tail", 
   await ui.press("Sign out");
   await admin.send("DELETE", "api/users?name=zo%C3%AB");
   await signIn("admin", "secret");
-  await ui.seen("in salaries");
+  await ui.seen("Signed in as admin");
 
   const [{ name, value }] = await ui.page.context().cookies();
   const request = (/** @type {string} */ path) =>
@@ -207,6 +208,26 @@ test("a read-only console changes nothing, and offers no change", async (context
   assert.equal(await ui.page.getByRole("button", { name: /Delete|Empty|Produce/ }).count(), 0);
   await ui.page.goto("about:blank");
   ui.assertQuiet(new RegExp(`a request to ${readOnly.console}`), /status of 401/);
+});
+
+test("a server with a private issuer is reached with a trust store, and not without", async (context) => {
+  const folder = join(scratch, "certificates");
+  await mainstem(["security", "init", folder]);
+  const pem = readFileSync(join(folder, "node-1/node.pem"));
+  const secure = createSecureServer({ key: pem, cert: pem }, (_, response) => response.end("[]"));
+  await once(secure.listen(0, "localhost"), "listening");
+  context.after(() => secure.close());
+  const url = `https://localhost:${secure.address().port}`;
+  const trust = (/** @type {string} */ prefix) => ["-X", `${prefix}.ssl.truststore.location=${join(folder, "ca.pem")}`];
+  for (const [prefix, expected] of [
+    ["mainstem.console", [200, 200]],
+    ["schema.registry", [200, 503]],
+  ]) {
+    const other = await startConsole([...cluster, "--registry", url, "--connect", url, ...trust(prefix)]);
+    context.after(() => other.stop());
+    const status = (/** @type {string} */ path) => new Client(other.console, "admin:secret").status("GET", path);
+    assert.deepEqual([await status("registry/subjects"), await status("connect/default/connectors")], expected);
+  }
 });
 
 test("an administrator deletes an ACL and a user", async () => {
