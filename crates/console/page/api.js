@@ -21,9 +21,6 @@ export const setup = /** @type {Setup} */ ({});
 /** Sends `change` after each action, so that the views load their data again. */
 export const changes = new EventTarget();
 
-/** Sends `end` when the server no longer accepts the login. */
-export const session = new EventTarget();
-
 const UNREACHABLE = "The console's server does not answer.";
 
 /**
@@ -38,7 +35,7 @@ export function url(parts, ...values) {
 async function respond(path, options) {
   const response = await fetch(path, options).catch(broken);
   if (response.ok) return response;
-  if (response.status === 401) session.dispatchEvent(new Event("end"));
+  if (response.status === 401) dispatchEvent(new Event("unauthorized"));
   const text = await response.text().catch(broken);
   let message = text.slice(0, 500);
   try {

@@ -1,6 +1,6 @@
 /** The frame of the console: its sections, and which view an address shows. A section's code is loaded when it is first shown. */
 /** @import { Visit } from "./types.js" */
-import { Failure, explain, get, session, setup } from "./api.js";
+import { Failure, explain, get, setup } from "./api.js";
 import { loginPage, signOut } from "./login.js";
 import { address, startRouter } from "./router.js";
 import { fill, h } from "./ui/dom.js";
@@ -124,7 +124,8 @@ async function start() {
     if (!(error instanceof Failure) || error.status !== 401) throw error;
     return document.body.append(await loginPage(undefined, hasEnded));
   }
-  session.addEventListener("end", endSession, { once: true });
+  // If the reload has shown that the login is good, one broker refuses it, and more reloads would not end.
+  if (!hasEnded) addEventListener("unauthorized", endSession, { once: true });
   // The back button can show a page as it was before somebody signed out.
   addEventListener("pageshow", ({ persisted }) => persisted && setup.hasSession && location.reload());
   document.body.append(sideBar(), main, h("div", { id: "toasts", role: "status" }));

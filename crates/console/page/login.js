@@ -1,6 +1,6 @@
 /** The page that asks for a password or leads to single sign-on, and the way out again. */
 /** @import { LoginMethods } from "./types.js" */
-import { Failure, explain, get, logIn, send, session } from "./api.js";
+import { Failure, explain, get, logIn, send } from "./api.js";
 import { toast } from "./ui/dialog.js";
 import { fill, h } from "./ui/dom.js";
 import { field, input } from "./ui/form.js";
@@ -72,7 +72,7 @@ function withoutCookie(error) {
 
 /** @param {() => void} onEnd The listener for the end of the session, whose reload would stop the way to the provider. */
 export async function signOut(onEnd) {
-  session.removeEventListener("end", onEnd);
+  removeEventListener("unauthorized", onEnd);
   try {
     const { location: provider } = await send("POST", "logout");
     // The next person at this browser must not read them.
@@ -81,7 +81,7 @@ export async function signOut(onEnd) {
     keepDraft("");
     location.assign(provider ?? document.baseURI);
   } catch (error) {
-    session.addEventListener("end", onEnd, { once: true });
+    addEventListener("unauthorized", onEnd, { once: true });
     toast(explain(error), "warning");
   }
 }

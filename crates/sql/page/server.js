@@ -38,6 +38,8 @@ export async function ask(path, body, signal) {
   if (response.ok) return response;
   const answer = await response.json().catch(() => ({}));
   if (response.status === 503) lose();
+  // The console then shows its login page.
+  if (response.status === 401) dispatchEvent(new Event("unauthorized"));
   throw new Refusal(response.status, answer);
 }
 
