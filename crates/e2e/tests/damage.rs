@@ -269,3 +269,32 @@ fn an_empty_batch_covers_the_lost_end_of_a_log() {
         assert_eq!((batch.base_offset.0, batch.next_offset().0, batch.record_count), (from, 10, 0));
     }
 }
+
+/// The power takes all that the segments have behind their first batch, which was synced with the names of their files.
+#[test]
+fn records_and_offsets_come_back_from_the_write_ahead_log() {
+    for is_enabled in [true, false] {
+        let broker = TestBroker::with(&[("mainstem.write.ahead.log.enable", &is_enabled.to_string())]);
+        let mut wire = broker.connect();
+        wire.create("t", 2);
+        wire.find_coordinator("g");
+        for offset in 0..4 {
+            (0..2).for_each(|partition| assert_eq!(wire.append("t", partition, &["x"]), offset));
+            assert_eq!(
+                wire.ask(9, &commit_request("g", "t", 0, offset)).topics[0].partitions[0].error_code,
+                0
+            );
+        }
+        let folder = Arc::new(tempfile::tempdir().unwrap());
+        let data = folder.path().join("data");
+        copy(&broker.data(), &data);
+        for partition in ["t-0", "t-1", "__consumer_offsets-0"] {
+            let log = data.join(partition).join("00000000000000000000.log");
+            fs::write(&log, &fs::read(&log).unwrap()[..positions(&log)[1]]).unwrap();
+        }
+        let after = TestBroker::in_folder(folder, &[]).unwrap();
+        let mut wire = after.connect();
+        let found = (wire.read("t", 0, 0).len(), wire.read("t", 1, 0).len(), committed(&mut wire, "g"));
+        assert_eq!(found, if is_enabled { (4, 4, 3) } else { (1, 1, 0) });
+    }
+}

@@ -80,6 +80,40 @@ fn a_full_disk_loses_nothing() {
     broker.stop();
 }
 
+/// The disk fills up while small records go through the write-ahead log. That gives its room to the records.
+#[test]
+#[ignore = "needs root to mount a file system; run by cargo xtask interop disks"]
+fn the_write_ahead_log_gives_way_on_a_full_disk() {
+    let folder = Arc::new(tempfile::tempdir().unwrap());
+    let data = folder.path().join("data");
+    let _disk = SmallDisk::mount(&data, "140m");
+    let has_wal = || {
+        let mut paths = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().path());
+        paths.any(|path| path.extension().is_some_and(|extension| extension == "wal"))
+    };
+    let mut broker = TestBroker::in_folder(folder, &[]).unwrap();
+    let (mut wire, value) = (broker.connect(), "x".repeat(500));
+    wire.create("t", 2);
+    let mut acknowledged = [0, 0];
+    let mut produce = |partition: usize| {
+        let code = ErrorCode(wire.produce("t", partition as i32, batch(&[&value])).error_code);
+        assert!([ErrorCode::NONE, ErrorCode::KAFKA_STORAGE_ERROR].contains(&code), "{code:?}");
+        acknowledged[partition] += usize::from(code == ErrorCode::NONE);
+        code == ErrorCode::NONE
+    };
+    assert!((0..100).all(|number| produce(number % 2)) && has_wal());
+    let ballast = data.join("ballast");
+    fill(&ballast);
+    assert!((0..1000).any(|number| !produce(number % 2)), "the disk is never full");
+    eventually("its room is used for records", || (!has_wal() && produce(0) && produce(1)).then_some(()));
+    fs::remove_file(&ballast).unwrap();
+    eventually("it is used again", || (produce(0) && produce(1) && has_wal()).then_some(()));
+    broker.stop();
+    assert!(!has_wal());
+    broker.restart();
+    assert_eq!([0, 1].map(|partition| broker.connect().read("t", partition, 0).len()), acknowledged);
+}
+
 /// The other partitions on that disk can still be written.
 #[test]
 #[ignore = "needs root to mount a file system; run by cargo xtask interop disks"]

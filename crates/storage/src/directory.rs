@@ -14,6 +14,7 @@ use crate::{
     fs::{self, FileSystem},
     last_run::LastRun,
     names,
+    wal::WriteAheadLog,
 };
 use base::{BrokerEpoch, Offset};
 use parking_lot::Mutex;
@@ -49,6 +50,7 @@ pub(crate) struct Directory {
     listener: Mutex<Option<Listener>>,
     flush_listener: OnceLock<FlushListener>,
     pub(crate) last_run: LastRun,
+    pub(crate) wal: WriteAheadLog,
     doomed: Mutex<Vec<PendingDeletion>>,
     recovery_points: Mutex<RecoveryPoints>,
     pub(crate) cleaned_offsets: CleanedOffsets,
@@ -103,7 +105,7 @@ impl fmt::Debug for Directory {
 }
 
 impl Directory {
-    pub(crate) fn new(path: PathBuf, fs: Arc<dyn FileSystem>) -> Arc<Self> {
+    pub(crate) fn new(path: PathBuf, fs: Arc<dyn FileSystem>, wal: WriteAheadLog) -> Arc<Self> {
         Arc::new(Self {
             path,
             fs,
@@ -112,6 +114,7 @@ impl Directory {
             listener: Mutex::default(),
             flush_listener: OnceLock::new(),
             last_run: LastRun::default(),
+            wal,
             doomed: Mutex::default(),
             recovery_points: Mutex::default(),
             cleaned_offsets: CleanedOffsets::default(),
@@ -348,6 +351,14 @@ impl Directory {
     /// Makes durable which folders the directory has.
     pub(crate) fn sync_names(&self) -> Result<(), Error> {
         self.fs.sync_folder(&self.path).map_err(|error| self.failed_to_sync(&self.path, &error))
+    }
+
+    /// Makes a file of a segment durable, unless retention has removed it.
+    pub(crate) fn sync_if_exists(&self, path: &Path) -> Result<(), Error> {
+        match fs::sync_file(&*self.fs, path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            synced => synced.map_err(|error| self.failed_to_sync(path, &error)),
+        }
     }
 
     /// Nothing, if there is no such file; of a damaged one what can be read.

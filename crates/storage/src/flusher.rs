@@ -4,7 +4,9 @@
 //! the groups larger, not the queue longer. Logs take turns. Several are flushed at the same time, because a disk does
 //! several flushes in the time of one; the threads for that are started when they are first needed, and stay. On a simulated machine,
 //! each turn is a task.
-use crate::{Error, FlushCallback, Log};
+//!
+//! Logs with few new bytes share one turn, a *round* of the [write-ahead log](crate::wal). While a round is written, the next one gathers.
+use crate::{Error, FlushCallback, Log, directory::Directory, log::flush_together, wal::FileSize};
 use base::Offset;
 use host::threads::Threads;
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -21,6 +23,7 @@ const THREADS: usize = 4;
 #[derive(Debug)]
 pub(crate) struct Flusher {
     name: String,
+    directory: Arc<Directory>,
     host: Threads,
     queue: Mutex<Queue>,
     wake: Condvar,
@@ -29,11 +32,10 @@ pub(crate) struct Flusher {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// By number of the log.
-    works: HashMap<u64, Work>,
-    /// Logs that have work and no thread.
-    turns: VecDeque<u64>,
-    busy: HashSet<u64>,
+    works: HashMap<Turn, Work>,
+    /// Those that have work and no thread.
+    turns: VecDeque<Turn>,
+    busy: HashSet<Turn>,
     /// Asked for, or being written.
     checkpoints: usize,
     /// Also tasks that have not begun.
@@ -42,23 +44,39 @@ struct Queue {
     stopped: bool,
 }
 
-/// All that is asked of one log.
-struct Work {
-    log: Arc<Log>,
-    checkpoint: bool,
-    waiting: Vec<(Offset, FlushCallback)>,
+/// What one thread at a time works on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Turn {
+    /// The log of this number, in its own files.
+    Log(u64),
+    Round,
+    Drain,
 }
 
-impl fmt::Debug for Work {
+/// All that is asked of one turn.
+#[derive(Debug, Default)]
+struct Work {
+    /// The log, if its recovery point is to move.
+    checkpoint: Option<Arc<Log>>,
+    waiting: Vec<Waiter>,
+}
+
+struct Waiter {
+    log: Arc<Log>,
+    up_to: Offset,
+    done: FlushCallback,
+}
+
+impl fmt::Debug for Waiter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Work({})", self.log.partition())
+        write!(f, "Waiter({}, {})", self.log.partition(), self.up_to)
     }
 }
 
 impl Flusher {
-    pub(crate) fn start(name: String, host: Threads) -> io::Result<Arc<Self>> {
+    pub(crate) fn start(name: String, directory: Arc<Directory>, host: Threads) -> io::Result<Arc<Self>> {
         let (queue, wake, threads) = Default::default();
-        let flusher = Arc::new(Self { name, host, queue, wake, threads });
+        let flusher = Arc::new(Self { name, directory, host, queue, wake, threads });
         if !flusher.host.is_simulated() {
             flusher.queue.lock().threads = 1;
             flusher.add_thread()?;
@@ -79,22 +97,35 @@ impl Flusher {
 
     /// Makes the log's bytes durable, and says so.
     pub(crate) fn flush(self: &Arc<Self>, log: Arc<Log>, up_to: Offset, done: FlushCallback) {
+        self.directory.wal.note_flush(log.number());
+        let turn = if log.fits_round(&self.directory) { Turn::Round } else { Turn::Log(log.number()) };
         let mut queue = self.queue.lock();
         if queue.stopped {
             drop(queue);
             return done(Err(Error::Closed(log.partition().clone())));
         }
-        queue.work_for(log).waiting.push((up_to, done));
-        self.wake_one(queue);
+        let waiting = &mut queue.work_for(turn).waiting;
+        waiting.push(Waiter { log, up_to, done });
+        if waiting.len() == 1 {
+            self.wake_one(queue);
+        }
     }
 
     /// Moves the log's recovery point up.
     pub(crate) fn checkpoint(self: &Arc<Self>, log: Arc<Log>) {
         let mut queue = self.queue.lock();
         if !queue.stopped {
-            let work = queue.work_for(log);
-            let is_new = !std::mem::replace(&mut work.checkpoint, true);
+            let is_new = queue.work_for(Turn::Log(log.number())).checkpoint.replace(log).is_none();
             queue.checkpoints += usize::from(is_new);
+            self.wake_one(queue);
+        }
+    }
+
+    /// Drains the write-ahead log.
+    pub(crate) fn drain(self: &Arc<Self>) {
+        let mut queue = self.queue.lock();
+        if !queue.stopped {
+            queue.work_for(Turn::Drain);
             self.wake_one(queue);
         }
     }
@@ -119,10 +150,12 @@ impl Flusher {
     }
 
     /// Lets the threads end after what they have, and waits for them.
-    pub(crate) fn stop(&self) {
+    pub(crate) fn stop(self: &Arc<Self>) {
         self.queue.lock().stopped = true;
         self.wake.notify_all();
-        for thread in std::mem::take(&mut *self.threads.lock()) {
+        // Without the lock while it waits: a thread may just be starting another one.
+        let next = || self.threads.lock().pop();
+        while let Some(thread) = next() {
             // One that panicked has said so.
             let _ = thread.join();
         }
@@ -130,13 +163,13 @@ impl Flusher {
     }
 
     /// Serves all logs that have work, before somebody waits for that. On a simulated machine nobody else could meanwhile.
-    pub(crate) fn help(&self) {
+    pub(crate) fn help(self: &Arc<Self>) {
         if !self.host.is_simulated() {
             return;
         }
         let mut queue = self.queue.lock();
-        while let Some(number) = queue.turns.pop_front() {
-            self.serve(&mut queue, number);
+        while let Some(turn) = queue.turns.pop_front() {
+            self.serve(&mut queue, turn);
         }
     }
 
@@ -144,17 +177,17 @@ impl Flusher {
     fn take_turn(self: &Arc<Self>) {
         let mut queue = self.queue.lock();
         queue.threads -= 1;
-        if let Some(number) = queue.turns.pop_front() {
-            self.serve(&mut queue, number);
+        if let Some(turn) = queue.turns.pop_front() {
+            self.serve(&mut queue, turn);
         }
         self.wake_one(queue);
     }
 
-    fn run(&self) {
+    fn run(self: &Arc<Self>) {
         let mut queue = self.queue.lock();
         loop {
-            if let Some(number) = queue.turns.pop_front() {
-                self.serve(&mut queue, number);
+            if let Some(turn) = queue.turns.pop_front() {
+                self.serve(&mut queue, turn);
             } else if queue.stopped {
                 return;
             } else {
@@ -165,21 +198,26 @@ impl Flusher {
         }
     }
 
-    fn serve(&self, queue: &mut MutexGuard<'_, Queue>, number: u64) {
-        let work = queue.works.remove(&number).expect("a log whose turn it is has work");
-        let (log, checkpoint) = (Arc::clone(&work.log), work.checkpoint);
-        queue.busy.insert(number);
-        MutexGuard::unlocked(queue, || work.run());
-        queue.busy.remove(&number);
-        if queue.works.contains_key(&number) {
-            queue.turns.push_back(number);
-            // This thread takes one of them.
-            if queue.turns.len() > 1 {
-                self.wake.notify_one();
-            }
+    fn serve(self: &Arc<Self>, queue: &mut MutexGuard<'_, Queue>, turn: Turn) {
+        let work = queue.works.remove(&turn).expect("a turn has work");
+        let checkpoint = work.checkpoint.clone();
+        queue.busy.insert(turn);
+        MutexGuard::unlocked(queue, || match turn {
+            Turn::Log(_) => self.flush_log(work),
+            Turn::Round => self.flush_round(work.waiting),
+            Turn::Drain => self.drain_now(),
+        });
+        queue.busy.remove(&turn);
+        if queue.works.contains_key(&turn) {
+            queue.turns.push_back(turn);
         }
-        queue.checkpoints -= usize::from(checkpoint);
-        if checkpoint && queue.checkpoints == 0 {
+        // This thread takes one of them.
+        if queue.turns.len() > 1 {
+            self.wake.notify_one();
+        }
+        let Some(log) = checkpoint else { return };
+        queue.checkpoints -= 1;
+        if queue.checkpoints == 0 {
             // A recovery point that is not written down is not there after a crash.
             let written = MutexGuard::unlocked(queue, || log.directory().write_recovery_points());
             if let Err(error) = written {
@@ -187,33 +225,85 @@ impl Flusher {
             }
         }
     }
-}
 
-impl Queue {
-    /// The log's work, with a place in the line if nobody is at work for the log.
-    fn work_for(&mut self, log: Arc<Log>) -> &mut Work {
-        let number = log.number();
-        self.works.entry(number).or_insert_with(|| {
-            if !self.busy.contains(&number) {
-                self.turns.push_back(number);
+    fn flush_log(self: &Arc<Self>, Work { checkpoint, waiting }: Work) {
+        // Whoever waits does not wait for the files beside the log.
+        if let Some(log) = waiting.first().map(|waiter| Arc::clone(&waiter.log)) {
+            log.wait_for_flush_lock();
+            let waiting = answer_flushed(waiting);
+            // A log that has missed a round because it was busy goes back. Else its own flushes would keep it busy for good.
+            if checkpoint.is_none() && log.fits_round(&self.directory) {
+                self.pass_on(waiting, |_| Turn::Round);
+            } else if !waiting.is_empty() {
+                let outcome = log.flush_data();
+                for Waiter { up_to, done, .. } in waiting {
+                    done(outcome.clone().and_then(|()| log.check_flushed(up_to)));
+                }
             }
-            Work { log, checkpoint: false, waiting: Vec::new() }
-        })
+        }
+        if let Some(log) = checkpoint
+            && let Err(error) = log.flush()
+        {
+            tracing::warn!(partition = %log.partition(), %error, "the recovery point stays where it is");
+        }
+    }
+
+    fn flush_round(self: &Arc<Self>, mut waiting: Vec<Waiter>) {
+        waiting.sort_by_key(|waiter| waiter.log.number());
+        let of_each_log = waiting.chunk_by(|a, b| Arc::ptr_eq(&a.log, &b.log));
+        let unflushed = of_each_log.filter(|waiters| !waiters.iter().all(Waiter::is_flushed));
+        let outcome = flush_together(&self.directory, unflushed.map(|waiters| &*waiters[0].log));
+        if outcome.is_err() {
+            // Each log syncs its own segments, or reports why it cannot.
+            self.directory.wal.pause();
+        }
+        self.pass_on(answer_flushed(waiting), |log| Turn::Log(log.number()));
+        if matches!(outcome, Ok(FileSize::ToDrain)) {
+            self.drain();
+        }
+    }
+
+    /// Gives waiters another turn, also during a stop.
+    fn pass_on(self: &Arc<Self>, waiting: Vec<Waiter>, turn: impl Fn(&Log) -> Turn) {
+        for waiter in waiting {
+            let mut queue = self.queue.lock();
+            queue.work_for(turn(&waiter.log)).waiting.push(waiter);
+            // During a stop, this thread does it.
+            if !queue.stopped {
+                self.wake_one(queue);
+            }
+        }
+    }
+
+    fn drain_now(&self) {
+        match self.directory.wal.drain(&self.directory) {
+            // The directory has said what is wrong, and maintenance asks again.
+            Ok(()) | Err(Error::NoSpace(_) | Error::DirectoryOffline { .. }) => {}
+            Err(error) => tracing::warn!(%error, "the write-ahead log was not drained"),
+        }
     }
 }
 
-impl Work {
-    fn run(self) {
-        let Self { log, checkpoint, waiting } = self;
-        // Whoever waits does not wait for the files beside the log.
-        if !waiting.is_empty() {
-            let outcome = log.flush_data();
-            for (up_to, done) in waiting {
-                done(outcome.clone().and_then(|()| log.check_flushed(up_to)));
+/// Answers those whose records are durable, and returns the others.
+fn answer_flushed(mut waiting: Vec<Waiter>) -> Vec<Waiter> {
+    waiting.extract_if(.., |waiter| waiter.is_flushed()).for_each(|waiter| (waiter.done)(Ok(())));
+    waiting
+}
+
+impl Waiter {
+    fn is_flushed(&self) -> bool {
+        self.up_to <= self.log.flushed_offset()
+    }
+}
+
+impl Queue {
+    /// The work of a turn, with a place in the line if nobody is at work for it.
+    fn work_for(&mut self, turn: Turn) -> &mut Work {
+        self.works.entry(turn).or_insert_with(|| {
+            if !self.busy.contains(&turn) {
+                self.turns.push_back(turn);
             }
-        }
-        if checkpoint && let Err(error) = log.flush() {
-            tracing::warn!(partition = %log.partition(), %error, "the recovery point stays where it is");
-        }
+            Work::default()
+        })
     }
 }

@@ -10,7 +10,7 @@
 //!                   leader-epoch-checkpoint  partition.metadata  missing-offsets  damaged-batches
 //! at the root       meta.properties  .lock  .kafka_cleanshutdown  recovery-point-offset-checkpoint
 //!                   replication-offset-checkpoint  log-start-offset-checkpoint  cleaner-offset-checkpoint  .mainstem-last-run
-//!                   .mainstem-scrubber  TOPIC-PARTITION.ID-future/
+//!                   .mainstem-scrubber  mainstem-NUMBER-MARKER.wal  TOPIC-PARTITION.ID-future/
 //! ```
 //!
 //! Invariants:
@@ -71,6 +71,7 @@ mod space;
 mod tail;
 mod txn_index;
 mod verifications;
+mod wal;
 
 pub use api::{
     AbortedTransaction, ActiveProducer, Append, AppendInfo, AppendOrigin, EpochEndOffset, FetchedRecords,

@@ -25,6 +25,7 @@ mod read;
 mod recovery;
 mod repair;
 mod retention;
+mod round;
 mod scrub;
 mod transactions;
 mod truncate;
@@ -33,6 +34,7 @@ pub(crate) use closing::close_all;
 pub use known_damage::DamageSummary;
 pub(crate) use open::OpenLog;
 pub use repair::Gap;
+pub(crate) use round::flush_together;
 pub(crate) use scrub::ScrubCursor;
 
 use crate::{
@@ -49,6 +51,7 @@ use crate::{
     segment::{Active, Closed, Files},
     tail::Tail,
     verifications::Verifications,
+    wal,
 };
 use base::{LeaderEpoch, Offset, ProducerId, TopicId};
 use parking_lot::{Mutex, RwLock};
@@ -77,6 +80,8 @@ pub struct Log {
     topic_id: Mutex<Option<TopicId>>,
     appends: Combiner<Vec<Append>, Vec<Result<AppendInfo, Error>>>,
     flush_lock: Mutex<FlushState>,
+    /// Where the flushed offset lies in the files, if that is known. Changed under the flush lock; no other lock is taken under it.
+    flushed_position: Mutex<Option<flush::SegmentPosition>>,
     writer: Mutex<Writer>,
     producers: Mutex<Producers>,
     /// No other lock is taken under it.
@@ -146,7 +151,10 @@ struct View {
 struct Offsets {
     start: AtomicI64,
     end: AtomicI64,
+    /// Everything below is durable, in the segments or in the write-ahead log.
     flushed: AtomicI64,
+    /// Everything below is durable in the segments themselves.
+    synced: AtomicI64,
     recovery_point: AtomicI64,
     high_watermark: AtomicI64,
     /// `i64::MAX` if all is stable.
@@ -155,6 +163,13 @@ struct Offsets {
     folder_unsynced: AtomicBool,
     /// Changes whenever segments or parts of them are removed. Odd while a truncation is at work.
     removals: AtomicU64,
+}
+
+impl Offsets {
+    /// Those that never lie beyond the end.
+    fn marks(&self) -> [&AtomicI64; 4] {
+        [&self.flushed, &self.synced, &self.recovery_point, &self.high_watermark]
+    }
 }
 
 impl fmt::Debug for Log {
@@ -420,7 +435,7 @@ impl Log {
 
     /// Moves marks back that would otherwise lie beyond the end.
     fn lower_marks(&self, end: Offset) {
-        for mark in [&self.offsets.flushed, &self.offsets.recovery_point, &self.offsets.high_watermark] {
+        for mark in self.offsets.marks() {
             mark.fetch_min(end.0, AcqRel);
         }
     }
@@ -428,6 +443,7 @@ impl Log {
     /// Closes the log for good, with its folder renamed. That is durable once the directory's names are synced.
     pub(crate) fn close_for_deletion(&self, folder: &str) -> Result<std::path::PathBuf, Error> {
         let _flush = self.flush_lock.lock();
+        self.leave_write_ahead_log(wal::ALL_SEGMENTS)?;
         let _writer = self.writer.lock();
         self.check_usable()?;
         self.closed.store(true, Release);

@@ -19,7 +19,6 @@ use crate::{
     DirectoryId, Error, Log, LogConfig, StorageOptions, TopicPartition,
     descriptors::{self, ReclaimingFileSystem},
     directory::FlushListener,
-    flusher::Flusher,
     former_names::FormerNames,
     home::{Directories, Home},
     last_run::common_epoch,
@@ -144,8 +143,7 @@ impl LogManager {
         let file_system =
             ReclaimingFileSystem::new(Arc::clone(&options.file_system), Arc::clone(&open_files));
         let open = |(i, path): (usize, &PathBuf)| {
-            let flusher = Flusher::start(format!("flush-{i}"), options.threads.clone());
-            let place = DirectorySlot::new(path, file_system.clone(), flusher)?;
+            let place = DirectorySlot::new(path, file_system.clone(), i, &options)?;
             match place.claim() {
                 Ok(()) | Err(Error::DirectoryOffline { .. } | Error::NoSpace(_)) => Ok(place),
                 Err(error) => Err(error),
@@ -367,6 +365,12 @@ impl LogManager {
     /// Notes that the broker has registered, and writes in this epoch from now on.
     pub fn begin_run(&self, epoch: BrokerEpoch) {
         self.online().for_each(|place| place.directory.begin_run(epoch));
+    }
+
+    /// Whether small flushes of several logs share one sync, through a write-ahead log in each directory. At first they do not. What a crash
+    /// has left in one is [loaded](Self::load) either way.
+    pub fn set_write_ahead_log(&self, is_enabled: bool) {
+        self.places.iter().for_each(|place| place.directory.wal.set_enabled(is_enabled));
     }
 
     /// Another `producer.id.expiration.ms` from now on.

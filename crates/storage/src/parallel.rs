@@ -1,10 +1,26 @@
 //! Doing the same with many things on several threads, of which the caller's is one.
+use crate::Error;
 use parking_lot::Mutex;
 use std::thread;
 
 /// Runs `work` with each item, on so many threads. Where the system has no more of them, fewer do.
 pub(crate) fn for_each<T: Send>(items: Vec<T>, threads: usize, work: impl Fn(T) + Sync) {
     for_each_with(items, threads, thread::Builder::new, work);
+}
+
+/// Works on all items, and returns the first error.
+pub(crate) fn try_each<T: Send>(
+    items: Vec<T>,
+    threads: usize,
+    work: impl Fn(T) -> Result<(), Error> + Sync,
+) -> Result<(), Error> {
+    let failure = Mutex::new(None);
+    for_each(items, threads, |item| {
+        if let Err(error) = work(item) {
+            failure.lock().get_or_insert(error);
+        }
+    });
+    failure.into_inner().map_or(Ok(()), Err)
 }
 
 fn for_each_with<T: Send>(

@@ -22,3 +22,4 @@ mod strays;
 mod support;
 mod transactions;
 mod unopened;
+mod write_ahead;

@@ -3,7 +3,9 @@
 use crate::support::*;
 use base::{BrokerEpoch, LeaderEpoch, Offset};
 use bytes::Bytes;
-use mainstem_storage::{Append, Error, Log, LogConfig, LogManager, fs::MemoryFileSystem};
+use mainstem_storage::{
+    Append, CreateLog, Error, Log, LogConfig, LogManager, TopicPartition, fs::MemoryFileSystem,
+};
 use records::Batches;
 use std::{
     collections::BTreeMap,
@@ -33,7 +35,7 @@ impl Model {
     #[track_caller]
     fn keep(&mut self, log: &Log, context: &str) {
         self.given_out = self.given_out.max(self.end);
-        let left = stored(log);
+        let left = stored_batches(log);
         for (base, bytes) in &self.batches {
             let found = left.get(base);
             assert!(
@@ -46,26 +48,6 @@ impl Model {
         assert!((self.flushed..=self.given_out).contains(&self.end), "{context}: ends at {}", self.end);
         self.batches = left;
     }
-}
-
-/// Every batch of a log, as it is stored.
-fn stored(log: &Log) -> BTreeMap<i64, Bytes> {
-    let mut batches = BTreeMap::new();
-    let mut at = log.log_start_offset().0;
-    while at < log.log_end_offset().0 {
-        let found = read_from(log, at).unwrap();
-        if found.size == 0 {
-            // What was there is lost, but its offsets are not given out again.
-            break;
-        }
-        for batch in Batches::new(found.chunks.concat().into()) {
-            let batch = batch.unwrap();
-            batches.insert(batch.base_offset.0, batch.into_bytes());
-        }
-        assert!(found.next_offset.0 > at);
-        at = found.next_offset.0;
-    }
-    batches
 }
 
 /// Epoch and last sequence of each producer, from the batches.
@@ -112,6 +94,15 @@ fn live(
             manager.checkpoint_high_watermarks().unwrap();
         }
         5 => manager.maintain(NOW),
+        6..12 => {
+            // With another log that is flushed, this one goes through the write-ahead log.
+            let partition = TopicPartition::new("other", 0);
+            let other = CreateLog { partition, topic_id: None, config: config(), directory: None };
+            let other = manager.get_or_create(other, NOW).unwrap();
+            append_many(&other, 1);
+            acknowledge(&other).and_then(|()| acknowledge(log)).unwrap();
+            model.flushed = model.end;
+        }
         _ => {
             let (records, id) = (random.below(3) as i64 + 1, random.below(4) as i64);
             let sequence = sequences.entry(id).or_default();
@@ -136,7 +127,7 @@ fn check(log: &Log, model: &Model, least: i64, context: &str) {
     assert!((least..=model.end).contains(&end), "{context}: ends at {end}, not in {least}..={}", model.end);
     let expected: BTreeMap<_, _> =
         model.batches.range(..end).map(|(base, bytes)| (*base, bytes.clone())).collect();
-    let found = stored(log);
+    let found = stored_batches(log);
     assert_eq!(found.keys().collect::<Vec<_>>(), expected.keys().collect::<Vec<_>>(), "{context}");
     assert_eq!(found, expected, "{context}");
     assert_eq!(active(log), producers(&expected), "{context}");
@@ -478,7 +469,7 @@ fn torn_and_garbled_files_of_every_kind() {
             // No offset is given out twice, so a number that can be one is believed.
             let end = log.log_end_offset().0;
             assert!(end == model.end || end > model.end && said.contains(&end), "{context}: {end}");
-            assert_eq!(stored(&log), model.batches, "{context}");
+            assert_eq!(stored_batches(&log), model.batches, "{context}");
         }
         // Whatever happened, life goes on.
         let end = log.log_end_offset();

@@ -8,7 +8,13 @@ use mainstem_storage::{
     fs::{Access, Failure, Fault, MemoryFileSystem, Operation},
 };
 use records::{BatchBuilder, Batches, Compression, NewRecord, RecordBatch};
-use std::{collections::BTreeMap, io::IoSlice, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io::IoSlice,
+    path::PathBuf,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
 
 pub const DIR: &str = "/data";
 pub const NOW: i64 = 1_000_000;
@@ -38,6 +44,7 @@ pub fn options(fs: &MemoryFileSystem) -> StorageOptions {
 pub fn try_open(options: StorageOptions, config: LogConfig) -> Result<LogManager, Error> {
     let manager = LogManager::open(options)?;
     manager.format("cluster", NodeId(1))?;
+    manager.set_write_ahead_log(true);
     manager.load(NOW, &|_| config)?;
     Ok(manager)
 }
@@ -130,6 +137,13 @@ pub fn append(log: &Log, batch: Batch) -> Result<AppendInfo, Error> {
     log.append_as_leader(Append::new(batch.bytes(), LeaderEpoch(0), NOW))
 }
 
+/// Waits until all of the log is durable, as a producer does.
+pub fn acknowledge(log: &Log) -> Result<(), Error> {
+    let (done, outcome) = mpsc::channel();
+    log.request_flush(log.log_end_offset(), Box::new(move |result| done.send(result).unwrap()));
+    outcome.recv().unwrap()
+}
+
 /// Appends batches in one call.
 pub fn append_all(log: &Log, batches: &[Batch]) -> Vec<Result<AppendInfo, Error>> {
     let appends = batches.iter().map(|batch| Append::new(batch.bytes(), LeaderEpoch(0), NOW));
@@ -188,6 +202,26 @@ pub fn read_all(log: &Log, from: i64) -> Result<Vec<i64>, Error> {
         at = found.next_offset.0;
     }
     Ok(bases)
+}
+
+/// Every batch of a log, as it is stored.
+pub fn stored_batches(log: &Log) -> BTreeMap<i64, Bytes> {
+    let mut batches = BTreeMap::new();
+    let mut at = log.log_start_offset().0;
+    while at < log.log_end_offset().0 {
+        let found = read_from(log, at).unwrap();
+        if found.size == 0 {
+            // What was there is lost, but its offsets are not given out again.
+            break;
+        }
+        for batch in Batches::new(found.chunks.concat().into()) {
+            let batch = batch.unwrap();
+            batches.insert(batch.base_offset.0, batch.into_bytes());
+        }
+        assert!(found.next_offset.0 > at);
+        at = found.next_offset.0;
+    }
+    batches
 }
 
 /// The first record of `batches` from an offset on that is at or after a time.

@@ -494,6 +494,7 @@ async fn open_storage(
         }
     };
     storage.format(&cluster_id, config.node.node_id)?;
+    storage.set_write_ahead_log(config.log.mainstem_write_ahead_log_enable);
     Ok(storage)
 }
 

@@ -38,6 +38,9 @@ config! {
         /// Whether every fetch checks the batches that it reads from a file against their checksums. Otherwise, batches that were
         /// checked before and are in the page cache go to connections without TLS by `sendfile`, which takes less processor time.
         "mainstem.verify.every.read" => mainstem_verify_every_read: bool = false;
+        /// Whether small appends to several partitions share one fsync, through a write-ahead log in each log directory. Otherwise,
+        /// each partition that is flushed syncs its own file.
+        "mainstem.write.ahead.log.enable" => mainstem_write_ahead_log_enable: bool = true;
         /// Number of logs in each log directory that are opened, recovered or flushed at the same time, at the start
         /// and the stop.
         "num.recovery.threads.per.data.dir" => num_recovery_threads_per_data_dir: i32 = 2,

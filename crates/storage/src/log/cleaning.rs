@@ -119,6 +119,7 @@ impl Log {
         if self.truncations() != truncations || self.is_moving.load(Acquire) || !self.has_unharmed(old) {
             return Ok(false);
         }
+        self.leave_write_ahead_log(new.base..=old.last().map_or(new.base, |last| last.base))?;
         self.prepare_replacement(new.base)?;
         {
             let _writer = self.writer.lock();

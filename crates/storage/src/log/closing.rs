@@ -4,7 +4,7 @@
 //! keep the order that one log keeps: first the records, then the files that describe them, then the renames. So a loss of power in
 //! between leaves nothing that a flush could not have left.
 use super::{Log, Writer};
-use crate::{Error, directory::Directory, fs, names, parallel};
+use crate::{Error, directory::Directory, fs, names, parallel::try_each};
 use base::Offset;
 use parking_lot::Mutex;
 use std::{
@@ -50,21 +50,6 @@ fn sync_all(directory: &Directory) -> Result<bool, Error> {
     }
 }
 
-/// Works on all items, and returns the first error.
-fn try_each<T: Send>(
-    items: Vec<T>,
-    threads: usize,
-    work: impl Fn(T) -> Result<(), Error> + Sync,
-) -> Result<(), Error> {
-    let failure = Mutex::new(None);
-    parallel::for_each(items, threads, |item| {
-        if let Err(error) = work(item) {
-            failure.lock().get_or_insert(error);
-        }
-    });
-    failure.into_inner().map_or(Ok(()), Err)
-}
-
 impl Log {
     fn close(&self) -> Result<(), Error> {
         // The flush meets the same failure.
@@ -83,7 +68,7 @@ impl Log {
         self.check_usable()?;
         self.closed.store(true, Release);
         // The records are on the disk, so this is quick. But only the sync of a file is sure to report that a write of it has failed.
-        self.sync_segments(self.unflushed())?;
+        self.sync_segments(self.unsynced())?;
         let has_new_epochs = self.write_checkpoint_unsynced(&mut writer)?;
         self.release_files(&mut writer)?;
         Ok(UnsyncedLog { log: self, end: self.log_end_offset(), has_new_epochs })

@@ -3,7 +3,6 @@
 use super::Log;
 use crate::{
     Error, FlushCallback,
-    directory::Directory,
     epochs::LeaderEpochs,
     fs,
     index::Indexes,
@@ -14,9 +13,8 @@ use crate::{
 };
 use base::Offset;
 use std::{
-    io,
     path::Path,
-    sync::atomic::Ordering::{AcqRel, Release},
+    sync::atomic::Ordering::{AcqRel, Acquire, Release},
     time::Instant,
 };
 
@@ -31,6 +29,20 @@ struct Checkpoint {
     epochs: Option<LeaderEpochs>,
     /// Encoded, if there is none at this offset yet.
     snapshot: Option<Vec<u8>>,
+}
+
+/// A place between two batches.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SegmentPosition {
+    pub(super) base: Offset,
+    pub(super) position: u32,
+}
+
+/// The segments with records that may not be on the disk, and where the log ended when they were listed.
+pub(super) struct UnsyncedSegments {
+    bases: Vec<Offset>,
+    end: Offset,
+    end_position: SegmentPosition,
 }
 
 impl Log {
@@ -96,39 +108,58 @@ impl Log {
         written
     }
 
+    /// Syncs the segments if records below `end` are durable only in the write-ahead log. That forgets a segment whose file is gone, and
+    /// after a loss of power the file can be there again.
+    pub(super) fn sync_flushed(&self, state: &mut super::FlushState, end: Offset) -> Result<(), Error> {
+        if self.synced_offset() < self.flushed_offset().min(end) { self.sync_data(state) } else { Ok(()) }
+    }
+
+    fn synced_offset(&self) -> Offset {
+        Offset(self.offsets.synced.load(Acquire))
+    }
+
     fn sync_data(&self, state: &mut super::FlushState) -> Result<(), Error> {
         // Before the names, so that these include every segment that it has.
-        let unflushed = self.unflushed();
+        let unsynced = self.unsynced();
         if self.offsets.folder_unsynced.swap(false, AcqRel)
             && let Err(error) = self.sync_names(state)
         {
             self.offsets.folder_unsynced.store(true, Release);
             return Err(error);
         }
-        self.sync_segments(unflushed)
+        self.sync_segments(unsynced)
     }
 
-    /// Returns the log end offset, and the segments with records that may not be on the disk.
-    pub(super) fn unflushed(&self) -> (Offset, Vec<Offset>) {
-        let flushed = self.flushed_offset();
+    pub(super) fn unsynced(&self) -> UnsyncedSegments {
+        let synced = self.synced_offset();
         let view = self.view.read();
-        let closed = view.closed.values().rev().take_while(|segment| segment.end > flushed);
-        (self.log_end_offset(), closed.map(|segment| segment.base).chain([view.active.base]).collect())
+        let closed = view.closed.values().rev().take_while(|segment| segment.end > synced);
+        UnsyncedSegments {
+            bases: closed.map(|segment| segment.base).chain([view.active.base]).collect(),
+            end: self.log_end_offset(),
+            end_position: SegmentPosition { base: view.active.base, position: view.active.size },
+        }
     }
 
-    pub(super) fn sync_segments(&self, (end, segments): (Offset, Vec<Offset>)) -> Result<(), Error> {
-        if end == self.flushed_offset() {
-            return Ok(());
+    pub(super) fn sync_segments(&self, unsynced: UnsyncedSegments) -> Result<(), Error> {
+        let UnsyncedSegments { bases, end, end_position } = unsynced;
+        if end != self.synced_offset() {
+            let begun = Instant::now();
+            for base in bases {
+                let file = self.files.log_file(base)?;
+                file.sync()
+                    .map_err(|error| self.directory().fatal(&self.files.path(base, suffix::LOG), &error))?;
+            }
+            self.directory().flushed(begun.elapsed());
+            self.offsets.synced.store(end.0, Release);
         }
-        let begun = Instant::now();
-        for base in segments {
-            let file = self.files.log_file(base)?;
-            file.sync()
-                .map_err(|error| self.directory().fatal(&self.files.path(base, suffix::LOG), &error))?;
-        }
-        self.directory().flushed(begun.elapsed());
-        self.offsets.flushed.store(end.0, Release);
+        self.set_flushed(end, end_position);
         Ok(())
+    }
+
+    pub(super) fn set_flushed(&self, end: Offset, position: SegmentPosition) {
+        *self.flushed_position.lock() = Some(position);
+        self.offsets.flushed.store(end.0, Release);
     }
 
     /// What was created since the last time.
@@ -197,7 +228,7 @@ impl Log {
             }
         }
         for (base, kind) in unsynced {
-            sync(directory, &self.files.path(base, kind))?;
+            directory.sync_if_exists(&self.files.path(base, kind))?;
         }
         if let Some(epochs) = epochs {
             self.write_changed_epochs(&epochs, end)?;
@@ -297,13 +328,5 @@ impl Log {
         if let Err(error) = fs::remove_if_exists(&*self.directory().fs, &path) {
             tracing::warn!(path = %path.display(), %error, "could not remove");
         }
-    }
-}
-
-fn sync(directory: &Directory, path: &Path) -> Result<(), Error> {
-    match fs::sync_file(&*directory.fs, path) {
-        // Removed by retention, with its segment.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        synced => synced.map_err(|error| directory.failed_to_sync(path, &error)),
     }
 }

@@ -15,6 +15,7 @@ use crate::{
     names::{self, suffix},
     policy,
     segment::Closed,
+    wal,
 };
 use base::Offset;
 use std::{
@@ -104,6 +105,7 @@ impl Log {
     /// The checkpoints of the copy's directory must know the log already.
     pub(crate) fn switch_to(&self, future: &mut FutureFolder, now_ms: i64) -> Result<Option<u64>, Error> {
         let _flush = self.flush_lock.lock();
+        self.leave_write_ahead_log(wal::ALL_SEGMENTS)?;
         let mut writer = self.writer.lock();
         self.check_usable()?;
         if writer.rewritten_from.is_some() {

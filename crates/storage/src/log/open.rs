@@ -132,6 +132,7 @@ impl Log {
             topic_id: Mutex::new(topic_id),
             appends: Default::default(),
             flush_lock: Mutex::new(FlushState { new_folder: open.is_new, topic_id_unsynced: false }),
+            flushed_position: Mutex::default(),
             writer: Mutex::new(Writer {
                 snapshots,
                 unflushed_bytes: 0,
@@ -155,6 +156,7 @@ impl Log {
                 start: AtomicI64::new(start.0),
                 end: AtomicI64::new(end.0),
                 flushed: AtomicI64::new(trusted.0),
+                synced: AtomicI64::new(trusted.0),
                 recovery_point: AtomicI64::new(trusted.0),
                 high_watermark: AtomicI64::new(open.high_watermark.clamp(start, end).0),
                 first_unstable: AtomicI64::new(i64::MAX),

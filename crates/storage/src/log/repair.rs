@@ -110,6 +110,7 @@ impl Log {
             self.files.missing.remove(gap.from, gap.to);
             return self.files.write_missing();
         }
+        self.leave_write_ahead_log(old.base..=old.base)?;
         let filled = self.fill_segment(&old, Gap { to: gap.to.min(old.end), ..gap }, batches);
         let RepairedSegment { segment: new, epochs, missing } = match filled {
             Ok(filled) => filled,

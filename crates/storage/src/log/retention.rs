@@ -94,7 +94,7 @@ impl Log {
             let closed: Vec<_> = self.view.read().closed.values().cloned().collect();
             closed.iter().try_for_each(|segment| segment.largest(&self.files).map(drop))
         })?;
-        let _flush = self.flush_lock.lock();
+        let mut flush = self.flush_lock.lock();
         let mut writer = self.writer.lock();
         self.check_usable()?;
         let segments = self.files.past_damage(|| self.aged(writer.written_ms))?;
@@ -103,6 +103,7 @@ impl Log {
         if count == 0 {
             return Ok(0);
         }
+        self.sync_flushed(&mut flush, segments[count - 1].end)?;
         if count == segments.len() {
             self.roll_to(&mut writer, self.log_end_offset(), now_ms)?;
         }

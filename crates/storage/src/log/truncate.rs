@@ -9,7 +9,7 @@ use crate::{
     producer_snapshot,
     producers::Producers,
     segment::{Active, Closed, Files, HeaderScan, WrittenEntries, relative},
-    txn_index,
+    txn_index, wal,
 };
 use base::Offset;
 use std::sync::atomic::{
@@ -32,7 +32,7 @@ impl Log {
             view.epochs_unwritten |= view.epochs.truncate_end(end);
             return Ok(false);
         }
-        let _at_work = Truncation::begin(self);
+        let _at_work = Truncation::begin(self)?;
         let first = self.view.read().segments()[0].base();
         if offset <= first {
             self.start_over(&mut writer, offset)?;
@@ -57,7 +57,7 @@ impl Log {
         let _flush = self.flush_lock.lock();
         let mut writer = self.writer.lock();
         self.check_usable()?;
-        let _at_work = Truncation::begin(self);
+        let _at_work = Truncation::begin(self)?;
         self.start_over(&mut writer, offset)
     }
 
@@ -122,7 +122,7 @@ impl Log {
             view.epochs_unwritten = true;
             self.offsets.start.store(offset.0, Release);
             self.set_end(offset);
-            for mark in [&self.offsets.flushed, &self.offsets.recovery_point, &self.offsets.high_watermark] {
+            for mark in self.offsets.marks() {
                 mark.store(offset.0, Release);
             }
         }
@@ -306,10 +306,12 @@ struct Truncation<'a> {
 }
 
 impl<'a> Truncation<'a> {
-    fn begin(log: &'a Log) -> Self {
+    fn begin(log: &'a Log) -> Result<Self, Error> {
+        log.leave_write_ahead_log(wal::ALL_SEGMENTS)?;
+        *log.flushed_position.lock() = None;
         log.offsets.removals.fetch_add(1, AcqRel);
         log.truncations.fetch_add(1, AcqRel);
-        Self { removals: &log.offsets.removals, damaged: &log.files.damaged }
+        Ok(Self { removals: &log.offsets.removals, damaged: &log.files.damaged })
     }
 }
 

@@ -4,7 +4,7 @@ use super::{
     marks::Checkpoints,
     unopened::{BrokenLog, UnopenedLog},
 };
-use crate::{Error, LogConfig, TopicPartition, directory::Directory, fs, names, parallel, properties};
+use crate::{Error, LogConfig, TopicPartition, directory::Directory, fs, names, parallel, properties, wal};
 use parking_lot::Mutex;
 use std::{path::PathBuf, sync::atomic::Ordering::Relaxed};
 
@@ -45,6 +45,7 @@ impl LogManager {
         directory.set_recovery_points(checkpoints.recovery_points.clone());
         let entries =
             directory.fs.list(&directory.path).map_err(|error| directory.failed(&directory.path, &error))?;
+        wal::replay(directory, &entries, checkpoints.stop())?;
         checkpoints.check_log_starts(directory, &entries);
         if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
             place.scrubber.load(directory);

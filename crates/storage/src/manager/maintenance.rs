@@ -37,6 +37,9 @@ impl LogManager {
         for place in self.online() {
             place.directory.remove_due(now_ms);
             place.directory.look_for_room();
+            if place.directory.wal.maintain(&place.directory, now_ms) {
+                place.flusher.drain();
+            }
             match place.directory.write_recovery_points() {
                 // The directory says once what is short.
                 Ok(()) | Err(Error::NoSpace(_)) => {}
@@ -98,7 +101,7 @@ impl LogManager {
         let logs = self.logs();
         self.on_each(|place| {
             let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == place.directory.id()).collect();
-            let closed = close_all(&place.directory, &here, self.at_once(PARALLEL_CLOSES)).and_then(|()| self.leave_in_order(place, broker_epoch));
+            let closed = self.close_logs(place, &here).and_then(|()| self.leave_in_order(place, broker_epoch));
             place.directory.close();
             *place.lock.lock() = None;
             match closed {
@@ -109,6 +112,15 @@ impl LogManager {
                 closed => closed,
             }
         })
+    }
+
+    /// Leaves no write-ahead log, also on a full disk, because Apache Kafka would not read it.
+    fn close_logs(&self, place: &DirectorySlot, logs: &[&Arc<Log>]) -> Result<(), Error> {
+        let directory = &*place.directory;
+        match close_all(directory, logs, self.at_once(PARALLEL_CLOSES)) {
+            Ok(()) => directory.wal.discard(directory),
+            Err(error) => directory.wal.drain(directory).and(Err(error)),
+        }
     }
 
     /// Writes down that the logs, which are closed, need not be checked.

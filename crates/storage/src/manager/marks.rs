@@ -3,7 +3,9 @@
 //! A log that could not be opened keeps what they said until it can. Without it, the log would give offsets out twice and show
 //! deleted records again.
 use super::{DirectorySlot, LogManager};
-use crate::{Error, Log, TopicPartition, checkpoint::Offsets, directory::Directory, fs::Entry, names};
+use crate::{
+    Error, Log, TopicPartition, checkpoint::Offsets, directory::Directory, fs::Entry, names, wal::Stop,
+};
 use base::Offset;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -33,6 +35,14 @@ pub(super) struct CheckpointedOffsets {
 impl Checkpoints {
     pub(super) fn all(&self) -> [&Offsets; 3] {
         [&self.recovery_points, &self.high_watermarks, &self.log_start_offsets]
+    }
+
+    pub(super) fn stop(&self) -> Stop {
+        match (self.clean, self.killed) {
+            (true, _) => Stop::Orderly,
+            (false, true) => Stop::Killed,
+            (false, false) => Stop::Unknown,
+        }
     }
 
     pub(super) fn of(&self, partition: &TopicPartition) -> CheckpointedOffsets {

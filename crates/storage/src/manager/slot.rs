@@ -1,19 +1,24 @@
 //! A log directory as the manager has it: locked, and with its owner known.
 use super::{MetaProperties, scrubber::Scrubber};
 use crate::{
-    Error,
+    Error, StorageOptions,
     directory::Directory,
     flusher::Flusher,
     fs::{self, Lock},
     names, properties,
+    wal::WriteAheadLog,
 };
 use base::NodeId;
 use parking_lot::Mutex;
 use std::{
-    io,
     path::Path,
     sync::{Arc, atomic::AtomicUsize},
 };
+
+/// The write-ahead log is drained at this part of the bytes that one log may have to read after a crash.
+const WAL_PART: u64 = 4;
+/// Segments that a drain syncs at the same time.
+const PARALLEL_SYNCS: usize = 8;
 
 /// A directory and what belongs to it.
 #[derive(Debug)]
@@ -31,11 +36,17 @@ impl DirectorySlot {
     pub(super) fn new(
         path: &Path,
         file_system: Arc<dyn crate::FileSystem>,
-        flusher: io::Result<Arc<Flusher>>,
+        number: usize,
+        options: &StorageOptions,
     ) -> Result<Self, Error> {
-        let directory = Directory::new(path.to_owned(), file_system);
-        let flusher = flusher
-            .map_err(|error| directory.take_offline(format!("no thread can be started for it: {error}")))?;
+        let threads = if options.threads.is_simulated() { 1 } else { PARALLEL_SYNCS };
+        let wal = WriteAheadLog::new(options.unflushed_bytes.0 / WAL_PART, threads);
+        let directory = Directory::new(path.to_owned(), file_system, wal);
+        let flusher =
+            Flusher::start(format!("flush-{number}"), Arc::clone(&directory), options.threads.clone())
+                .map_err(|error| {
+                    directory.take_offline(format!("no thread can be started for it: {error}"))
+                })?;
         let (log_count, meta, lock, scrubber) = Default::default();
         Ok(Self { directory, flusher, log_count, meta, lock, scrubber })
     }

@@ -1,0 +1,296 @@
+//! The write-ahead log of a directory: one sync makes small appends to many logs durable.
+//!
+//! An append goes to its segment file as ever. When somebody waits for the disk, the new bytes of all such logs are copied to one file,
+//! and only that is synced. Later the write-ahead log is *drained*: the segments are synced, and its files are removed. A start after a
+//! loss of power [writes the copies back](replay) before any log is opened, so recovery finds what a sync of each segment would have left.
+//!
+//! Invariants:
+//! - Every entry in a file that exists is a true copy of bytes of a segment, unless retention has removed that segment. Whoever truncates,
+//!   replaces, moves or deletes a segment calls [`WriteAheadLog::release`] first. So no entry cancels another, and a replay can be
+//!   repeated, interrupted, or skip a damaged entry.
+//! - The segment's name, and all its bytes before an entry, are durable or in earlier entries.
+//! - Nothing depends on it. Where it is short of room or file descriptors, logs sync their own segments.
+//! - An orderly stop leaves no file of it.
+//!
+//! Locks are taken in this order: those of a log, `draining`, `writer`, `contents`. No lock of a log is taken under them.
+mod entry;
+mod replay;
+
+pub(crate) use entry::Entry;
+pub(crate) use replay::{Stop, replay};
+
+use crate::{
+    Error,
+    directory::Directory,
+    fs::{self, Access, LogFile},
+    names::{self, suffix},
+    parallel,
+};
+use base::Offset;
+use entry::FileName;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    io::{self, IoSlice},
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+};
+
+/// More bytes of one log cost less to sync where they are than to write twice.
+pub(crate) const MAX_ENTRY_BYTES: u32 = 32 << 10;
+/// All segments of a log, by base offset.
+pub(crate) const ALL_SEGMENTS: RangeInclusive<Offset> = Offset(i64::MIN)..=Offset::MAX;
+
+/// The last room of a disk is left to the logs.
+const MIN_FREE_BYTES: u64 = 128 << 20;
+/// By then the system has written the segments by itself, so syncing them costs little.
+const MAX_AGE_MS: i64 = 60_000;
+/// A file is filled with zeros ahead of its entries, by as much as it has within these bounds. A sync of bytes that were overwritten does not
+/// wait for the file system's journal.
+const ZEROS_AHEAD: RangeInclusive<u64> = 4 << 10..=256 << 10;
+/// A round of this size gains less by zeros than it costs to write them.
+const LARGE_ROUND_BYTES: usize = 64 << 10;
+
+// Values of `flushed_logs` that are not the number of a log.
+const NO_LOG: u64 = u64::MAX;
+const SEVERAL_LOGS: u64 = u64::MAX - 1;
+
+#[derive(Debug)]
+pub(crate) struct WriteAheadLog {
+    /// A file of this size is drained. At twice that, it takes no more.
+    file_bytes: u64,
+    /// How many segments are synced at the same time.
+    threads: usize,
+    is_enabled: AtomicBool,
+    /// A round has failed. It is tried again with the next maintenance.
+    is_paused: AtomicBool,
+    /// Which logs were asked to flush lately. A single one has nobody to share a sync with.
+    flushed_logs: AtomicU64,
+    draining: Mutex<()>,
+    writer: Mutex<Writer>,
+    contents: Mutex<Contents>,
+}
+
+#[derive(Debug, Default)]
+struct Writer {
+    open: Option<OpenFile>,
+    next_number: u64,
+}
+
+#[derive(Debug)]
+struct OpenFile {
+    name: FileName,
+    file: Arc<dyn LogFile>,
+    /// Where the entries end.
+    end: u64,
+    /// Where the zeros behind them end.
+    length: u64,
+}
+
+/// What may be on the disk.
+#[derive(Debug, Default)]
+struct Contents {
+    files: Vec<FileName>,
+    /// By number of the log and base offset: the segment's path, and the number of the last file with an entry of it.
+    segments: BTreeMap<(u64, Offset), (PathBuf, u64)>,
+    /// When maintenance first saw these files.
+    since_ms: Option<i64>,
+}
+
+/// How large the file is after an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FileSize {
+    Small,
+    ToDrain,
+}
+
+impl WriteAheadLog {
+    pub(crate) fn new(file_bytes: u64, threads: usize) -> Self {
+        let (is_enabled, is_paused, draining, writer, contents) = Default::default();
+        let flushed_logs = AtomicU64::new(NO_LOG);
+        Self { file_bytes, threads, is_enabled, is_paused, flushed_logs, draining, writer, contents }
+    }
+
+    pub(crate) fn set_enabled(&self, is_enabled: bool) {
+        self.is_enabled.store(is_enabled, Relaxed);
+    }
+
+    /// Takes note that the log of this number is to be flushed.
+    pub(crate) fn note_flush(&self, log: u64) {
+        match self.flushed_logs.load(Relaxed) {
+            NO_LOG => self.flushed_logs.store(log, Relaxed),
+            other if other != log && other != SEVERAL_LOGS => self.flushed_logs.store(SEVERAL_LOGS, Relaxed),
+            _ => {}
+        }
+    }
+
+    /// Whether flushes should go through it now.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.is_enabled.load(Relaxed)
+            && !self.is_paused.load(Relaxed)
+            && self.flushed_logs.load(Relaxed) == SEVERAL_LOGS
+    }
+
+    /// Takes no entries until the next maintenance.
+    pub(crate) fn pause(&self) {
+        self.is_paused.store(true, Relaxed);
+    }
+
+    /// Makes entries durable, with one write and one sync. Each comes with the number of its log, whose flush lock the caller holds.
+    ///
+    /// [`Error::NoSpace`] also means that the disk is nearly full, or that a drain is overdue.
+    pub(crate) fn append(&self, directory: &Directory, entries: &[(u64, Entry)]) -> Result<FileSize, Error> {
+        let mut writer = self.writer.lock();
+        directory.check()?;
+        if writer.open.is_none() && has_room(directory) {
+            writer.open = Some(self.create(directory, &mut writer.next_number)?);
+        }
+        let Some(open) = writer.open.as_mut().filter(|open| open.end / 2 < self.file_bytes) else {
+            return Err(Error::NoSpace(directory.path.clone()));
+        };
+        // Before the write, because one that fails may leave whole entries.
+        self.contents.lock().add(directory, entries, open.name.number);
+        if let Err(error) = open.append(directory, entries) {
+            writer.open = None;
+            return Err(error);
+        }
+        Ok(if open.end < self.file_bytes { FileSize::Small } else { FileSize::ToDrain })
+    }
+
+    fn create(&self, directory: &Directory, next_number: &mut u64) -> Result<OpenFile, Error> {
+        let name = FileName::random(*next_number);
+        *next_number += 1;
+        self.contents.lock().files.push(name);
+        let path = name.path_in(&directory.path);
+        let file =
+            directory.fs.open(&path, Access::Fresh).map_err(|error| failed(directory, &path, &error))?;
+        directory.sync_names()?;
+        Ok(OpenFile { name, file, end: 0, length: 0 })
+    }
+
+    /// Sees to it that no entry of these segments is left, also after a loss of power. The caller holds the log's flush lock.
+    pub(crate) fn release(
+        &self,
+        directory: &Directory,
+        log: u64,
+        bases: RangeInclusive<Offset>,
+    ) -> Result<(), Error> {
+        let keys = (log, *bases.start())..=(log, *bases.end());
+        let has_entries = || self.contents.lock().segments.range(keys.clone()).next().is_some();
+        if !has_entries() {
+            return Ok(());
+        }
+        let _draining = self.draining.lock();
+        // A drain that was under way may have done it.
+        if has_entries() { self.sync_and_remove(directory) } else { Ok(()) }
+    }
+
+    /// Syncs the segments that have entries, and removes the files. New entries go to a new file meanwhile.
+    pub(crate) fn drain(&self, directory: &Directory) -> Result<(), Error> {
+        let _draining = self.draining.lock();
+        self.sync_and_remove(directory)
+    }
+
+    /// Removes the files, for one who has synced and closed all logs.
+    pub(crate) fn discard(&self, directory: &Directory) -> Result<(), Error> {
+        self.contents.lock().segments.clear();
+        self.drain(directory)
+    }
+
+    fn sync_and_remove(&self, directory: &Directory) -> Result<(), Error> {
+        let (files, segments, next_number) = {
+            let mut writer = self.writer.lock();
+            writer.open = None;
+            let contents = self.contents.lock();
+            let segments: Vec<PathBuf> = contents.segments.values().map(|(path, _)| path.clone()).collect();
+            (contents.files.clone(), segments, writer.next_number)
+        };
+        if files.is_empty() {
+            return Ok(());
+        }
+        directory.check()?;
+        let threads = self.threads_for(segments.len());
+        parallel::try_each(segments, threads, |path| directory.sync_if_exists(&path))?;
+        // The system reports a failed write of a segment only once, and somebody else may have been told.
+        directory.check()?;
+        for name in &files {
+            let path = name.path_in(&directory.path);
+            fs::remove_if_exists(&*directory.fs, &path).map_err(|error| directory.failed(&path, &error))?;
+        }
+        directory.sync_names()?;
+        let mut contents = self.contents.lock();
+        contents.files.retain(|name| name.number >= next_number);
+        contents.segments.retain(|_, (_, last_file)| *last_file >= next_number);
+        contents.since_ms = None;
+        Ok(())
+    }
+
+    /// A few segments are not worth a thread.
+    fn threads_for(&self, segments: usize) -> usize {
+        self.threads.min(segments.div_ceil(8))
+    }
+
+    /// To be called every second or so. Returns whether it is time for a drain.
+    pub(crate) fn maintain(&self, directory: &Directory, now_ms: i64) -> bool {
+        let was_paused = self.is_paused.swap(false, Relaxed);
+        let age_ms = {
+            let mut contents = self.contents.lock();
+            if contents.files.is_empty() {
+                return false;
+            }
+            // Also if the clock was set back.
+            now_ms.saturating_sub(*contents.since_ms.get_or_insert(now_ms)).saturating_abs()
+        };
+        if age_ms >= MAX_AGE_MS {
+            self.flushed_logs.store(NO_LOG, Relaxed);
+        }
+        age_ms >= MAX_AGE_MS || was_paused || !has_room(directory)
+    }
+}
+
+impl Contents {
+    fn add(&mut self, directory: &Directory, entries: &[(u64, Entry)], file: u64) {
+        for (log, entry) in entries {
+            let path =
+                || directory.path.join(&entry.folder).join(names::file_name(entry.base.0, suffix::LOG));
+            self.segments.entry((*log, entry.base)).or_insert_with(|| (path(), file)).1 = file;
+        }
+    }
+}
+
+impl OpenFile {
+    fn append(&mut self, directory: &Directory, entries: &[(u64, Entry)]) -> Result<(), Error> {
+        let mut bytes = Vec::with_capacity(entries.iter().map(|(_, entry)| entry.encoded_len()).sum());
+        entries.iter().for_each(|(_, entry)| entry.encode(self.name.marker, &mut bytes));
+        let end = self.end + bytes.len() as u64;
+        if end > self.length && bytes.len() < LARGE_ROUND_BYTES {
+            let zeros = end.clamp(*ZEROS_AHEAD.start(), *ZEROS_AHEAD.end());
+            bytes.resize(bytes.len() + zeros as usize, 0);
+        }
+        let path = || self.name.path_in(&directory.path);
+        fs::write_all_at(&*self.file, &mut [IoSlice::new(&bytes)], self.end)
+            .map_err(|error| failed(directory, &path(), &error))?;
+        self.file.sync().map_err(|error| directory.fatal(&path(), &error))?;
+        (self.end, self.length) = (end, self.length.max(self.end + bytes.len() as u64));
+        Ok(())
+    }
+}
+
+/// A full disk refuses no record here, so it is not reported.
+fn failed(directory: &Directory, path: &Path, error: &io::Error) -> Error {
+    if fs::is_no_space(error) {
+        Error::NoSpace(directory.path.clone())
+    } else {
+        directory.failed(path, error)
+    }
+}
+
+/// A file system that cannot tell leaves it to the writes.
+fn has_room(directory: &Directory) -> bool {
+    let space = directory.fs.space(&directory.path).unwrap_or_default();
+    space.total_bytes == 0 || space.usable_bytes >= MIN_FREE_BYTES
+}
