@@ -5,7 +5,7 @@ use protocol::{
     describe_quorum::request::{PartitionData, TopicData},
 };
 use std::{fs, path::Path, sync::Arc};
-use testkit::{TestBroker, text};
+use testkit::{TestBroker, eventually, text};
 use uuid::Uuid;
 
 const CLEAN: &str = ".kafka_cleanshutdown";
@@ -169,9 +169,13 @@ fn a_folder_that_is_not_mounted_is_missed() {
         paths.join(",")
     };
     let start = |names: &[&str]| TestBroker::in_folder(folder.clone(), &[("log.dirs", &log_dirs(names))]);
+    // If the controller knew in which folder a lost partition was, that has a leader only after the broker has reported its new one.
     let ends = |broker: &TestBroker| {
         let mut wire = broker.connect();
-        ["a", "b", "c", "d"].map(|topic| wire.list_offset(topic, 0, -1).offset)
+        ["a", "b", "c", "d"].map(|topic| {
+            let end = || Some(wire.list_offset(topic, 0, -1)).filter(|end| end.error_code == 0);
+            eventually("the partition has a leader", end).offset
+        })
     };
 
     let mut broker = start(&["1", "2"]).unwrap();
