@@ -64,8 +64,9 @@ fn check(fs: &MemoryFileSystem) -> Option<BrokerEpoch> {
 fn crash_regularly(fs: &MemoryFileSystem, seed: u64, disks: mpsc::Sender<MemoryFileSystem>) {
     let own = fs.clone();
     fs.interrupt(149, move || {
+        // First, because other threads go on meanwhile, and their operations must count.
+        crash_regularly(&own, seed + 1, disks.clone());
         disks.send(own.crash(seed)).unwrap();
-        crash_regularly(&own, seed + 1, disks);
     });
 }
 
