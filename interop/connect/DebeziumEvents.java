@@ -11,6 +11,7 @@ import java.util.Map;
 import org.apache.kafka.common.metrics.PluginMetrics;
 import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.header.Header;
+import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.json.JsonConverter;
 import org.apache.kafka.connect.source.SourceConnector;
 import org.apache.kafka.connect.source.SourceRecord;
@@ -28,6 +29,17 @@ import org.apache.kafka.connect.transforms.Transformation;
 public class DebeziumEvents {
     static final ObjectMapper JSON = new ObjectMapper();
     static final JsonConverter CONVERTER = new JsonConverter();
+
+    /** Some transformations change a struct in place. */
+    static Object copy(Object value) {
+        if (!(value instanceof Struct struct)) return value;
+        Struct copy = new Struct(struct.schema());
+        for (var field : struct.schema().fields()) {
+            Object own = struct.getWithoutDefault(field.name());
+            if (own != null) copy.put(field, copy(own));
+        }
+        return copy;
+    }
 
     @SuppressWarnings("unchecked")
     public static void main(String[] arguments) throws Exception {
@@ -68,7 +80,7 @@ public class DebeziumEvents {
                 for (var entry : transformations.entrySet()) {
                     if (record.topic().endsWith(".zz")) break;
                     SourceRecord copy = record.newRecord(record.topic(), record.kafkaPartition(), record.keySchema(), record.key(),
-                            record.valueSchema(), record.value(), record.timestamp());
+                            record.valueSchema(), copy(record.value()), record.timestamp());
                     SourceRecord changed = entry.getValue().apply(copy);
                     line.set(entry.getKey(), changed == null ? null : describe(changed));
                 }

@@ -132,7 +132,17 @@ fn names(class: &str, kind: Kind) -> [&str; 3] {
     [class, simple, short.unwrap_or(simple)]
 }
 
+/// Classes that their makers have renamed, each with its name here.
+const OTHER_NAMES: [(&str, &str); 2] = [
+    (
+        "io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector",
+        "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
+    ),
+    ("io.debezium.transforms.ToLogicalTopicRouter", "io.debezium.transforms.ByLogicalTableRouter"),
+];
+
 fn find<'a, P>(plugins: &'a [P], name: &str, kind: Kind, class: fn(&P) -> &String) -> Result<&'a P> {
+    let name = OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, known)| known);
     let found = plugins.iter().find(|plugin| names(class(plugin), kind).contains(&name));
     found.ok_or_else(|| {
         let known = || plugins.iter().map(|plugin| names(class(plugin), kind));

@@ -104,7 +104,24 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ),
     (
         "ByLogicalTableRouter",
-        "`io.debezium.transforms.ByLogicalTableRouter` sends the change events of several tables to one topic.",
+        "`io.debezium.transforms.ByLogicalTableRouter` sends the change events of several tables to one topic. Its newer name is `ToLogicalTopicRouter`.",
+    ),
+    (
+        "ExtractChangedRecordState",
+        "`io.debezium.transforms.ExtractChangedRecordState` names in headers the fields that an update has changed. The event must have `before`.",
+    ),
+    ("HeaderToValue", "`io.debezium.transforms.HeaderToValue` moves or copies headers into fields."),
+    (
+        "TimezoneConverter",
+        "`io.debezium.transforms.TimezoneConverter` gives the times in a change event another zone.",
+    ),
+    (
+        "ReadToInsertEvent",
+        "`io.debezium.connector.mysql.transforms.ReadToInsertEvent` gives the rows of a snapshot the operation `c`.",
+    ),
+    (
+        "UnwrapFromEnvelope",
+        "`io.debezium.transforms.UnwrapFromEnvelope` is the first version of `ExtractNewRecordState`.",
     ),
 ];
 

@@ -1,21 +1,25 @@
 //! Debezium's transformations for change events. The tests of change data capture compare them with Debezium's own classes.
 
+mod changed_fields;
+mod header_to_value;
 mod json_payload;
 mod new_record_state;
 mod outbox;
 mod table_router;
+mod timezone;
 
 use super::boxed;
 use crate::{
     Error, Result,
     catalogue::Plugin,
-    config_def::{Key, Type, Value as Setting},
+    config_def::{ConfigDef, Key, Policy, Type, Value as Setting},
     connector::Transformation,
+    record::Record,
 };
 use java::regex::{AnchoredPattern, Pattern};
 use schema::data::{Data, Value};
 
-pub(super) fn all() -> [Plugin<dyn Transformation>; 3] {
+pub(super) fn all() -> [Plugin<dyn Transformation>; 8] {
     let class = |name| format!("io.debezium.transforms.{name}");
     [
         Plugin::new(class("ExtractNewRecordState"), new_record_state::definition(), |config| {
@@ -27,7 +31,38 @@ pub(super) fn all() -> [Plugin<dyn Transformation>; 3] {
         Plugin::new(class("ByLogicalTableRouter"), table_router::definition(), |config| {
             boxed(table_router::TableRouter::new(config)?)
         }),
+        Plugin::new(class("UnwrapFromEnvelope"), new_record_state::old_definition(), |config| {
+            boxed(new_record_state::NewRecordState::with_old_defaults(config)?)
+        }),
+        Plugin::new(class("ExtractChangedRecordState"), changed_fields::definition(), |config| {
+            boxed(changed_fields::ChangedFields::new(config))
+        }),
+        Plugin::new(class("HeaderToValue"), header_to_value::definition(), |config| {
+            boxed(header_to_value::HeaderToValue::new(config)?)
+        }),
+        Plugin::new(class("TimezoneConverter"), timezone::definition(), |config| {
+            boxed(timezone::TimezoneConverter::new(config)?)
+        }),
+        Plugin::new(
+            "io.debezium.connector.mysql.transforms.ReadToInsertEvent",
+            ConfigDef::new().with_policy(Policy::new()),
+            |_| boxed(ReadToInsert),
+        ),
     ]
+}
+
+/// Makes the rows of a snapshot look like inserts.
+struct ReadToInsert;
+
+impl Transformation for ReadToInsert {
+    fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
+        if is_envelope(&record.value)
+            && let Some(operation) = field_mut(&mut record.value, "op").filter(|it| it.as_str() == Some("r"))
+        {
+            *operation = Value::string("c");
+        }
+        Ok(Some(record))
+    }
 }
 
 fn text(name: &str, default: &str, doc: &str) -> Key {
@@ -57,19 +92,22 @@ fn is_envelope(data: &Data) -> bool {
     }
 }
 
-/// Takes a field out of a struct or map.
-fn take_field(data: &mut Data, name: &str) -> Data {
+fn field_mut<'a>(data: &'a mut Data, name: &str) -> Option<&'a mut Value> {
     let field = data.schema.as_ref().and_then(|schema| schema.field(name));
-    let value = match &mut data.value {
+    match &mut data.value {
         Value::Struct(values) => field.and_then(|field| values.get_mut(field.index)),
         Value::Map(entries) => {
             entries.iter_mut().find(|(key, _)| super::is(key, name)).map(|(_, value)| value)
         }
         _ => None,
-    };
+    }
+}
+
+/// Takes a field out of a struct or map.
+fn take_field(data: &mut Data, name: &str) -> Data {
     Data {
-        schema: field.map(|field| field.schema.clone()),
-        value: value.map(std::mem::take).unwrap_or_default(),
+        schema: data.schema.as_ref().and_then(|schema| Some(schema.field(name)?.schema.clone())),
+        value: field_mut(data, name).map(std::mem::take).unwrap_or_default(),
     }
 }
 

@@ -81,12 +81,15 @@ fn every_obeyed_setting_is_read() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/plugins");
     for plugin in all() {
         let file = match plugin.class.rsplit('.').next().unwrap().split('$').next().unwrap() {
-            "Filter" => continue,
+            "Filter" | "ReadToInsertEvent" => continue,
             "Cast" => "cast",
             "DropHeaders" | "HeaderFrom" | "InsertHeader" => "headers",
             "ByLogicalTableRouter" => "debezium/table_router",
             "EventRouter" => "debezium/outbox",
-            "ExtractNewRecordState" => "debezium/new_record_state",
+            "ExtractNewRecordState" | "UnwrapFromEnvelope" => "debezium/new_record_state",
+            "ExtractChangedRecordState" => "debezium/changed_fields",
+            "HeaderToValue" => "debezium/header_to_value",
+            "TimezoneConverter" => "debezium/timezone",
             "ExtractField" => "extract",
             "Flatten" => "flatten",
             "HoistField" => "hoist",
@@ -111,4 +114,60 @@ fn every_obeyed_setting_is_read() {
     }
     let policies: Vec<_> = predicate::all().iter().map(|plugin| plugin.definition.policy()).collect();
     testkit::check_settings_are_read(policies.iter().flat_map(|it| it.obeyed()), folder.join("predicate.rs"));
+}
+
+/// Returns a change event with a header `h`, with or without a schema.
+fn event(operation: &str, has_schema: bool) -> Record {
+    let row = Schema::structure().field("id", Schema::int32()).build().unwrap().optional();
+    let schema = Schema::structure()
+        .field("before", row.clone())
+        .field("after", row)
+        .field("source", Schema::string());
+    let schema = schema.field("op", Schema::string()).build().unwrap().with_name("t.Envelope");
+    let row = if has_schema { Value::Struct([7.into()].into()) } else { Value::map([("id", 7)]) };
+    let [before, after] = if operation == "d" { [row, Value::Null] } else { [Value::Null, row] };
+    let values = [before, after, "s".into(), operation.into()];
+    let value = match has_schema {
+        true => Data::new(schema, Value::Struct(values.into())),
+        false => Data::schemaless(Value::map(["before", "after", "source", "op"].into_iter().zip(values))),
+    };
+    let header = crate::record::Header { key: "h".into(), value: Data::new(Schema::string(), "x") };
+    Record { headers: vec![header], ..Record::new("t", value) }
+}
+
+#[test]
+fn change_events_are_reshaped() {
+    let to_value = "headers=h,h,none fields=after.a,new.b,c operation=move";
+    for (class, settings, record, expected) in [
+        (
+            "HeaderToValue",
+            to_value,
+            event("c", true),
+            "Struct{after=Struct{id=7,a=x},source=s,op=c,new=Struct{b=x}} 0",
+        ),
+        (
+            "HeaderToValue",
+            to_value,
+            event("d", true),
+            "Struct{before=Struct{id=7},source=s,op=d,new=Struct{b=x}} 0",
+        ),
+        (
+            "HeaderToValue",
+            "headers=h fields=after.id operation=copy",
+            event("c", false),
+            "{before=null, after={id=x}, source=s, op=c} 1",
+        ),
+        ("ReadToInsertEvent", "type=", event("r", true), "Struct{after=Struct{id=7},source=s,op=c} 1"),
+        ("UnwrapFromEnvelope", "drop.tombstones=false", event("c", true), "Struct{id=7} 1"),
+        ("UnwrapFromEnvelope", "drop.tombstones=false", event("d", true), "dropped"),
+        ("UnwrapFromEnvelope", "drop.deletes=false", event("d", false), "null 1"),
+    ] {
+        let (plugin, settings) = plugin(class, settings);
+        let changed = plugin.create(&settings).unwrap().apply(record).unwrap();
+        for Data { schema, value } in changed.iter().map(|record| &record.value) {
+            schema.iter().for_each(|schema| schema.validate(value).unwrap());
+        }
+        let shown = changed.map_or("dropped".to_owned(), |it| format!("{} {}", it.value, it.headers.len()));
+        assert_eq!(shown, expected, "{class} {settings:?}");
+    }
 }

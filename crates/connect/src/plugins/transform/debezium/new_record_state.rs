@@ -47,6 +47,25 @@ pub(super) fn definition() -> ConfigDef {
     keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(policy)
 }
 
+/// The settings of `UnwrapFromEnvelope`, as the class was called before Debezium 0.10.
+pub(super) fn old_definition() -> ConfigDef {
+    let keys = [
+        choice(
+            "delete.handling.mode",
+            &["drop", "none", "rewrite"],
+            "What a delete becomes: nothing, a null, or the old row with `__deleted`.",
+        ),
+        flag("drop.deletes", true, "`false` is the older form of `delete.handling.mode=none`."),
+        flag("drop.tombstones", true, "Whether tombstones are dropped."),
+    ];
+    let policy = Policy::new().refuse_unless(
+        "operation.header",
+        &["false"],
+        "use `ExtractNewRecordState` with `add.headers=op`",
+    );
+    keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(policy)
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Delete {
     Drop,
@@ -100,6 +119,16 @@ impl NewRecordState {
             topic_field: config.string("route.by.field").to_owned(),
             schemas: PerSchema::default(),
         })
+    }
+
+    pub(super) fn with_old_defaults(config: &Config) -> Result<Self> {
+        let mode = config.string("delete.handling.mode");
+        let mode = if mode == "drop" && !config.boolean("drop.deletes") { "none" } else { mode };
+        let own = [
+            ("delete.handling.mode", mode.to_owned()),
+            ("drop.tombstones", config.boolean("drop.tombstones").to_string()),
+        ];
+        Self::new(&definition().parse(&own.map(|(key, value)| (key.to_owned(), value)).into())?)
     }
 
     /// Adds `__deleted` and the fields of `add.fields` to a row.
