@@ -1,8 +1,9 @@
-//! A sink that sends records to an HTTP service, with the settings of Confluent's connector.
+//! A sink that sends records to an HTTP service, with the settings of Confluent's and Aiven's connectors.
 //!
 //! A task sends one request at a time, so the records of a partition arrive in order. They can arrive twice. Each request has the
 //! headers `Kafka-Topic`, `Kafka-Partition` and `Kafka-Offset`, by which a service can recognise that.
 
+mod aiven;
 mod body;
 mod login;
 mod reporter;
@@ -20,4 +21,10 @@ pub fn sink() -> ConnectorPlugin {
         sink::Task::new,
     )
     .with_connector(sink::Task::new)
+}
+
+/// Returns the same sink with the class name and settings of Aiven's connector.
+pub fn aiven_sink() -> ConnectorPlugin {
+    ConnectorPlugin::sink("io.aiven.kafka.connect.http.HttpSinkConnector", aiven::definition(), aiven::task)
+        .with_connector(aiven::task)
 }

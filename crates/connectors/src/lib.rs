@@ -47,6 +47,7 @@ pub fn all() -> Vec<ConnectorPlugin> {
         elasticsearch::sink(),
         elasticsearch::opensearch_sink(),
         http::sink(),
+        http::aiven_sink(),
     ]);
     all.extend(mirror::plugins());
     all

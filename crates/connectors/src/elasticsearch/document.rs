@@ -31,6 +31,8 @@ pub(super) struct Layout {
     ignores_key: TopicFlag,
     ignores_schema: TopicFlag,
     has_generated_ids: bool,
+    /// Whether the sink reads several topics. A transformation can give them one name, under which their offsets repeat.
+    has_many_topics: bool,
     deletes: bool,
     ignores_tombstones: bool,
     version_header: Option<String>,
@@ -60,6 +62,10 @@ impl Layout {
             ignores_key: flag("key.ignore", "topic.key.ignore"),
             ignores_schema: flag("schema.ignore", "topic.schema.ignore"),
             has_generated_ids,
+            has_many_topics: config
+                .settings()
+                .get("topics")
+                .is_none_or(|topics| topics.contains(',') || topics.is_empty()),
             deletes,
             ignores_tombstones: choice::is(config, "behavior.on.null.values", "ignore"),
             version_header: endpoint::text(config, "external.version.header").map(str::to_owned),
@@ -86,7 +92,9 @@ impl Layout {
     /// Returns the lines for a record, or `None` for a tombstone that the settings ignore.
     pub(super) fn action(&self, index: &str, record: &SinkRecord) -> Result<Option<String>> {
         let is_tombstone = record.record.value.value.is_null();
-        if is_tombstone && self.ignores_tombstones {
+        // Debezium's truncate becomes a record with neither key nor value, which names no document.
+        let deletes_nothing = self.deletes && self.reads_keys() && record.record.key.value.is_null();
+        if is_tombstone && (self.ignores_tombstones || deletes_nothing) {
             return Ok(None);
         }
         if is_tombstone && !self.deletes {
@@ -94,8 +102,8 @@ impl Layout {
         }
         let mut target = json!({"_index": index});
         if self.ignores_key.holds(&record.record.topic) && !self.has_generated_ids {
-            target["_id"] =
-                format!("{}+{}+{}", record.record.topic, record.at.partition, record.offset).into();
+            let topic = if self.has_many_topics { &record.at.topic } else { &record.record.topic };
+            target["_id"] = format!("{topic}+{}+{}", record.at.partition, record.offset).into();
         } else if !self.has_generated_ids {
             target["_id"] = id(&record.record.key.value)?.into();
             // An update counts the version up by one, so an offset cannot be compared with it.

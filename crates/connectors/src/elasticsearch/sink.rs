@@ -72,6 +72,11 @@ impl Task {
         })
     }
 
+    /// For a task that was made from a translation of these settings.
+    pub(super) fn configured_by(self, config: &Config) -> Self {
+        Self { settings: config.settings().clone(), ..self }
+    }
+
     async fn send(&mut self, method: Method, path: &str, body: String) -> Result<Response> {
         let kind = if path == bulk::PATH { "application/x-ndjson" } else { "application/json" };
         let mut request = self.client.request(method, &self.nodes[0], path).header("Content-Type", kind);
@@ -152,11 +157,14 @@ impl Task {
             actions = rest;
         }
         if let Some(first) = superseded.first() {
-            tracing::warn!(
-                records = superseded.len(), partition = %first.at, offset = first.offset,
+            let message = if self.indexes.are_data_streams {
+                "the data stream already has these ids, and skips the records; that is right after a restart, but if keys repeat, \
+                 set key.ignore=true"
+            } else {
                 "the index already has these versions or higher ones; that is right after a restart, but if keys have moved to \
                  another partition or the topic was created again, write to a new index"
-            );
+            };
+            tracing::warn!(records = superseded.len(), partition = %first.at, offset = first.offset, "{message}");
         }
         Ok(())
     }

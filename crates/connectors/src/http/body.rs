@@ -7,6 +7,7 @@ use schema::data::Value;
 
 pub(super) struct Format {
     pub is_json: bool,
+    pub has_base64_decimals: bool,
     prefix: String,
     separator: String,
     suffix: String,
@@ -38,6 +39,7 @@ impl Format {
         };
         Ok(Self {
             is_json,
+            has_base64_decimals: false,
             prefix: format!("{}{open}", exact("batch.prefix").unwrap_or_default()),
             separator: exact("batch.separator").filter(|_| open.is_empty()).unwrap_or(",").to_owned(),
             suffix: format!("{close}{}", exact("batch.suffix").unwrap_or_default()),
@@ -57,9 +59,18 @@ impl Format {
             _ => value.as_bytes(),
         };
         let is_json = |bytes: &&[u8]| serde_json::from_slice::<&serde_json::value::RawValue>(bytes).is_ok();
+        let scalar = |out: &mut json::Json<'_>, value: &Value| {
+            match value {
+                Value::Decimal(number) if self.has_base64_decimals => {
+                    out.scalar(&Value::Bytes(number.to_signed_bytes().into()));
+                }
+                _ => out.scalar(value),
+            }
+            Ok(())
+        };
         let part = match as_is.filter(|bytes| !self.is_json || is_json(bytes)) {
             Some(bytes) => bytes.to_vec(),
-            None => json::text(|out| json::write_plain(out, record.value.view()))?.into_bytes(),
+            None => json::text(|out| json::write(out, record.value.view(), &scalar))?.into_bytes(),
         };
         if self.replacements.is_empty() {
             return Ok(part);

@@ -22,6 +22,7 @@ pub(super) fn definition() -> ConfigDef {
         Key::new("http.api.url", Type::String).non_empty().importance(High).doc(
             "The URL. In its path and query, `${topic}` and `${key}` stand for the record's. Certificates are set with Kafka's `ssl.*` settings behind `https.`.",
         ),
+        Key::new("ssl.enabled", Type::Boolean).default("false").importance(Low).doc("`true` demands a URL with `https://`."),
         choice::key("request.method", &["POST", "PUT", "PATCH"]).doc("The method of the requests."),
         secret("headers", "Headers of each request, as `NAME:VALUE`. They are hidden, because they often have a token."),
         secret("sensitive.headers", "More headers."),

@@ -69,10 +69,17 @@ impl Task {
         let method = [Method::PUT, Method::PATCH]
             .into_iter()
             .find(|it| choice::is(config, "request.method", it.as_str()));
+        let target = Target::parse("http.api.url", config.string("http.api.url"))?;
+        if config.boolean("ssl.enabled") && !target.server.is_https() {
+            return Err(refusal(
+                "http.api.url",
+                "must begin with `https://`, since ssl.enabled is true".to_owned(),
+            ));
+        }
         Ok(Self {
             settings: config.settings().clone(),
             client,
-            target: Target::parse("http.api.url", config.string("http.api.url"))?,
+            target,
             method: method.unwrap_or(Method::POST),
             headers,
             login: Login::new(config)?,
@@ -83,6 +90,12 @@ impl Task {
             reporter: Reporter::new(config),
             progress: Progress::default(),
         })
+    }
+
+    /// For a task that was made from a translation of these settings.
+    pub(super) fn configured_by(mut self, config: &Config, has_base64_decimals: bool) -> Self {
+        self.format.has_base64_decimals = has_base64_decimals;
+        Self { settings: config.settings().clone(), ..self }
     }
 
     fn part(&self, SinkRecord { record, at, offset }: &SinkRecord) -> Result<Part> {
@@ -209,7 +222,8 @@ impl SinkTask for Task {
     }
 
     fn wants_exact_numbers(&self) -> bool {
-        true
+        // A number without a schema would be taken for a decimal.
+        !self.format.has_base64_decimals
     }
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {

@@ -6,6 +6,7 @@ mod http;
 mod manual;
 mod realtime;
 mod realtime_server;
+mod search;
 mod snowflake;
 mod snowflake_server;
 mod support;

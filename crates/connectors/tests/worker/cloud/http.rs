@@ -4,6 +4,7 @@ use super::support::{self, Answer, Call, assert_rejected, records, task, with};
 use axum::http::StatusCode;
 use connect::config_def::Settings;
 use connectors::http;
+use schema::data::{Data, Schema, Value};
 use serde_json::json;
 use std::{
     collections::VecDeque,
@@ -141,4 +142,29 @@ async fn responses_reach_the_topics_of_the_reporter() {
     let records = records(0, &["a", "bad", "c"].map(|value| (json!(null), json!(value))));
     task(&http::sink(), &settings).await.put(&records).await.unwrap();
     assert_eq!(["s-results", "errors"].map(|topic| wire.read(topic, 0, 0).len()), [2, 1]);
+}
+
+#[tokio::test]
+async fn the_settings_of_aiven_shape_the_requests() {
+    let more = [
+        ("http.url", "SERVER/in"),
+        ("http.headers.additional", "Accept:*/*,X-Tenant:a:b"),
+        ("http.authorization.type", "static"),
+        ("http.headers.authorization", "Bearer t1"),
+        ("batching.enabled", "true"),
+    ];
+    let mut records =
+        records(0, &[json!("a"), json!({"n": 1}), json!(null), json!(0)].map(|value| (json!(null), value)));
+    records[3].record.value =
+        Data::new(Schema::decimal(2), Value::Decimal(Box::new("12.34".parse().unwrap())));
+    for (format, decimal) in [("BASE64", "\"BNI=\""), ("NUMERIC", "12.34")] {
+        let (service, settings) = start("", &[], &[&more[..], &[("decimal.format", format)]].concat()).await;
+        service.lock().unwrap().tokens = 1;
+        let reply = task(&http::aiven_sink(), &settings).await.put(&records).await.unwrap();
+        assert_rejected(&reply.rejected, &[(2, "the value is null")]);
+        assert_eq!(
+            service.lock().unwrap().taken,
+            ["POST /in 0-1 a\n{\"n\":1}\n".to_owned(), format!("POST /in 3 {decimal}\n")]
+        );
+    }
 }

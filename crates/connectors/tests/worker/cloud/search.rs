@@ -1,0 +1,75 @@
+//! What the sink for Elasticsearch asks of an index. `cargo xtask interop search` runs it against OpenSearch.
+
+use super::support::{self, Answer, Call, assert_rejected, records, task, with};
+use axum::http::StatusCode;
+use connect::{catalogue::ConnectorPlugin, config_def::Settings, record::SinkRecord};
+use connectors::elasticsearch::{opensearch_sink, sink};
+use serde_json::{Value, json};
+use std::sync::{Arc, Mutex};
+
+/// Keeps `OPERATION INDEX ID` of each action.
+fn answer(actions: &mut Vec<String>, call: &Call) -> Answer {
+    let lines = call.body.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let mut items = Vec::new();
+    for (operation, target) in lines.filter_map(|line| line.as_object()?.clone().into_iter().next()) {
+        if let Some(index) = target["_index"].as_str() {
+            actions.push(format!("{operation} {index} {}", target["_id"].as_str().unwrap_or("-")));
+            items.push(json!({operation: {"status": 200}}));
+        }
+    }
+    (StatusCode::OK, json!({"items": items}).to_string())
+}
+
+async fn actions(plugin: &ConnectorPlugin, more: &[(&str, &str)], records: &[SinkRecord]) -> Vec<String> {
+    let actions = Arc::new(Mutex::new(Vec::new()));
+    let url = format!("http://{}", support::serve(&actions, answer).await);
+    let settings = with(with(Settings::new(), more), &[("connection.url", &url)]);
+    assert_rejected(&task(plugin, &settings).await.put(records).await.unwrap().rejected, &[]);
+    actions.lock().unwrap().clone()
+}
+
+#[tokio::test]
+async fn topics_that_are_routed_to_one_index_share_no_ids() {
+    let mut records = records(5, &[(json!(null), json!({"n": 1}))]);
+    records[0].record.topic = "all".into();
+    for (topics, expected) in [("orders", "index all all+0+5"), ("orders,returns", "index all orders+0+5")] {
+        assert_eq!(
+            actions(&sink(), &[("key.ignore", "true"), ("topics", topics)], &records).await,
+            [expected]
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_tombstone_without_a_key_deletes_nothing() {
+    let records = records(0, &[(json!(null), json!(null)), (json!("a"), json!(null))]);
+    assert_eq!(
+        actions(&sink(), &[("behavior.on.null.values", "delete")], &records).await,
+        ["delete orders a"]
+    );
+}
+
+#[tokio::test]
+async fn the_settings_of_aiven_choose_ids_and_indexes() {
+    let records = records(0, &[(json!("a"), json!({"n": 1})), (json!("a"), json!(null))]);
+    for (more, expected) in [
+        ([("key.ignore", "true"), ("key.ignore.id.strategy", "record.key")], "index orders a"),
+        ([("key.ignore", "true"), ("key.ignore.id.strategy", "none")], "index orders -"),
+        (
+            [
+                ("existing.resource.type", "index_alias"),
+                ("topic.to.existing.resource.mapping", "orders:live"),
+            ],
+            "index live a",
+        ),
+    ] {
+        assert_eq!(actions(&opensearch_sink(), &more, &records).await, [expected]);
+    }
+    assert!(
+        opensearch_sink()
+            .connector
+            .definition
+            .review(&with(Settings::new(), &[("routing.type", "key")]))
+            .is_err()
+    );
+}
