@@ -6,7 +6,7 @@ use config::Properties;
 use std::path::PathBuf;
 
 /// What `--from` and `--to` stand for: a move, in which topics keep their names and nothing is written to the source.
-const MOVE: [(&str, &str); 13] = [
+const MOVE: [(&str, &str); 14] = [
     ("clusters", "old,new"),
     ("old->new.enabled", "true"),
     ("replication.policy.class", "org.apache.kafka.connect.mirror.IdentityReplicationPolicy"),
@@ -16,6 +16,8 @@ const MOVE: [(&str, &str); 13] = [
     ("sync.group.offsets.interval.seconds", "2"),
     ("emit.checkpoints.interval.seconds", "2"),
     ("emit.heartbeats.enabled", "false"),
+    // Whatever record the old cluster has taken must fit.
+    ("producer.max.request.size", "33554432"),
     ("refresh.topics.interval.seconds", "10"),
     ("offset.storage.replication.factor", "-1"),
     ("config.storage.replication.factor", "-1"),

@@ -5,6 +5,7 @@ use super::{
     connector::Schedule,
     names::{Filter, ReplicationPolicy},
     records::{self, Checkpoint},
+    topics::partition_counts,
     translation::Runs,
 };
 use crate::kafka::{self, failure};
@@ -113,7 +114,7 @@ impl Task {
         });
         read.await.map_err(|error| failure("read the offset syncs", error))?;
 
-        let mut changed = Vec::new();
+        let (mut changed, mut untranslated) = (Vec::new(), Vec::new());
         for (group, offsets) in committed {
             let offsets = match offsets {
                 Ok(offsets) => offsets.committed,
@@ -123,17 +124,20 @@ impl Task {
                 }
             };
             for (at, CommittedOffset { offset: upstream, metadata, .. }) in offsets {
-                let Some(runs) =
-                    self.runs.get(&at).filter(|_| upstream >= 0 && self.topics.allows(&at.topic))
-                else {
+                if upstream < 0 || !self.topics.allows(&at.topic) {
                     continue;
-                };
+                }
                 let remote = TopicPartition::new(self.policy.remote_topic(&at.topic), at.partition);
                 let last = self
                     .checkpoints
                     .get(&group)
                     .and_then(|of| of.get(&remote))
                     .filter(|last| last.upstream <= upstream);
+                let Some(runs) = self.runs.get(&at) else {
+                    let first = Checkpoint { upstream, downstream: 0, metadata };
+                    untranslated.extend(last.is_none().then(|| (group.clone(), remote, first)));
+                    continue;
+                };
                 let downstream = match runs.translate(upstream) {
                     Some(downstream) => downstream,
                     None if last.is_some() => continue,
@@ -146,6 +150,11 @@ impl Task {
                 }
             }
         }
+        // A partition whose records have all expired has no offset syncs. Its groups must not miss the first ones in the target.
+        let unused =
+            never_written(&clients.target, untranslated.iter().map(|(_, at, _)| at.clone()).collect())
+                .await?;
+        changed.extend(untranslated.into_iter().filter(|(_, at, _)| unused.contains(at)));
         Ok(changed)
     }
 
@@ -187,6 +196,20 @@ async fn earliest(admin: &Admin, at: &TopicPartition) -> Result<i64> {
         .await
         .only();
     Ok(listed.map_err(|error| failure(&format!("find the first offset of {at}"), error))?.offset.unwrap_or(0))
+}
+
+/// Returns those of these partitions that exist, and have never had a record.
+async fn never_written(
+    admin: &Admin,
+    mut partitions: BTreeSet<TopicPartition>,
+) -> Result<BTreeSet<TopicPartition>> {
+    if !partitions.is_empty() {
+        let counts = partition_counts(admin, "list the topics of the target").await?;
+        partitions.retain(|at| counts.get(&*at.topic).is_some_and(|count| at.partition < *count));
+    }
+    let wanted = partitions.into_iter().map(|at| (at, OffsetSpec::Latest)).collect();
+    let ends = admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await.into_iter();
+    Ok(ends.filter_map(|(at, end)| (end.ok()?.offset == Some(0)).then_some(at)).collect())
 }
 
 async fn commit_group(

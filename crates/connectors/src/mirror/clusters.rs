@@ -69,6 +69,9 @@ fn policy(client: Option<ClientType>) -> &'static Policy {
 pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
     let judge = |(key, value): (&String, &String)| {
         let (_, client, name) = parse(key)?;
+        // A setting of a cluster reaches each type of client that has it.
+        let types = [ClientType::Admin, ClientType::Consumer, ClientType::Producer];
+        let client = client.or_else(|| types.into_iter().find(|client| policy(Some(*client)).knows(name)));
         if client == Some(ClientType::Producer)
             && !admin_policy().knows(name)
             && producer_policy().knows(name)
@@ -88,7 +91,9 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
     let mut own: Vec<_> =
         config.settings().iter().filter_map(|(key, value)| Some((parse(key)?, value))).collect();
     own.retain(|((of, kind, name), _)| {
-        of.is_none_or(|of| of == side) && kind.is_none_or(|kind| kind == client) && policy(*kind).knows(name)
+        of.is_none_or(|of| of == side)
+            && kind.is_none_or(|kind| kind == client)
+            && policy(Some(client)).knows(name)
     });
     own.sort_by_key(|((of, kind, _), _)| (kind.is_some(), of.is_some()));
     let own: Settings = own.into_iter().map(|((.., name), value)| (name.to_owned(), value.clone())).collect();

@@ -196,7 +196,7 @@ impl Topics {
     }
 }
 
-async fn partition_counts(admin: &Admin, what: &str) -> Result<PartitionCounts> {
+pub(super) async fn partition_counts(admin: &Admin, what: &str) -> Result<PartitionCounts> {
     let topics = admin.list_topics().await.map_err(|error| failure(what, error))?;
     Ok(topics
         .iter()

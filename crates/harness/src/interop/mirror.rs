@@ -15,17 +15,36 @@ const SETTINGS: &[(&str, &str)] = &[
     ("group.min.session.timeout.ms", "1000"),
     ("auto.create.topics.enable", "false"),
     ("transaction.state.log.num.partitions", "1"),
+    (
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
+    ),
+    ("sasl.enabled.mechanisms", "PLAIN"),
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("super.users", "User:ANONYMOUS"),
 ];
+const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 /// Partition, timestamp, headers, and key and value with their lengths, which are -1 for null.
 const FORMAT: &str = "%p %T %h %K %k %S %s\\n";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let old = session.broker_of(Kind::Kafka, "old", SETTINGS)?;
-    let new = session.broker_of(Kind::Mainstem, "new", SETTINGS)?;
+    let logins = broker::free_ports::<2>()?.map(|port| format!("127.0.0.1:{port}"));
+    let start = |kind, name, login: &str| {
+        let (listener, users) =
+            (format!("SASL_PLAINTEXT://{login}"), format!("{PLAIN} user_mirror=\"{name}\";"));
+        let own = [
+            ("listeners", listener.as_str()),
+            ("listener.name.sasl_plaintext.plain.sasl.jaas.config", &users),
+        ];
+        session.broker_of(kind, name, &[SETTINGS, &own].concat())
+    };
+    let (old, new) = (start(Kind::Kafka, "old", &logins[0])?, start(Kind::Mainstem, "new", &logins[1])?);
     let (logs, libraries) = (session.logs()?, session.tools.mirror_libraries());
     let clusters =
         Clusters { old: Kcat { address: &old.address }, new: Kcat { address: &new.address }, logs: &logs };
     session.check("a move loses and repeats nothing in ten kills and a freeze", || clusters.moves());
+    session
+        .check("a move with logins copies ACLs, large records and idle groups", || clusters.logs_in(&logins));
     session.check("Apache Kafka's MirrorMaker and ours take over from each other", || {
         clusters.takes_over(&libraries)
     });
@@ -139,6 +158,46 @@ impl Clusters<'_> {
         mirror.stop(TIMEOUT)
     }
 
+    /// The user has the rights that the manual names.
+    fn logs_in(&self, [old, new]: &[String; 2]) -> Result<()> {
+        for line in [
+            "topic create scans --partitions 1 --config max.message.bytes=4000000",
+            "topic create expired --partitions 1",
+            "group reset idle --topic expired --to-latest --execute",
+            "acl allow clerk all --topic scans",
+            "acl allow scanner write --topic scans",
+            "acl allow mirror read --topic scans --topic expired",
+            "acl allow mirror describe-configs --topic scans --topic expired",
+            "acl allow mirror describe --group * --cluster",
+        ] {
+            mainstem(self.old, line)?;
+        }
+        mainstem(self.new, "acl allow mirror all --topic * --group * --transactional-id *")?;
+        mainstem(self.new, "acl allow mirror alter --cluster")?;
+        self.old.produce(&["-t", "scans", "-X", "message.max.bytes=4000000"], &"x".repeat(3_000_000))?;
+        let login = |alias: &str| {
+            format!(
+                "{alias}.security.protocol=SASL_PLAINTEXT\n{alias}.sasl.mechanism=PLAIN\n\
+                 {alias}.sasl.jaas.config={PLAIN} username=\"mirror\" password=\"{alias}\";\n"
+            )
+        };
+        let file = self.logs.join("logins.properties");
+        fs::write(&file, login("old") + &login("new"))?;
+        let mut mirror = self.start("logins", &[&file.display().to_string(), "--from", old, "--to", new])?;
+        self.copied(&mut mirror, "scans", "scans")?;
+        let shows = |line, text| mainstem(self.new, line).is_ok_and(|said| said.contains(text));
+        mirror.until("ACLs and offsets", TIMEOUT, |_| {
+            shows("acl list", "User:clerk") && shows("group describe idle", "expired")
+        })?;
+        let acls = mainstem(self.new, "acl list")?;
+        let of_clerk: Vec<_> = acls.lines().filter(|line| line.contains("User:clerk")).collect();
+        ensure!(
+            !acls.contains("scanner") && of_clerk.iter().all(|line| line.contains(" read ")),
+            "others may write: {acls}"
+        );
+        mirror.stop(TIMEOUT)
+    }
+
     fn takes_over(&self, libraries: &Path) -> Result<()> {
         mainstem(self.old, "topic create events --partitions 1")?;
         let factors = [
@@ -167,7 +226,10 @@ impl Clusters<'_> {
         for turn in 0..3 {
             self.write("events", turn * 1000..turn * 1000 + 1000, &[])?;
             let mut mirror = if turn == 1 {
-                self.start("ours", &[&file.display().to_string()])?
+                let script = self.logs.join("connect-mirror-maker.sh");
+                let _ = fs::remove_file(&script);
+                std::os::unix::fs::symlink(broker::binary(), &script)?;
+                Process::start("ours", process::command(script).arg(&file), &self.logs.join("ours.log"))?
             } else {
                 java(&format!("java-{turn}"))?
             };
