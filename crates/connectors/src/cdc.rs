@@ -4,7 +4,7 @@
 //! transactions. The database may release its log only up to an offset that the worker has committed. A gap fails the task.
 //!
 //! `reader` decides what is read next, from a `database`. `snapshot` and `incremental` read rows, `table` and `field` convert them, and
-//! `events` makes the records.
+//! `events` makes the records. `signals` steer the incremental snapshots.
 
 mod database;
 mod events;
@@ -20,6 +20,7 @@ mod postgres;
 mod reader;
 mod scan;
 mod settings;
+mod signals;
 mod snapshot;
 mod table;
 mod task;

@@ -112,6 +112,15 @@ pub(super) trait Database: Send + Sync {
 
     fn transaction_id(&self) -> String;
 
+    /// Whether a query sees all changes that were read. The log has a commit a moment before other sessions see it.
+    fn sees_log(&mut self) -> Step<'_, Result<bool>>;
+
+    /// Notes where the log ends now.
+    fn mark_end(&mut self) -> Step<'_, Result<()>>;
+
+    /// Whether the log was read up to that mark.
+    fn is_at_mark(&self) -> bool;
+
     /// Lets the database release its log up to an offset that the worker has committed.
     fn confirm(&mut self, offset: &Document);
 

@@ -5,6 +5,7 @@
 mod geometry;
 mod text;
 mod time;
+mod vector;
 
 use base64::{
     Engine,
@@ -14,6 +15,7 @@ pub(super) use geometry::Shape;
 use schema::data::{Decimal, Schema, Text, Value};
 pub(super) use text::{from_hex, to_hex};
 pub(super) use time::{TimeMode, write_date, write_time};
+pub(super) use vector::Vector;
 
 /// The placeholder in an array of UUIDs. Debezium derives it from the default placeholder.
 pub(crate) const PLACEHOLDER_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
@@ -60,6 +62,7 @@ pub(super) enum Kind {
     Interval,
     Hstore,
     Shape(Shape),
+    Vector(Vector),
     Array(Box<Kind>),
     /// A type without a mapping. Its text becomes bytes.
     Unknown,
@@ -143,6 +146,7 @@ impl Kind {
             Self::Hstore if modes.hstore_as_map => Schema::map(Schema::string(), Schema::string().optional()),
             Self::Hstore => named(Schema::string(), "data.Json"),
             Self::Shape(shape) => shape.schema(),
+            Self::Vector(vector) => vector.schema(),
             Self::Array(item) => Schema::array(item.schema(modes).with_optional(item.can_be_null_item())),
         }
     }
@@ -174,6 +178,7 @@ impl Kind {
             Self::BitBytes(1) => return Some(Value::Boolean(raw.iter().any(|byte| *byte != 0))),
             Self::BitBytes(_) => return Some(bytes(raw.iter().rev().copied().collect())),
             Self::Shape(shape) => return shape.value(raw),
+            Self::Vector(vector) => return vector.value(raw),
             _ => {}
         }
         let text = str::from_utf8(raw).ok()?;
@@ -224,6 +229,7 @@ impl Kind {
             Self::Date | Self::Timestamp(_) | Self::ZonedTimestamp(_) => b"1970-01-01",
             Self::Time(_) | Self::ZonedTime | Self::Interval => b"00:00:00",
             Self::Shape(shape) => shape.zero(),
+            Self::Vector(vector) => vector.zero(),
             Self::Array(_) => b"{}",
             _ => b"0",
         }

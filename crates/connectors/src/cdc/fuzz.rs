@@ -2,7 +2,7 @@
 
 use super::{
     database::Entry,
-    field::{DecimalMode, Kind, Modes, Shape, TimeMode},
+    field::{DecimalMode, Kind, Modes, Shape, TimeMode, Vector},
     flavor::Flavor,
     mysql::log::{Header, Log, Server},
     postgres::pgoutput,
@@ -48,6 +48,7 @@ pub fn column_text(data: &[u8]) {
         .into_iter()
         .chain(times)
         .chain(others)
+        .chain([Vector::Doubles, Vector::Sparse, Vector::Binary].map(Kind::Vector))
         .chain([Kind::Decimal { precision: 9, scale: 2 }, Kind::VariableDecimal])
     {
         for modes in [&Modes::default(), &text] {
@@ -67,6 +68,8 @@ pub fn column_text_seeds() -> Vec<Vec<u8>> {
         r#""k"=>"v", "n"=>NULL"#,
         "((1,2),(3,4))",
         "-12.50",
+        "[1,2.5e-3]",
+        "{1:2.5,4:1}/9",
     ];
     texts.map(Vec::from).into()
 }

@@ -1,7 +1,9 @@
-//! Incremental snapshots, which a row in the signal table starts while the log is read.
+//! Incremental snapshots, which a signal starts while the log is read.
 //!
 //! A chunk of rows is selected between two watermarks, which are rows in the signal table. A change that the log has between them
 //! replaces its row in the chunk. The rest of the chunk is sent at the second watermark, so no row overwrites a newer change.
+//!
+//! A connector that may not write has the positions in the log before and after the query as its watermarks.
 //!
 //! Source: "DBLog: A Watermark Based Change-Data-Capture Framework" by Andreakis and Papapanagiotou.
 
@@ -11,6 +13,7 @@ use super::{
     names::{Patterns, TableId},
     scan::{Key, Scan, key_from_json, key_to_json},
     settings::Settings,
+    signals::Signal,
     table::{Description, Raw, Row, Table},
 };
 use connect_api::{Result, record::Document};
@@ -94,23 +97,17 @@ impl Incremental {
         offset.extend(self.is_paused.then(|| (PAUSED.to_owned(), true.into())));
     }
 
-    /// Handles a new row of the signal table, whose columns are id, type and data.
     pub(super) async fn signal(
         &mut self,
         database: &mut dyn Database,
         events: &mut Events,
-        row: &Row,
+        Signal { id, kind, data }: Signal,
     ) -> Result<()> {
-        let [id, kind, data] = [0, 1, 2].map(|index| match row.get(index) {
-            Some(Raw::Text(text)) => String::from_utf8_lossy(text).into_owned(),
-            _ => String::new(),
-        });
         let is_own = self.chunk.as_ref().is_some_and(|chunk| id.starts_with(&chunk.id));
         let name = self.settings.name.clone();
         let refuse =
             |reason: &str| tracing::error!(connector = name, "the signal `{id}` is ignored: {reason}");
-        let data = serde_json::from_str(if data.trim().is_empty() { "{}" } else { &data });
-        let Ok(data): Result<Json, _> = data else {
+        let Some(data) = data else {
             refuse("its data is not JSON");
             return Ok(());
         };
@@ -153,6 +150,10 @@ impl Incremental {
     /// Selects the next chunk. A request that the database refuses is dropped with an error in the log, so that changes go on.
     pub(super) async fn select_chunk(&mut self, database: &mut dyn Database) -> Result<()> {
         let Some(request) = self.requests.front().cloned() else { return Ok(()) };
+        // The chunk could have an older row than one that was sent.
+        if self.watermark_table().is_none() && !database.sees_log().await? {
+            return Ok(());
+        }
         match self.select(database, &request).await {
             Ok(chunk) => self.chunk = Some(chunk),
             Err(error) if error.is_retriable() => return Err(error),
@@ -169,14 +170,22 @@ impl Incremental {
         Ok(())
     }
 
+    fn watermark_table(&self) -> Option<&TableId> {
+        self.settings.signal_table.as_ref().filter(|_| !self.settings.is_read_only)
+    }
+
+    /// Sends a chunk without watermark rows once the log has reached it. Returns whether it did.
+    pub(super) fn send_if_due(&mut self, database: &mut dyn Database, events: &mut Events) -> Result<bool> {
+        let is_due = self.chunk.is_some() && self.watermark_table().is_none() && database.is_at_mark();
+        if is_due {
+            self.send_chunk(database, events)?;
+        }
+        Ok(is_due)
+    }
+
     async fn select(&self, database: &mut dyn Database, request: &Request) -> Result<Chunk> {
         let (flavor, size) = (self.settings.flavor, self.settings.chunk_rows);
         let missing = |what: &str| connect_api::Error::new(what);
-        let signals = self
-            .settings
-            .signal_table
-            .as_ref()
-            .ok_or_else(|| missing("signal.data.collection is not set"))?;
         let id = database.tables().await?.into_iter().find(|id| id.to_string() == request.table);
         let description = database.describe(&id.ok_or_else(|| missing("it is not captured"))?).await?;
         let description = description.ok_or_else(|| missing("it is gone"))?;
@@ -189,10 +198,14 @@ impl Incremental {
                 "it has no primary key; name a unique column with NOT NULL in the signal's `surrogate-key`";
             scan.order = vec![column.ok_or_else(|| missing(advice))?];
         }
-        let (id, signals) = (format!("{WATERMARK}{:016x}", rand::random::<u64>()), flavor.table(signals));
-        let mark =
-            |side| format!("INSERT INTO {signals} VALUES ('{id}-{side}', 'snapshot-window-{side}', '{{}}')");
-        rows(database, &mark("open")).await?;
+        let id = format!("{WATERMARK}{:016x}", rand::random::<u64>());
+        let signals = self.watermark_table().map(|table| flavor.table(table));
+        let mark = |signals: &str, side: &str| {
+            format!("INSERT INTO {signals} VALUES ('{id}-{side}', 'snapshot-window-{side}', '{{}}')")
+        };
+        if let Some(signals) = &signals {
+            rows(database, &mark(signals, "open")).await?;
+        }
         let sql = scan.select(flavor, self.after.as_ref(), request.condition.as_deref());
         scan.begin(database, &format!("{sql} LIMIT {size}")).await?;
         let (mut found, mut indexes, mut end) = (Vec::new(), HashMap::new(), None);
@@ -200,11 +213,15 @@ impl Incremental {
             indexes.insert(end.insert(scan.key(&row)).clone(), found.len());
             found.push(Some(row));
         }
-        rows(database, &mark("close")).await?;
-        if self.settings.deletes_watermarks {
+        match &signals {
+            Some(signals) => drop(rows(database, &mark(signals, "close")).await?),
+            None => database.mark_end().await?,
+        }
+        if let Some(signals) = signals.as_ref().filter(|_| self.settings.deletes_watermarks) {
             rows(database, &format!("DELETE FROM {signals} WHERE id IN ('{id}-open', '{id}-close')")).await?;
         }
-        Ok(Chunk { id, is_open: false, scan, end: end.filter(|_| found.len() == size), rows: found, indexes })
+        let (is_open, end) = (signals.is_none(), end.filter(|_| found.len() == size));
+        Ok(Chunk { id, is_open, scan, end, rows: found, indexes })
     }
 
     fn open_chunk(&mut self, table: &TableId) -> Option<&mut Chunk> {

@@ -56,6 +56,20 @@ impl Patterns {
         self.0.is_empty()
     }
 
+    /// Whether an expression spells out this name.
+    pub(super) fn names(&self, name: &str) -> bool {
+        self.0
+            .iter()
+            .any(|it| it.as_str().trim_start_matches("(?i)").replace('\\', "").eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the expressions that match none of these names.
+    pub(super) fn unmatched<'a>(&'a self, names: &'a [String]) -> impl Iterator<Item = &'a str> {
+        let unmatched =
+            self.0.iter().filter(|it| !names.iter().any(|name| it.matches(name).unwrap_or(false)));
+        unmatched.map(|pattern| pattern.as_str().trim_start_matches("(?i)"))
+    }
+
     pub(super) fn matches(&self, name: &str) -> bool {
         self.0.iter().any(|pattern| {
             pattern.matches(name).unwrap_or_else(|error| {
@@ -74,6 +88,11 @@ pub(super) struct Filter {
 }
 
 impl Filter {
+    /// Whether it allows every name.
+    pub(super) fn is_open(&self) -> bool {
+        self.include.is_empty() && self.exclude.is_empty()
+    }
+
     pub(super) fn allows(&self, name: &str) -> bool {
         (self.include.is_empty() || self.include.matches(name)) && !self.exclude.matches(name)
     }

@@ -8,4 +8,6 @@ pub(super) mod connection;
 pub(super) mod pgoutput;
 mod position;
 #[cfg(feature = "postgres")]
+mod review;
+#[cfg(feature = "postgres")]
 mod setup;

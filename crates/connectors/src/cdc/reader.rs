@@ -5,6 +5,7 @@ use super::{
     events::Events,
     incremental::{Incremental, is_watermark},
     settings::{Settings, SnapshotMode},
+    signals::{Signal, SignalTopic},
     snapshot::{Progress, Snapshot},
     table::{Raw, Table, size},
 };
@@ -24,6 +25,7 @@ pub(super) struct Reader {
     pub(super) events: Events,
     pub(super) snapshot: Option<Snapshot>,
     incremental: Incremental,
+    signals: Option<SignalTopic>,
     /// The tables of the log, by its numbers.
     tables: HashMap<u32, Table>,
     heartbeat_at: Option<Instant>,
@@ -39,6 +41,7 @@ impl Reader {
         is_restart: bool,
     ) -> Result<Self> {
         let (mode, mut database) = (settings.snapshot_mode, database::connect(settings).await?);
+        let signals = settings.follows_log().then(|| SignalTopic::open(settings, offset)).flatten();
         if let Some(stored) = offset.filter(|_| settings.follows_log())
             && let Some(gap) = database.gap(stored).await?
         {
@@ -66,11 +69,19 @@ impl Reader {
                 "no table is captured so far; check table.include.list"
             );
         }
+        let names: Vec<_> = tables.iter().map(ToString::to_string).collect();
+        for pattern in settings.tables.include.unmatched(&names) {
+            tracing::warn!(
+                connector = settings.name,
+                "`{pattern}` in table.include.list matches no captured table"
+            );
+        }
         Ok(Self {
             snapshot: progress.map(|progress| Snapshot::new(settings, tables, progress)),
             database,
             events: Events::new(settings),
             incremental: Incremental::new(settings, offset),
+            signals,
             tables: HashMap::new(),
             heartbeat_at: settings.heartbeat_interval.map(|_| Instant::now()),
             bytes: 0,
@@ -88,6 +99,7 @@ impl Reader {
             snapshot.store(&mut offset);
         }
         self.incremental.store(&mut offset);
+        self.signals.iter().for_each(|signals| signals.store(&mut offset));
         Some(offset)
     }
 
@@ -104,6 +116,9 @@ impl Reader {
         }
         self.database.follow().await?;
         self.beat().await?;
+        while let Some(signal) = self.signals.as_mut().and_then(SignalTopic::next) {
+            self.incremental.signal(&mut *self.database, &mut self.events, signal).await?;
+        }
         let deadline =
             self.heartbeat_at.filter(|_| self.snapshot.is_none()).map_or(deadline, |at| at.min(deadline));
         for _ in 0..MAX_ENTRIES {
@@ -112,6 +127,9 @@ impl Reader {
             }
             if self.snapshot.is_none() && self.incremental.wants_chunk() {
                 self.incremental.select_chunk(&mut *self.database).await?;
+            }
+            if self.incremental.send_if_due(&mut *self.database, &mut self.events)? {
+                break;
             }
             let arrived = match self.database.wait().now_or_never() {
                 None if self.events.ready.is_empty() => timeout_at(deadline, self.database.wait()).await.ok(),
@@ -221,7 +239,16 @@ impl Reader {
             self.cover_before_failure(count);
         }
         if let Some(row) = after.filter(|_| is_signal && operation == 'c' && !self.database.is_repeated()) {
-            self.incremental.signal(&mut *self.database, &mut self.events, row).await?;
+            let signal = Signal::of_row(row);
+            if self.settings.obeys_signal_table || is_watermark(row) {
+                self.incremental.signal(&mut *self.database, &mut self.events, signal).await?;
+            } else {
+                let id = signal.id;
+                tracing::warn!(
+                    connector = self.settings.name,
+                    "the signal `{id}` is ignored: signal.enabled.channels lacks `source`"
+                );
+            }
         }
         Ok(())
     }

@@ -12,12 +12,25 @@ use serde_json::Value as Json;
 /// The texts of a row's key.
 pub(super) type Key = Vec<Vec<u8>>;
 
+/// Returns a list as a text, because Kafka Connect refuses an offset with a list.
+pub(super) fn list_to_json<'a>(items: impl IntoIterator<Item = &'a str>) -> Json {
+    items.into_iter().collect::<Json>().to_string().into()
+}
+
+/// Also reads a real list, which earlier versions have stored.
+pub(super) fn list_from_json(json: Option<&Json>) -> Option<Vec<String>> {
+    match json? {
+        Json::String(text) => serde_json::from_str(text).ok(),
+        list => serde_json::from_value(list.clone()).ok(),
+    }
+}
+
 pub(super) fn key_to_json(key: &Key) -> Json {
-    key.iter().map(|raw| to_hex(raw)).collect()
+    list_to_json(key.iter().map(|raw| to_hex(raw)).collect::<Vec<_>>().iter().map(String::as_str))
 }
 
 pub(super) fn key_from_json(json: Option<&Json>) -> Option<Key> {
-    json?.as_array()?.iter().map(|text| from_hex(text.as_str()?)).collect()
+    list_from_json(json)?.iter().map(|text| from_hex(text)).collect()
 }
 
 pub(super) struct Scan {

@@ -79,6 +79,17 @@ pub(super) struct Settings {
     snapshot_tables: Patterns,
     pub(super) snapshot_queries: HashMap<String, String>,
     pub(super) signal_table: Option<TableId>,
+    /// Whether new rows of the signal table count as signals.
+    pub(super) obeys_signal_table: bool,
+    pub(super) signal_topic: Option<String>,
+    /// Whether incremental snapshots take their watermarks from the log's position, and write nothing.
+    pub(super) is_read_only: bool,
+    /// MySQL's servers, by their part of a GTID.
+    pub(super) gtid_sources: Filter,
+    /// Whether the changes of other servers are left out.
+    pub(super) filters_sources: bool,
+    /// PostgreSQL's tables, with what follows `REPLICA IDENTITY` for them.
+    pub(super) identities: Vec<(Patterns, String)>,
     pub(super) chunk_rows: usize,
     pub(super) deletes_watermarks: bool,
     /// All values, for those that only one database reads.
@@ -107,6 +118,14 @@ impl Settings {
         let statements =
             statements.split(';').filter(|it| !it.trim().is_empty()).map(|it| it.replace('\0', ";"));
         let skipped = config.list("skipped.operations").iter().filter_map(|code| code.parse().ok());
+        let has_channel = |name: &str| config.list("signal.enabled.channels").iter().any(|it| it == name);
+        let gtid_sources = match is_postgres {
+            true => Filter::default(),
+            false => Filter {
+                include: patterns("gtid.source.includes")?,
+                exclude: patterns("gtid.source.excludes")?,
+            },
+        };
         Ok(Self {
             flavor,
             name: config.settings().get("name").cloned().unwrap_or_default(),
@@ -162,6 +181,14 @@ impl Settings {
             signal_table: optional(config, "signal.data.collection")
                 .map(|name| signal_table(&name))
                 .transpose()?,
+            obeys_signal_table: has_channel("source"),
+            signal_topic: has_channel("kafka").then(|| {
+                optional(config, "signal.kafka.topic").unwrap_or_else(|| format!("{prefix}-signal"))
+            }),
+            is_read_only: config.boolean("read.only"),
+            gtid_sources,
+            filters_sources: !is_postgres && config.boolean("gtid.source.filter.dml.events"),
+            identities: if is_postgres { identities(config)? } else { Vec::new() },
             chunk_rows: count("incremental.snapshot.chunk.size"),
             deletes_watermarks: word(config, "incremental.snapshot.watermarking.strategy") == "insert_delete",
             delimiter: delimiter.to_owned(),
@@ -199,7 +226,7 @@ pub(super) fn word(config: &Config, key: &str) -> String {
     config.string(key).to_ascii_lowercase()
 }
 
-fn optional(config: &Config, key: &str) -> Option<String> {
+pub(super) fn optional(config: &Config, key: &str) -> Option<String> {
     config.optional_string(key).filter(|text| !text.is_empty()).map(str::to_owned)
 }
 
@@ -315,6 +342,24 @@ fn key_columns(text: &str) -> Result<Vec<(Patterns, String, Patterns)>, Finding>
         }
     }
     Ok(all)
+}
+
+fn identities(config: &Config) -> Result<Vec<(Patterns, String)>, Finding> {
+    const KEY: &str = "replica.identity.autoset.values";
+    let identity = |entry: &String| {
+        let wrong = || finding(KEY, format!("has `{entry}`; write it as in public.orders:FULL"));
+        let (tables, identity) = entry.rsplit_once(':').ok_or_else(wrong)?;
+        let (word, index) = identity.trim().split_once(' ').unwrap_or((identity.trim(), ""));
+        let clause = match (word.to_ascii_uppercase(), index.trim()) {
+            (word, "") if matches!(&*word, "DEFAULT" | "FULL" | "NOTHING") => word,
+            (word, index) if word == "INDEX" && !index.is_empty() => {
+                format!("USING INDEX {}", Flavor::Postgres.quote(index))
+            }
+            _ => return Err(wrong()),
+        };
+        Ok((Patterns::parse(KEY, tables)?, clause))
+    };
+    config.list(KEY).iter().map(identity).collect()
 }
 
 fn snapshot_queries(config: &Config) -> Result<HashMap<String, String>, Finding> {

@@ -7,7 +7,7 @@ use super::{
     database::Database,
     events::Events,
     names::TableId,
-    scan::{Key, Scan, key_from_json, key_to_json},
+    scan::{Key, Scan, key_from_json, key_to_json, list_from_json, list_to_json},
     settings::Settings,
     table::{Row, Table, size},
 };
@@ -33,7 +33,8 @@ impl Progress {
         if !runs || is_true("snapshot_completed") || is_true("last_snapshot_record") {
             return None;
         }
-        let part = |index: usize| offset.get(TABLE).and_then(|id| id[index].as_str()).unwrap_or_default();
+        let table = list_from_json(offset.get(TABLE)).unwrap_or_default();
+        let part = |index: usize| table.get(index).map_or("", String::as_str);
         Some(Self { table: TableId::new(part(0), part(1)), after: key_from_json(offset.get(KEY)) })
     }
 }
@@ -92,7 +93,7 @@ impl Snapshot {
     pub(super) fn store(&self, offset: &mut Document) {
         let Some(Progress { table, after }) = &self.progress else { return };
         let sent = self.open.as_ref().zip(self.sent.as_ref()).map(|(open, row)| open.scan.key(row));
-        let table = json!([table.namespace.as_str(), table.name.as_str()]);
+        let table = list_to_json([table.namespace.as_str(), table.name.as_str()]);
         let key = sent.as_ref().or(after.as_ref()).map_or(Json::Null, key_to_json);
         let entries = [
             ("snapshot", json!("INITIAL")),

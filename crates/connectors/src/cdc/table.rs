@@ -2,6 +2,7 @@
 
 use super::{
     field::{Kind, structure},
+    flavor::Flavor,
     mask::Mask,
     names::{self, TableId},
     settings::{OnFailure, Settings},
@@ -207,7 +208,7 @@ impl Table {
     fn left_out(&self, index: usize) -> String {
         let (id, name) = (self.id(), &self.description.columns[index].name);
         format!(
-            "the log does not have the value of `{id}.{name}`; run: {}",
+            "the log does not have the value of `{id}.{name}`; skip this change with event.processing.failure.handling.mode=warn, and for later ones run: {}",
             self.settings.flavor.full_rows(id)
         )
     }
@@ -238,8 +239,10 @@ fn key_columns(description: &Description, settings: &Settings) -> Vec<usize> {
 fn value_columns(description: &Description, settings: &Settings) -> Vec<usize> {
     let is_wanted = |index: &usize| {
         let Column { name, kind, type_name, .. } = &description.columns[*index];
+        // MariaDB's log has a hidden column for each unique index on a long text.
+        let is_hidden = settings.flavor != Flavor::Postgres && name.starts_with("DB_ROW_HASH_");
         let name = format!("{}.{name}", description.id);
-        if !settings.columns.allows(&name) {
+        if is_hidden || !settings.columns.allows(&name) {
             return false;
         }
         let is_known = *kind != Kind::Unknown || settings.include_unknown;

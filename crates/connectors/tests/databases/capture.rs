@@ -5,6 +5,7 @@ mod long;
 mod mysql;
 mod postgres;
 mod progress;
+mod signals;
 mod sink;
 
 use super::{

@@ -3,7 +3,7 @@
 use super::{
     super::{
         database::{finding, records, rows},
-        field::{Kind, Shape},
+        field::{Kind, Shape, Vector},
         flavor::Flavor,
         names::TableId,
         settings::{SnapshotMode, word},
@@ -11,7 +11,6 @@ use super::{
     },
     connection::Mysql,
     table_map::{Server, integer_kind},
-    values::Charset,
 };
 use connect_api::{Result, connector::Finding};
 
@@ -38,8 +37,7 @@ impl Mysql {
             )
             .await?;
         }
-        let charsets =
-            collations.into_iter().filter_map(|[id, name]| Some((id.parse().ok()?, Charset::named(&name))));
+        let charsets = collations.into_iter().filter_map(|[id, name]| Some((id.parse().ok()?, name)));
         Ok(Server { is_mariadb: self.is_mariadb, charsets: charsets.collect() })
     }
 
@@ -135,9 +133,23 @@ impl Mysql {
                 _ => {}
             }
         }
-        Ok(problems
+        let problems = problems
             .into_iter()
-            .map(|problem| finding("database.hostname", format!("names a server {problem}")))
+            .map(|problem| finding("database.hostname", format!("names a server {problem}")));
+        Ok(problems.chain(self.check_tables().await?).collect())
+    }
+
+    /// Finds MariaDB's tables whose rows the log has in another form than a query.
+    async fn check_tables(&mut self) -> Result<Vec<Finding>> {
+        const TABLES: &str = "SELECT table_schema, table_name, 'whose log has its history as rows' FROM information_schema.tables \
+            WHERE table_type = 'SYSTEM VERSIONED' UNION SELECT table_schema, table_name, 'whose compressed columns cannot be read' \
+            FROM information_schema.columns WHERE column_type LIKE '%COMPRESSED*/'";
+        let tables = if self.is_mariadb { records(self, TABLES).await? } else { Vec::new() };
+        let tables =
+            tables.into_iter().map(|[database, name, reason]| (TableId::new(&database, &name), reason));
+        let captured = tables.filter(|(id, _)| self.settings.captures(id));
+        Ok(captured
+            .map(|(id, reason)| finding("table.exclude.list", format!("must name `{id}`, {reason}")))
             .collect())
     }
 
@@ -188,21 +200,6 @@ impl Mysql {
         {
             findings.push(SQL.missing_signal_table(id));
         }
-        const CHARSETS: &str = "SELECT table_schema, table_name, column_name, character_set_name FROM information_schema.columns \
-                                WHERE character_set_name NOT LIKE 'utf8%'";
-        for [database, table, column, charset] in records(self, CHARSETS).await? {
-            let id = TableId::new(&database, &table);
-            if Charset::named(&charset) == Charset::Other
-                && settings.captures(&id)
-                && settings.columns.allows(&format!("{id}.{column}"))
-            {
-                let sql = format!("ALTER TABLE {} CONVERT TO CHARACTER SET utf8mb4", SQL.table(&id));
-                let message = format!(
-                    "must name `{id}.{column}`, whose character set {charset} cannot be read; or run: {sql};"
-                );
-                findings.push(finding("column.exclude.list", message));
-            }
-        }
         Ok(findings)
     }
 }
@@ -231,6 +228,7 @@ fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) 
         "inet4" | "inet6" => Kind::Text,
         "point" => Kind::Shape(Shape::MysqlPoint),
         "vector" if is_mariadb => Kind::Bytes,
+        "vector" => Kind::Vector(Vector::Binary),
         _ if name.ends_with("char") || name.ends_with("text") => Kind::Text,
         _ if name.ends_with("binary") || name.ends_with("blob") => Kind::Bytes,
         _ if ["geom", "multi", "linestring", "polygon"].iter().any(|start| name.starts_with(start)) => {
@@ -278,7 +276,7 @@ fn default_value(kind: &Kind, shown: &str, is_mariadb: bool, is_expression: bool
                     .to_vec(),
             )
         }
-        Kind::Bytes => None,
+        Kind::Bytes | Kind::Vector(_) => None,
         _ if !is_mariadb => (!is_expression).then(|| shown.into()),
         _ if shown.starts_with('\'') => literals(shown).into_iter().next().map(String::into_bytes),
         _ => shown.parse::<f64>().is_ok().then(|| shown.into()),

@@ -2,11 +2,12 @@
 
 use super::{
     super::{
-        database::{Database, Entry, Origin, TextRow, explain, finding, now, records, rows},
+        database::{Change, Database, Entry, Origin, TextRow, explain, finding, now, records, rows},
+        field::to_hex,
         flavor::Flavor,
         names::TableId,
         settings::{Settings, word},
-        table::Description,
+        table::{Description, Raw},
     },
     gtid::GtidSet,
     log::{Header, Log, Server},
@@ -19,7 +20,7 @@ use connect_api::{
     record::Document,
 };
 use mysql_async::binlog::events::Event;
-use schema::data::Value;
+use schema::data::{Text, Value};
 use std::sync::Arc;
 
 /// The forms of values that the conversion expects, and no limit that would end a snapshot or a paused stream.
@@ -41,6 +42,9 @@ pub(crate) struct Mysql {
     /// The position before the last entry, until [`Database::advance`].
     done: Position,
     snapshot_at: Option<Position>,
+    /// The file and position of the last change that was read, and its GTID.
+    last_change: Option<(Text, u64, Option<Text>)>,
+    mark: Position,
 }
 
 async fn open(settings: &Settings) -> Result<TextSession> {
@@ -70,6 +74,8 @@ impl Mysql {
             log: Log::new(settings, Server::default()),
             done: Position::default(),
             snapshot_at: None,
+            last_change: None,
+            mark: Position::default(),
         };
         mysql.is_mariadb = rows(&mut mysql, "SELECT VERSION()").await?.concat().concat().contains("MariaDB");
         mysql.log = Log::new(settings, mysql.server().await?);
@@ -95,12 +101,36 @@ impl Mysql {
 
     /// Returns the end of the log.
     async fn end_of_log(&mut self) -> Result<Position> {
+        let [file, pos, gtids] = self.log_status().await?;
+        self.position(&file, &pos, gtids).await
+    }
+
+    /// Returns the file and position of the log's end, and MySQL's GTIDs.
+    async fn log_status(&mut self) -> Result<[String; 3]> {
         let status = match records(self, "SHOW BINARY LOG STATUS").await {
             Err(error) if !error.is_retriable() => records(self, "SHOW MASTER STATUS").await?,
             status => status?,
         };
         let [file, pos, _, _, gtids] = status.into_iter().next().unwrap_or_default();
-        self.position(&file, &pos, gtids).await
+        Ok([file, pos, gtids])
+    }
+
+    /// Returns the file and position up to which MariaDB's queries see the log.
+    async fn visible_end(&mut self) -> Result<[String; 2]> {
+        let status: Vec<[String; 2]> = records(self, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
+        let value = |end| status.iter().find(|[name, _]| name.ends_with(end)).map(|[_, value]| value.clone());
+        Ok(["file", "position"].map(|end| value(end).unwrap_or_default()))
+    }
+
+    /// Reads an offset. What the server has purged of sources that are not captured is no gap.
+    async fn stored_position(&mut self, offset: &Document) -> Result<Position> {
+        let mut position = Position::of(offset);
+        if let Some(gtids) = position.gtids.as_mut().filter(|_| !self.is_mariadb) {
+            let purged = rows(self, "SELECT @@global.gtid_purged").await?.concat().concat();
+            let is_left_out = |source: &str| !self.settings.gtid_sources.allows(source);
+            gtids.add_sources(GtidSet::parse(&purged).unwrap_or_default(), is_left_out);
+        }
+        Ok(position)
     }
 
     async fn position(&mut self, file: &str, pos: &str, mut gtids: String) -> Result<Position> {
@@ -130,11 +160,8 @@ impl Mysql {
     async fn begin_snapshot(&mut self) -> Result<Position> {
         if self.is_mariadb {
             self.begin_transaction().await?;
-            let status: Vec<[String; 2]> = records(self, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
-            let value = |end: &str| {
-                status.iter().find(|[name, _]| name.ends_with(end)).map_or("", |[_, value]| value)
-            };
-            return self.position(value("file"), value("position"), String::new()).await;
+            let [file, pos] = self.visible_end().await?;
+            return self.position(&file, &pos, String::new()).await;
         }
         let is_locked = word(&self.settings.config, "snapshot.locking.mode") != "none";
         let lock = if is_locked { Some(self.lock().await?) } else { None };
@@ -171,7 +198,10 @@ impl Mysql {
     }
 
     async fn start_at(&mut self, offset: Option<&Document>, snapshot: bool) -> Result<()> {
-        let stored = offset.map(Position::of);
+        let stored = match offset {
+            Some(offset) => Some(self.stored_position(offset).await?),
+            None => None,
+        };
         if self.settings.follows_log()
             && let Some(finding) = self.check_server().await?.into_iter().next()
         {
@@ -188,6 +218,29 @@ impl Mysql {
             None => self.end_of_log().await?,
         };
         self.log.start_at(self.done.clone());
+        Ok(())
+    }
+
+    /// Lets the server decode the texts that are in character sets such as `gbk`. That takes one query for a row.
+    async fn decode_texts(&mut self, change: &mut Change) -> Result<()> {
+        let (mut places, mut expressions) = (Vec::new(), Vec::new());
+        for row in change.before.iter_mut().chain(&mut change.after) {
+            let (mut values, mut next) = (row.iter_mut(), 0);
+            for (index, charset) in self.log.foreign_texts(change.table) {
+                let value = values.nth(index - std::mem::replace(&mut next, index + 1));
+                if let Some(Raw::Text(text)) = value
+                    && (!text.is_ascii() || matches!(charset, "utf16le" | "swe7"))
+                {
+                    expressions
+                        .push(format!("CONVERT(CONVERT(X'{}' USING {charset}) USING utf8mb4)", to_hex(text)));
+                    places.push(text);
+                }
+            }
+        }
+        if !places.is_empty() {
+            let decoded = rows(self, &format!("SELECT {}", expressions.join(", "))).await?.concat();
+            places.into_iter().zip(decoded).for_each(|(place, text)| *place = text.into());
+        }
         Ok(())
     }
 
@@ -226,6 +279,12 @@ impl Mysql {
                 self.following = Some(Entry::Truncate(number));
                 Ok(Entry::Table(number, Box::new(description)))
             }
+            Entry::Change(mut change) => {
+                self.decode_texts(&mut change).await?;
+                let (file, source) = (&self.log.position.file, &self.log.source);
+                self.last_change = Some((file.clone(), source.pos, source.gtid.clone()));
+                Ok(Entry::Change(change))
+            }
             other => Ok(other),
         }
     }
@@ -256,7 +315,8 @@ impl Database for Mysql {
 
     fn gap<'a>(&'a mut self, offset: &'a Document) -> Step<'a, Result<Option<String>>> {
         Box::pin(async move {
-            match self.open_stream(&Position::of(offset)).await? {
+            let position = self.stored_position(offset).await?;
+            match self.open_stream(&position).await? {
                 Ok(_) => Ok(None),
                 Err(LogError::Refused(reason)) => {
                     Ok(Some(format!("the binary log does not have the offset ({reason})")))
@@ -360,6 +420,41 @@ impl Database for Mysql {
     fn transaction_id(&self) -> String {
         let at = || format!("file={},pos={}", self.done.file, self.done.pos);
         self.log.source.gtid.as_ref().map_or_else(at, |gtid| gtid.to_string())
+    }
+
+    fn sees_log(&mut self) -> Step<'_, Result<bool>> {
+        Box::pin(async {
+            Ok(match self.last_change.clone() {
+                Some((file, pos, _)) if self.is_mariadb => {
+                    let [end_file, end] = self.visible_end().await?;
+                    Position::at(&file, pos).is_before(&Position::at(&end_file, end.parse().unwrap_or(0)))
+                }
+                Some((_, _, Some(gtid))) => {
+                    rows(self, &format!("SELECT GTID_SUBSET('{gtid}', @@global.gtid_executed)"))
+                        .await?
+                        .concat()
+                        == ["1"]
+                }
+                _ => true,
+            })
+        })
+    }
+
+    fn mark_end(&mut self) -> Step<'_, Result<()>> {
+        Box::pin(async {
+            let [file, pos, mut gtids] = self.log_status().await?;
+            // `BINLOG_GTID_POS` would read the whole file for each chunk.
+            if self.is_mariadb {
+                gtids = rows(self, "SELECT @@global.gtid_binlog_pos").await?.concat().concat();
+            }
+            let gtids = GtidSet::parse(&gtids).filter(|gtids| !gtids.is_empty());
+            self.mark = Position { gtids, ..Position::at(&file, pos.parse().unwrap_or(0)) };
+            Ok(())
+        })
+    }
+
+    fn is_at_mark(&self) -> bool {
+        !self.done.is_before(&self.mark)
     }
 
     /// The server keeps its log for a time, whoever has read it.

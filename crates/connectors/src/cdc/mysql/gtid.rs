@@ -47,6 +47,13 @@ impl GtidSet {
         }
     }
 
+    /// Adds what another set has of the servers whose UUIDs are `wanted`.
+    pub(super) fn add_sources(&mut self, other: Self, wanted: impl Fn(&str) -> bool) {
+        for (server, intervals) in other.intervals.into_iter().filter(|(server, _)| wanted(&uuid(*server))) {
+            intervals.into_iter().for_each(|interval| self.add_interval(server, interval));
+        }
+    }
+
     fn add_interval(&mut self, server: u128, interval: (u64, u64)) {
         let intervals = self.intervals.entry(server).or_default();
         intervals.insert(intervals.partition_point(|known| *known < interval), interval);
@@ -77,6 +84,16 @@ impl GtidSet {
 pub(super) fn uuid(number: u128) -> String {
     let hex = format!("{number:032x}");
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+}
+
+impl Gtid {
+    /// Returns what `gtid.source.includes` is matched with.
+    pub(super) fn source(self) -> String {
+        match self {
+            Self::Mysql { server, .. } => uuid(server),
+            Self::Mariadb { domain, server, .. } => format!("{domain}-{server}"),
+        }
+    }
 }
 
 impl fmt::Display for Gtid {

@@ -57,6 +57,8 @@ struct Transaction {
     /// How many events it has had, with its `BEGIN`. 0 for a single statement.
     events: u64,
     end: u64,
+    /// Whether it comes from a server whose changes are not captured.
+    is_left_out: bool,
     /// By the log's numbers. `None` for a table that is not captured.
     tables: HashMap<u64, Option<u32>>,
 }
@@ -212,8 +214,11 @@ impl Log {
     }
 
     fn open(&mut self, header: Header, gtid: Option<Gtid>, micros: Option<i64>) {
+        let sources =
+            Some(&self.settings.gtid_sources).filter(|it| self.settings.filters_sources && !it.is_open());
+        let is_left_out = gtid.zip(sources).is_some_and(|(gtid, sources)| !sources.allows(&gtid.source()));
         self.transaction =
-            Some(Transaction { gtid, micros, end: header.end.into(), ..Transaction::default() });
+            Some(Transaction { gtid, micros, is_left_out, end: header.end.into(), ..Transaction::default() });
         (self.source.gtid, self.source.thread, self.source.query) =
             (gtid.map(|gtid| gtid.to_string().into()), None, None);
         self.position.row = None;
@@ -268,7 +273,9 @@ impl Log {
                 return Some(Ok(self.begin(header)));
             }
             Statement::End => return Some(Ok(self.commit(index.saturating_sub(1)))),
-            Statement::Change(table) if self.settings.captures(&table) => {
+            Statement::Change(ref tables)
+                if let Some(table) = tables.iter().find(|it| self.settings.captures(it)) =>
+            {
                 return self.refuse(&format!("it has a statement on `{table}` in place of its rows; keep binlog_format at ROW in all sessions"));
             }
             Statement::Rollback => {
@@ -325,9 +332,21 @@ impl Log {
         self.tables[number as usize].described_by.is_empty().then_some(id)
     }
 
+    /// Returns the columns of a table whose texts only the server can decode, each with its character set.
+    pub(super) fn foreign_texts(&self, number: u32) -> impl Iterator<Item = (usize, &str)> {
+        self.tables[number as usize].encodings.iter().enumerate().filter_map(|(index, encoding)| {
+            match encoding {
+                Encoding::String { charset: Charset::Other(collation), .. } => {
+                    Some((index, self.server.charsets.get(collation).map_or("", String::as_str)))
+                }
+                _ => None,
+            }
+        })
+    }
+
     fn table(&mut self, mut input: Input<'_>) -> Option<Outcome> {
         let (logged, _flags, id) = (input.little(6)?, input.take(2)?, table_map::name(&mut input)?);
-        let number = self.number(&id);
+        let number = if self.transaction.as_ref()?.is_left_out { None } else { self.number(&id) };
         self.transaction.as_mut()?.tables.insert(logged, number);
         let Some(number) = number.filter(|number| self.tables[*number as usize].described_by != input.0)
         else {

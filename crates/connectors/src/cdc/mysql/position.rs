@@ -20,6 +20,10 @@ pub(super) struct Position {
 }
 
 impl Position {
+    pub(super) fn at(file: &str, pos: u64) -> Self {
+        Self { file: file.into(), pos, ..Self::default() }
+    }
+
     pub(super) fn of(offset: &Document) -> Self {
         let number = |key: &str| offset.get(key).and_then(Json::as_u64);
         let text = |key: &str| offset.get(key).and_then(Json::as_str);

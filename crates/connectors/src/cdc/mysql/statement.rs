@@ -11,21 +11,19 @@ pub(super) enum Statement {
     Truncate(TableId),
     /// It defines a table, or a database if the name is empty.
     Definition(TableId),
-    /// It changes rows, which the log then does not have.
-    Change(TableId),
+    /// It can change rows of these tables, which the log then does not have.
+    Change(Vec<TableId>),
     Other,
 }
 
 const MAX_WORDS: usize = 12;
+/// The tables of a join are looked for among so many words.
+const MAX_JOIN_WORDS: usize = 2000;
 
 /// `database` is the default one of the statement's session.
 pub(super) fn classify(database: &str, sql: &str) -> Statement {
-    let words = words(sql);
-    let is = |index: usize, keywords: &str| {
-        words.get(index).is_some_and(|(word, is_quoted)| {
-            !is_quoted && keywords.split(' ').any(|it| it.eq_ignore_ascii_case(word))
-        })
-    };
+    let words = words(sql, MAX_WORDS);
+    let is = |index: usize, keywords: &str| is_keyword(words.get(index), keywords);
     let skip = |from: usize, keywords: &str| {
         (from..MAX_WORDS).find(|index| !is(*index, keywords)).unwrap_or(MAX_WORDS)
     };
@@ -41,9 +39,10 @@ pub(super) fn classify(database: &str, sql: &str) -> Statement {
         () if is(0, "ROLLBACK") && is(1, "TO") || is(0, "XA") && is(1, "ROLLBACK") => Statement::Rollback,
         () if is(0, "COMMIT ROLLBACK") => Statement::End,
         () if is(0, "TRUNCATE") => Statement::Truncate(table(skip(1, "TABLE"))),
-        () if is(0, "INSERT REPLACE UPDATE DELETE") => {
-            Statement::Change(table(skip(1, "LOW_PRIORITY HIGH_PRIORITY DELAYED QUICK IGNORE INTO FROM")))
+        () if is(0, "INSERT REPLACE") => {
+            Statement::Change(vec![table(skip(1, "LOW_PRIORITY HIGH_PRIORITY DELAYED IGNORE INTO"))])
         }
+        () if is(0, "UPDATE DELETE WITH") => Statement::Change(joined_tables(database, sql)),
         () if !is(0, "CREATE ALTER DROP RENAME") => Statement::Other,
         () if is(object, "TABLE") => Statement::Definition(table(name)),
         () if is(object, "INDEX") => Statement::Definition(table(skip(name + 1, "USING BTREE HASH ON"))),
@@ -52,10 +51,37 @@ pub(super) fn classify(database: &str, sql: &str) -> Statement {
     }
 }
 
+/// Returns the tables before the `SET` of an update, or before the `WHERE` of a delete.
+fn joined_tables(database: &str, sql: &str) -> Vec<TableId> {
+    let words = words(sql, MAX_JOIN_WORDS);
+    let is = |index: usize, keywords: &str| is_keyword(words.get(index), keywords);
+    let (mut tables, mut depth) = (Vec::new(), 0);
+    for (index, (word, _)) in words.iter().enumerate().skip(1) {
+        depth += i32::from(is(index, "(")) - i32::from(is(index, ")"));
+        if depth == 0 && is(index, "SET WHERE ORDER") {
+            break;
+        }
+        let is_name = !is(index, "LOW_PRIORITY QUICK IGNORE FROM SELECT (");
+        if is_name && is(index - 1, "UPDATE LOW_PRIORITY IGNORE FROM USING JOIN STRAIGHT_JOIN ,") {
+            tables.push(match words.get(index + 2).filter(|_| is(index + 1, ".")) {
+                Some((name, _)) => TableId::new(word, name),
+                None => TableId::new(database, word),
+            });
+        }
+    }
+    tables
+}
+
+fn is_keyword(word: Option<&(String, bool)>, keywords: &str) -> bool {
+    word.is_some_and(|(word, is_quoted)| {
+        !is_quoted && keywords.split(' ').any(|it| it.eq_ignore_ascii_case(word))
+    })
+}
+
 /// Returns the first words and signs without comments, and whether each was in quotes.
-fn words(mut rest: &str) -> Vec<(String, bool)> {
+fn words(mut rest: &str, max: usize) -> Vec<(String, bool)> {
     let mut words = Vec::new();
-    while words.len() < MAX_WORDS {
+    while words.len() < max {
         rest = rest.trim_start();
         let Some(first) = rest.chars().next() else { break };
         if let Some(comment) = rest.strip_prefix("/*") {
@@ -91,7 +117,13 @@ mod tests {
         for (sql, expected) in [
             ("/* app */ truncate `a``b`", Truncate(table("db", "a`b"))),
             ("TRUNCATE TABLE other . \"table\"", Truncate(table("other", "table"))),
-            ("insert ignore into t(a) values (1)", Change(table("db", "t"))),
+            ("insert ignore into t(a) values (1)", Change(vec![table("db", "t")])),
+            (
+                "update ignore a x, b join y.c on x.n = 1 set x.m = 2, k = 3",
+                Change(vec![table("db", "a"), table("db", "b"), table("y", "c")]),
+            ),
+            ("DELETE x FROM a x WHERE n IN (SELECT n FROM b)", Change(vec![table("db", "a")])),
+            ("WITH c AS (SELECT 1 WHERE 1) UPDATE t SET n = 1", Change(vec![table("db", "t")])),
             ("-- why\nCREATE TABLE IF NOT EXISTS x.größe(a int)", Definition(table("x", "größe"))),
             ("CREATE UNIQUE INDEX i ON t (a)", Definition(table("db", "t"))),
             ("DROP DATABASE IF EXISTS x", Definition(table("x", ""))),

@@ -4,7 +4,7 @@
 
 use super::{
     super::{
-        field::{Kind, Shape},
+        field::{Kind, Shape, Vector},
         names::TableId,
         table::{Column, Description},
     },
@@ -27,8 +27,8 @@ const DEFAULT_LABEL_CHARSET: u8 = 10;
 #[derive(Debug, Default)]
 pub(crate) struct Server {
     pub(crate) is_mariadb: bool,
-    /// By the number of a collation.
-    pub(super) charsets: HashMap<usize, Charset>,
+    /// The names of the character sets, by the number of a collation.
+    pub(super) charsets: HashMap<usize, String>,
 }
 
 /// Reads the name of the table, which follows its number and flags.
@@ -142,7 +142,12 @@ impl<'a> Metadata<'a> {
                 collation = own;
             }
         }
-        Some(self.server.charsets.get(&collation).copied().unwrap_or(Charset::Other))
+        Some(
+            self.server
+                .charsets
+                .get(&collation)
+                .map_or(Charset::Other(collation), |name| Charset::named(name, collation)),
+        )
     }
 
     fn labels(&mut self, kind: u8) -> Option<Vec<String>> {
@@ -194,8 +199,7 @@ impl<'a> Metadata<'a> {
             15 | 253 => self.string(prefix_for(parameters.size(2)?), 0)?,
             252 => self.string(parameters.size(1)?, 0)?,
             245 => (Kind::Named("Json"), Encoding::Json { prefix: parameters.size(1)? }),
-            // A `VECTOR`
-            242 => (Kind::Unknown, self.string(parameters.size(1)?, 0)?.1),
+            242 => (Kind::Vector(Vector::Binary), self.string(parameters.size(1)?, 0)?.1),
             255 => {
                 if self.server.is_mariadb {
                     self.charset(DEFAULT_CHARSET)?;

@@ -65,19 +65,19 @@ pub(crate) enum Charset {
     /// MariaDB's types for which the log says `BINARY`.
     Uuid,
     Address,
-    /// Only ASCII can be read.
-    Other,
+    /// The server decodes it. This is the number of its collation.
+    Other(usize),
 }
 
 impl Charset {
-    pub(super) fn named(name: &str) -> Self {
+    pub(super) fn named(name: &str, collation: usize) -> Self {
         match name {
             "binary" | "" => Self::Binary,
             "utf8" | "utf8mb3" | "utf8mb4" | "ascii" => Self::Utf8,
             "latin1" => Self::Latin1,
             "ucs2" | "utf16" => Self::Utf16,
             "utf32" => Self::Utf32,
-            _ => Self::Other,
+            _ => Self::Other(collation),
         }
     }
 
@@ -140,12 +140,7 @@ impl RowDecoder {
         match encoding {
             Encoding::Bits { bytes } => buffer.extend_from_slice(input.take(*bytes)?),
             Encoding::String { prefix, charset, padded } => {
-                let bytes = input.prefixed(*prefix)?;
-                // No UTF-8 has this byte, so the value counts as one that does not fit.
-                if *charset == Charset::Other && !bytes.is_ascii() {
-                    buffer.extend_from_slice(&[0xff]);
-                }
-                buffer.extend_from_slice(bytes);
+                buffer.extend_from_slice(input.prefixed(*prefix)?);
                 buffer.resize(buffer.len().max(*padded), 0);
                 if let Some(decoded) = charset.decode(buffer) {
                     buffer.clear();

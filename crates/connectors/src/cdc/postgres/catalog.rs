@@ -25,6 +25,8 @@ pub(super) struct Candidate {
     pub(super) has_identity: bool,
     pub(super) may_select: bool,
     pub(super) is_owned: bool,
+    /// What must follow `REPLICA IDENTITY`, if the settings ask for another one than it has.
+    pub(super) new_identity: Option<String>,
 }
 
 struct Attribute {
@@ -49,16 +51,33 @@ impl Postgres {
              c.relreplident = 'f' OR EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid AND indimmediate \
              AND (indisprimary AND c.relreplident = 'd' OR indisreplident)), \
              pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND pg_catalog.has_any_column_privilege(c.oid, 'SELECT'), \
-             pg_catalog.pg_has_role(c.relowner, 'USAGE') \
+             pg_catalog.pg_has_role(c.relowner, 'USAGE'), \
+             CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE (SELECT 'USING INDEX \"' || i.relname || '\"' \
+             FROM pg_catalog.pg_index JOIN pg_catalog.pg_class i ON i.oid = indexrelid WHERE indrelid = c.oid AND indisreplident) END \
              FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
              WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND c.oid >= 16384 AND n.nspname <> 'information_schema' ORDER BY 1, 2",
             SQL.text(self.publication())
         );
-        let candidate = |[schema, name, flags @ ..]: [String; 8]| {
+        let settings = self.settings.clone();
+        let candidate = |[schema, name, flags @ .., identity]: [String; 9]| {
             let [is_partition, is_partitioned, is_published, has_identity, may_select, is_owned] =
                 flags.map(|it| it == "t");
             let id = TableId::new(&schema, &name);
-            Candidate { id, is_partition, is_partitioned, is_published, has_identity, may_select, is_owned }
+            let wanted = settings.identities.iter().find(|(tables, _)| tables.matches(&id.to_string()));
+            let new_identity =
+                wanted.map(|(_, it)| it.clone()).filter(|it| *it != identity && settings.reads(&id));
+            let has_identity =
+                has_identity || new_identity.as_ref().is_some_and(|it| it != "DEFAULT" && it != "NOTHING");
+            Candidate {
+                id,
+                is_partition,
+                is_partitioned,
+                is_published,
+                has_identity,
+                may_select,
+                is_owned,
+                new_identity,
+            }
         };
         Ok(records(self, &sql).await?.into_iter().map(candidate).collect())
     }

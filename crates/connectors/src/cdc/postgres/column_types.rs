@@ -1,7 +1,7 @@
 //! Pure: maps PostgreSQL's types and default values to those of fields.
 
 use super::super::{
-    field::{Kind, Shape},
+    field::{Kind, Shape, Vector},
     table::Column,
 };
 use std::collections::HashMap;
@@ -54,7 +54,7 @@ impl Types {
             Form::Enum(labels) => Kind::Enum(labels.clone()),
             Form::Array(item) => match self.kind(*item, modifier) {
                 // Some shapes have other separators than commas.
-                Kind::Unknown | Kind::Shape(_) => Kind::Unknown,
+                Kind::Unknown | Kind::Shape(_) | Kind::Vector(_) => Kind::Unknown,
                 item => Kind::Array(Box::new(item)),
             },
             Form::Other => Kind::Unknown,
@@ -100,6 +100,9 @@ impl Types {
             "line" => Kind::Shape(Shape::Line),
             "geometry" => Kind::Shape(Shape::PostgisGeometry),
             "geography" => Kind::Shape(Shape::PostgisGeography),
+            "vector" => Kind::Vector(Vector::Doubles),
+            "halfvec" => Kind::Vector(Vector::Floats),
+            "sparsevec" => Kind::Vector(Vector::Sparse),
             _ => Kind::Unknown,
         }
     }

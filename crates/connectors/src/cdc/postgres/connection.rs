@@ -9,7 +9,7 @@ use super::{
         table::Description,
     },
     pgoutput::{self, Message},
-    position::{ChangeId, Position, parse_lsn, show_lsn},
+    position::{ChangeId, Position, is_visible, parse_lsn, show_lsn},
 };
 use crate::database::driver::postgres::text::{ReplicationStream, TextSession};
 use connect_api::{
@@ -28,6 +28,9 @@ const SESSION: &str = "SELECT pg_catalog.set_config(name, value, false) FROM pg_
     ('TimeZone', 'UTC'), ('IntervalStyle', 'postgres'), ('extra_float_digits', '3'), ('bytea_output', 'hex'), ('row_security', 'off'), \
     ('standard_conforming_strings', 'on'), ('statement_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'), \
     ('idle_in_transaction_session_timeout', '0')) AS wanted(name, value) USING (name)";
+
+/// More transactions than can wait between their commit in the log and its end.
+const MAX_RECENT: usize = 10_000;
 
 pub(crate) struct Postgres {
     pub(super) settings: Arc<Settings>,
@@ -56,6 +59,9 @@ pub(crate) struct Postgres {
     replication_origin: Option<(Text, u64)>,
     /// What the slot was told last. It never moves back.
     confirmed: u64,
+    /// The last transactions of the log, unless a query is known to see them.
+    recent: VecDeque<u32>,
+    mark: u64,
 }
 
 async fn open(settings: &Settings, is_replication: bool) -> Result<TextSession> {
@@ -89,6 +95,8 @@ impl Postgres {
             in_transaction: false,
             replication_origin: None,
             confirmed: 0,
+            recent: VecDeque::new(),
+            mark: 0,
         };
         let [version] = records(&mut postgres, "SHOW server_version_num").await?.pop().unwrap_or_default();
         postgres.version = version.parse::<u32>().unwrap_or_default() / 10_000;
@@ -101,10 +109,13 @@ impl Postgres {
         Ok(postgres)
     }
 
-    async fn end_of_log(&mut self) -> Result<u64> {
-        const SQL: &str = "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() \
-                           ELSE pg_catalog.pg_current_wal_insert_lsn() END";
-        let [lsn] = records(self, SQL).await?.pop().unwrap_or_default();
+    /// `stage` is `insert`, or `flush` for the part that the server sends.
+    async fn end_of_log(&mut self, stage: &str) -> Result<u64> {
+        let sql = format!(
+            "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() \
+             ELSE pg_catalog.pg_current_wal_{stage}_lsn() END"
+        );
+        let [lsn] = records(self, &sql).await?.pop().unwrap_or_default();
         Ok(parse_lsn(&lsn).unwrap_or_default())
     }
 
@@ -146,7 +157,7 @@ impl Postgres {
         self.read = offset.map(Position::of).unwrap_or_default();
         if !self.settings.follows_log() {
             if snapshot {
-                self.read = Position { commit: self.end_of_log().await?, change: None };
+                self.read = Position { commit: self.end_of_log("insert").await?, change: None };
                 rows(self, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await?;
                 self.snapshot_at = Some(self.read.commit);
             }
@@ -183,7 +194,7 @@ impl Postgres {
                 "the server has removed log that the slot `{name}` needs; see max_slot_wal_keep_size"
             )));
         }
-        let (end, stored) = (self.end_of_log().await?, show_lsn(commit));
+        let (end, stored) = (self.end_of_log("insert").await?, show_lsn(commit));
         if commit > end {
             return Ok(Some(format!(
                 "the offset {stored} lies behind the end of the server's log at {}",
@@ -262,6 +273,10 @@ impl Postgres {
             Message::Begin { micros, xid, .. } => {
                 (self.in_transaction, self.micros, self.replication_origin) = (true, micros, None);
                 self.change = ChangeId { xid, lsn, ..ChangeId::default() };
+                if self.recent.len() == MAX_RECENT {
+                    self.recent.pop_front();
+                }
+                self.recent.push_back(xid);
                 Entry::Begin
             }
             Message::Commit { end } => {
@@ -426,6 +441,26 @@ impl Database for Postgres {
 
     fn transaction_id(&self) -> String {
         format!("{}:{}", self.change.xid, self.change.lsn)
+    }
+
+    fn sees_log(&mut self) -> Step<'_, Result<bool>> {
+        Box::pin(async {
+            let [snapshot] =
+                records(self, "SELECT pg_catalog.txid_current_snapshot()").await?.pop().unwrap_or_default();
+            self.recent.retain(|xid| !is_visible(*xid, &snapshot));
+            Ok(self.recent.is_empty())
+        })
+    }
+
+    fn mark_end(&mut self) -> Step<'_, Result<()>> {
+        Box::pin(async {
+            self.mark = self.end_of_log("flush").await?;
+            Ok(())
+        })
+    }
+
+    fn is_at_mark(&self) -> bool {
+        self.done.commit >= self.mark
     }
 
     fn confirm(&mut self, offset: &Document) {

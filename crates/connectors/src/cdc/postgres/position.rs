@@ -80,3 +80,22 @@ pub(super) fn parse_lsn(text: &str) -> Option<u64> {
 pub(super) fn show_lsn(lsn: u64) -> String {
     format!("{:X}/{:X}", lsn >> 32, lsn & u64::from(u32::MAX))
 }
+
+/// Whether a snapshot, as `XMIN:XMAX:RUNNING,RUNNING`, sees a transaction that has committed.
+pub(super) fn is_visible(xid: u32, snapshot: &str) -> bool {
+    let short = |text: &str| u32::try_from(text.parse::<u64>().ok()? & u64::from(u32::MAX)).ok();
+    let mut numbers = snapshot.split([':', ',']).skip(1).filter_map(short);
+    numbers.next().is_some_and(|end| xid.wrapping_sub(end).cast_signed() < 0) && numbers.all(|it| it != xid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_sees_neither_running_nor_later_transactions() {
+        let seen = |snapshot| [u32::MAX, 5, 6, 8, 9].map(|xid| is_visible(xid, snapshot));
+        assert_eq!(seen("5:9:5,8"), [true, false, true, false, false]);
+        assert_eq!(seen("4294967302:4294967302:"), [true, true, false, false, false]);
+    }
+}

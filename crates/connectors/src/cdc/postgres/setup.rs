@@ -28,7 +28,7 @@ pub(super) struct Slot {
     other_user: String,
 }
 
-fn run(statements: impl IntoIterator<Item = String>) -> String {
+pub(super) fn run(statements: impl IntoIterator<Item = String>) -> String {
     let all: Vec<_> = statements.into_iter().collect();
     let more = all.len().saturating_sub(MAX_STATEMENTS);
     let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -37,6 +37,10 @@ fn run(statements: impl IntoIterator<Item = String>) -> String {
 
 fn list(tables: &[&Candidate]) -> String {
     tables.iter().map(|table| SQL.table(&table.id)).collect::<Vec<_>>().join(", ")
+}
+
+fn set_identity(table: &Candidate) -> Option<String> {
+    Some(format!("ALTER TABLE {} REPLICA IDENTITY {}", SQL.table(&table.id), table.new_identity.as_ref()?))
 }
 
 impl Postgres {
@@ -107,8 +111,14 @@ impl Postgres {
         if let Some(finding) = findings.into_iter().next() {
             return Err(finding.into());
         }
-        if let Some(sql) = statement {
+        for sql in self.candidates().await?.iter().filter_map(set_identity).chain(statement) {
             tracing::info!(connector = self.settings.name, "{sql}");
+            if sql.starts_with("ALTER PUBLICATION") {
+                tracing::warn!(
+                    connector = self.settings.name,
+                    "the earlier rows of the added tables come only with a new or an incremental snapshot"
+                );
+            }
             rows(self, &sql).await?;
         }
         for Finding { key, message } in self.check_tables().await? {
@@ -169,6 +179,14 @@ impl Postgres {
             None => {}
         }
         let (tables, exists) = (self.candidates().await?, self.has_publication().await?);
+        let foreign: Vec<_> =
+            tables.iter().filter(|table| !table.is_owned).filter_map(set_identity).collect();
+        if !foreign.is_empty() {
+            note(
+                "replica.identity.autoset.values",
+                format!("names tables of other owners; {}", run(foreign)),
+            );
+        }
         let Some((sql, added)) = self.publish(&tables, exists) else { return Ok((findings, None)) };
         let mode = word(&self.settings.config, "publication.autocreate.mode");
         let may_publish =
@@ -254,6 +272,7 @@ impl Postgres {
             ));
         }
         let has_partitions = named.iter().any(|table| table.is_partition);
+        findings.extend(self.check_log_contents(&tables, exists).await?);
         if let Some(root) =
             named.iter().find(|it| it.is_partitioned && !has_partitions && !self.is_captured(it, exists))
         {

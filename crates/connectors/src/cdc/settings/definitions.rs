@@ -127,6 +127,9 @@ fn postgres() -> Vec<Key> {
             false,
             "Creates the publication so that the changes of partitions count as those of their partitioned table.",
         ),
+        Key::new("replica.identity.autoset.values", Type::List).default("").doc(
+            "Sets the replica identity of captured tables at each start, as in `public.orders:FULL,public.log.*:INDEX NAME`. The user must own them.",
+        ),
         text(
             "message.prefix.include.list",
             "",
@@ -172,6 +175,17 @@ fn mysql(flavor: Flavor) -> Vec<Key> {
             "include.schema.changes",
             true,
             "Sends the DDL statements in the log to the topic that `topic.prefix` names.",
+        ),
+        text(
+            "gtid.source.includes",
+            "",
+            "Regular expressions for the servers whose log must have no gap: UUIDs for MySQL, `DOMAIN-SERVER` for MariaDB. Empty for all.",
+        ),
+        text("gtid.source.excludes", "", "Regular expressions for the servers to leave out."),
+        flag(
+            "gtid.source.filter.dml.events",
+            true,
+            "Whether the changes that come from other servers are left out.",
         ),
         choice(
             "bigint.unsigned.handling.mode",
@@ -248,6 +262,18 @@ fn snapshots() -> Vec<Key> {
             "Tables that the snapshot reads with a query of yours. It stands in this setting's name with `.` and the table behind it.",
         ),
         text("signal.data.collection", "", "The table whose new rows start and stop incremental snapshots."),
+        Key::new("signal.enabled.channels", Type::List)
+            .default("source")
+            .one_of(&["source", "kafka", "jmx", "in-process", "file"])
+            .doc("Where signals come from: `source` is that table, and `kafka` a topic. There are no other channels."),
+        text("signal.kafka.topic", "", "The topic with signals, whose key is `topic.prefix`. Default: `PREFIX-signal`."),
+        text(
+            "signal.kafka.bootstrap.servers",
+            "",
+            "The cluster of that topic, with a consumer's settings behind `signal.consumer.`. Default: the worker's.",
+        ),
+        text("signal.kafka.groupId", "kafka-signal", "The group at whose offsets a connector that moves over from Debezium goes on."),
+        flag("read.only", false, "Whether incremental snapshots write no watermarks. Without a signal table, they never do."),
         number("incremental.snapshot.chunk.size", 1024, 1, "Rows that an incremental snapshot reads at once."),
         choice(
             "incremental.snapshot.watermarking.strategy",

@@ -2,16 +2,19 @@
 
 use super::super::flavor::Flavor;
 use crate::database::{address::Dialect, parameters};
-use connect_api::config_def::{ConfigDef, Notice, Policy, Settings, Verdict};
+use connect_api::config_def::{ConfigDef, Notice, Policy, Refusal, Settings, Verdict};
 use std::collections::BTreeMap;
 
+const CHANNELS: &str = "signal.enabled.channels";
+const SIGNAL_CONSUMER: &str = "signal.consumer.";
 const NO_CLASSES: &str = "the connector cannot load Java classes; remove it";
 
 /// Names with spaces between them, and the reason.
 const WITHOUT_EFFECT: &[(&str, &str)] = &[
     (
         "max.queue.size max.queue.size.in.bytes poll.interval.ms poll.dispatch.interval.ms queue.provider.type snapshot.fetch.size \
-         query.fetch.size min.row.count.to.stream.results topic.cache.size binlog.buffer.size signal.poll.interval.ms",
+         query.fetch.size min.row.count.to.stream.results topic.cache.size binlog.buffer.size signal.poll.interval.ms \
+         signal.kafka.poll.timeout.ms",
         "rows and changes are read as they come, in bounded memory",
     ),
     (
@@ -56,17 +59,12 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     ),
     ("snapshot.query.mode", &["select_all"], NO_CLASSES),
     ("source.struct.version", &["v2"], "`source` always has its second form; remove it"),
-    (
-        "signal.enabled.channels",
-        &["source"],
-        "signals come only from the table in `signal.data.collection`; remove it",
-    ),
-    ("read.only", &["false"], "incremental snapshots write watermarks into the signal table; remove it"),
 ];
 
 pub(super) fn apply(definition: ConfigDef, flavor: Flavor) -> ConfigDef {
     let mut policy =
         Policy::new().obey(["column.mask.*", "column.truncate.*", "snapshot.select.statement.overrides.*"]);
+    policy = policy.obey(["signal.consumer.*"]);
     for (names, reason) in WITHOUT_EFFECT {
         policy = policy.without_effect(names.split_whitespace(), reason);
     }
@@ -97,10 +95,6 @@ fn postgres(policy: Policy) -> Policy {
         )
         .without_effect(["xmin.fetch.interval.ms"], "`source.xmin` is always null")
         .refuse(["slot.stream.params"], "the options of pgoutput cannot be set; remove it")
-        .refuse(
-            ["replica.identity.autoset.values"],
-            "run `ALTER TABLE ... REPLICA IDENTITY` yourself, and remove it",
-        )
         .refuse(["toasted.value.placeholder"], "its name is now `unavailable.value.placeholder`")
         .refuse_unless("truncate.handling.mode", &["skip"], "set skipped.operations=none in its place")
         .refuse_unless("flush.lsn.source", &["true"], FLUSH)
@@ -129,10 +123,6 @@ fn mysql(mut policy: Policy, flavor: Flavor) -> Policy {
         .refuse(
             stores,
             "the connector reads no key stores; name a PEM file to trust in `database.serverSslCert`",
-        )
-        .refuse(
-            ["gtid.source.includes", "gtid.source.excludes"],
-            "the changes of all servers are captured; remove it",
         )
         .refuse_unless("gtid.ignore.on.recovery", &["false"], "remove `gtids` from the offset in its place")
         .refuse_unless(
@@ -178,10 +168,21 @@ fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
         Some(verdict)
     };
     let mut verdicts: Vec<_> = settings.iter().filter_map(judge).collect();
+    let consumer = Policy::new().include(SIGNAL_CONSUMER, client::properties::consumer_policy());
+    let of_consumer = settings.iter().filter(|(key, _)| key.starts_with(SIGNAL_CONSUMER));
+    verdicts.extend(of_consumer.map(|(key, value)| consumer.judge(key, value)));
+    let channels = settings.get(CHANNELS).map_or("", String::as_str);
+    let has_channel = |name: &str| channels.split(',').any(|channel| channel.trim() == name);
+    if has_channel("file") {
+        let reason = "signals come only from a table or a topic; remove `file`";
+        verdicts.push(Verdict::Refused(Refusal::new(CHANNELS, channels, reason)));
+    }
     let has = |key: &str| settings.get(key).is_some_and(|value| !matches!(value.trim(), "" | "0"));
     let mut note = |key: &str, applies: bool, reason: &str| {
         verdicts.extend((has(key) && applies).then(|| Verdict::NoEffect(Notice::new(key, reason))));
     };
+    note(CHANNELS, has_channel("jmx"), "the worker has no JMX; the other channels work");
+    note("signal.kafka.topic", !has_channel("kafka"), "`signal.enabled.channels` lacks `kafka`");
     note("heartbeat.action.query", !has("heartbeat.interval.ms"), "`heartbeat.interval.ms` is 0");
     let is_extended = settings.get("snapshot.locking.mode").is_some_and(|mode| mode == "extended");
     note(

@@ -80,10 +80,13 @@ async fn a_session_that_logs_no_whole_rows_fails_the_task_on_mariadb() {
         ("binlog_row_image = 'MINIMAL'", "without all of their columns"),
     ] {
         let database = database(Which::Mariadb).await;
-        database.run(NOTES).await;
-        let mut capture = Capture::new(&settings(&database, &[("snapshot.mode", "no_data")])).await;
+        database.run(&format!("{NOTES} CREATE TABLE other SELECT 1 AS id")).await;
+        let more = [("snapshot.mode", "no_data"), ("table.include.list", "NS.notes")];
+        let mut capture = Capture::new(&settings(&database, &more)).await;
         let from = capture.offsets.clone();
-        database.run(&format!("SET SESSION {variable}; UPDATE notes SET note = 'b'")).await;
+        database
+            .run(&format!("SET SESSION {variable}; UPDATE other JOIN notes USING (id) SET note = 'b'"))
+            .await;
         let error = capture.failure().await.to_string();
         assert!(error.contains(expected), "{error}");
         database.run("INSERT INTO notes VALUES (2, 'c')").await;
@@ -98,18 +101,23 @@ async fn the_log_has_the_values_that_a_snapshot_has_on_mariadb() {
     let database = database(Which::Mariadb).await;
     let (own, own_values, session) = match setup::mysqld() {
         None => (
-            "u uuid, v uuid, ip inet6",
-            "'123e4567-e89b-12d3-a456-426614174000', '123e4567-e89b-42d3-a456-426614170000', '2001:db8::1'",
+            "u uuid, v uuid, ip inet6, hashed text UNIQUE",
+            "'123e4567-e89b-12d3-a456-426614174000', '123e4567-e89b-42d3-a456-426614170000', '2001:db8::1', 'h'",
             "",
         ),
-        Some(_) => ("j json", "JSON_EXTRACT('[70000]', '$[0]')", "SET binlog_transaction_compression = ON;"),
+        Some(_) => (
+            "j json, v vector(2)",
+            "JSON_EXTRACT('[70000]', '$[0]'), STRING_TO_VECTOR('[1.5,2]')",
+            "SET binlog_transaction_compression = ON;",
+        ),
     };
     let columns = format!(
         "y year, n int unsigned, g point, w varchar(9) CHARACTER SET utf16, e enum('é', 'a,b') CHARACTER SET latin1, l text CHARACTER SET latin1,
-         f float, z int(6) zerofill, d decimal(5,5), t time(1), t4 time(4), long_char char(255) CHARACTER SET utf8mb4, big mediumtext, {own}"
+         f float, z int(6) zerofill, d decimal(5,5), t time(1), t4 time(4), long_char char(255) CHARACTER SET utf8mb4, big mediumtext,
+         zh varchar(9) CHARACTER SET gbk, ru text CHARACTER SET cp1251, le char(2) CHARACTER SET utf16le, {own}"
     );
     let values = format!(
-        "0, 4294967295, POINT(1, 2), 'ü😀', 'é', 'Ÿ', 1.2345678, 42, -0.00100, '-00:00:00.1', '-12:34:56.7891', 'c', REPEAT('x', 700000), {own_values}"
+        "0, 4294967295, POINT(1, 2), 'ü😀', 'é', 'Ÿ', 1.2345678, 42, -0.00100, '-00:00:00.1', '-12:34:56.7891', 'c', REPEAT('x', 700000), '中a', 'Ж', 'a', {own_values}"
     );
     database.run(&format!("CREATE TABLE t (id int PRIMARY KEY, {columns}) ENGINE = InnoDB; INSERT INTO t VALUES (1, {values})")).await;
     let mut capture = Capture::new(&settings(&database, &[])).await;
@@ -118,6 +126,7 @@ async fn the_log_has_the_values_that_a_snapshot_has_on_mariadb() {
     let records = capture.until(|record| line(record).starts_with("t d")).await;
     let [read, deleted] =
         [(0, "after"), (1, "before")].map(|(index, side)| records[index].record.value.get(side).unwrap());
+    assert_eq!(read.fields().count(), deleted.fields().count());
     for ((name, read), (_, deleted)) in read.fields().zip(deleted.fields()) {
         assert!(
             read.value == deleted.value && read.schema == deleted.schema,
@@ -142,4 +151,33 @@ async fn definitions_and_tables_without_transactions_have_events_on_mariadb() {
     assert_eq!(lines(&records), ["notes t", "shop -", "plain c 1", "plain c 2"]);
     assert_eq!(records[1].record.key.to_string(), format!("Struct{{databaseName={}}}", parts(&database).1));
     assert!(records[1].record.value.get("ddl").unwrap().to_string().starts_with("CREATE TABLE plain"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+async fn the_changes_of_other_sources_are_left_out_on_mariadb() {
+    let database = Database::on(Box::leak(Box::new(start(Kind::Mariadb)))).await;
+    database.run(NOTES).await;
+    let (other, session) = match setup::mysqld() {
+        None => ("0-77", "SET server_id = 77"),
+        Some(_) => ("aaaaaaaa-.*", "SET gtid_next = 'aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1'"),
+    };
+    let from = Capture::new(&settings(&database, &[("snapshot.mode", "no_data")])).await.offsets;
+    database.run(&format!("{session}; INSERT INTO notes VALUES (2, 'b')")).await;
+    database.run("INSERT INTO notes VALUES (3, 'c')").await;
+    for (filters, count) in [("true", 1), ("false", 2)] {
+        let more = [("gtid.source.excludes", other), ("gtid.source.filter.dml.events", filters)];
+        assert_eq!(
+            Capture::start(&settings(&database, &more), &from).await.until_line("notes c 3,c").await.len(),
+            count
+        );
+    }
+    if setup::mysqld().is_none() {
+        database.run("CREATE TABLE history (n int) WITH SYSTEM VERSIONING; CREATE TABLE packed (note text COMPRESSED)").await;
+        let problems = check(&settings(&database, &[])).await;
+        assert!(
+            problems.contains(".history`, whose log") && problems.contains(".packed`, whose compressed"),
+            "{problems}"
+        );
+    }
 }

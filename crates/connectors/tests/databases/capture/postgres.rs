@@ -165,3 +165,50 @@ async fn showing_the_first_records_creates_nothing() {
         [""; 0]
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn the_check_finds_what_the_log_would_lack() {
+    let database = database(Which::Postgres).await;
+    let tables = "CREATE TABLE indexed (id int PRIMARY KEY, n int NOT NULL UNIQUE); ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_n_key;
+        CREATE TABLE keyless (n int); CREATE UNLOGGED TABLE fast (id int PRIMARY KEY); CREATE VIEW shown AS SELECT 1;
+        CREATE PUBLICATION dbz_publication FOR ALL TABLES WITH (publish = 'insert, update')";
+    database.run(&format!("{NOTES} {tables}")).await;
+    for (more, expected) in [
+        (("table.include.list", "public.notes"), "publication.name: leaves out operations"),
+        (("table.include.list", "public.indexed"), "the log lacks their keys"),
+        (("table.include.list", "public.keyless"), "the log lacks their keys"),
+        (("message.key.columns", "public.notes:note"), "the log lacks their keys"),
+        (("table.include.list", r"public\.fast"), "`public.fast`, whose changes are not in the log"),
+    ] {
+        let problem = check(&settings(&database, &[more])).await;
+        assert!(problem.contains(expected), "{more:?}: {problem}");
+        database.run(problem.split_once("run: ").unwrap().1).await;
+        assert_eq!(check(&settings(&database, &[more])).await, "");
+    }
+    assert!(
+        check(&settings(&database, &[("table.include.list", "public.shown")]))
+            .await
+            .contains("the tables behind it")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn the_connector_sets_replica_identities() {
+    let database = database(Which::Postgres).await;
+    database
+        .run(&format!("{NOTES} CREATE TABLE keyless (n int); CREATE TABLE indexed (n int NOT NULL UNIQUE)"))
+        .await;
+    let settings = settings(
+        &database,
+        &[("replica.identity.autoset.values", "public.key.*:FULL, public.indexed:INDEX indexed_n_key")],
+    );
+    assert_eq!(check(&settings).await, "");
+    let mut capture = Capture::new(&settings).await;
+    database.run("INSERT INTO keyless VALUES (1); DELETE FROM keyless").await;
+    capture.until_line("keyless d 1").await;
+    let identities =
+        "SELECT relreplident FROM pg_class WHERE relname IN ('indexed', 'keyless', 'notes') ORDER BY relname";
+    assert_eq!(database.rows(identities).await, ["i", "f", "d"]);
+}
