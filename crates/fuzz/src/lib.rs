@@ -20,6 +20,7 @@ mod statements;
 
 pub use batches::{builder, produce, record_batch, record_reader};
 pub use codecs::{gzip, lz4, snappy, zstd};
+pub use connectors::cdc::fuzz::{binlog, column_text, pgoutput};
 pub use file_formats::{file_avro, file_csv, file_json};
 pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
@@ -27,6 +28,8 @@ pub use messages::{
 pub use recovery::log_recovery;
 pub use schemas::{avro_record, avro_schema, json_record, json_schema, protobuf_record, protobuf_schema};
 pub use statements::{sql_record, sql_statement};
+
+use connectors::cdc::fuzz as capture;
 
 /// A decoder under test.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +44,9 @@ pub struct Target {
 pub const TARGETS: &[Target] = &[
     Target { name: "avro_record", run: avro_record, seeds: schemas::avro_records },
     Target { name: "avro_schema", run: avro_schema, seeds: schemas::avro_schemas },
+    Target { name: "binlog", run: binlog, seeds: capture::binlog_seeds },
     Target { name: "builder", run: builder, seeds: seeds::none },
+    Target { name: "column_text", run: column_text, seeds: capture::column_text_seeds },
     Target { name: "every_record", run: every_record, seeds: seeds::records },
     Target { name: "every_request", run: every_request, seeds: seeds::requests },
     Target { name: "every_response", run: every_response, seeds: seeds::responses },
@@ -55,6 +60,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "json_schema", run: json_schema, seeds: schemas::json_schemas },
     Target { name: "log_recovery", run: log_recovery, seeds: recovery::seeds },
     Target { name: "lz4", run: lz4, seeds: || seeds::frames("lz4") },
+    Target { name: "pgoutput", run: pgoutput, seeds: capture::pgoutput_seeds },
     Target { name: "primitives", run: primitives, seeds: seeds::none },
     Target { name: "produce", run: produce, seeds: seeds::batches },
     Target { name: "protobuf_record", run: protobuf_record, seeds: schemas::protobuf_records },
