@@ -34,12 +34,14 @@ mod mixed;
 pub(crate) mod nodes;
 mod page;
 mod pipeline;
+pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod provision;
 pub(crate) mod registry;
 mod released;
 mod schemas;
 mod search;
+mod search_pipeline;
 pub(crate) mod security;
 mod session;
 mod shells;
@@ -246,9 +248,9 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "search",
-        about: "the sink for Elasticsearch on OpenSearch, in workers that are killed",
+        about: "the sink for Elasticsearch on OpenSearch, in workers that are killed, and behind a join",
         always: false,
-        needs: &[Need::Kcat, Need::OpenSearch],
+        needs: &[Need::Kcat, Need::OpenSearch, Need::Databases],
         minutes: 4,
         waits: true,
         run: search::run,

@@ -4,6 +4,7 @@ use super::{
     broker,
     kcat::Kcat,
     process::{self, Process},
+    search_pipeline,
     session::{Session, contains, same},
 };
 use anyhow::{Context, Result, ensure};
@@ -26,6 +27,9 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker(&[("group.min.session.timeout.ms", "1000")])?;
     let rig = Rig { search: &search, kcat: Kcat { address: &broker.address }, folder: session.logs()? };
     session.check("a schema becomes a mapping, and a refused document a dead letter", || rig.maps());
+    session.check("the manual's pipeline keeps an index equal to a join", || {
+        search_pipeline::run(&search, &rig.folder)
+    });
     session.check("a blocked index is an outage", || rig.waits());
     session.check("upserts merge, and a data stream gets timestamps", || rig.upserts());
     session.check("the index equals the topic after ten kills and a freeze", || rig.survives());
