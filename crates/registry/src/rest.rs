@@ -220,5 +220,8 @@ fn text(body: String) -> Response {
 }
 
 fn reply(body: &impl Serialize) -> Result<Response> {
-    serde_json::to_string(body).map(text).map_err(|error| ApiError::new(500, error.to_string()))
+    // Most schemas fit, so the buffer does not grow.
+    let mut json = Vec::with_capacity(2 << 10);
+    serde_json::to_writer(&mut json, body).map_err(|error| ApiError::new(500, error.to_string()))?;
+    Ok(Response::new(json.into()))
 }

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
+    io::{AsyncRead, AsyncWrite, Interest, ReadBuf},
     net::TcpStream,
     sync::oneshot,
     time::{self, Sleep},
@@ -59,12 +59,23 @@ impl Socket {
         self.stream.peek(&mut byte).await.is_ok_and(|count| count == 1).then_some(byte[0])
     }
 
-    fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+    fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.stream.poll_read_ready(context))?;
-            match self.stream.try_read(buffer) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                result => return Poll::Ready(result),
+            let mut count = 0;
+            let result = self.stream.try_io(Interest::READABLE, || {
+                count = self.stream.try_read_buf(buffer)?;
+                // A short read has emptied the socket. Saying so saves each request a system call that finds nothing.
+                if count > 0 && buffer.remaining() > 0 {
+                    Err(io::ErrorKind::WouldBlock.into())
+                } else {
+                    Ok(())
+                }
+            });
+            match result {
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Poll::Ready(Err(error)),
+                Err(_) if count == 0 => {}
+                _ => return Poll::Ready(Ok(count)),
             }
         }
     }
@@ -95,9 +106,7 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let count = ready!(self.poll_receive(context, buffer.initialize_unfilled()))?;
-        buffer.advance(count);
-        Poll::Ready(Ok(()))
+        self.poll_receive(context, buffer).map_ok(drop)
     }
 }
 
@@ -136,7 +145,7 @@ impl AsyncWrite for Socket {
         let timer = self.linger_timer.get_or_insert_with(|| Box::pin(time::sleep(LINGER_TIMEOUT)));
         if timer.as_mut().poll(context).is_pending() {
             let mut discarded = [0; 16 << 10];
-            while ready!(self.poll_receive(context, &mut discarded))? > 0 {}
+            while ready!(self.poll_receive(context, &mut ReadBuf::new(&mut discarded)))? > 0 {}
         }
         Poll::Ready(Ok(()))
     }
