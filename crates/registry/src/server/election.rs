@@ -36,7 +36,9 @@ struct Identity {
     master_eligibility: bool,
     scheme: Option<String>,
     version: u32,
-    /// Whether it has led before this round.
+    /// Whether it has led before this round, in a sticky election. Confluent's servers from before 2021 fail on a field that
+    /// they do not know.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     leader: bool,
 }
 
@@ -119,7 +121,7 @@ pub(super) async fn run(shared: &Shared, port: u16, member: &mut Option<Member<E
                 // Karapace names a member that is not eligible if there is no other.
                 let leader = assignment.master_identity.filter(|it| it.master_eligibility).map(|it| it.url());
                 let is_leader = leader.is_some() && assignment.master.as_ref() == Some(member_id);
-                member.protocol_mut().identity.leader = is_leader;
+                member.protocol_mut().identity.leader = is_leader && shared.settings.election.is_sticky;
                 tracing::info!(group, generation, leader, is_leader, "the election is over");
                 match leader {
                     _ if is_leader => {
@@ -185,6 +187,18 @@ mod tests {
         };
         let assignment = elect(&members.iter().map(member).collect::<Vec<_>>(), is_sticky);
         (assignment.master, assignment.error)
+    }
+
+    #[test]
+    fn a_member_has_only_the_fields_that_every_server_knows() {
+        let (host, scheme) = ("a".to_owned(), Some("http".to_owned()));
+        let identity =
+            Identity { host, port: 1, master_eligibility: true, scheme, version: 1, leader: false };
+        let metadata = Election { identity, is_sticky: false }.metadata();
+        assert_eq!(
+            metadata[0].1,
+            r#"{"host":"a","port":1,"master_eligibility":true,"scheme":"http","version":1}"#
+        );
     }
 
     #[test]
