@@ -3,13 +3,14 @@
 //! A record begins with the [id of its schema](SchemaId). With Protobuf, the indexes of the message in its file come next.
 //! What follows is in the format of that schema. Id and indexes may also be in a header.
 
+mod adoption;
 mod earlier;
 
 use crate::{
     Error, SchemaId,
     avro::{self, Avro},
     data::{Data, Schema, Value},
-    fit::{fit, fits},
+    fit::{fit, fits, left_out},
     json_schema::{self, Decimals, Encoder, JsonSchema},
     mapping::{Mapping, scrub_full_name, scrub_schema},
     protobuf::{self, MessageSelector, Nulls, Protobuf},
@@ -278,7 +279,10 @@ impl Codec {
                     (_, path) => MessageSelector::At(path),
                 };
                 let nulls = if self.unwraps_primitives { Nulls::Wrapper } else { self.options.nulls };
-                let message = Protobuf::parse(&definition.text, used, message, nulls)?;
+                // Values of each mapping can be fitted to the default one.
+                let mapping = if key.is_for_writing { Mapping::default() } else { self.mapping };
+                let message =
+                    Protobuf::parse_with_mapping(&definition.text, used, message, (nulls, mapping))?;
                 Ok(Form::Protobuf(message.with_unwrapped_records(self.mapping.wrapper_for_raw_primitives)))
             }
         }
@@ -303,6 +307,9 @@ impl Codec {
             Ok(Definition::new(self.format, text))
         };
         let id = match self.options.writing {
+            SchemaSource::Register if self.mapping.adopts_latest => {
+                self.own_or_latest(&subject, &generate()?, &renamed)?
+            }
             SchemaSource::Register | SchemaSource::Lookup => {
                 self.id_in_subject(&subject, &generate()?, &renamed)?
             }
@@ -311,6 +318,11 @@ impl Codec {
         };
         let parsed = self.parsed_for_writing(id)?;
         let fits = fits(&renamed, parsed.schema());
+        let missing = if fits { Vec::new() } else { left_out(&renamed, parsed.schema()) };
+        if !missing.is_empty() {
+            let fields = missing.join(", ");
+            tracing::warn!(topic, fields, "these fields are not written, because the schema {id} lacks them");
+        }
         let writer = Arc::new(Writer {
             topic: topic.to_owned(),
             schema: Arc::clone(schema),

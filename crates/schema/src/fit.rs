@@ -1,8 +1,9 @@
 //! Pure: values of one schema as values of another, as far as nothing is lost.
 use crate::{
     Error,
-    data::{Field, Kind, Logical, Schema, Value},
+    data::{Field, Fields, Kind, Logical, Schema, Value},
     mapping::Defaults,
+    protobuf::{ENUM, UNION},
 };
 
 /// Whether all values of one schema are values of the other as they are.
@@ -22,7 +23,80 @@ pub(crate) fn fits(from: &Schema, to: &Schema) -> bool {
     }
 }
 
-/// Fields find each other by name. Numbers become wider, and decimals get the other scale.
+/// Returns the field of `known` whose value goes into `field` of `wanted`.
+///
+/// That is the one with its name. Otherwise it is one that has no place of its own in `wanted`, and whose name differs only in
+/// case or, for a `oneof`, in the index behind it.
+fn source_of<'a>(field: &Field, wanted: &Fields, known: &'a Fields) -> Option<&'a Field> {
+    known.named(&field.name).or_else(|| {
+        let is_alike = |it: &&Field| {
+            it.name.eq_ignore_ascii_case(&field.name)
+                || is_oneof(&it.schema)
+                    && is_oneof(&field.schema)
+                    && oneof_name(&it.name) == oneof_name(&field.name)
+        };
+        known.iter().filter(is_alike).find(|it| wanted.named(&it.name).is_none())
+    })
+}
+
+fn is_oneof(schema: &Schema) -> bool {
+    schema.name().is_some_and(|name| name.starts_with(UNION))
+}
+
+/// Returns the name of a `oneof` without the index that Connect's field has behind it.
+pub(crate) fn oneof_name(field: &str) -> &str {
+    field.rsplit_once('_').filter(|(_, index)| index.parse::<u32>().is_ok()).map_or(field, |(name, _)| name)
+}
+
+/// Returns each field of `known` with the field of `wanted` that gets its value.
+fn places<'a>(known: &'a Fields, wanted: &'a Fields) -> impl Iterator<Item = (&'a Field, Option<&'a Field>)> {
+    let (mut places, mut open) = (vec![None; known.len()], vec![wanted]);
+    while let Some(fields) = open.pop() {
+        for field in fields {
+            match source_of(field, fields, known) {
+                Some(source) => places[source.index] = Some(field),
+                None => open.extend(field.schema.fields().filter(|_| is_oneof(&field.schema))),
+            }
+        }
+    }
+    known.iter().zip(places)
+}
+
+/// Returns the paths of the fields that [`fit`] leaves out, because `to` has no place for them.
+pub(crate) fn left_out(from: &Schema, to: &Schema) -> Vec<String> {
+    match (from.kind(), to.kind()) {
+        (Kind::Array(from), Kind::Array(to)) | (Kind::Map(_, from), Kind::Map(_, to)) => left_out(from, to),
+        (Kind::Struct(known), Kind::Struct(wanted)) => {
+            let paths = places(known, wanted).flat_map(|(field, place)| match place {
+                None => vec![field.name.to_string()],
+                Some(place) => {
+                    let inner = left_out(&field.schema, &place.schema);
+                    inner.iter().map(|path| format!("{}.{path}", field.name)).collect()
+                }
+            });
+            paths.collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Whether `to` has a place for each field of `from`, with its type. A 32-bit integer stands for any integer, and a double for
+/// a float too, as the columns of SQL do.
+pub(crate) fn has_place_for(to: &Schema, from: &Schema) -> bool {
+    match (from.kind(), to.kind()) {
+        _ if from.logical() != to.logical() => false,
+        (Kind::Array(from), Kind::Array(to)) => has_place_for(to, from),
+        (Kind::Map(keys, values), Kind::Map(to_keys, to_values)) => {
+            has_place_for(to_keys, keys) && has_place_for(to_values, values)
+        }
+        (Kind::Struct(known), Kind::Struct(wanted)) => places(known, wanted)
+            .all(|(field, place)| place.is_some_and(|place| has_place_for(&place.schema, &field.schema))),
+        (Kind::Int32, Kind::Int8 | Kind::Int16 | Kind::Int64) | (Kind::Float64, Kind::Float32) => true,
+        (from, to) => from == to,
+    }
+}
+
+/// Fields find each other [by name](source_of). Numbers become wider, and decimals get the other scale.
 pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults) -> Result<Value, Error> {
     if value.is_null() {
         // Each format knows what a missing value means.
@@ -32,9 +106,12 @@ pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults)
     Ok(match (value, from.kind(), to.kind()) {
         (Value::Struct(values), Kind::Struct(known), Kind::Struct(wanted)) => {
             let field = |field: &Field| {
-                let found = known.named(&field.name).and_then(|it| Some((&it.schema, values.get(it.index)?)));
+                let found =
+                    source_of(field, wanted, known).and_then(|it| Some((&it.schema, values.get(it.index)?)));
                 let fitted = match found {
                     Some((schema, value)) => fit(value, schema, &field.schema, defaults),
+                    // Its members can be fields of the struct itself.
+                    None if is_oneof(&field.schema) => fit(value, from, &field.schema, defaults),
                     None => Ok(field.schema.default().cloned().unwrap_or_default()),
                 };
                 fitted.map_err(|error| Error::data(format!("field `{}`: {error}", field.name)))
@@ -54,6 +131,8 @@ pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults)
             decimal.with_scale(scale).ok_or_else(wrong)?.into()
         }
         _ if to.validate(value).is_ok() => value.clone(),
+        // An enum of Protobuf takes a name or a number.
+        (Value::String(_) | Value::Int32(_), ..) if to.parameter(ENUM).is_some() => value.clone(),
         (_, _, kind) => {
             let number = value.as_i64().filter(|_| to.logical().is_none());
             match kind {

@@ -30,6 +30,17 @@ pub struct Mapping {
     /// Whether a whole Avro key or value of the type `bytes`, or a decimal, has its length in front, as the release with data
     /// format 2 wrote it (`mainstem.bytes.with.length`). A record without the right length is read as Confluent writes it.
     pub bytes_with_length: bool,
+    /// Whether an enum of Protobuf is read as its number, and not as its name (`int.for.enums`).
+    pub int_for_enums: bool,
+    /// Whether the schemas of Protobuf's types have full names, with their package (`enhanced.protobuf.schema.support`).
+    pub full_protobuf_names: bool,
+    /// Whether the members of a `oneof` are read as fields of their message (`flatten.unions`).
+    pub flatten_unions: bool,
+    /// Whether the field for a `oneof` has its index behind its name (`generate.index.for.unions`).
+    pub index_for_unions: bool,
+    /// Whether values are written with the latest schema of a subject that lacks the generated one, if that has a place for
+    /// all their fields. Keys and Protobuf always are. Other values are only if the subject refuses the generated schema.
+    pub adopts_latest: bool,
 }
 
 impl Default for Mapping {
@@ -42,6 +53,11 @@ impl Default for Mapping {
             validate_json: false,
             wrapper_for_raw_primitives: false,
             bytes_with_length: false,
+            int_for_enums: false,
+            full_protobuf_names: false,
+            flatten_unions: false,
+            index_for_unions: true,
+            adopts_latest: false,
         }
     }
 }
@@ -223,6 +239,43 @@ mod tests {
         // The schema does not allow null for `b`, so it is still left out.
         let value = Value::Struct(["x".into(), Value::Null].into());
         assert_eq!(codec.encode("t", &codec.schema(id).unwrap(), &value).unwrap()[5..], *br#"{"a":"x"}"#);
+    }
+
+    const PAYMENT: &str = "syntax = \"proto3\"; package shop;
+        message Payment { enum State { OPEN = 0; PAID = 2; } State state = 1; oneof paid_by { string card = 2; int32 cash = 3; } }";
+    /// The state 2 and the card `x`.
+    const PAID_BY_CARD: &[u8] = b"\x08\x02\x12\x01x";
+
+    #[test]
+    fn protobuf_is_read_as_the_settings_say_and_written_back() {
+        type Change = fn(&mut Mapping);
+        let cases: [(Change, &str, &str); 5] = [
+            (|_| {}, "Payment", "Struct{paid_by_0=Struct{card=x},state=PAID}"),
+            (|it| it.int_for_enums = true, "Payment", "Struct{paid_by_0=Struct{card=x},state=2}"),
+            (
+                |it| it.full_protobuf_names = true,
+                "shop.Payment",
+                "Struct{paid_by_0=Struct{card=x},state=PAID}",
+            ),
+            (|it| it.flatten_unions = true, "Payment", "Struct{card=x,state=PAID}"),
+            (|it| it.index_for_unions = false, "Payment", "Struct{paid_by=Struct{card=x},state=PAID}"),
+        ];
+        for (change, name, expected) in cases {
+            let registry = Arc::<Memory>::default();
+            registry.register("t-value", &Definition::new(Format::Protobuf, PAYMENT)).unwrap();
+            let codec = |writing| {
+                codec(&registry, Format::Protobuf, Options { writing, ..Options::default() }, change)
+            };
+            let data = codec(SchemaSource::Latest)
+                .decode(&[&[0, 0, 0, 0, 1, 0], PAID_BY_CARD].concat().into())
+                .unwrap();
+            let schema = data.schema.as_ref().unwrap();
+            assert_eq!((schema.name(), data.to_string().as_str()), (Some(name), expected));
+            for (topic, writing) in [("t", SchemaSource::Latest), ("new", SchemaSource::Register)] {
+                let written = codec(writing).encode(topic, schema, &data.value).unwrap();
+                assert_eq!(written[6..], *PAID_BY_CARD, "{expected} to {topic}");
+            }
+        }
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub use from_connect::from_connect;
 pub(crate) use wire::{read_indexes, write_indexes};
 
 use crate::{
-    Error,
+    Error, Mapping,
     data::{Schema, Text, Value},
 };
 use bytes::Bytes;
@@ -42,7 +42,7 @@ const DEFAULT_NAME: &str = "ConnectDefault";
 pub(crate) const UNION: &str = "io.confluent.connect.protobuf.Union";
 /// The parameters of Connect's schemas: a field's number, the name of an enum, and the type of an integer.
 const TAG: &str = "io.confluent.connect.protobuf.Tag";
-const ENUM: &str = "io.confluent.connect.protobuf.Enum";
+pub(crate) const ENUM: &str = "io.confluent.connect.protobuf.Enum";
 const INTEGER_TYPE: &str = "io.confluent.connect.protobuf.Type";
 /// Marks a member of a `oneof` that is a wrapper.
 const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
@@ -94,9 +94,18 @@ impl Protobuf {
         message: MessageSelector<'_>,
         nulls: Nulls,
     ) -> Result<Self, Error> {
-        let file = tree::File::parse_borrowed(text, used.into_iter().collect())?;
+        Self::parse_with_mapping(text, used.into_iter().collect(), message, (nulls, Mapping::default()))
+    }
+
+    pub(crate) fn parse_with_mapping(
+        text: &str,
+        used: Vec<(&str, &str)>,
+        message: MessageSelector<'_>,
+        (nulls, mapping): (Nulls, Mapping),
+    ) -> Result<Self, Error> {
+        let file = tree::File::parse_borrowed(text, used)?;
         file.validate()?;
-        to_connect::convert(&Arc::new(file), message, nulls)
+        to_connect::convert(&Arc::new(file), message, nulls, mapping)
     }
 
     /// Kafka Connect's schema of the values.
@@ -206,7 +215,11 @@ enum Type {
 #[derive(Debug)]
 struct Enum {
     name: Text,
+    /// The name of its schema in Connect.
+    schema_name: Text,
     values: Box<[(i32, Text)]>,
+    /// Whether it is read as its number. Both forms can be written.
+    is_number: bool,
 }
 
 /// A message whose values are strings with JSON.
@@ -266,6 +279,9 @@ impl Type {
             Self::Boolean => Value::Boolean(false),
             Self::String => Value::String(Text::default()),
             Self::Bytes => Value::Bytes(crate::data::Blob::default()),
+            Self::Enum(names) if names.is_number => {
+                names.values.first().map_or(Value::Null, |(number, _)| Value::Int32(*number))
+            }
             Self::Enum(names) => {
                 names.values.first().map_or(Value::Null, |(_, name)| Value::String(name.clone()))
             }

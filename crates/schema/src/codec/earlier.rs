@@ -74,7 +74,7 @@ impl Codec {
 }
 
 /// Whether a subject does not have a schema, or does not take it.
-fn is_unwelcome(error: &Error) -> bool {
+pub(super) fn is_unwelcome(error: &Error) -> bool {
     matches!(error, Error::NotFound(_))
         || matches!(error, Error::Refused { code, .. } if INCOMPATIBLE.contains(code))
 }

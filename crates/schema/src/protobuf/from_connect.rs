@@ -14,6 +14,7 @@ use super::{
 use crate::{
     Error,
     data::{Fields, Kind, Logical, Schema},
+    fit::oneof_name,
 };
 use std::{
     collections::{BTreeSet, HashMap},
@@ -84,9 +85,7 @@ impl Generator {
                 message.fields.push(self.field(&mut parent, field, number, false)?);
                 continue;
             };
-            // The name has the index of the `oneof` behind it.
-            let name = field.name.rsplit_once('_').map_or(field.name.as_str(), |(name, _)| name);
-            let mut oneof = Oneof { name: checked(name)?, ..Oneof::default() };
+            let mut oneof = Oneof { name: checked(oneof_name(&field.name))?, ..Oneof::default() };
             for member in members {
                 let number = numbers.of_field(&member.schema);
                 oneof.fields.push(self.field(&mut parent, member, number, true)?);
@@ -141,7 +140,7 @@ impl Generator {
             (Some(Logical::Decimal { .. }), _) => {
                 ("confluent/type/decimal.proto", "confluent.type.Decimal".to_owned())
             }
-            (None, Some(Scalar::String)) if schema.parameter(ENUM).is_some() => {
+            (None, Some(Scalar::String | Scalar::Int32)) if schema.parameter(ENUM).is_some() => {
                 return self.define(parent, field, schema);
             }
             (None, Some(scalar)) if is_wrapped => (WRAPPERS, format!("google.protobuf.{}", wrapper(scalar))),

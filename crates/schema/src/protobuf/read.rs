@@ -150,6 +150,7 @@ impl Reader<'_, '_> {
                 let part = self.part()?;
                 Value::Bytes(Blob::shared(part.buffer, part.at..part.end))
             }
+            Type::Enum(names) if names.is_number => Value::Int32(self.varint()? as i32),
             Type::Enum(names) => {
                 let number = self.varint()? as i32;
                 let name = names.values.iter().find(|(known, _)| *known == number);

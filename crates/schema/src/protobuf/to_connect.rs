@@ -2,11 +2,11 @@
 use super::{
     DEFAULT_NAME, ENUM, Enum, Field, INTEGER_TYPE, JsonMessage, META, Message, MessageSelector, Nulls,
     PRECISION, Protobuf, Shape, TAG, Type, UNION, WRAPPER, json,
-    syntax::{MAX_DEPTH, snake_case},
+    syntax::{MAX_DEPTH, qualified, snake_case},
     tree::{self, File, Scalar},
 };
 use crate::{
-    Error,
+    Error, Mapping,
     data::{Schema, Text, Value},
 };
 use std::{collections::HashMap, sync::Arc};
@@ -16,14 +16,20 @@ type Result<T> = std::result::Result<T, Error>;
 /// Maximum number of fields and values of enums, after expanding nested messages.
 const MAX_NODES: usize = 200_000;
 
-pub(super) fn convert(file: &Arc<File>, message: MessageSelector<'_>, nulls: Nulls) -> Result<Protobuf> {
+pub(super) fn convert(
+    file: &Arc<File>,
+    message: MessageSelector<'_>,
+    nulls: Nulls,
+    mapping: Mapping,
+) -> Result<Protobuf> {
     let (index, path) = match message {
         MessageSelector::At(path) => {
             (file.message_at(path).ok_or_else(|| Error::schema("it has no such message"))?, path.to_vec())
         }
         MessageSelector::Named(name) => file.message_named(name)?,
     };
-    let mut converter = Converter { file, known: HashMap::new(), open: Vec::new(), enum_values: 0, nulls };
+    let mut converter =
+        Converter { file, known: HashMap::new(), open: Vec::new(), enum_values: 0, nulls, mapping };
     let message = converter.message(index)?;
     let wrapped = match &*message.fields {
         [Field { shape: Shape::Plain(type_), .. }] if json::is_wrapper(&file.messages[index]) => {
@@ -42,6 +48,7 @@ struct Converter<'a> {
     /// Each field of an enum has all its values as parameters.
     enum_values: usize,
     nulls: Nulls,
+    mapping: Mapping,
 }
 
 impl<'a> Converter<'a> {
@@ -62,13 +69,19 @@ impl<'a> Converter<'a> {
     fn fields(&mut self, message: &tree::Message) -> Result<Message> {
         let mut structure = Schema::structure();
         let (mut fields, mut empty) = (Vec::new(), Vec::new());
-        for group in message.fields.chunk_by(|left, right| left.oneof.is_some() && left.oneof == right.oneof)
+        let is_flat = self.mapping.flatten_unions;
+        let oneof_of = |field: &tree::Field| field.oneof.filter(|_| !is_flat);
+        for group in
+            message.fields.chunk_by(|left, right| oneof_of(left).is_some() && left.oneof == right.oneof)
         {
             let (field, index) = (&group[0], empty.len());
-            if let Some(oneof) = field.oneof {
+            if let Some(oneof) = oneof_of(field) {
                 let name = &message.syntax.oneofs[oneof].name;
-                let union = self.oneof(group, index, &mut fields)?.with_name(format!("{UNION}.{name}"));
-                structure = structure.field(format!("{name}_{oneof}"), union.optional());
+                let schema_name = format!("{UNION}.{}", self.name(message.full_name(), name));
+                let union = self.oneof(group, index, &mut fields)?.with_name(schema_name);
+                let name =
+                    if self.mapping.index_for_unions { format!("{name}_{oneof}") } else { name.clone() };
+                structure = structure.field(name, union.optional());
                 empty.push(Value::Null);
                 continue;
             }
@@ -92,7 +105,7 @@ impl<'a> Converter<'a> {
         fields.sort_unstable_by_key(|field| field.number);
         let mut schema = structure.build()?;
         if !message.syntax.name.starts_with(DEFAULT_NAME) {
-            schema = schema.with_name(message.syntax.name.as_str());
+            schema = schema.with_name(self.name(scope_of(message.full_name()), &message.syntax.name));
         }
         Ok(Message {
             schema: schema.optional().into(),
@@ -101,6 +114,11 @@ impl<'a> Converter<'a> {
             node_count,
             depth,
         })
+    }
+
+    /// Returns the name of the schema for something that is declared in `scope`.
+    fn name(&self, scope: &str, name: &str) -> String {
+        qualified(if self.mapping.full_protobuf_names { scope } else { "" }, name)
     }
 
     /// Returns the struct for a `oneof`. Its members are added to the fields of the message.
@@ -127,7 +145,7 @@ impl<'a> Converter<'a> {
             let mut schema = Schema::map(schema_of(&key), schema_of(&value).optional());
             let name = entry.syntax.name.strip_suffix("Entry").filter(|name| !name.starts_with(DEFAULT_NAME));
             if let Some(name) = name {
-                schema = schema.with_name(snake_case(name));
+                schema = schema.with_name(self.name(scope_of(entry.full_name()), &snake_case(name)));
             }
             return Ok((Shape::Map(key, value), schema.optional()));
         }
@@ -193,8 +211,17 @@ impl<'a> Converter<'a> {
             return Err(too_large());
         }
         let values = values.iter().map(|value| (value.number, Text::from(value.name.as_str()))).collect();
-        Ok(Type::Enum(Arc::new(Enum { name: found.syntax.name.as_str().into(), values })))
+        Ok(Type::Enum(Arc::new(Enum {
+            name: found.syntax.name.as_str().into(),
+            schema_name: self.name(scope_of(&found.full_name), &found.syntax.name).into(),
+            values,
+            is_number: self.mapping.int_for_enums,
+        })))
     }
+}
+
+fn scope_of(full_name: &str) -> &str {
+    full_name.rsplit_once('.').map_or("", |(scope, _)| scope)
 }
 
 fn scalar_type(scalar: Scalar, field: &tree::Field) -> Type {
@@ -277,8 +304,8 @@ fn schema_of(type_: &Type) -> Schema {
         Type::Enum(found) => {
             let parameter =
                 |(number, name): &(i32, Text)| (format!("{ENUM}.{name}").into(), number.to_string().into());
-            let named =
-                Schema::string().with_name(found.name.clone()).with_parameter(ENUM, found.name.clone());
+            let plain = if found.is_number { Schema::int32() } else { Schema::string() };
+            let named = plain.with_name(found.schema_name.clone()).with_parameter(ENUM, found.name.clone());
             named.with_new_parameters(found.values.iter().map(parameter))
         }
         Type::Message(message) => Schema::clone(&message.schema),

@@ -117,6 +117,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
         (Type::Boolean, Value::Boolean(value)) => bytes.push((*value).into()),
         (Type::String, Value::String(text)) => prefixed(text.as_utf8(), bytes),
         (Type::Bytes, Value::Bytes(content)) => prefixed(content, bytes),
+        (Type::Enum(_), Value::Int32(number)) => varint(i64::from(*number).cast_unsigned(), bytes),
         (Type::Enum(names), Value::String(text)) => {
             let number = names.values.iter().find(|(_, name)| name == text).map(|(number, _)| *number);
             let number = number.or_else(|| text.strip_prefix(&names.unknown_prefix())?.parse().ok());

@@ -196,6 +196,22 @@ fn protobuf_definition() -> ConfigDef {
             true,
             "Whether a key or value that is a primitive is a message such as `google.protobuf.StringValue`.",
         ))
+        .define(flag("int.for.enums", false, "Whether an enum is read as its number, and not as its name."))
+        .define(flag(
+            "enhanced.protobuf.schema.support",
+            false,
+            "Whether the schemas of messages and enums have full names, with their package.",
+        ))
+        .define(flag(
+            "flatten.unions",
+            false,
+            "Whether the members of a `oneof` are read as fields of their message.",
+        ))
+        .define(flag(
+            "generate.index.for.unions",
+            true,
+            "Whether the field for a `oneof` has its index behind its name.",
+        ))
         .define(scrub_invalid_names())
         .with_policy(policy::protobuf())
         .with_review(policy::review_nullables)
@@ -255,8 +271,13 @@ impl RegistryConverter {
             Format::Protobuf if config.boolean("optional.for.nullables") => options.nulls = Nulls::Optional,
             Format::Protobuf => {}
         }
-        mapping.wrapper_for_raw_primitives =
-            format == Format::Protobuf && config.boolean("wrapper.for.raw.primitives");
+        if format == Format::Protobuf {
+            mapping.wrapper_for_raw_primitives = config.boolean("wrapper.for.raw.primitives");
+            mapping.int_for_enums = config.boolean("int.for.enums");
+            mapping.full_protobuf_names = config.boolean("enhanced.protobuf.schema.support");
+            mapping.flatten_unions = config.boolean("flatten.unions");
+            mapping.index_for_unions = config.boolean("generate.index.for.unions");
+        }
         mapping.scrub_invalid_names = format != Format::Json && config.boolean("scrub.invalid.names");
         mapping.ignore_default_for_nullables =
             format != Format::Protobuf && config.boolean("ignore.default.for.nullables");

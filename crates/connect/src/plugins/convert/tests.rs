@@ -75,7 +75,12 @@ fn each_setting_is_obeyed_named_or_refused() {
         ("JsonSchema", "json.fail.invalid.schema=true normalize.schemas=true", "obeyed"),
         ("JsonSchema", "json.indent.output=true", "refused"),
         ("Protobuf", "optional.for.nullables=true wrapper.for.nullables=true", "named"),
-        ("Protobuf", "int.for.enums=true", "refused"),
+        (
+            "Protobuf",
+            "int.for.enums=true flatten.unions=true enhanced.protobuf.schema.support=true",
+            "obeyed",
+        ),
+        ("Protobuf", "generate.struct.for.nulls=true", "refused"),
         ("Json", "schemas.enable=false", "obeyed"),
         ("String", "schemas.enable=false", "named"),
         ("String", "value.serializer.encoding=UTF-16", "refused"),

@@ -112,23 +112,11 @@ pub(super) fn protobuf() -> Policy {
         )
         .refuse_unless("skip.known.types", TRUE, "well-known types are never registered; remove it")
         .refuse_unless(
-            "enhanced.protobuf.schema.support",
-            FALSE,
-            "the name of a struct does not keep the package of its message; remove it",
-        )
-        .refuse_unless("int.for.enums", FALSE, "enums are read as strings; remove it")
-        .refuse_unless(
             "optional.for.proto2",
             TRUE,
             "an absent optional field of proto2 is read as null; remove it",
         )
         .refuse_unless("generate.struct.for.nulls", FALSE, "an absent message is read as null; remove it")
-        .refuse_unless(
-            "generate.index.for.unions",
-            TRUE,
-            "the name of a `oneof` always ends in its index; remove it",
-        )
-        .refuse_unless("flatten.unions", FALSE, "a `oneof` is read as a struct; remove it, and use `Flatten`")
         .refuse_unless(
             "ignore.default.for.nullables",
             TRUE,
