@@ -8,7 +8,7 @@ mod registered;
 
 pub(crate) use examples::parse_exactly;
 pub use registered::Topic;
-pub(crate) use registered::{format_of, schema_codec};
+pub(crate) use registered::{for_shared_topic, format_of, schema_codec};
 pub use sql_plan::json;
 
 use crate::{
@@ -66,7 +66,9 @@ impl Codec {
     }
 
     fn with_objects(self, wanted: &dyn Fn(&Field) -> bool) -> Self {
-        let has_objects = matches!(self.format, Format::Json | Format::JsonSr) && !self.bare;
+        let is_json =
+            self.format == Format::Json || self.registered.as_ref().is_some_and(|it| it.is_plain_json);
+        let has_objects = is_json && !self.bare;
         Self { objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted))), ..self }
     }
 
@@ -147,7 +149,7 @@ impl Codec {
     fn read_slowly(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, RowError> {
         let text = || std::str::from_utf8(bytes).map_err(|_| RowError::from("this is not UTF-8"));
         match (&self.registered, self.format) {
-            (Some(_), Format::JsonSr) => {
+            (Some(registered), _) if registered.is_plain_json => {
                 let text = std::str::from_utf8(registered::without_id(bytes)?);
                 return self.read_json(&first_json(text.map_err(|_| "this is not UTF-8")?)?);
             }

@@ -350,8 +350,8 @@ impl<'a> TopologyBuilder<'a> {
         let relation = self.build(&sink.source)?;
         let topic = self.host.topic(&sink.topic_name, true);
         let formats = &sink.formats;
-        let codec =
-            Codec::for_topic(&formats.key_format, &formats.key_features, relation.key.clone(), topic)?;
+        let key_format = crate::format::for_shared_topic(&formats.key_format);
+        let codec = Codec::for_topic(&key_format, &formats.key_features, relation.key.clone(), topic)?;
         let keys = || KeySerde::new(codec.clone(), &relation.key, relation.window);
         let topic = self.host.topic(&sink.topic_name, false);
         let writer = Arc::new(Writer::new(sink, &relation.key, &relation.columns, topic)?);

@@ -5,7 +5,7 @@ use super::Result;
 use crate::{
     catalogue::Source,
     eval::{RowError, Scope, Scratch, cast, compile, printed},
-    format::{Codec, Topic, from_json, json::Json},
+    format::{Codec, Topic, for_shared_topic, from_json, json::Json},
     functions::Functions,
     text::{
         Column, Error, Expression, Field, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted,
@@ -207,9 +207,14 @@ impl RecordWriter {
         let topic_of = |is_key| Topic { registry, name: topic, is_key };
         let (keys, values) = (schema.key().map(field).collect(), schema.fields());
         Ok(Self {
-            keys: Codec::for_topic(&formats.key_format, &formats.key_features, keys, topic_of(true))?,
+            keys: Codec::for_topic(
+                &for_shared_topic(&formats.key_format),
+                &formats.key_features,
+                keys,
+                topic_of(true),
+            )?,
             values: Codec::for_topic(
-                &formats.value_format,
+                &for_shared_topic(&formats.value_format),
                 &formats.value_features,
                 values,
                 topic_of(false),

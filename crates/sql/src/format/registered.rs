@@ -19,6 +19,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 const NAMESPACE: &str = "io.confluent.ksql.avro_schemas";
 const VALUE: &str = "KsqlDataSourceSchema";
 
+/// A property that only [`for_shared_topic`] sets. It is never stored.
+const ADOPTS_LATEST: &str = "adoptsLatest";
+/// How the fields for the branches of a JSON Schema's `oneOf` are named.
+const BRANCH: &str = "io.confluent.connect.json.OneOf.field.";
+
 /// The topic whose keys or values are read and written, and the registry that has their schemas.
 #[derive(Clone, Copy, Debug)]
 pub struct Topic<'a> {
@@ -39,6 +44,8 @@ pub(super) struct RegistryCodec {
     schema: Arc<Schema>,
     /// Whether the statement has chosen a registered schema.
     has_schema_id: bool,
+    /// Whether records are JSON that can be read without its schema.
+    pub(super) is_plain_json: bool,
     /// Where the columns are in the records of the schema that came last.
     indexes: Mutex<Option<(Arc<Schema>, Indexes)>>,
 }
@@ -83,6 +90,23 @@ fn options(info: &FormatInfo) -> Options {
     }
 }
 
+/// Returns the format for writing into a topic that may have the schemas of another program.
+pub(crate) fn for_shared_topic(info: &FormatInfo) -> FormatInfo {
+    let mut info = info.clone();
+    info.properties.insert(ADOPTS_LATEST.to_owned(), "true".to_owned());
+    info
+}
+
+/// Whether a column stands for a branch of a `oneOf`, or contains one. Only the record's schema tells which branch JSON is.
+fn has_branch(column: &Field) -> bool {
+    let mut kind = &column.kind;
+    while let SqlType::Array(inner) | SqlType::Map(_, inner) = kind {
+        kind = inner;
+    }
+    column.name.get(..BRANCH.len()).is_some_and(|start| start.eq_ignore_ascii_case(BRANCH))
+        || matches!(kind, SqlType::Struct(fields) if fields.iter().any(has_branch))
+}
+
 /// Returns the codec for the records of a format in a registry.
 pub(crate) fn schema_codec(
     info: &FormatInfo,
@@ -93,6 +117,7 @@ pub(crate) fn schema_codec(
     let unwraps = info.properties.get("unwrapPrimitives").is_some_and(|value| value == "true");
     let mut mapping = Mapping::default();
     mapping.bytes_with_length = info.properties.contains_key(EARLIER_ENCODING);
+    mapping.adopts_latest = info.properties.contains_key(ADOPTS_LATEST);
     Codec::new(Arc::clone(registry), format, is_key, options(info))
         .with_unwrapped_primitives(unwraps)
         .with_mapping(mapping)
@@ -130,6 +155,7 @@ impl RegistryCodec {
             topic: topic.name.to_owned(),
             schema,
             has_schema_id,
+            is_plain_json: info.format == Format::JsonSr && !columns.iter().any(has_branch),
             indexes: Mutex::default(),
         }))
     }

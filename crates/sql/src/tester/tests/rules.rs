@@ -60,6 +60,47 @@ fn protobuf_has_confluents_wrappers_options_and_maps() {
 }
 
 #[test]
+fn rows_are_written_with_the_key_schema_of_their_topic() {
+    let key = r#"{"type":"record","name":"Key","fields":[{"name":"id","type":"int"}]}"#;
+    let value = r#"syntax = "proto3"; message Value { int32 n = 7; }"#;
+    let mut bench = Bench::new(BTreeMap::new());
+    bench.registry().register("t-key", &Definition::new(Format::Avro, key)).unwrap();
+    bench.registry().register("t-value", &Definition::new(Format::Protobuf, value)).unwrap();
+    let statements = "CREATE STREAM t WITH (kafka_topic='t', key_format='AVRO', value_format='PROTOBUF');
+        CREATE STREAM a (rowkey STRUCT<id INT> KEY, n INT) WITH (kafka_topic='a', format='JSON');
+        INSERT INTO t SELECT * FROM a;
+        INSERT INTO t VALUES (STRUCT(id := 1), 2);
+        INSERT INTO a VALUES (STRUCT(id := 1), 3);";
+    run(&mut bench, statements).unwrap();
+    let records: Vec<_> = bench.records("t").collect();
+    let keys: Vec<_> = records.iter().map(|record| record.key.as_deref().unwrap()).collect();
+    assert_eq!(keys, [[0, 0, 0, 0, 1, 2]; 2]);
+    assert_eq!(records[0].value.as_deref().unwrap(), [0, 0, 0, 0, 2, 0, 7 << 3, 2]);
+}
+
+#[test]
+fn the_branches_of_a_json_schema_are_columns() {
+    let choice = r#"{"type":"object","properties":{"u":{"type":["integer","string"]}}}"#;
+    let event = |name: &str| json!({ "type": "object", "properties": { name: { "type": "string" } }, "required": [name] });
+    let events = json!({ "oneOf": [event("a"), event("b")] }).to_string();
+    let branch = "`IO.CONFLUENT.CONNECT.JSON.ONEOF.FIELD.1`";
+    for (schema, record, column) in
+        [(choice, r#"{"u":"x"}"#, format!("u->{branch}")), (&events, r#"{"b":"x"}"#, format!("{branch}->b"))]
+    {
+        let mut bench = Bench::new(BTreeMap::new());
+        bench.registry().register("a-value", &Definition::new(Format::Json, schema)).unwrap();
+        let statements = format!(
+            "CREATE STREAM a WITH (kafka_topic='a', value_format='JSON_SR');
+             CREATE STREAM b WITH (value_format='JSON') AS SELECT {column} AS s FROM a;"
+        );
+        run(&mut bench, &statements).unwrap();
+        let value = [&[0, 0, 0, 0, 1], record.as_bytes()].concat();
+        bench.send("a", &InputRecord { value: Some(value.into()), ..InputRecord::default() }).unwrap();
+        assert_eq!(bench.compare(&[json!({"topic": "B", "value": {"S": "x"}})]), Ok(()), "{schema}");
+    }
+}
+
+#[test]
 fn records_are_read_as_leniently_as_ksqldb_reads_them() {
     for (format, bytes, expected) in [
         ("JSON", &b"\xef\xbb\xbf{\"n\": 1, \"s\": \"x\"} rest"[..], json!({"N": 1, "S": "x"})),
