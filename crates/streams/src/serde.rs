@@ -78,6 +78,13 @@ pub trait Serde<T>: Send + Sync + 'static {
         false
     }
 
+    /// Takes the id of the schema off serialised bytes, if it belongs into a header. Returns the header's value and the rest.
+    ///
+    /// A sink calls it for the topics that others read. Stores and internal topics keep the id in front.
+    fn split_schema_id(&self, _bytes: &Bytes) -> Result<Option<(Bytes, Bytes)>, SerdeError> {
+        Ok(None)
+    }
+
     /// Returns a function that estimates the memory of a value in bytes, if stores may keep values decoded.
     ///
     /// An aggregate in a cached store is then serialized once for each commit, and a table that a stream is joined with
@@ -105,6 +112,10 @@ impl<T: 'static> Serde<T> for DynSerde<T> {
 
     fn has_schema_id(&self) -> bool {
         (**self).has_schema_id()
+    }
+
+    fn split_schema_id(&self, bytes: &Bytes) -> Result<Option<(Bytes, Bytes)>, SerdeError> {
+        (**self).split_schema_id(bytes)
     }
 
     fn size_in_memory(&self) -> Option<fn(&T) -> usize> {
@@ -225,6 +236,10 @@ impl<K: 'static> Serde<Windowed<K>> for TimeWindowed<K> {
     fn has_schema_id(&self) -> bool {
         self.inner.has_schema_id()
     }
+
+    fn split_schema_id(&self, bytes: &Bytes) -> Result<Option<(Bytes, Bytes)>, SerdeError> {
+        self.inner.split_schema_id(bytes)
+    }
 }
 
 /// Keys of session tables in a topic, as Java's `SessionWindowedSerializer` writes them: key, end and start.
@@ -256,6 +271,10 @@ impl<K: 'static> Serde<Windowed<K>> for SessionWindowed<K> {
 
     fn has_schema_id(&self) -> bool {
         self.inner.has_schema_id()
+    }
+
+    fn split_schema_id(&self, bytes: &Bytes) -> Result<Option<(Bytes, Bytes)>, SerdeError> {
+        self.inner.split_schema_id(bytes)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::{
     drops::DropReason,
-    error::{Error, ErrorKind, Failure, call},
-    record::{Datum, InputRecord, OutputRecord, Partitioning, Record, StreamRecord},
+    error::{Error, ErrorKind, Failure, call, guard},
+    record::{Datum, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord},
     run::{Context, InitContext, NodeFactory, Operator, factory},
     serde::{DynSerde, Unavailable},
     store::{decode, encode},
@@ -102,6 +102,8 @@ struct Sink<K, V> {
     keys: DynSerde<K>,
     values: DynSerde<V>,
     placement: Placement<K, V>,
+    /// Whether a serde may want the id of its schema in a header.
+    may_move_ids: bool,
 }
 
 /// Writes records into topics.
@@ -111,7 +113,9 @@ pub(crate) fn sink<K: Datum, V: Datum>(
     values: DynSerde<V>,
     placement: Placement<K, V>,
 ) -> NodeFactory {
+    let is_internal = matches!(&target, Target::One(topic) if topic.internal);
     factory(move || Sink {
+        may_move_ids: !is_internal && (keys.has_schema_id() || values.has_schema_id()),
         target: target.clone(),
         topic: None,
         keys: Arc::clone(&keys),
@@ -137,8 +141,8 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
             (None, Target::Chosen(choose)) => call(|| choose(&record))?.into(),
             (None, Target::One(topic)) => Arc::clone(&topic.name),
         };
-        let key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
-        let value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
+        let mut key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
+        let mut value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
         let chosen = match &self.placement {
             Placement::ByKey => None,
             Placement::ByValue(choose) => record.value.as_ref().and_then(choose),
@@ -154,9 +158,28 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
                 Some(valid.ok_or_else(|| Failure::process(missing()))?)
             }
         };
+        let (timestamp, mut headers) = (record.timestamp, record.headers);
+        if self.may_move_ids {
+            move_schema_id(&self.keys, &mut key, ("__key_schema_id", &mut headers))?;
+            move_schema_id(&self.values, &mut value, ("__value_schema_id", &mut headers))?;
+        }
         let partition = chosen.map_or_else(|| by_key(&self.keys, key.as_ref()), Partitioning::To);
-        let (timestamp, headers) = (record.timestamp, record.headers);
         context.run.outputs.push(OutputRecord { topic, partition, timestamp, key, value, headers });
         Ok(())
     }
+}
+
+/// Moves the id of the schema from the front of a key or value into a header, if the serde wants it there.
+fn move_schema_id<T: 'static>(
+    serde: &DynSerde<T>,
+    part: &mut Option<Bytes>,
+    (name, headers): (&str, &mut Headers),
+) -> Result<(), Failure> {
+    let Some(bytes) = part else { return Ok(()) };
+    let split = guard(ErrorKind::Serialize, || serde.split_schema_id(bytes))?;
+    if let Some((id, rest)) = split.map_err(|error| Failure::Record(ErrorKind::Serialize, error))? {
+        headers.push(name, id);
+        *bytes = rest;
+    }
+    Ok(())
 }

@@ -163,6 +163,7 @@ impl SchemaRegistry {
             reader: None,
             subject: Subject::OfTopic("value"),
             registers: true,
+            has_id_in_header: false,
             writers: Arc::default(),
             value: PhantomData,
         }
@@ -206,6 +207,7 @@ pub struct SchemaSerde<T> {
     reader: Option<(Arc<Schema>, Arc<Codec>)>,
     subject: Subject,
     registers: bool,
+    has_id_in_header: bool,
     writers: Arc<RwLock<HashMap<String, Writer>>>,
     value: PhantomData<fn() -> T>,
 }
@@ -242,6 +244,12 @@ impl<T> SchemaSerde<T> {
     #[must_use]
     pub fn without_registering(self) -> Self {
         Self { registers: false, writers: Arc::default(), ..self }
+    }
+
+    /// Makes sinks name the schema by its GUID in a header, as Confluent's `HeaderSchemaIdSerializer` does.
+    #[must_use]
+    pub fn id_in_header(self) -> Self {
+        Self { has_id_in_header: true, ..self }
     }
 
     fn writer(&self, topic: &str) -> Result<Writer, Error> {
@@ -307,6 +315,12 @@ impl<T: Serialize + DeserializeOwned + Datum> Serde<T> for SchemaSerde<T> {
 
     fn has_schema_id(&self) -> bool {
         true
+    }
+
+    fn split_schema_id(&self, bytes: &Bytes) -> Result<Option<(Bytes, Bytes)>, SerdeError> {
+        let split =
+            self.has_id_in_header.then(|| self.registry.retry(|| self.codec.move_id_to_header(bytes)));
+        Ok(split.transpose().map_err(Unavailable::new)?)
     }
 }
 

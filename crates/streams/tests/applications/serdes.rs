@@ -87,6 +87,23 @@ fn a_header_may_name_the_schema_and_is_not_passed_on() {
 }
 
 #[test]
+fn a_sink_can_name_the_schema_in_a_header() {
+    let serde = SchemaRegistry::in_memory().avro::<Order>(AVRO).unwrap().id_in_header();
+    let tea = serde.serialize("orders", &Order { item: "tea".into(), cents: 3 }).unwrap();
+    let builder = StreamsBuilder::new();
+    builder.stream("orders", Consumed::with(Str, serde.clone())).to("copies", Produced::with(Str, serde));
+    let mut driver = mainstem_streams::TestDriver::new(&builder.build().unwrap()).unwrap();
+    driver.send("orders", &mainstem_streams::InputRecord { value: Some(tea), ..Default::default() }).unwrap();
+    let copies = driver.take("copies");
+    assert_eq!(copies[0].value.as_deref(), Some(&TEA[5..]));
+    let guid = [&[1][..], &1_u128.to_be_bytes()].concat();
+    assert_eq!(
+        copies[0].headers.iter().collect::<Vec<_>>(),
+        [&("__value_schema_id".to_owned(), Some(guid.into()))]
+    );
+}
+
+#[test]
 fn wrong_schemas_and_settings_are_refused_at_once() {
     let registry = SchemaRegistry::in_memory();
     assert!(registry.avro::<Order>(PROTOBUF).is_err() && registry.protobuf::<Order>(AVRO).is_err());
