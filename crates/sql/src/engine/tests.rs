@@ -431,7 +431,9 @@ fn keys_of_data_format_2_keep_their_bytes() {
         ("PROTOBUF_NOSR", &[10, 7, 10, 1, 105, 16, 10, 24, 2], &[10, 7, 10, 1, 105, 16, 3, 24, 2]),
     ];
     for (format, earlier, today) in cases {
-        let (mut new, mut old) = (Server::default(), Server::default());
+        let mut new =
+            Server { engine: Engine::default().with_registry(Some(registry.clone())), ..Server::default() };
+        let mut old = new.clone();
         let with = format!("WITH (kafka_topic='orders', key_format='{format}', value_format='JSON')");
         new.ok(&format!(
             "CREATE STREAM a (id DECIMAL(10, 2) KEY, v INT) {with}; CREATE STREAM b AS SELECT * FROM a;"
