@@ -133,13 +133,10 @@ fn names(class: &str, kind: Kind) -> [&str; 3] {
 }
 
 /// Classes that their makers have renamed, each with its name here.
-const OTHER_NAMES: [(&str, &str); 2] = [
-    (
-        "io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector",
-        "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
-    ),
-    ("io.debezium.transforms.ToLogicalTopicRouter", "io.debezium.transforms.ByLogicalTableRouter"),
-];
+const OTHER_NAMES: [(&str, &str); 1] = [(
+    "io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector",
+    "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
+)];
 
 fn find<'a, P>(plugins: &'a [P], name: &str, kind: Kind, class: fn(&P) -> &String) -> Result<&'a P> {
     let name = OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, known)| known);

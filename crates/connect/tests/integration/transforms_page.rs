@@ -104,7 +104,11 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ),
     (
         "ByLogicalTableRouter",
-        "`io.debezium.transforms.ByLogicalTableRouter` sends the change events of several tables to one topic. Its newer name is `ToLogicalTopicRouter`.",
+        "`io.debezium.transforms.ByLogicalTableRouter` sends the change events of several tables to one topic.",
+    ),
+    (
+        "ToLogicalTopicRouter",
+        "`io.debezium.transforms.ToLogicalTopicRouter` is its successor, whose field in the key has another name.",
     ),
     (
         "ExtractChangedRecordState",

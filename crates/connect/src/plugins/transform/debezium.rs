@@ -19,7 +19,7 @@ use crate::{
 use java::regex::{AnchoredPattern, Pattern};
 use schema::data::{Data, Value};
 
-pub(super) fn all() -> [Plugin<dyn Transformation>; 8] {
+pub(super) fn all() -> [Plugin<dyn Transformation>; 9] {
     let class = |name| format!("io.debezium.transforms.{name}");
     [
         Plugin::new(class("ExtractNewRecordState"), new_record_state::definition(), |config| {
@@ -28,9 +28,16 @@ pub(super) fn all() -> [Plugin<dyn Transformation>; 8] {
         Plugin::new(class("outbox.EventRouter"), outbox::definition(), |config| {
             boxed(outbox::EventRouter::new(config)?)
         }),
-        Plugin::new(class("ByLogicalTableRouter"), table_router::definition(), |config| {
-            boxed(table_router::TableRouter::new(config)?)
-        }),
+        Plugin::new(
+            class("ByLogicalTableRouter"),
+            table_router::definition("__dbz__physicalTableIdentifier"),
+            |config| boxed(table_router::TableRouter::new(config)?),
+        ),
+        Plugin::new(
+            class("ToLogicalTopicRouter"),
+            table_router::definition("__dbz__sourceIdentifier"),
+            |config| boxed(table_router::TableRouter::new(config)?),
+        ),
         Plugin::new(class("UnwrapFromEnvelope"), new_record_state::old_definition(), |config| {
             boxed(new_record_state::NewRecordState::with_old_defaults(config)?)
         }),

@@ -84,7 +84,7 @@ fn every_obeyed_setting_is_read() {
             "Filter" | "ReadToInsertEvent" => continue,
             "Cast" => "cast",
             "DropHeaders" | "HeaderFrom" | "InsertHeader" => "headers",
-            "ByLogicalTableRouter" => "debezium/table_router",
+            "ByLogicalTableRouter" | "ToLogicalTopicRouter" => "debezium/table_router",
             "EventRouter" => "debezium/outbox",
             "ExtractNewRecordState" | "UnwrapFromEnvelope" => "debezium/new_record_state",
             "ExtractChangedRecordState" => "debezium/changed_fields",

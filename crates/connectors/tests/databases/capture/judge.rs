@@ -20,6 +20,7 @@ use std::{
 };
 
 const UNWRAP: &str = "io.debezium.transforms.ExtractNewRecordState";
+const ZONE: &str = "io.debezium.transforms.TimezoneConverter";
 const OUTBOX: &str = "io.debezium.transforms.outbox.EventRouter";
 
 /// What differs on purpose: a script, Debezium's text, and ours.
@@ -62,6 +63,7 @@ cases! {
     postgres_changes: Postgres, "postgres-changes", CHANGES;
     postgres_filters: Postgres, "postgres-changes", FILTERS;
     postgres_unwrapped: Postgres, "postgres-changes", UNWRAPPED;
+    postgres_reshaped: Postgres, "postgres-times", RESHAPED;
     mariadb_types: Mariadb, "mysql-types", [];
     mariadb_types_as_text: Mariadb, "mysql-types", [
         ("decimal.handling.mode", "string"), ("binary.handling.mode", "base64"), ("bigint.unsigned.handling.mode", "precise"),
@@ -111,6 +113,25 @@ const UNWRAPPED: [(&str, &str); 16] = [
     ("transforms.route.topic.regex", "(.*)customers"),
     ("transforms.route.topic.replacement", "$1people"),
     ("message.prefix.exclude.list", "audit"),
+];
+
+const RESHAPED: [(&str, &str); 16] = [
+    ("extended.headers.enabled", "false"),
+    ("transforms", "changed,zone,offset,except,route"),
+    ("transforms.changed.type", "io.debezium.transforms.ExtractChangedRecordState"),
+    ("transforms.changed.header.changed.name", "new"),
+    ("transforms.changed.header.unchanged.name", "old"),
+    ("transforms.zone.type", ZONE),
+    ("transforms.zone.converted.timezone", "Europe/London"),
+    ("transforms.zone.include.list", "source:visits:ts,visits:ts3,visits:after.tsz"),
+    ("transforms.offset.type", ZONE),
+    ("transforms.offset.converted.timezone", "+05:30"),
+    ("transforms.except.type", ZONE),
+    ("transforms.except.converted.timezone", "Asia/Tokyo"),
+    ("transforms.except.exclude.list", "topic:shop.public.visits:kept"),
+    ("transforms.route.type", "io.debezium.transforms.ToLogicalTopicRouter"),
+    ("transforms.route.topic.regex", "(.*)visits"),
+    ("transforms.route.topic.replacement", "$1all"),
 ];
 
 fn file(name: &str) -> PathBuf {

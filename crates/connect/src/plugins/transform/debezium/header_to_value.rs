@@ -76,7 +76,7 @@ fn with_field(schema: &Schema, path: &[Text], field: &Arc<Schema>) -> Result<Arc
     if schema.field(name).is_none() {
         builder = builder.field(name.clone(), with_field(&empty, rest, field)?);
     }
-    Ok(builder.build_like(schema)?.into())
+    Ok(builder.build_like(schema)?.with_optional(schema.is_optional()).into())
 }
 
 /// `schema` has the field already. A struct that is null stays so, as `after` of a delete does.

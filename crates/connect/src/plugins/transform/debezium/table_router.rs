@@ -13,7 +13,7 @@ use crate::{
 use schema::data::{Data, Schema, Text, Value};
 use std::{collections::HashMap, sync::Arc};
 
-pub(super) fn definition() -> ConfigDef {
+pub(super) fn definition(key_field: &str) -> ConfigDef {
     let keys = [
         Key::new("topic.regex", Type::String)
             .check(is_pattern)
@@ -22,7 +22,7 @@ pub(super) fn definition() -> ConfigDef {
             .non_empty()
             .doc("The new topic. `$1` stands for what the first group matched."),
         flag("key.enforce.uniqueness", true, "Adds a field with the old topic to the key."),
-        text("key.field.name", "__dbz__physicalTableIdentifier", "The name of that field."),
+        text("key.field.name", key_field, "The name of that field."),
         text(
             "key.field.regex",
             "",
