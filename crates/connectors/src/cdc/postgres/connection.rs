@@ -241,6 +241,17 @@ impl Postgres {
         Ok(())
     }
 
+    /// Gives the open transaction a moment to become visible. Until then, the catalog lacks the keys and defaults that it has made.
+    async fn await_visibility(&mut self) -> Result<()> {
+        for _ in 0..100 {
+            if self.sees_log().await? {
+                break;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        Ok(())
+    }
+
     /// Notes a change of the open transaction.
     fn count(&mut self, lsn: u64, kind: &'static str) {
         self.change = self.change.next(lsn, kind);
@@ -290,6 +301,7 @@ impl Postgres {
             }
             Message::Relation(relation) if self.settings.reads(&relation.id) => {
                 self.wanted.insert(relation.oid);
+                self.await_visibility().await?;
                 Entry::Table(relation.oid, Box::new(self.describe_relation(&relation).await?))
             }
             Message::Relation(relation) => {
