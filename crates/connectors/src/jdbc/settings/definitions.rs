@@ -218,6 +218,7 @@ pub(crate) fn source_definition() -> ConfigDef {
     with_common_rules(
         group(group(definition, "Connector", connector), "Compatibility", others).with_policy(policy),
     )
+    .with_review(review_parameters)
 }
 
 fn with_common_rules(definition: ConfigDef) -> ConfigDef {
@@ -237,11 +238,11 @@ fn with_common_rules(definition: ConfigDef) -> ConfigDef {
             &["io.confluent.connect.jdbc.util.DefaultJdbcCredentialsProvider"],
             NO_CLASSES,
         );
-    definition.with_policy(policy).with_review(review_parameters)
+    definition.with_policy(policy)
 }
 
 /// Judges the parameters for the driver: those in `connection.url`, and the settings behind `connection.`.
-fn review_parameters(settings: &Settings) -> Vec<Verdict> {
+pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
     // Creating the connector reports a wrong URL.
     let Some(Ok(address)) = settings.get("connection.url").map(|url| Address::parse(url)) else {
         return Vec::new();
@@ -278,6 +279,11 @@ fn review_parameters(settings: &Settings) -> Vec<Verdict> {
 
 /// Returns the settings of `JdbcSinkConnector`.
 pub(crate) fn sink_definition() -> ConfigDef {
+    sink_keys().with_review(review_parameters)
+}
+
+/// The same, without the review of the driver's parameters.
+pub(super) fn sink_keys() -> ConfigDef {
     use Importance::{High, Medium};
     let writes = vec![
         key(

@@ -1,6 +1,10 @@
 //! The settings of Debezium's and Aiven's JDBC sinks. They are translated into those of Confluent's.
 
-use super::{Sink, finding, sink_definition};
+use super::{
+    Sink,
+    definitions::{review_parameters, sink_keys},
+    finding, sink_definition,
+};
 use connect_api::{
     Result,
     config_def::{Config, ConfigDef, Key, Policy, Settings, Type},
@@ -42,13 +46,18 @@ fn list(name: &str, doc: &str) -> Key {
 
 impl Vendor {
     pub(crate) fn definition(self) -> ConfigDef {
-        let own = match self {
-            Self::Confluent => return sink_definition(),
-            Self::Debezium => debezium_definition(),
-            Self::Aiven => aiven_definition(),
+        let review = |settings: &Settings| {
+            let mut others = settings.clone();
+            others.retain(|key, _| !key.strip_prefix("connection.").is_some_and(is_own_connection_setting));
+            review_parameters(&others)
         };
-        let merged = own.merge(sink_definition());
-        if self == Self::Debezium { merged.with_policy(debezium_policy()) } else { merged }
+        match self {
+            Self::Confluent => sink_definition(),
+            Self::Debezium => {
+                debezium_definition().merge(sink_keys()).with_policy(debezium_policy()).with_review(review)
+            }
+            Self::Aiven => aiven_definition().merge(sink_definition()),
+        }
     }
 
     pub(crate) fn sink(self, config: &Config) -> Result<Sink> {

@@ -33,8 +33,10 @@ pub(super) fn sink_settings(target: &Database, class: &str, more: &[(&str, &str)
 
 fn sink(settings: &Settings) -> Box<dyn SinkTask> {
     let definition = &plugin(settings).connector.definition;
-    let notices = definition.review(settings).unwrap();
-    assert!(notices.iter().all(|notice| notice.key == "connector.class"), "{notices:?}");
+    // The worker keeps the class for itself.
+    let mut own = settings.clone();
+    own.remove("connector.class");
+    assert_eq!(definition.review(&own), Ok(Vec::new()));
     let TaskPlugin::Sink(create) = &plugin(settings).task else { panic!("it is a sink") };
     create(&definition.parse(settings).unwrap()).unwrap()
 }
