@@ -134,6 +134,11 @@ impl Server {
         self.file("data")
     }
 
+    /// A MariaDB that starts deletes the temporary tables of all others in the same folder.
+    fn temporary_folder(&self) -> String {
+        format!("--tmpdir={}", self.folder.path().display())
+    }
+
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
@@ -225,7 +230,7 @@ impl Server {
                     Some(_) => ["--initialize-insecure", "--innodb-flush-method=nosync"],
                     None => ["--skip-test-db", "--auth-root-authentication-method=normal"],
                 });
-                command.arg(NO_NATIVE_AIO);
+                command.arg(NO_NATIVE_AIO).arg(self.temporary_folder());
                 command.arg(format!("--datadir={}", self.data().display()));
                 command
             }
@@ -259,7 +264,7 @@ impl Server {
                     NO_NATIVE_AIO,
                 ]);
                 command.arg(format!("--datadir={}", self.data().display()));
-                command.arg(format!("--port={}", self.port));
+                command.arg(format!("--port={}", self.port)).arg(self.temporary_folder());
                 let files = [
                     ("socket", "socket"),
                     ("init-file", "secret"),

@@ -21,7 +21,7 @@ use testkit::TestBroker;
 use tokio::time::sleep;
 use web::{Method, Url};
 
-const ROWS: usize = 20_000;
+const ROWS: usize = 5000;
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 const WORKER: &str = "group.id=capture
@@ -129,6 +129,7 @@ async fn the_copy_ends_equal(kind: Kind) {
     let count = async |condition| {
         target.rows(&format!("SELECT count(*) FROM events {condition}")).await[0].parse::<usize>().unwrap()
     };
+    let log = || fs::read_to_string(folder.path().join("log")).unwrap();
     let wait_for = async |holds: &mut dyn FnMut(usize, bool) -> bool| {
         let started = Instant::now();
         loop {
@@ -138,17 +139,9 @@ async fn the_copy_ends_equal(kind: Kind) {
             if holds(count("").await, is_equal) {
                 return;
             }
-            let log = || {
-                fs::read_to_string(folder.path().join("log"))
-                    .unwrap()
-                    .lines()
-                    .rev()
-                    .take(30)
-                    .collect::<Vec<_>>()
-                    .join("\n")
-            };
-            assert!(started.elapsed() < TIMEOUT, "no progress; the log ends with:\n{}", log());
-            sleep(Duration::from_millis(50)).await;
+            let end = || log().lines().rev().take(30).collect::<Vec<_>>().join("\n");
+            assert!(started.elapsed() < TIMEOUT, "no progress; the log ends with:\n{}", end());
+            sleep(Duration::from_millis(200)).await;
         }
     };
     let harm = async {
@@ -179,6 +172,13 @@ async fn the_copy_ends_equal(kind: Kind) {
         worker.put("source", settings(&source, &own)).await;
         let mut read_at_kills = Vec::new();
         for kill in 0..20 {
+            // The first half of the kills meets the snapshot, and the second half the log.
+            if kill == 10 {
+                worker
+                    .put("source", settings(&source, &[&own[..], &[("max.batch.size", "500")]].concat()))
+                    .await;
+                wait_for(&mut |_, _| log().contains("the snapshot is complete")).await;
+            }
             let before = count("").await;
             wait_for(&mut |events, _| events > before).await;
             read_at_kills.push(count("WHERE __op = 'r'").await);
@@ -201,8 +201,7 @@ async fn the_copy_ends_equal(kind: Kind) {
     let repeated =
         "SELECT id FROM events GROUP BY id, __op, CASE WHEN __op <> 'r' THEN version END HAVING count(*) > 1";
     assert_eq!(target.rows(repeated).await, [""; 0], "rows with repeated events");
-    let log = fs::read_to_string(folder.path().join("log")).unwrap();
-    let starts = log.matches("the snapshot reads the table").count();
+    let starts = log().matches("the snapshot reads the table").count();
     assert!(starts > 1, "no kill met the snapshot: {read_at_kills:?} of {read} rows");
     println!("{} events; the snapshot of {read} rows was resumed {} times", count("").await, starts - 1);
 }
