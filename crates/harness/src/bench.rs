@@ -19,7 +19,7 @@ mod failover;
 mod http;
 mod moves;
 mod peers;
-mod postgres;
+pub(crate) mod postgres;
 mod probe;
 mod registry;
 mod report;

@@ -34,7 +34,6 @@ mod mixed;
 pub(crate) mod nodes;
 mod page;
 mod pipeline;
-pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod provision;
 pub(crate) mod registry;

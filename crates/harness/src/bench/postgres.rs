@@ -14,15 +14,15 @@ use std::{
 
 const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
 
-pub(super) struct Postgres {
-    pub(super) port: u16,
+pub(crate) struct Postgres {
+    pub(crate) port: u16,
     /// It lies in the system's temporary folder, which the server's user can reach.
     data: PathBuf,
     process: Process,
 }
 
 impl Postgres {
-    pub(super) fn start(logs: &Path) -> Result<Self> {
+    pub(crate) fn start(logs: &Path) -> Result<Self> {
         let command = |program: &str| {
             let mut command: Command = process::command("setpriv");
             command
@@ -63,12 +63,12 @@ impl Postgres {
     }
 
     /// Each statement is a transaction.
-    pub(super) fn run(&self, sql: &str) -> Result<()> {
+    pub(crate) fn run(&self, sql: &str) -> Result<()> {
         self.query(sql).map(drop)
     }
 
     /// Returns the rows as lines, with `|` between their values.
-    pub(super) fn query(&self, sql: &str) -> Result<String> {
+    pub(crate) fn query(&self, sql: &str) -> Result<String> {
         let mut psql = process::command(format!("{POSTGRES}/psql"));
         psql.args([
             "-qAt",

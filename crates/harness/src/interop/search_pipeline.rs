@@ -2,11 +2,10 @@
 
 use super::{
     broker,
-    postgres::Postgres,
     process::{self, Process},
     search::OpenSearch,
 };
-use crate::workspace;
+use crate::{bench::postgres::Postgres, workspace};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::{fmt::Write, fs, path::Path, time::Duration};
@@ -25,7 +24,7 @@ pub(super) fn run(search: &OpenSearch, logs: &Path) -> Result<()> {
     let (database, data) = (Postgres::start(logs)?, logs.join("pipeline-data"));
     let _ = fs::remove_dir_all(&data);
     database.run("CREATE DATABASE shop")?;
-    let in_shop = |sql: &str| database.run(&format!("\\connect shop\n{sql}"));
+    let in_shop = |sql: &str| database.query(&format!("\\connect shop\n{sql}"));
     let is_equal = || search.expect("order-search", &serde_json::from_str(&in_shop(JOIN)?)?);
     in_shop(tables)?;
 
