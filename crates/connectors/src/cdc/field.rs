@@ -244,6 +244,7 @@ impl Kind {
             Self::HexBytes | Self::Unknown => modes.binary.value(&modes.placeholder),
             Self::Hstore if modes.hstore_as_map => Value::map([(text(), text())]),
             Self::Hstore => Value::string(text()),
+            Self::Vector(vector) => vector.placeholder(numbers),
             Self::Array(item) => match **item {
                 Self::Int32 => Value::array(numbers.map(|number| Value::Int32(number.into()))),
                 Self::Int64 => Value::array(numbers.map(|number| Value::Int64(number.into()))),

@@ -53,6 +53,19 @@ impl Vector {
         }
     }
 
+    /// Returns a vector of the placeholder's bytes. An embedding is large, so the log leaves out one that did not change.
+    pub(super) fn placeholder(self, bytes: impl Iterator<Item = i8>) -> Value {
+        match self {
+            Self::Doubles => Value::array(bytes.map(|byte| Value::Float64(byte.into()))),
+            Self::Floats | Self::Binary => Value::array(bytes.map(|byte| Value::Float32(byte.into()))),
+            Self::Sparse => {
+                let entries =
+                    (1..i16::MAX).map(Value::Int16).zip(bytes.map(|byte| Value::Float64(byte.into())));
+                Value::Struct([Value::Int16(0), Value::map(entries)].into())
+            }
+        }
+    }
+
     pub(super) fn zero(self) -> &'static [u8] {
         match self {
             Self::Doubles | Self::Floats => b"[]",
@@ -79,6 +92,7 @@ mod tests {
             let shown =
                 vector.value(raw).map(|value| schema::data::Data::new(vector.schema(), value).to_string());
             assert_eq!(shown.as_deref(), expected);
+            vector.schema().validate(&vector.placeholder([95, 100].into_iter())).unwrap();
         }
     }
 }
