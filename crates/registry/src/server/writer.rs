@@ -10,10 +10,13 @@ use crate::{
     record::Record,
     state::State,
 };
-use client::{ErrorCode, Producer, producer};
+use client::{ErrorCode, Producer, group::Session, producer};
 use serde_json::Value;
 use std::{sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    select,
+    time::{sleep, timeout},
+};
 
 const REPAIR_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -59,9 +62,9 @@ impl Shared {
         if slot.as_ref().is_none_or(|writer| writer.generation != generation) {
             *slot = None;
             let producer = Producer::new(&self.cluster, self.settings.producer.clone());
-            producer.send_only_during(session);
+            producer.send_only_during(session.clone());
             // All that an earlier leader was told is written lies before this record.
-            before = self.append(&producer, &[Record::noop()]).await?;
+            before = self.append(&producer, &session, &[Record::noop()]).await?;
             *slot = Some(Writer { generation, producer });
         }
         let Decision { records, response } = self.compute(&before, move |decider| decide(decider)).await?;
@@ -72,7 +75,7 @@ impl Shared {
             return Err(ApiError::too_large("its record exceeds `kafkastore.max.request.size`"));
         }
         let writer = slot.take().expect("it was opened above");
-        let state = self.append(&writer.producer, &records).await?;
+        let state = self.append(&writer.producer, &session, &records).await?;
         if state.changes != before.changes + records.len() as u64 {
             tracing::warn!(topic = self.settings.topic.name, "another program has written to the topic");
             return Err(ApiError::store("another server has written at the same time; repeat the request"));
@@ -81,8 +84,9 @@ impl Shared {
         Ok(Some(Change { response, state }))
     }
 
-    /// Returns the state after the records were read back.
-    async fn append(&self, producer: &Producer, records: &[Record]) -> Result<Arc<State>> {
+    /// Returns the state after the records were read back. It gives up when the group has removed this server, because the
+    /// producer then sends nothing, and the server cannot join again before the write has ended.
+    async fn append(&self, producer: &Producer, session: &Session, records: &[Record]) -> Result<Arc<State>> {
         let appended = async {
             let (topic, mut last) = (self.settings.topic.name.as_str(), None);
             for Record { key, value } in records {
@@ -98,10 +102,17 @@ impl Shared {
             let state = states.wait_for(|state| state.next_offset > offset).await.map_err(ApiError::store)?;
             Ok(Arc::clone(&state))
         };
-        let late = |_| {
-            Err(ApiError::timeout("the cluster has not confirmed the change, which may still take effect"))
+        let removed = async {
+            let _ = self.leadership.subscribe().wait_for(|it| !matches!(it, Leadership::Leader { .. })).await;
+            session.lapsed().await;
         };
-        timeout(self.settings.timeout, Box::pin(appended)).await.unwrap_or_else(late)
+        let reason = select! {
+            biased;
+            result = Box::pin(appended) => return result,
+            () = removed => "this server has lost contact with its group during the change",
+            () = sleep(self.settings.timeout) => "the cluster has not confirmed the change",
+        };
+        Err(ApiError::timeout(format!("{reason}, which may still take effect")))
     }
 
     /// As the leader, writes good records over skipped ones.

@@ -1,6 +1,19 @@
 use super::{Fixture, eventually, record};
 use crate::Error;
+use client::{
+    Admin,
+    admin::{DescribeGroupsOptions, MemberRef},
+    protocol::ApiKey,
+};
 use serde_json::{Value::Null, json};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    thread,
+};
+use testkit::{Fate, Proxy};
 
 const LEADS: &str = "mainstem_registry_leader 1";
 
@@ -25,4 +38,34 @@ fn followers_forward_and_take_over() {
     ));
     assert!(matches!(fixture.runtime.block_on(twin.task).unwrap(), Err(Error::DuplicateUrl(_))));
     second.check("DELETE /subjects/s", Null, json!([1, 2]));
+}
+
+#[test]
+fn a_leader_that_is_removed_in_a_write_gives_it_up_and_joins_again() {
+    let fixture = Fixture::new();
+    let proxy = Proxy::start(fixture.broker.address());
+    let server = fixture.start(&format!("kafkastore.bootstrap.servers={}", proxy.address()));
+    server.register("s", record("a"), 1);
+    let is_writing = Arc::new(AtomicBool::new(false));
+    let seen = Arc::clone(&is_writing);
+    proxy.set_rule(move |exchange| {
+        seen.fetch_or(exchange.key == ApiKey::Produce, Relaxed);
+        if exchange.key == ApiKey::Produce { Fate::LoseRequest } else { Fate::Pass }
+    });
+    thread::scope(|scope| {
+        scope.spawn(|| server.refuses("POST /subjects/t/versions", record("b"), 50002, "lost contact"));
+        eventually("the server writes", || is_writing.load(Relaxed));
+        fixture.runtime.block_on(async {
+            let (admin, groups) = (Admin::new(&fixture.cluster().await), ["schema-registry".to_owned()]);
+            let group = admin
+                .describe_classic_groups(&groups, DescribeGroupsOptions::default())
+                .await
+                .only()
+                .unwrap();
+            let member = MemberRef::Member(group.members[0].member_id.clone());
+            admin.remove_members(&groups[0], &[member], "a test").await.only().unwrap();
+        });
+    });
+    proxy.behave();
+    server.register("t", record("b"), 2);
 }
