@@ -53,8 +53,6 @@ pub(crate) fn is_placeholder(value: &Value) -> bool {
         Value::Bytes(bytes) => bytes.as_slice() == PLACEHOLDER.as_bytes(),
         Value::Array(items) if items.len() == 1 => is_placeholder(&items[0]),
         Value::Array(items) => {
-            let number =
-                |item: &Value| item.as_f64().or_else(|| Some(i8::try_from(item.as_i64()?).ok()?.into()));
             items.iter().map(Value::as_f64).eq(PLACEHOLDER.bytes().map(|byte| Some(f64::from(byte))))
         }
         Value::Map(entries) => matches!(&**entries, [(key, _)] if is_placeholder(key)),
