@@ -95,7 +95,9 @@ before(async () => {
   await mainstem(["produce", "orders", "the first order", ...admin]);
   await mainstem(["acl", "allow", "alice", "read", "--topic", "orders", ...admin]);
   const own = [`client.secret=${SECRET}`, `parameter.resource=${RESOURCE}`];
-  await startBehindProxy("console", [...tokens, ...words(own.map((setting) => `mainstem.console.oidc.${setting}`))]);
+  const file = join(scratch, "console.properties");
+  writeFileSync(file, own.map((setting) => `mainstem.console.oidc.${setting}\r\n`).join(""));
+  await startBehindProxy("console", [...tokens, "-f", file]);
   ui = await openBrowser(`${origin}/console`);
 });
 

@@ -74,6 +74,16 @@ impl ClusterArguments {
         Ok(self.sources()?.merged())
     }
 
+    /// Like [`Self::merged`], with the properties of a file. They replace the default profile, and add to a named one.
+    pub(crate) fn merged_with(&self, file: Properties) -> Result<Properties, Failure> {
+        let mut sources = self.sources()?;
+        if self.profile.is_none() {
+            sources.profile.clear();
+        }
+        sources.profile.extend(file);
+        Ok(sources.merged())
+    }
+
     /// Returns the properties for the schema registry.
     ///
     /// Those of the default profile do not count for another cluster, whose schema ids mean other schemas.

@@ -8,7 +8,11 @@ use crate::{
 use clap::Args;
 use config::Properties;
 use node::console::{self, Settings};
-use std::net::{IpAddr, Ipv4Addr};
+use std::{
+    fs,
+    net::{IpAddr, Ipv4Addr},
+    path::{Path, PathBuf},
+};
 
 /// Serve the console, which shows a cluster in a browser.
 ///
@@ -19,7 +23,8 @@ use std::net::{IpAddr, Ipv4Addr};
   mainstem console                             # for a cluster at localhost:9092
   mainstem console -b kafka:9092 --registry http://kafka:8081
   mainstem console --connect http://kafka:8083 --sql http://kafka:8088
-  mainstem console --profile production --read-only --port 9000")]
+  mainstem console --profile production --read-only --port 9000
+  mainstem console -f console.properties --listen 0.0.0.0")]
 pub(crate) struct Arguments {
     /// Port for browsers. 0 uses any free port.
     #[arg(long, alias = "console-port", value_name = "PORT", default_value_t = console::DEFAULT_PORT)]
@@ -39,6 +44,10 @@ pub(crate) struct Arguments {
     /// Refuse every change, also for users who have the right to make it.
     #[arg(long)]
     read_only: bool,
+    /// File with client properties and the console's own settings, such as those of single sign-on. It replaces the default
+    /// profile.
+    #[arg(short, long, value_name = "FILE")]
+    file: Option<PathBuf>,
     #[command(flatten)]
     cluster: ClusterArguments,
 }
@@ -59,8 +68,19 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     })
 }
 
+fn read(path: &Path) -> Result<Properties, Failure> {
+    let wrong = |error: &dyn std::error::Error| {
+        Failure::new(Exit::Usage, format!("cannot read {}: {error}", path.display()))
+    };
+    let bytes = fs::read(path).map_err(|error| wrong(&error))?;
+    config::read_properties(&bytes).map_err(|error| wrong(&error))
+}
+
 fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
-    let mut properties = arguments.cluster.merged()?;
+    let mut properties = match &arguments.file {
+        Some(path) => arguments.cluster.merged_with(read(path)?)?,
+        None => arguments.cluster.merged()?,
+    };
     if let Some(url) = &arguments.registry {
         // The credentials of one registry must not go to another.
         if properties.get(schema_registry::URL).is_some_and(|other| other != url) {
