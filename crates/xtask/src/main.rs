@@ -38,7 +38,7 @@ cargo xtask COMMAND
           --runs N
   bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 10 minutes
           --runs N  --mib N  --seconds N  --partitions N  --broker mainstem|kafka|both
-          --only GROUP,...          throughput, requests, latency, partitions, cluster
+          --only GROUP,...          requests, throughput, latency, partitions, cluster
   bench client           the client's scoreboard, ours beside librdkafka and kcat
           --runs N  --mib N  --broker mainstem|kafka  --only TEXT
   bench cluster          three nodes of ours beside three of Apache Kafka

@@ -1,7 +1,7 @@
 //! The broker's headline rows: Mainstem beside Apache Kafka, with a plain copy as the limit.
 //!
-//! Both run at the same time, with the same settings, and take turns: each round the other one goes first. A first round warms the JVM
-//! and does not count. Every measurement checks that all its records have arrived. Processor time is that of the brokers alone.
+//! Both run at the same time, with the same settings, and take turns: each round the other one goes first. The JVM is warmed at the
+//! start, and by a first round of each row that does not count. Every measurement checks that all its records have arrived. Processor time is that of the brokers alone.
 //!
 //! Not here: assertions about speed. A row that falls short is for a person to look at.
 
@@ -30,7 +30,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-const GROUPS: [&str; 5] = ["throughput", "requests", "latency", "partitions", "cluster"];
+const GROUPS: [&str; 5] = ["requests", "throughput", "latency", "partitions", "cluster"];
 
 #[derive(Debug)]
 pub(super) struct Options {
@@ -218,11 +218,14 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
         bench.add(&Row::cost("memory when idle", "MiB"), broker.kind, resident(broker.pid())?);
     }
     let servers: Vec<Server> = brokers.iter().map(Server::of).collect();
-    if options.wants("throughput") {
-        throughput::run(bench, &servers)?;
+    for server in &servers {
+        latency::prepare(server, options.time)?;
     }
     if options.wants("requests") {
         requests::run(bench, &servers)?;
+    }
+    if options.wants("throughput") {
+        throughput::run(bench, &servers)?;
     }
     if options.wants("latency") {
         latency::run(bench, &servers)?;

@@ -6,7 +6,7 @@ use super::results::{self, Measured, Results, Side};
 use crate::workspace;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
-use std::fs;
+use std::{collections::BTreeSet, fs};
 
 const BEGIN: &str = "<!-- begin: cargo xtask bench report --docs -->";
 const END: &str = "<!-- end: cargo xtask bench report --docs -->";
@@ -48,8 +48,7 @@ fn read_parts() -> Result<Vec<Results>> {
     let mut paths: Vec<_> = files.filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
     ensure!(!paths.is_empty(), "nothing was measured yet; run `cargo xtask bench broker` first");
     paths.sort();
-    let read = |path| Results::from_json(&serde_json::from_slice(&fs::read(path)?)?);
-    paths.iter().map(|path| read(path).with_context(|| path.display().to_string())).collect()
+    paths.iter().map(|path| Results::read(path)).collect()
 }
 
 fn replace_marked(page: &str, section: &str) -> Result<String> {
@@ -61,7 +60,7 @@ fn replace_marked(page: &str, section: &str) -> Result<String> {
 
 /// The medians of one part, in Markdown.
 pub(super) fn table(results: &Results) -> String {
-    let Results { part, peer, limit, origin, rows } = results;
+    let Results { part, peer, limit, setup, rows } = results;
     let mut table = format!(
         "| {part} | unit | Mainstem | {peer} | times better | limit: {limit} |\n|---|---|---:|---:|---:|---:|\n"
     );
@@ -71,7 +70,8 @@ pub(super) fn table(results: &Results) -> String {
             [ours, peer, measured.advantage(), limit].map(|value| value.map(number).unwrap_or_default());
         table += &format!("| {} | {} | {} |\n", measured.row.name, measured.row.unit, cells.join(" | "));
     }
-    format!("{table}\nMeasured by {origin}\n")
+    let commands: BTreeSet<String> = rows.iter().map(|measured| format!("`{}`", measured.command)).collect();
+    format!("{table}\nMeasured by {} at {setup}\n", Vec::from_iter(commands).join(", "))
 }
 
 /// With no more digits than a measurement has, and commas between thousands.

@@ -29,6 +29,7 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
         clusters.push(nodes);
     }
     let (turns, mib) = ((&servers[..], options.runs.div_ceil(2)), options.mib.div_ceil(4));
+    servers.iter().try_for_each(|server| latency::prepare(server, options.time))?;
     // Small batches first, which warm the JVMs best.
     for (batches, batch_bytes) in throughput::BATCHES.into_iter().rev() {
         bench.rounds(turns, &throughput::rows(&format!("{PREFIX}produce, {batches}")), |server, round| {

@@ -7,7 +7,7 @@ use super::{
     thin::{self, Connection},
     throughput,
 };
-use crate::bench::results::Row;
+use crate::{bench::results::Row, interop::broker::Kind};
 use anyhow::{Result, anyhow, ensure};
 use rustix::fs::{Advice, fadvise};
 use std::{
@@ -20,6 +20,9 @@ use std::{
 
 const TOPIC: &str = "latency";
 const COLD_TOPIC: &str = "cold";
+/// The warm-up is so many times as long as a round.
+const WARM_UP: u32 = 10;
+const WARM_UP_RATE: u32 = 10_000;
 /// As in Java's producer.
 const MAX_IN_FLIGHT: usize = 5;
 const MAX_BATCH_RECORDS: u32 = 1000;
@@ -51,15 +54,19 @@ pub(super) fn steady(bench: &mut Bench<'_>, turns: (&[Server], u32), prefix: &st
     let rows = ["p50", "p99"]
         .map(|name| Row::cost(format!("{prefix}end to end at {},000/s, {name}", rate / 1000), "ms"));
     let time = bench.options.time;
-    bench.rounds(turns, &rows, |server, round| {
-        if round == 0 && !server.tool("kafka-topics", &["--list"])?.lines().any(|topic| topic == TOPIC) {
-            server.create(TOPIC, 1)?;
-        }
+    bench.rounds(turns, &rows, |server, _| {
         let leader = thin::write_to_each(&server.addresses, TOPIC, 1)?.remove(0);
-        // At a low rate, the JVM would compile the path only during the rounds that count.
-        let (rate, time) = if round == 0 { (rate.max(10_000), 2 * time) } else { (rate, time) };
         Ok(percentiles(&leader, rate, |elapsed| elapsed >= time)?.into())
     })
+}
+
+/// Creates the topic. A JVM also gets so many produce and fetch requests that it compiles their paths, which rows with few requests would not make it do.
+pub(super) fn prepare(server: &Server, round_time: Duration) -> Result<()> {
+    let leader = server.create(TOPIC, 1)?.remove(0);
+    if server.kind == Kind::Kafka {
+        percentiles(&leader, WARM_UP_RATE, |elapsed| elapsed >= WARM_UP * round_time)?;
+    }
+    Ok(())
 }
 
 /// Takes the records of the cold topic out of the page cache.
