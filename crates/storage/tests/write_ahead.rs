@@ -344,8 +344,9 @@ fn a_repaired_segment_is_not_overwritten() {
 fn retention_syncs_a_segment_before_it_goes() {
     let (fs, _manager, logs) = sample();
     let whole = content(&fs, SEGMENT);
-    logs[0].increment_log_start_offset(logs[0].set_high_watermark(Offset::MAX)).unwrap();
-    assert_eq!(logs[0].delete_old_segments(NOW).unwrap(), 1);
+    logs[0].set_high_watermark(Offset::MAX);
+    let next_month = NOW + 30 * 24 * 3_600_000;
+    assert_eq!(logs[0].delete_old_segments(next_month).unwrap(), 1);
     for seed in 0..5 {
         let is_whole = |(path, bytes): &(PathBuf, Vec<u8>)| path.starts_with(file("")) && *bytes == whole;
         assert!(fs.crash(seed).files().iter().any(is_whole), "seed {seed}");
