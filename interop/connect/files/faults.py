@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pyarrow.parquet as pq
 import topics
-from formats import PLAIN_JSON, source, values
+from formats import PLAIN_JSON, same, source, values
 from servers import S3, Folder, Hdfs, Proxy, Settings, Worker, firestore, http, until
 
 PARTITIONS = 3
@@ -132,7 +132,7 @@ def an_open_file_is_not_deleted(worker: Worker, hdfs: Hdfs) -> None:
     _, answer = hdfs.call("PUT", "open/a.csv", "CREATE&noredirect=true")
     assert http("PUT", json.loads(answer)["Location"], slowly())[0] == 201
     until("cleanup", lambda: not hdfs.paths("open"))
-    assert values("open", 2) == [{"n": "1"}, {"n": "2"}]
+    same(values("open", 2), [{"n": "1"}, {"n": "2"}])
     worker.delete("open")
 
 

@@ -263,6 +263,15 @@ impl Scanner {
             || age(entry).max(watched.unwrap_or_default()) >= self.plan.settle_time
     }
 
+    /// Whether a file that was just opened still had a writer. Only a source that cleans up has the right to ask.
+    fn is_open_for_writing(&self, root: usize, entry: &Entry) -> bool {
+        let store = &self.stores[root];
+        self.plan.cleanup != Cleanup::Keep
+            && !store.has_atomic_writes()
+            && (store.is_being_written(&entry.path).unwrap_or(false)
+                || store.stat(&entry.path).is_ok_and(|now| now != *entry))
+    }
+
     /// Opens a queued file, or cleans it up.
     fn take_up(&mut self, name: &str, Queued { root, mut entry, route }: Queued) -> store::Result<()> {
         let tracked = self.files.get(name);
@@ -277,11 +286,15 @@ impl Scanner {
             return Ok(());
         }
         let reader = self.stores[root].open(&mut entry)?;
-        let input = Input::new(reader, entry.size, name.into(), self.is_whole(tracked, root, &entry))?;
+        let is_open = self.is_open_for_writing(root, &entry);
+        let input =
+            Input::new(reader, entry.size, name.into(), !is_open && self.is_whole(tracked, root, &entry))?;
         let tracked = self.files.entry(name.to_owned()).or_insert_with(|| Tracked::new(Progress::default()));
         let progress = tracked.progress.resume(&entry, &input, self.plan.cleanup != Cleanup::Keep);
-        let progress =
+        let mut progress =
             progress.map_err(|error| store::Error::new(ErrorKind::Unavailable, error.to_string()))?;
+        // The file gets another time when it is closed, and must not count as a new delivery then.
+        progress.modified_ms.take_if(|_| is_open);
         if !tracked.progress.describes(&entry) {
             tracked.seen_at = Instant::now();
         }
