@@ -89,7 +89,10 @@ impl PrintedFormats {
                 _ if format == UNRECOGNIZED => {}
                 Some((_, end)) => return (format!("SESSION({format})"), format!("[{key}@{start}/{end}]")),
                 None => {
-                    return (format!("HOPPING({format}) or TUMBLING({format})"), format!("[{key}@{start}/-]"));
+                    return (
+                        format!("HOPPING({format}) or TUMBLING({format})"),
+                        format!("[{key}@{start}/-]"),
+                    );
                 }
             }
         }
