@@ -25,6 +25,7 @@ mod registry;
 mod report;
 mod results;
 mod sql;
+mod sql_queries;
 mod streams;
 mod tls;
 
@@ -239,6 +240,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("registry", rest)) => registry::run(&registry::Options::parse(rest)?),
         Some(("report", rest)) => report::run(rest),
         Some(("sql", rest)) => sql::run(&sql::Options::parse(rest)?),
+        Some(("sql-queries", rest)) => sql_queries::run(&sql_queries::Options::parse(rest)?),
         Some(("streams", rest)) => streams::run(&streams::Options::parse(rest)?),
         Some(("tls", rest)) => tls::run(&Options::parse(rest)?),
         _ => one_node(&Options::parse(arguments)?),

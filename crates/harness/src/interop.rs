@@ -45,6 +45,7 @@ pub(crate) mod security;
 mod session;
 mod shells;
 mod sql;
+pub(crate) mod sql_peers;
 mod streams;
 mod tools;
 

@@ -62,6 +62,8 @@ cargo xtask COMMAND
           --docs                    put them into docs/performance.md
   bench sql              a large table: its memory, a restart, and pull queries by key
           --keys N  --budget-mib N  --clients N  --seconds N
+  bench sql-queries      six SQL queries beside Apache Flink and DuckDB, and idle queries
+          --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
   bench streams          our stream processing beside Kafka Streams
           --runs N  --events N  --broker mainstem|kafka  --only TEXT
   bench tls              bytes through TLS for each processor second, ours beside Apache Kafka

@@ -5,7 +5,7 @@
 //!
 //! Not here: assertions. A metric that falls short of its goal is for a person to look at.
 
-use super::{RUN_TIMEOUT, http::Connection};
+use super::{RUN_TIMEOUT, http::Connection, processor_seconds};
 use crate::interop::{
     broker::{self, Broker, Kind},
     process::{self, Process},
@@ -61,7 +61,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &[])?;
     let [port] = broker::free_ports()?;
-    let start = || start_server(&broker, port, &folder, options);
+    let budget = format!("mainstem.sql.state.memory.bytes={}", options.budget_mib << 20);
+    let start = || start_server(&broker, port, &folder, &[&budget]);
     let mut server = start()?;
     execute(
         port,
@@ -79,7 +80,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let rate = options.keys as f64 / began.elapsed().as_secs_f64();
     let mut rows = vec![("keys into the table, a second", "", format!("{rate:.0}"))];
-    rows.push(("peak resident memory while it is built, MiB", "under 400", peak_memory(&server)?));
+    rows.push((
+        "peak resident memory while it is built, MiB",
+        "under 400",
+        format!("{:.0}", peak_memory(&server)?),
+    ));
 
     for (what, goal, is_killed) in [
         ("start to the first answer, after a stop, s", "under 2", false),
@@ -91,7 +96,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         await_key(port, options.keys / 2, Duration::from_millis(10))?;
         rows.push((what, goal, format!("{:.2}", began.elapsed().as_secs_f64())));
         if !is_killed {
+            let before = processor_seconds(server.pid())?;
             let latencies = pull(port, options)?;
+            let cost = (processor_seconds(server.pid())? - before) * 1e6 / latencies.len() as f64;
             let percentile =
                 |share: usize| format!("{:.2}", latencies[latencies.len() * share / 100].as_secs_f64() * 1e3);
             rows.extend([
@@ -100,9 +107,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                     "10,000",
                     (latencies.len() as u64 / options.seconds).to_string(),
                 ),
+                ("processor time of the server for each, µs", "", format!("{cost:.0}")),
                 ("their p50, ms", "", percentile(50)),
                 ("their p99, ms", "under 5", percentile(99)),
-                ("peak resident memory while it serves them, MiB", "under 400", peak_memory(&server)?),
+                (
+                    "peak resident memory while it serves them, MiB",
+                    "under 400",
+                    format!("{:.0}", peak_memory(&server)?),
+                ),
             ]);
         }
     }
@@ -123,23 +135,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(fs::remove_dir_all(folder)?)
 }
 
-fn start_server(broker: &Broker, port: u16, folder: &Path, options: &Options) -> Result<Process> {
+pub(super) fn start_server(broker: &Broker, port: u16, folder: &Path, settings: &[&str]) -> Result<Process> {
     let mut command = process::command(broker::binary());
     command.args(["sql", "server"]);
     for setting in [
         format!("bootstrap.servers={}", broker.address),
         format!("listeners=http://127.0.0.1:{port}"),
         format!("ksql.streams.state.dir={}", folder.join("state").display()),
-        format!("mainstem.sql.state.memory.bytes={}", options.budget_mib << 20),
     ] {
         command.args(["--override", &setting]);
     }
+    command.args(settings.iter().flat_map(|setting| ["--override", setting]));
     let mut server = Process::start("mainstem sql server", &mut command, &folder.join("sql.log"))?;
     server.until("address", RUN_TIMEOUT, |said| said.contains("SQL is ready at"))?;
     Ok(server)
 }
 
-fn execute(port: u16, statement: &str) -> Result<()> {
+pub(super) fn execute(port: u16, statement: &str) -> Result<()> {
     let mut command = process::command(broker::binary());
     command.args(["sql", "--url", &format!("http://127.0.0.1:{port}"), "-e", statement]);
     process::capture(&mut command, b"", RUN_TIMEOUT)?.ok().map(drop)
@@ -207,8 +219,9 @@ fn has_row(connection: &mut Connection, key: u64) -> Result<bool> {
     Ok(connection.request("POST", "/query", &body)?.contains(&format!(r#""columns":[{key}]"#)))
 }
 
-fn peak_memory(server: &Process) -> Result<String> {
+/// In MiB.
+pub(super) fn peak_memory(server: &Process) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid()))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
-    Ok((line.trim().trim_end_matches(" kB").parse::<u64>()? / 1024).to_string())
+    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }

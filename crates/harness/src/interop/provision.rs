@@ -78,6 +78,8 @@ pub(crate) enum Need {
     Hadoop,
     /// Clients of ksqlDB.
     SqlClients,
+    /// Flink with its planner for SQL, and DuckDB.
+    SqlPeers,
     Openssl,
     Databases,
     /// Debezium's connectors, with the libraries of Kafka Connect.
@@ -125,6 +127,11 @@ impl Need {
             Self::RegistryClients => &[("/usr/bin/pip3", "python3-pip")],
             Self::FileJudges => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients => &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")],
+            Self::SqlPeers => &[
+                ("/usr/bin/javac", "default-jdk-headless"),
+                ("/usr/bin/mvn", "maven"),
+                ("/usr/bin/pip3", "python3-pip"),
+            ],
             Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Databases => &[
@@ -182,6 +189,7 @@ impl Need {
             Self::RegistryClients => super::registry::install(tools),
             Self::Avro => super::schemas::install_avro(tools),
             Self::SqlClients => sql_clients(tools),
+            Self::SqlPeers => super::sql_peers::install(tools),
             Self::Browser => browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),

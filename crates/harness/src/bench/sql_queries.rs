@@ -1,0 +1,388 @@
+//! Six SQL queries beside Apache Flink, with DuckDB as the limit, and the cost of idle queries.
+//!
+//! Mainstem and Flink read JSON from four partitions of one broker, and write JSON to it. Their cost is the processor time of
+//! their own process. DuckDB reads and writes files with one thread. Every result is compared with the right one.
+//! Both commit at the same interval: Mainstem exactly once, and Flink at least once.
+//!
+//! Flink runs all jobs in one JVM, with a parallelism of 1 and its state on the heap. It is warmed with each query, and the cost
+//! of a job with a thousand bids is subtracted. It writes only the final result of a window, and Mainstem one for each commit.
+
+mod workload;
+
+use super::{
+    RUN_TIMEOUT,
+    http::Connection,
+    processor_seconds, resident,
+    results::{Part, Results, Row, Side, in_turns},
+    sql::{execute, peak_memory, start_server},
+};
+use crate::{
+    interop::{
+        broker::{self, Broker, Kind},
+        process::{self, Process},
+        provision::{self, Need, Tools},
+        sql_peers::{self, DUCKDB, FLINK},
+    },
+    workspace,
+};
+use anyhow::{Context, Result, bail, ensure};
+use std::{
+    fs::{self, File},
+    io::{BufWriter, Read, Write},
+    net::{Shutdown, TcpStream},
+    path::PathBuf,
+    thread,
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+use workload::{AUCTION_COLUMNS, BID_COLUMNS, Digest, QUERIES, Query};
+
+/// The bids of a job that shows what Flink's start costs.
+const FEW: u64 = 1000;
+/// The most bids with which Flink is warmed, for each query.
+const WARM_UP: u64 = 300_000;
+/// A query that uses next to no processor time for so long has probably ended.
+const QUIET: Duration = Duration::from_millis(1200);
+/// How long idle queries rest before they are measured.
+const SETTLING: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(crate) struct Options {
+    runs: u32,
+    events: u64,
+    /// The interval of commits and of Flink's checkpoints.
+    commit_ms: u32,
+    idle: u32,
+    idle_seconds: u64,
+    only: Option<String>,
+    sides: Vec<Side>,
+}
+
+impl Options {
+    pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
+        let sides = vec![Side::Mainstem, Side::Peer, Side::Limit];
+        let mut options = Self {
+            runs: 2,
+            events: 1_000_000,
+            commit_ms: 2000,
+            idle: 1000,
+            idle_seconds: 20,
+            only: None,
+            sides,
+        };
+        let mut words = arguments.iter();
+        while let Some(word) = words.next() {
+            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            match (word.as_str(), value.as_str()) {
+                ("--runs", _) => options.runs = value.parse()?,
+                ("--events", _) => options.events = value.parse()?,
+                ("--commit-ms", _) => options.commit_ms = value.parse()?,
+                ("--idle", _) => options.idle = value.parse()?,
+                ("--idle-seconds", _) => options.idle_seconds = value.parse()?,
+                ("--only", _) => options.only = Some(value.clone()),
+                ("--peers", "yes") => {}
+                ("--peers", "no") => options.sides.truncate(1),
+                _ => bail!("no option `{word} {value}`"),
+            }
+        }
+        ensure!(options.events >= 10 * FEW, "`--events` must be at least {}", 10 * FEW);
+        ensure!(
+            options.runs > 0 && options.idle_seconds > 0,
+            "`--runs` and `--idle-seconds` must be above 0"
+        );
+        Ok(options)
+    }
+
+    fn wants(&self, name: &str) -> bool {
+        self.only.as_ref().is_none_or(|only| only.split(',').any(|part| name.contains(part)))
+    }
+}
+
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let queries: Vec<usize> =
+        (0..QUERIES.len()).filter(|index| options.wants(QUERIES[*index].name)).collect();
+    let has_idle = options.idle > 0 && options.wants("idle");
+    ensure!(has_idle || !queries.is_empty(), "`--only` matches no query");
+    let has_peers = options.sides.len() > 1 && !queries.is_empty();
+    let tools = provision::provision(if has_peers { &[Need::SqlPeers] } else { &[] })?;
+    broker::build()?;
+    let folder = tools.run_folder("bench-sql-queries");
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    let settings = [("mainstem.durability", "os"), super::FAST_FILE_DELETION];
+    let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
+    let (peer, limit) = (format!("Flink {FLINK}"), format!("DuckDB {DUCKDB}"));
+    let mut results = Results::new(Part { name: "sql", peer: &peer, limit: &limit });
+    let mut bench =
+        Bench { tools, broker, folder, commit_ms: options.commit_ms, outputs: 0, flink: None, peak_mib: 0.0 };
+    if !queries.is_empty() {
+        bench.compare(options, &queries, &mut results)?;
+    }
+    if has_idle {
+        bench.idle(options, &mut results)?;
+    }
+    let folder = bench.folder.clone();
+    drop(bench);
+    fs::remove_dir_all(folder)?;
+    results.finish()
+}
+
+struct Bench {
+    tools: Tools,
+    broker: Broker,
+    folder: PathBuf,
+    commit_ms: u32,
+    /// How many output topics there have been.
+    outputs: u32,
+    /// Its process and its port.
+    flink: Option<(Process, u16)>,
+    /// The most memory that a SQL server has had.
+    peak_mib: f64,
+}
+
+/// Bids and auctions, in topics and in files.
+struct Input {
+    name: &'static str,
+    expected: [Digest; 6],
+}
+
+impl Bench {
+    fn compare(&mut self, options: &Options, queries: &[usize], results: &mut Results) -> Result<()> {
+        let input = self.load("all", options.events)?;
+        let mut starts = [0.0; QUERIES.len()];
+        if options.sides.contains(&Side::Peer) {
+            let (warm, few) = (self.load("warm", options.events.min(WARM_UP))?, self.load("few", FEW)?);
+            self.start_flink()?;
+            for &query in queries {
+                self.flink(query, &warm)?;
+            }
+            for &query in queries {
+                starts[query] = self.flink(query, &few)?;
+            }
+        }
+        for round in 0..options.runs {
+            for &query in queries {
+                for &side in in_turns(round, &options.sides) {
+                    let seconds = match side {
+                        Side::Mainstem => self.mainstem(query, &input)?,
+                        Side::Peer => self.flink(query, &input)? - starts[query],
+                        Side::Limit => self.duckdb(query, &input)?,
+                    };
+                    ensure!(seconds > 0.0, "the run was too short to be measured; raise `--events`");
+                    let row = Row::rate(QUERIES[query].name, "thousand events per CPU-s");
+                    results.add(&row, side, options.events as f64 / 1e3 / seconds);
+                }
+            }
+        }
+        let memory = Row::cost("peak memory of these queries", "MiB");
+        results.add(&memory, Side::Mainstem, self.peak_mib);
+        if let Some((flink, _)) = self.flink.take() {
+            results.add(&memory, Side::Peer, peak_memory(&flink)?);
+        }
+        Ok(())
+    }
+
+    fn cli(&self, arguments: &[&str]) -> Result<String> {
+        let mut command = process::command(broker::binary());
+        process::capture(command.args(arguments).args(["-b", &self.broker.address]), b"", RUN_TIMEOUT)?.ok()
+    }
+
+    fn file(&self, name: &str) -> String {
+        self.folder.join(name).display().to_string()
+    }
+
+    fn load(&self, name: &'static str, events: u64) -> Result<Input> {
+        let start_ms = (SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / 60 - 600) * 60_000;
+        let (mut bids, mut auctions) = (Vec::new(), Vec::new());
+        let expected = workload::generate(events, start_ms, &mut bids, &mut auctions)?;
+        for (topic, lines) in [(format!("{name}-bids"), bids), (format!("{name}-auctions"), auctions)] {
+            let path = self.file(&topic);
+            fs::write(&path, &lines)?;
+            self.cli(&["topic", "create", &topic, "--partitions", "4"])?;
+            self.cli(&["produce", &topic, "-K", " ", "--lines", &path])?;
+            // DuckDB gets the values alone.
+            let mut file = BufWriter::new(File::create(&path)?);
+            for (_, json) in
+                str::from_utf8(&lines)?.split_inclusive('\n').filter_map(|line| line.split_once(' '))
+            {
+                file.write_all(json.as_bytes())?;
+            }
+            file.flush()?;
+        }
+        Ok(Input { name, expected })
+    }
+
+    fn new_output(&mut self) -> String {
+        self.outputs += 1;
+        format!("out-{}", self.outputs)
+    }
+
+    fn digest(&self, query: &Query, topic: &str) -> Result<Digest> {
+        let consume = ["consume", topic, "-e", "-X", "isolation.level=read_committed", "-f", "%k{hex} %v\\n"];
+        Ok(query.digest(&self.cli(&consume)?))
+    }
+
+    /// Starts a SQL server that knows an input as `bids` and `auctions`. Its `name` is that of its service.
+    fn server(&self, name: &str, input: &str) -> Result<(Process, u16)> {
+        let [port] = broker::free_ports()?;
+        let service = format!("ksql.service.id={name}_");
+        let settings = [service.as_str(), "ksql.streams.auto.offset.reset=earliest"];
+        let server = start_server(&self.broker, port, &self.folder, &settings)?;
+        let with = |topic| {
+            format!(
+                "WITH (kafka_topic='{input}-{topic}', partitions=4, value_format='JSON', timestamp='ts');"
+            )
+        };
+        execute(port, &format!("CREATE STREAM bids (auction STRING KEY, {BID_COLUMNS}) {}", with("bids")))?;
+        execute(
+            port,
+            &format!("CREATE TABLE auctions (id STRING PRIMARY KEY, {AUCTION_COLUMNS}) {}", with("auctions")),
+        )?;
+        Ok((server, port))
+    }
+
+    /// Returns the processor seconds, as do the next two.
+    fn mainstem(&mut self, index: usize, input: &Input) -> Result<f64> {
+        let (query, output) = (&QUERIES[index], self.new_output());
+        let (mut server, port) = self.server(&output, input.name)?;
+        let (kind, before) =
+            (if query.is_table { "TABLE" } else { "STREAM" }, processor_seconds(server.pid())?);
+        let create = format!("CREATE {kind} result WITH (kafka_topic='{output}') AS {};", query.mainstem);
+        execute(port, &format!("SET 'commit.interval.ms' = '{}'; {create}", self.commit_ms))?;
+        let (began, mut last, mut found) = (Instant::now(), before, Digest::default());
+        while found != input.expected[index] {
+            ensure!(
+                began.elapsed() < RUN_TIMEOUT / 3,
+                "{}: {found:?} instead of {:?}",
+                query.name,
+                input.expected[index]
+            );
+            thread::sleep(QUIET);
+            let now = processor_seconds(server.pid())?;
+            if now - std::mem::replace(&mut last, now) < 0.025 {
+                found = self.digest(query, &output)?;
+            }
+        }
+        let seconds = processor_seconds(server.pid())? - before;
+        self.peak_mib = self.peak_mib.max(peak_memory(&server)?);
+        server.stop(RUN_TIMEOUT)?;
+        self.cli(&["topic", "delete", &output, "--yes"])?;
+        Ok(seconds)
+    }
+
+    fn start_flink(&mut self) -> Result<()> {
+        let ([port], temporary) = (broker::free_ports()?, self.file("flink"));
+        fs::create_dir_all(&temporary)?;
+        let mut command = process::command("java");
+        command.args([
+            "-Xmx1g",
+            &format!("-Djava.io.tmpdir={temporary}"),
+            "-cp",
+            &sql_peers::flink_classes(&self.tools),
+        ]);
+        command
+            .arg(workspace::root().join("interop/sql/FlinkSql.java"))
+            .args([port.to_string(), self.commit_ms.to_string()]);
+        let mut flink = Process::start("Flink", &mut command, &self.folder.join("flink.log"))?;
+        flink.until("its port", RUN_TIMEOUT, |said| said.contains("ready"))?;
+        self.flink = Some((flink, port));
+        Ok(())
+    }
+
+    fn flink(&mut self, index: usize, input: &Input) -> Result<f64> {
+        let (query, output, name) = (&QUERIES[index], self.new_output(), input.name);
+        self.cli(&["topic", "create", &output, "--partitions", "4"])?;
+        let kafka =
+            format!("'properties.bootstrap.servers' = '{}', 'value.format' = 'json'", self.broker.address);
+        let time =
+            "rowtime AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR rowtime AS rowtime - INTERVAL '1' SECOND";
+        let source = format!("{kafka}, 'scan.bounded.mode' = 'latest-offset'");
+        let (columns, select) = query.flink;
+        let statements = format!(
+            "CREATE TABLE bids (auction STRING, {BID_COLUMNS}, {time}) \
+             WITH ('connector' = 'kafka', 'topic' = '{name}-bids', 'scan.startup.mode' = 'earliest-offset', {source})\n\
+             CREATE TABLE auctions (id STRING PRIMARY KEY NOT ENFORCED, {AUCTION_COLUMNS}, {time}) \
+             WITH ('connector' = 'upsert-kafka', 'topic' = '{name}-auctions', 'key.format' = 'raw', {source})\n\
+             CREATE TABLE sink ({columns}) WITH ('connector' = 'kafka', 'topic' = '{output}', {kafka})\n\
+             INSERT INTO sink {select}\n"
+        );
+        let (flink, port) = self.flink.as_ref().context("Flink does not run")?;
+        let (before, mut response) = (processor_seconds(flink.pid())?, String::new());
+        let mut connection = TcpStream::connect(("127.0.0.1", *port))?;
+        connection.set_read_timeout(Some(RUN_TIMEOUT))?;
+        connection.write_all(statements.as_bytes())?;
+        connection.shutdown(Shutdown::Write)?;
+        connection.read_to_string(&mut response)?;
+        let seconds = processor_seconds(flink.pid())? - before;
+        ensure!(response == "done", "Flink has failed: {response}\n{}", flink.errors());
+        check("Flink", index, input, self.digest(query, &output)?)?;
+        self.cli(&["topic", "delete", &output, "--yes"])?;
+        Ok(seconds)
+    }
+
+    fn duckdb(&self, index: usize, input: &Input) -> Result<f64> {
+        let table = |name: &str, key: &str, columns: &str| {
+            let columns = format!("{key} STRING, {columns}").replace(", ", ",").replace(' ', ": ");
+            let path = self.file(&format!("{}-{name}", input.name));
+            format!(
+                "{name} AS (FROM read_json('{path}', format = 'newline_delimited', columns = {{{columns}}}))"
+            )
+        };
+        let (bids, auctions) =
+            (table("bids", "auction", BID_COLUMNS), table("auctions", "id", AUCTION_COLUMNS));
+        let (query, output) = (&QUERIES[index], self.file("duckdb.json"));
+        let mut command = process::command("python3");
+        command.arg(workspace::root().join("interop/sql/duckdb_query.py"));
+        command.args([&format!("WITH {bids}, {auctions} {}", query.duckdb), &output]);
+        let said =
+            process::capture(command.env("PYTHONPATH", sql_peers::duckdb(&self.tools)), b"", RUN_TIMEOUT)?
+                .ok()?;
+        check("DuckDB", index, input, query.digest(&fs::read_to_string(&output)?))?;
+        fs::remove_file(output)?;
+        Ok(said.trim().parse()?)
+    }
+
+    /// Lets many queries wait, and checks afterwards that they all still work.
+    fn idle(&self, options: &Options, results: &mut Results) -> Result<()> {
+        let (server, port) = self.server("idle", "idle")?;
+        let mut connection = Connection::open(port)?;
+        let mut execute = |statement: &str| {
+            let response =
+                connection.request("POST", "/ksql", &serde_json::json!({ "ksql": statement }).to_string())?;
+            ensure!(!response.contains("error_code"), "{statement}: {response}");
+            Ok(())
+        };
+        let topics: Vec<String> = (0..options.idle).map(|number| format!("IDLE{number}")).collect();
+        for (number, topic) in topics.iter().enumerate() {
+            execute(&format!(
+                "CREATE STREAM {topic} WITH (partitions=1) AS SELECT * FROM bids WHERE price > {number};"
+            ))?;
+        }
+        thread::sleep(SETTLING);
+        let processes = [("their server", server.pid()), ("their broker", self.broker.pid())];
+        let before = [processor_seconds(processes[0].1)?, processor_seconds(processes[1].1)?];
+        thread::sleep(Duration::from_secs(options.idle_seconds));
+        for ((whose, pid), before) in processes.into_iter().zip(before) {
+            let name = |what: &str| format!("{} idle queries, {what} of {whose}", options.idle);
+            let share = (processor_seconds(pid)? - before) * 100.0 / options.idle_seconds as f64;
+            results.add(&Row::cost(name("CPU"), "% of a core"), Side::Mainstem, share);
+            results.add(&Row::cost(name("memory"), "MiB"), Side::Mainstem, resident(pid)?);
+        }
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
+        execute(&format!("INSERT INTO bids (auction, price, ts) VALUES ('1', {}, {now});", options.idle))?;
+        let count = options.idle.to_string();
+        let mut arguments = vec!["consume", "-n", &count];
+        arguments.extend(topics.iter().map(String::as_str));
+        ensure!(
+            self.cli(&arguments)?.lines().count() == topics.len(),
+            "not all idle queries have written a row"
+        );
+        Ok(())
+    }
+}
+
+fn check(who: &str, index: usize, input: &Input, found: Digest) -> Result<()> {
+    let (name, expected) = (QUERIES[index].name, input.expected[index]);
+    ensure!(found == expected, "{name}: {who} has {found:?} instead of {expected:?}");
+    Ok(())
+}

@@ -1,0 +1,35 @@
+//! Installs the programs that the benchmark of SQL compares with.
+use super::provision::{self, Tools};
+use anyhow::Result;
+use std::path::PathBuf;
+
+pub(crate) const FLINK: &str = "2.2.1";
+const FLINK_CONNECTOR: &str = "5.0.0-2.2";
+pub(crate) const DUCKDB: &str = "2.0.1";
+
+/// The class path of Flink with its planner for SQL.
+pub(crate) fn flink_classes(tools: &Tools) -> String {
+    format!("{}/flink-sql/libs/*", tools.root.display())
+}
+
+/// A folder for `PYTHONPATH` that has DuckDB.
+pub(crate) fn duckdb(tools: &Tools) -> PathBuf {
+    tools.root.join("duckdb")
+}
+
+pub(super) fn install(tools: &Tools) -> Result<()> {
+    let parts = [
+        "clients",
+        "connector-base",
+        "json",
+        "table-api-java-bridge",
+        "table-planner-loader",
+        "table-runtime",
+    ];
+    let names = parts.map(|part| format!("flink-{part}"));
+    let mut artifacts = vec![("org.apache.flink", "flink-connector-kafka", FLINK_CONNECTOR)];
+    artifacts.extend(names.iter().map(|name| ("org.apache.flink", name.as_str(), FLINK)));
+    let (folder, pom) = (tools.root.join("flink-sql"), provision::pom_of(&artifacts));
+    provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))?;
+    provision::python_packages(&duckdb(tools), &[&format!("duckdb=={DUCKDB}")])
+}
