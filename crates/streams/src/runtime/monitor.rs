@@ -4,7 +4,7 @@
 use super::{
     layout::{Change, Layout, Shape, Shapes},
     own_topics::{self, SOURCE_TOPIC_TIMEOUT},
-    shared::Shared,
+    shared::{Shared, now_ms},
 };
 use crate::error::Error;
 use client::{
@@ -34,7 +34,11 @@ pub(super) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
     loop {
         let is_calm =
             monitor.away_since.is_none() && monitor.missing_since.is_none() && monitor.leaderless.is_none();
-        let pause = if is_calm { interval } else { interval.min(RETRY_INTERVAL) };
+        let mut pause = if is_calm { interval } else { interval.min(RETRY_INTERVAL) };
+        if pause == INTERVAL && shared.tuning.pool.is_some() {
+            // The instances of a pool look at full seconds, so that one wake-up serves many.
+            pause -= Duration::from_millis(now_ms().unsigned_abs() % 1000);
+        }
         let began = Instant::now();
         if timeout(pause, shared.look_at_topics.notified()).await.is_ok() {
             sleep(MIN_INTERVAL.saturating_sub(began.elapsed())).await;
