@@ -33,7 +33,7 @@ use crate::{
         partition_group::{Partition, PartitionGroup},
         windows::millis,
     },
-    topology::{Plan, PlanKind, Role, Timestamps, Topology},
+    topology::{Plan, PlanKind, Role, Topology},
 };
 use client::TopicPartition;
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
@@ -85,8 +85,6 @@ pub struct Task {
     partition: i32,
     run: Run,
     inputs: PartitionGroup,
-    /// How each source finds the time of a record, by the source's place.
-    timestamps: HashMap<usize, Timestamps>,
     /// Whether something may have to happen between any two records.
     one_by_one: bool,
     /// Whether writes are on their way to the state, so that nothing can be read.
@@ -139,13 +137,12 @@ impl Task {
             }
         }
         one_by_one |= run.has_stages() || !run.rejoining.is_empty();
-        let (inputs, timestamps) = inputs(plan, &members, &application_id, partition);
+        let inputs = inputs(plan, &members, &application_id, partition);
         let mut task = Self {
             application_id,
             partition,
             run,
             inputs: PartitionGroup::new(inputs),
-            timestamps,
             one_by_one,
             committing: false,
             flush: step::Flush::default(),
@@ -199,7 +196,7 @@ impl Task {
     /// Also reads the partitions that the same topology has after [`Topology::matching`]. For a task of the whole topology.
     pub(crate) fn add_inputs(&mut self, topology: &Topology) {
         let plan = &*topology.0;
-        for partition in inputs(plan, &plan.members(None), &self.application_id, self.partition).0 {
+        for partition in inputs(plan, &plan.members(None), &self.application_id, self.partition) {
             if !self.reads(&partition.at) {
                 self.inputs.partitions.push(partition);
             }
@@ -210,8 +207,8 @@ impl Task {
     pub fn add_input(&mut self, at: &TopicPartition) -> Result<(), Error> {
         if !self.reads(at) {
             let known = self.inputs.partitions.iter().find(|partition| partition.at.topic == at.topic);
-            let source = known.ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?.source;
-            self.inputs.partitions.push(Partition::new(at.clone(), source));
+            let known = known.ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
+            self.inputs.partitions.push(Partition::new(at.clone(), known.source, known.timestamps.clone()));
         }
         Ok(())
     }
@@ -254,22 +251,9 @@ impl Task {
     }
 
     /// Adds records of a partition, in the order of their offsets.
-    pub fn offer(&mut self, at: &TopicPartition, mut records: Vec<InputRecord>) -> Result<(), Error> {
+    pub fn offer(&mut self, at: &TopicPartition, records: Vec<InputRecord>) -> Result<(), Error> {
         let partition = self.inputs.find(at).ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
-        let known = &mut self.inputs.partitions[partition];
-        let extract = self.timestamps.get(&known.source).and_then(Option::as_ref);
-        let mut decoded = Vec::with_capacity(extract.map_or(0, |_| records.len()));
-        for record in &mut records {
-            if let Some(extract) = extract {
-                let (time, kept) = extract(&at.topic, record, known.time)?;
-                record.timestamp = time;
-                decoded.push(kept);
-            }
-            known.time = known.time.max(record.timestamp);
-        }
-        known.decoded.extend(decoded);
-        self.inputs.offer(partition, records);
-        Ok(())
+        self.inputs.offer(partition, records)
     }
 
     /// How many records wait.
@@ -303,7 +287,7 @@ impl Task {
     }
 
     /// The time that the next `limit` records of each partition reach.
-    pub(crate) fn reach(&self, limit: usize) -> Option<i64> {
+    pub(crate) fn reach(&mut self, limit: usize) -> Result<Option<i64>, Error> {
         self.inputs.reach(limit)
     }
 
@@ -338,17 +322,13 @@ fn fatal(failure: Failure) -> Error {
     failure.into_error("task", "an unknown partition")
 }
 
-type Inputs = (Vec<Partition>, HashMap<usize, Timestamps>);
-
 /// The input partitions of the sources among `members`.
-fn inputs(plan: &Plan, members: &[usize], application_id: &str, partition: i32) -> Inputs {
+fn inputs(plan: &Plan, members: &[usize], application_id: &str, partition: i32) -> Vec<Partition> {
     let mut partitions = Vec::new();
-    let mut extractors = HashMap::new();
     for (place, at) in members.iter().enumerate() {
         let PlanKind::Source { topics, timestamps, .. } = &plan.nodes[*at].kind else { continue };
-        extractors.insert(place, timestamps.clone());
         let at = topics.iter().map(|topic| TopicPartition::new(topic.full_name(application_id), partition));
-        partitions.extend(at.map(|at| Partition::new(at, place)));
+        partitions.extend(at.map(|at| Partition::new(at, place, timestamps.clone())));
     }
-    (partitions, extractors)
+    partitions
 }

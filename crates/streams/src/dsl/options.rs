@@ -71,8 +71,8 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
         self.extracting(extract, |_| None)
     }
 
-    /// As [`timestamps`](Self::timestamps), but each record is deserialized once instead of twice. In return, the records
-    /// that wait in a task take memory in both forms.
+    /// As [`timestamps`](Self::timestamps), but each record is deserialized once instead of twice. In return, up to 256
+    /// waiting records of each partition take memory in both forms.
     #[must_use]
     pub fn decoded_timestamps(
         self,

@@ -193,7 +193,7 @@ impl Task {
                     return Ok(Progress::AwaitsCalls { until });
                 }
                 let size = if self.one_by_one { 1 } else { batch }.min(left);
-                let run = if size == 0 { None } else { self.inputs.next(size, limit.up_to) };
+                let run = if size == 0 { None } else { self.inputs.next(size, limit.up_to)? };
                 let Some(run) = run else { return Ok(Progress::Again) };
                 left -= run.records.len();
                 let partition = &mut self.inputs.partitions[run.partition];
@@ -206,9 +206,7 @@ impl Task {
                 let times = run.records.iter().map(|record| record.timestamp);
                 let newest = times.filter(|time| *time <= LONGEST).max().unwrap_or(-1);
                 partition.processed_time = partition.processed_time.max(newest);
-                let count = run.records.len().min(partition.decoded.len());
-                self.run.decoded.clear();
-                self.run.decoded.extend(partition.decoded.drain(..count));
+                self.run.decoded = run.decoded;
                 self.run.process(partition.source, partition.at.clone(), run.records, newest)?;
             }
             if let (Some(deadline), Some(began)) = (limit.deadline, &mut began) {

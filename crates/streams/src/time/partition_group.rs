@@ -2,29 +2,39 @@
 //!
 //! Ties go as in Kafka Streams, where they follow from the layout of Java's `PriorityQueue`; so that is what [`Heap`] is.
 
-use crate::record::{Decoded, InputRecord};
+use crate::{
+    error::Error,
+    record::{Decoded, InputRecord},
+    topology::Timestamps,
+};
 use client::TopicPartition;
 use std::collections::VecDeque;
 
+/// How many records of a partition are decoded to find out how far a step reaches.
+const MAX_LOOKAHEAD: usize = 256;
+
 /// Records of one partition that lie before the next record of any other.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct InputRun {
     pub(crate) partition: usize,
     pub(crate) records: Vec<InputRecord>,
+    /// One for each record, if the source extracts timestamps.
+    pub(crate) decoded: Vec<Decoded>,
 }
 
 /// An input partition with the records that wait.
-#[derive(Debug)]
 pub(crate) struct Partition {
     pub(crate) at: TopicPartition,
     /// The source that reads it.
     pub(crate) source: usize,
     pub(crate) waiting: VecDeque<InputRecord>,
-    /// One for each record that waits, if the source extracts timestamps.
-    pub(crate) decoded: VecDeque<Decoded>,
+    /// How the source finds the time of a record.
+    pub(crate) timestamps: Timestamps,
+    /// One for each of the first waiting records whose time has been extracted. That includes the head.
+    decoded: VecDeque<Decoded>,
     /// The size of the records that wait.
     pub(crate) waiting_bytes: usize,
-    /// Largest timestamp of any record that was offered; -1 before the first.
+    /// Largest timestamp of any record whose time is known; -1 before the first.
     pub(crate) time: i64,
     /// The same of those that were processed.
     pub(crate) processed_time: i64,
@@ -33,14 +43,42 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
-    pub(crate) fn new(at: TopicPartition, source: usize) -> Self {
-        let (waiting, decoded) = (VecDeque::new(), VecDeque::new());
-        Self { at, source, waiting, decoded, waiting_bytes: 0, time: -1, processed_time: -1, position: None }
+    pub(crate) fn new(at: TopicPartition, source: usize, timestamps: Timestamps) -> Self {
+        Self {
+            at,
+            source,
+            timestamps,
+            waiting: VecDeque::new(),
+            decoded: VecDeque::new(),
+            waiting_bytes: 0,
+            time: -1,
+            processed_time: -1,
+            position: None,
+        }
+    }
+
+    /// Extracts the times of the first `count` waiting records, and of all others unless the source keeps them decoded.
+    /// Decoded records take memory, and are processed faster while the processor's cache still has them.
+    fn extract_times(&mut self, count: usize) -> Result<(), Error> {
+        let Some(extract) = &self.timestamps else { return Ok(()) };
+        while (self.decoded.len() < count || self.decoded.back().is_none_or(Option::is_none))
+            && let Some(record) = self.waiting.get_mut(self.decoded.len())
+        {
+            let (time, decoded) = extract(&self.at.topic, record, self.time)?;
+            (record.timestamp, self.time) = (time, self.time.max(time));
+            self.decoded.push_back(decoded);
+        }
+        Ok(())
+    }
+
+    /// How many of the waiting records have their time.
+    fn with_times(&self) -> usize {
+        if self.timestamps.is_some() { self.decoded.len() } else { self.waiting.len() }
     }
 }
 
 /// The input partitions of a task.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct PartitionGroup {
     pub(crate) partitions: Vec<Partition>,
     heap: Heap,
@@ -55,14 +93,17 @@ impl PartitionGroup {
         self.partitions.iter().position(|partition| partition.at == *at)
     }
 
-    /// Adds records whose timestamps are already those of the source's extractor.
-    pub(crate) fn offer(&mut self, partition: usize, records: impl IntoIterator<Item = InputRecord>) {
-        let Partition { waiting, waiting_bytes, .. } = &mut self.partitions[partition];
-        let was_empty = waiting.is_empty();
-        waiting.extend(records.into_iter().inspect(|record| *waiting_bytes += record.size()));
-        if let Some(head) = waiting.front().filter(|_| was_empty) {
-            self.heap.push((head.timestamp, partition));
+    /// Adds records. After an error, here and below, the group must not be used any more.
+    pub(crate) fn offer(&mut self, index: usize, records: Vec<InputRecord>) -> Result<(), Error> {
+        let partition = &mut self.partitions[index];
+        let was_empty = partition.waiting.is_empty();
+        partition.waiting_bytes += records.iter().map(InputRecord::size).sum::<usize>();
+        partition.waiting.extend(records);
+        partition.extract_times(1)?;
+        if let Some(head) = partition.waiting.front().filter(|_| was_empty) {
+            self.heap.push((head.timestamp, index));
         }
+        Ok(())
     }
 
     /// The time of the next record.
@@ -70,32 +111,43 @@ impl PartitionGroup {
         self.heap.peek().map(|(time, _)| time)
     }
 
-    /// The time that the next `limit` records reach in every partition that has some.
-    pub(crate) fn reach(&self, limit: usize) -> Option<i64> {
-        let newest =
-            |partition: &Partition| partition.waiting.iter().take(limit).map(|record| record.timestamp).max();
-        self.partitions.iter().filter_map(newest).min()
+    /// The time that the next records reach in every partition that has some. It looks at no more than `limit` of each.
+    pub(crate) fn reach(&mut self, limit: usize) -> Result<Option<i64>, Error> {
+        self.partitions
+            .iter_mut()
+            .try_for_each(|partition| partition.extract_times(limit.min(MAX_LOOKAHEAD)))?;
+        let newest = |partition: &Partition| {
+            partition
+                .waiting
+                .iter()
+                .take(limit.min(partition.with_times()))
+                .map(|record| record.timestamp)
+                .max()
+        };
+        Ok(self.partitions.iter().filter_map(newest).min())
     }
 
     /// Takes up to `limit` records that come next, all from one partition and none later than `up_to`.
-    pub(crate) fn next(&mut self, limit: usize, up_to: i64) -> Option<InputRun> {
-        self.next_time().filter(|time| *time <= up_to)?;
-        let (_, partition) = self.heap.pop()?;
-        let mut records =
-            Vec::with_capacity(limit.min(self.partitions[partition].waiting.len()).min(if self.is_empty() {
-                1024
-            } else {
-                8
-            }));
+    pub(crate) fn next(&mut self, limit: usize, up_to: i64) -> Result<Option<InputRun>, Error> {
+        let Some((_, index)) = self.heap.peek().filter(|(time, _)| *time <= up_to) else { return Ok(None) };
+        self.heap.pop();
+        let partition = &mut self.partitions[index];
+        let expected =
+            limit.min(partition.waiting.len()).min(if self.heap.peek().is_none() { 1024 } else { 8 });
+        let decoded = Vec::with_capacity(if partition.timestamps.is_some() { expected } else { 0 });
+        let mut run = InputRun { partition: index, records: Vec::with_capacity(expected), decoded };
         loop {
-            let Partition { waiting, waiting_bytes, .. } = &mut self.partitions[partition];
-            records.extend(waiting.pop_front().inspect(|record| *waiting_bytes -= record.size()));
-            if let Some(head) = waiting.front() {
-                self.heap.push((head.timestamp, partition));
+            run.records.extend(
+                partition.waiting.pop_front().inspect(|record| partition.waiting_bytes -= record.size()),
+            );
+            run.decoded.extend(partition.decoded.pop_front());
+            partition.extract_times(1)?;
+            if let Some(head) = partition.waiting.front() {
+                self.heap.push((head.timestamp, index));
             }
-            let goes_on = self.heap.peek().is_some_and(|(time, next)| next == partition && time <= up_to);
-            if !goes_on || records.len() >= limit {
-                return Some(InputRun { partition, records });
+            let goes_on = self.heap.peek().is_some_and(|(time, next)| next == index && time <= up_to);
+            if !goes_on || run.records.len() >= limit {
+                return Ok(Some(run));
             }
             self.heap.pop();
         }
@@ -157,11 +209,11 @@ mod tests {
 
     /// Gives each partition records with these timestamps.
     fn group(partitions: &[&[i64]]) -> PartitionGroup {
-        let partition = |number| Partition::new(TopicPartition::new("in", number), 0);
+        let partition = |number| Partition::new(TopicPartition::new("in", number), 0, None);
         let mut group = PartitionGroup::new((0..partitions.len() as i32).map(partition).collect());
         for (partition, times) in partitions.iter().enumerate() {
             let record = |timestamp: &i64| InputRecord { timestamp: *timestamp, ..InputRecord::default() };
-            group.offer(partition, times.iter().map(record));
+            group.offer(partition, times.iter().map(record).collect()).unwrap();
         }
         group
     }
@@ -171,7 +223,7 @@ mod tests {
     fn check(partitions: &[&[i64]], limit: usize, expected: &[(usize, &[i64])]) {
         let mut group = group(partitions);
         let mut found = Vec::new();
-        while let Some(run) = group.next(limit, i64::MAX) {
+        while let Some(run) = group.next(limit, i64::MAX).unwrap() {
             found
                 .push((run.partition, run.records.iter().map(|record| record.timestamp).collect::<Vec<_>>()));
         }
@@ -190,10 +242,32 @@ mod tests {
     #[test]
     fn no_record_is_later_than_asked_for() {
         let mut group = group(&[&[1, 2, 9], &[3, 4]]);
-        assert_eq!((group.next_time(), group.reach(2), group.reach(9)), (Some(1), Some(2), Some(4)));
-        let taken =
-            std::iter::from_fn(|| group.next(100, 3)).map(|run| run.records.len()).collect::<Vec<_>>();
+        assert_eq!(
+            (group.next_time(), group.reach(2).unwrap(), group.reach(9).unwrap()),
+            (Some(1), Some(2), Some(4))
+        );
+        let taken = std::iter::from_fn(|| group.next(100, 3).unwrap())
+            .map(|run| run.records.len())
+            .collect::<Vec<_>>();
         assert_eq!((taken, group.waiting()), (vec![2, 1], 2));
+    }
+
+    #[test]
+    fn records_that_stay_decoded_are_decoded_when_they_are_needed() {
+        let extract = |_: &str, record: &InputRecord, _| {
+            let decoded: Decoded = Some(Box::new(record.offset));
+            Ok((record.offset * 10, decoded))
+        };
+        let partition = Partition::new(TopicPartition::new("in", 0), 0, Some(std::sync::Arc::new(extract)));
+        let mut group = PartitionGroup::new(vec![partition]);
+        group
+            .offer(0, (1..=500).map(|offset| InputRecord { offset, ..InputRecord::default() }).collect())
+            .unwrap();
+        assert_eq!((group.partitions[0].with_times(), group.next_time()), (1, Some(10)));
+        let run = group.next(100, 30).unwrap().unwrap();
+        let decoded: Vec<i64> = run.decoded.into_iter().map(|it| *it.unwrap().downcast().unwrap()).collect();
+        assert_eq!((decoded, group.next_time()), (vec![1, 2, 3], Some(40)));
+        assert_eq!((group.reach(2).unwrap(), group.reach(1000).unwrap()), (Some(50), Some(2590)));
     }
 
     #[test]

@@ -84,7 +84,7 @@ impl StreamThread {
 
     async fn step_group(&mut self, group: &[TaskId]) -> Result<Duration, Error> {
         let began = Instant::now();
-        let (unit, mut bound) = (self.unit(group[0]), self.bound(group, began));
+        let (unit, mut bound) = (self.unit(group[0]), self.bound(group, began)?);
         if bound.records > 0 && self.shared.flow.circles.contains_key(&unit) {
             let end = Box::pin(self.span_end(unit, group)).await?;
             if self.pending.is_some() {
@@ -132,8 +132,8 @@ impl StreamThread {
         self.outputs.send(&records).await
     }
 
-    fn bound(&mut self, group: &[TaskId], now: Instant) -> Bound {
-        const CLOSED: Bound = Bound { records: 0, up_to: None };
+    fn bound(&mut self, group: &[TaskId], now: Instant) -> Result<Bound, Error> {
+        const CLOSED: Result<Bound, Error> = Ok(Bound { records: 0, up_to: None });
         let unit = self.unit(group[0]);
         // Opening a task ends by itself. Whoever went ahead meanwhile would make its records late.
         if self.writes_for_others(unit) && self.aborts.keys().any(|id| self.unit(*id) == unit) {
@@ -152,11 +152,11 @@ impl StreamThread {
             let running = self.tasks.get_mut(id).expect("the group is made of running tasks");
             let waits = running.waits_for_others(&self.consumer, max_idle, now);
             if group.len() == 1 {
-                return if waits { CLOSED } else { Bound { records, up_to: None } };
+                return if waits { CLOSED } else { Ok(Bound { records, up_to: None }) };
             }
             // A task whose calls are at their limit takes nothing, and the others must not get ahead of it.
             let step = if running.task.makes_calls() { 1 } else { running.step_size.records().min(records) };
-            inputs.push(match running.task.reach(step) {
+            inputs.push(match running.task.reach(step)? {
                 Some(up_to) if !waits => Input::Waits { up_to },
                 None if !running.expects_records(&self.consumer) => Input::Ended,
                 _ => Input::Comes,
@@ -164,13 +164,13 @@ impl StreamThread {
         }
         if let Some(up_to) = pace::up_to(inputs.iter().copied()) {
             self.waiting_since.remove(&unit);
-            return Bound { records, up_to: Some(up_to) };
+            return Ok(Bound { records, up_to: Some(up_to) });
         }
         // A partition without a leader must not stop the others for ever.
         if now.saturating_duration_since(*self.waiting_since.entry(unit).or_insert(now)) < MAX_PACE_WAIT {
             return CLOSED;
         }
-        Bound { records, up_to: pace::up_to(inputs.into_iter().filter(|input| *input != Input::Comes)) }
+        Ok(Bound { records, up_to: pace::up_to(inputs.into_iter().filter(|input| *input != Input::Comes)) })
     }
 
     /// How many records each task of a group can take without running ahead of the writers of an empty input.
