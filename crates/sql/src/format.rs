@@ -358,7 +358,7 @@ fn from_kafka(bytes: &[u8], kind: &SqlType) -> Result<Value, RowError> {
         SqlType::Integer => Value::Int32(i32::from_be_bytes(bytes.try_into().map_err(|_| size(4))?)),
         SqlType::Bigint => Value::Int64(i64::from_be_bytes(bytes.try_into().map_err(|_| size(8))?)),
         SqlType::Double => Value::Float64(f64::from_be_bytes(bytes.try_into().map_err(|_| size(8))?)),
-        SqlType::String => Value::from(String::from_utf8_lossy(bytes).into_owned()),
+        SqlType::String => Value::string(String::from_utf8_lossy(bytes)),
         SqlType::Bytes => Value::from(bytes),
         other => {
             return Err(format!("The 'KAFKA' format does not support type '{}'", other.base_name()).into());

@@ -192,7 +192,7 @@ impl<'a> TopologyBuilder<'a> {
 
     /// Tells the readers of the built plan which columns it uses. A repartition topic behind a source gets all of them.
     fn prune_columns(&self, plan: &Step) {
-        for (topic, used) in usage::used_columns(plan) {
+        for (topic, used) in usage::used_columns(plan, &|step, source| self.converts_keys(step, source)) {
             let is_repartitioned = self.state.inventory.repartitioned.iter().any(|known| known == topic);
             if let Some(reader) = self.readers.get(topic).filter(|_| !is_repartitioned) {
                 reader.read_only(&used);

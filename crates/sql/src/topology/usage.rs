@@ -1,19 +1,33 @@
 //! Pure: finds the columns of a stream that a plan uses, so that the others need not be built.
-use crate::{plan::Step, text::Expression};
+use crate::{
+    plan::{SelectExpression, SourceStep, Step},
+    text::Expression,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `None` stands for all columns.
 type Names<'a> = Option<BTreeSet<&'a str>>;
 
+/// Whether the rows of a source get another key, although no step of the plan says so.
+type ConvertsKeys<'a> = &'a dyn Fn(&Step, &SourceStep) -> bool;
+
 /// Returns the names of the used columns by topic. A topic is left out if its rows may be stored or sent on whole.
-pub(super) fn used_columns(plan: &Step) -> BTreeMap<&str, BTreeSet<&str>> {
+pub(super) fn used_columns<'a>(
+    plan: &'a Step,
+    converts_keys: ConvertsKeys<'_>,
+) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
     let mut topics = BTreeMap::new();
-    visit(plan, None, &mut topics);
+    visit(plan, None, converts_keys, &mut topics);
     topics.into_iter().filter_map(|(topic, names)| Some((topic, names?))).collect()
 }
 
 /// `used` has the columns of the step's result that later steps use.
-fn visit<'a>(step: &'a Step, used: Names<'a>, topics: &mut BTreeMap<&'a str, Names<'a>>) {
+fn visit<'a>(
+    step: &'a Step,
+    used: Names<'a>,
+    converts_keys: ConvertsKeys<'_>,
+    topics: &mut BTreeMap<&'a str, Names<'a>>,
+) {
     let used = match step {
         Step::StreamSource(it) | Step::WindowedStreamSource(it) => {
             // Two sources of one topic share their rows.
@@ -29,7 +43,21 @@ fn visit<'a>(step: &'a Step, used: Names<'a>, topics: &mut BTreeMap<&'a str, Nam
             return;
         }
         Step::StreamSelect(it) => {
-            with(Some(BTreeSet::new()), it.select_expressions.iter().map(|selected| &selected.expression))
+            // Any other expression may fail, which the processing log shows.
+            let is_needed = |selected: &&SelectExpression| {
+                !matches!(selected.expression, Expression::Column { .. })
+                    || used.as_ref().is_none_or(|used| used.contains(&*selected.name))
+            };
+            with(
+                Some(BTreeSet::new()),
+                it.select_expressions.iter().filter(is_needed).map(|it| &it.expression),
+            )
+        }
+        Step::StreamTableJoin(it)
+            if step.union_inputs().is_none() && keeps_key(&it.left_source, converts_keys) =>
+        {
+            visit(&it.left_source, used, converts_keys, topics);
+            return visit(&it.right_source, None, converts_keys, topics);
         }
         Step::StreamFilter(it) => with(used, [&it.filter_expression]),
         Step::StreamFlatMap(it) => with(used, &it.table_functions),
@@ -37,7 +65,17 @@ fn visit<'a>(step: &'a Step, used: Names<'a>, topics: &mut BTreeMap<&'a str, Nam
         _ => None,
     };
     for input in step.inputs() {
-        visit(input, used.clone(), topics);
+        visit(input, used.clone(), converts_keys, topics);
+    }
+}
+
+/// Whether a stream has the key of its source, so that a join does not write it to a repartition topic.
+fn keeps_key(step: &Step, converts_keys: ConvertsKeys<'_>) -> bool {
+    match step {
+        Step::StreamSelect(it) => keeps_key(&it.source, converts_keys),
+        Step::StreamFilter(it) => keeps_key(&it.source, converts_keys),
+        Step::StreamSource(it) => !converts_keys(step, it),
+        _ => false,
     }
 }
 
@@ -51,4 +89,46 @@ fn with<'a>(used: Names<'a>, expressions: impl IntoIterator<Item = &'a Expressio
         });
     }
     Some(used)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        engine::Session,
+        tester::Bench,
+        text::{self, Statement},
+    };
+
+    /// Expects the value columns of `s` that are built.
+    #[track_caller]
+    fn check(query: &str, expected: &str) {
+        let sources = "CREATE STREAM s (k INT KEY, a INT, b ARRAY<INT>, c INT, d BIGINT)
+                WITH (kafka_topic='s', value_format='JSON', timestamp='d');
+            CREATE TABLE t (k INT PRIMARY KEY, a INT) WITH (kafka_topic='t', value_format='JSON');";
+        let mut bench = Bench::new(BTreeMap::new());
+        text::parse(sources).unwrap().iter().for_each(|parsed| bench.run(parsed).unwrap());
+        let Statement::Query(query) =
+            text::parse(&format!("{query} EMIT CHANGES;")).unwrap().remove(0).statement
+        else {
+            panic!("not a query")
+        };
+        let plan = bench.engine().select(&query, &Session::default()).unwrap().plan.physical_plan;
+        let used = used_columns(&plan, &|_, _| false);
+        let is_used = |name: &&str| used.get("s").is_none_or(|used| used.contains(name));
+        assert_eq!(["A", "B", "C", "D"].into_iter().filter(is_used).collect::<String>(), expected);
+        assert!(!used.contains_key("t"));
+    }
+
+    #[test]
+    fn only_columns_that_somebody_can_see_are_used() {
+        check("SELECT * FROM s", "ABCD");
+        check("SELECT a FROM s WHERE c > 0", "ACD");
+        check("SELECT TRANSFORM(ARRAY[1], x => x + a) FROM s", "AD");
+        check("SELECT EXPLODE(b) FROM s", "BD");
+        check("SELECT a, COUNT(*) FROM s WHERE c > 0 GROUP BY a", "ACD");
+        check("SELECT s.c, t.a FROM s JOIN t ON s.k = t.k WHERE s.b[1] > 0", "BCD");
+        // Its repartition topic has all columns.
+        check("SELECT s.c FROM s JOIN t ON s.a = t.k", "ABCD");
+    }
 }
