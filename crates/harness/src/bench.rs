@@ -17,6 +17,7 @@ mod console;
 mod coordinators;
 mod failover;
 mod http;
+mod jdbc;
 mod moves;
 mod peers;
 pub(crate) mod postgres;
@@ -235,6 +236,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("connect", rest)) => connect::run(&connect::Options::parse(rest)?),
         Some(("console", rest)) => console::run(rest),
         Some(("coordinators", rest)) => coordinators::run(&Options::parse(rest)?),
+        Some(("jdbc", rest)) => jdbc::run(rest),
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),
         Some(("registry", rest)) => registry::run(&registry::Options::parse(rest)?),

@@ -47,6 +47,7 @@ cargo xtask COMMAND
           --runs N  --broker mainstem|kafka|both  --only broker|controller|partitions
   bench compaction       our cleaner beside Apache Kafka's
           --gib N  --codec none|gzip|snappy|lz4|zstd
+  bench jdbc             the JDBC source and sink beside PostgreSQL's own COPY and INSERT
   bench capture          change data capture from PostgreSQL beside Debezium
   bench connect          our Connect worker beside Apache Kafka Connect's
           --runs N  --lines N
