@@ -149,22 +149,22 @@ fn producers_and_consumers_go_on() {
     wire.create_with("t", 1, &COMPACTED);
     let mut last = BTreeMap::new();
     thread::scope(|scope| {
-        scope.spawn(|| {
-            let mut wire = broker.connect();
-            eventually("all is written", || {
-                let rows = read(&mut wire, "t", READ_UNCOMMITTED);
-                for row in &rows {
-                    // The value tells the offset.
-                    assert!(row.value.as_ref().unwrap().starts_with(&format!("{} ", row.offset)), "{row:?}");
-                }
-                rows.last().filter(|row| row.offset == RECORDS - 1).map(drop)
-            });
+        let producer = scope.spawn(|| {
+            for offset in 0..RECORDS {
+                let key = format!("key {}", offset * 7 % KEYS);
+                let value = format!("{offset} {}", "x".repeat(100));
+                assert_eq!(put(&mut wire, "t", &key, Some(&value)), offset);
+                last.insert(key.clone(), Row { offset, key: Some(key), value: Some(value) });
+            }
         });
-        for offset in 0..RECORDS {
-            let key = format!("key {}", offset * 7 % KEYS);
-            let value = format!("{offset} {}", "x".repeat(100));
-            assert_eq!(put(&mut wire, "t", &key, Some(&value)), offset);
-            last.insert(key.clone(), Row { offset, key: Some(key), value: Some(value) });
+        // Without a time limit, because the producer waits for the disk with each record.
+        let mut consumer = broker.connect();
+        while !producer.is_finished() {
+            for row in read(&mut consumer, "t", READ_UNCOMMITTED) {
+                // The value tells the offset.
+                assert!(row.value.as_ref().unwrap().starts_with(&format!("{} ", row.offset)), "{row:?}");
+            }
+            thread::park_timeout(std::time::Duration::from_millis(2));
         }
     });
     // The active segment has up to 50 records.
