@@ -71,7 +71,8 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
         let (_, client, name) = parse(key)?;
         // A setting of a cluster reaches each type of client that has it.
         let types = [ClientType::Admin, ClientType::Consumer, ClientType::Producer];
-        let client = client.or_else(|| types.into_iter().find(|client| policy(Some(*client)).knows(name)));
+        let obeys = |client: &ClientType| policy(Some(*client)).judge(name, value) == Verdict::Obeyed;
+        let client = client.or_else(|| types.into_iter().find(obeys));
         if client == Some(ClientType::Producer)
             && !admin_policy().knows(name)
             && producer_policy().knows(name)
