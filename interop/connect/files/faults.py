@@ -159,8 +159,9 @@ def measure(folder: Path, topic: str, config: Settings, records: int) -> None:
         until(f"{records} records", lambda: topics.end_offset(topic) >= records, 3600)
         assert topics.end_offset(topic) == records
         check_memory(worker, f"{records} records of {topic}")
-        assert http("PUT", f"{worker.url}/connectors/{topic}/stop")[0] == 204
-        until("stop", lambda: not worker.tasks(topic))
+        # Only an orderly end is sure to have committed the last offsets.
+        worker.process.terminate()
+        assert worker.process.wait(60) == 0
         worker.restart()
         worker.create(topic, config | PLAIN_JSON)
         until("first poll", lambda: [it["state"] for it in worker.tasks(topic)] == ["RUNNING"])
