@@ -105,7 +105,10 @@ fn the_write_ahead_log_gives_way_on_a_full_disk() {
     let ballast = data.join("ballast");
     fill(&ballast);
     assert!((0..1000).any(|number| !produce(number % 2)), "the disk is never full");
-    eventually("its room is used for records", || (!has_wal() && produce(0) && produce(1)).then_some(()));
+    // It may have gone while the disk was filled. Then the ballast has its room.
+    eventually("it gives up its room", || (!has_wal()).then_some(()));
+    assert!((0..1000).any(|number| !produce(number % 2)), "the disk is never full again");
+    assert!(!has_wal(), "it takes room while records are refused");
     fs::remove_file(&ballast).unwrap();
     eventually("it is used again", || (produce(0) && produce(1) && has_wal()).then_some(()));
     broker.stop();
