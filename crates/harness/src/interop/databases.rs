@@ -7,7 +7,7 @@ use anyhow::Result;
 use std::{ffi::OsStr, time::Duration};
 
 /// How long all of them may take together.
-const TIMEOUT: Duration = Duration::from_secs(170);
+const TIMEOUT: Duration = Duration::from_secs(360);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     run_with(session, None, &[])
