@@ -30,7 +30,8 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
     let tables: Vec<String> = parts.iter().map(table).collect();
     let tables = tables.join("\n");
     let folder = if for_docs { workspace::root().join("docs") } else { results::folder() };
-    fs::write(folder.join(CHART), chart(&parts))?;
+    let with_peers: Vec<Results> = parts.iter().filter(|part| !part.peer.is_empty()).cloned().collect();
+    fs::write(folder.join(CHART), chart(&with_peers))?;
     if for_docs {
         let values: Value = parts.iter().map(Results::to_json).collect();
         fs::write(folder.join("performance.json"), format!("{values:#}\n"))?;
