@@ -413,7 +413,11 @@ fn measured(broker: &Broker, gib: u64, client: &mut Command) -> Result<(f64, f64
 
 /// What the kernel booked for a process, in user and system mode: fields 14 and 15 of its `stat`, in hundredths.
 fn processor_seconds(pid: u32) -> Result<f64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    processor_seconds_in(&fs::read_to_string(format!("/proc/{pid}/stat"))?)
+}
+
+/// The same from the file `stat` of a process or a thread.
+fn processor_seconds_in(stat: &str) -> Result<f64> {
     let after_name = stat.rsplit(") ").next().context("an odd stat")?;
     let fields = after_name.split(' ').skip(11).take(2).map(str::parse::<f64>);
     let ticks: f64 = fields.sum::<Result<f64, _>>()?;

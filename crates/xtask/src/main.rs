@@ -36,8 +36,9 @@ cargo xtask COMMAND
           --runs N  --gib N  --durability os|flush  --broker mainstem|kafka|both  --only TEXT
   bench acls             what 10,000 ACLs add to the smallest requests
           --runs N
-  bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 10 minutes
+  bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 15 minutes
           --runs N  --mib N  --seconds N  --partitions N  --broker mainstem|kafka|both
+          --warm-up SECONDS         the limit for each row, while the JVM still compiles
           --only GROUP,...          requests, throughput, latency, partitions, cluster
   bench client           the client's scoreboard, ours beside librdkafka and kcat
           --runs N  --mib N  --broker mainstem|kafka  --only TEXT

@@ -1,7 +1,7 @@
 //! The broker's headline rows: Mainstem beside Apache Kafka, with a plain copy as the limit.
 //!
-//! Both run at the same time, with the same settings, and take turns: each round the other one goes first. The JVM is warmed at the
-//! start, and by a first round of each row that does not count. Every measurement checks that all its records have arrived. Processor time is that of the brokers alone.
+//! Both run at the same time, with the same settings, and take turns: each round the other one goes first. The first round of each row
+//! does not count, and the JVM repeats it [until it is warm](warm_up). Every measurement checks that all its records have arrived. Processor time is that of the brokers alone.
 //!
 //! Not here: assertions about speed. A row that falls short is for a person to look at.
 
@@ -12,6 +12,7 @@ mod plain_copy;
 mod requests;
 mod thin;
 mod throughput;
+mod warm_up;
 
 use super::{
     Durability, RUN_TIMEOUT, processor_seconds, resident,
@@ -39,6 +40,8 @@ pub(super) struct Options {
     mib: u64,
     /// How long one round of a row of requests or of latency takes.
     time: Duration,
+    /// How long the JVM may repeat a row before it is measured.
+    warm_up: Duration,
     partitions: u32,
     kinds: Vec<Kind>,
     groups: Vec<String>,
@@ -50,6 +53,7 @@ impl Options {
             runs: 4,
             mib: 512,
             time: Duration::from_millis(1500),
+            warm_up: Duration::from_secs(90),
             partitions: 10_000,
             kinds: vec![Kind::Mainstem, Kind::Kafka],
             groups: GROUPS.map(str::to_owned).into(),
@@ -61,6 +65,7 @@ impl Options {
                 "--runs" => options.runs = value.parse()?,
                 "--mib" => options.mib = value.parse()?,
                 "--seconds" => options.time = Duration::try_from_secs_f64(value.parse()?)?,
+                "--warm-up" => options.warm_up = Duration::try_from_secs_f64(value.parse()?)?,
                 "--partitions" => options.partitions = value.parse()?,
                 "--broker" if value == "both" => {}
                 "--broker" => options.kinds = vec![Kind::parse(value)?],
@@ -157,6 +162,8 @@ struct Bench<'a> {
     options: &'a Options,
     folder: PathBuf,
     results: Results,
+    /// Rows whose warm-up has run out of time.
+    cold_rows: Vec<String>,
 }
 
 impl Bench<'_> {
@@ -164,7 +171,8 @@ impl Bench<'_> {
         self.results.add(row, if kind == Kind::Mainstem { Side::Mainstem } else { Side::Peer }, value);
     }
 
-    /// Measures the servers in turns. `measure` returns a value for each row. It is told the round; round 0 is the warm-up.
+    /// Measures the servers in turns. `measure` returns a value for each row. It is told the round, and no number comes twice.
+    /// Round 0 and those beyond `runs` are the warm-up.
     fn rounds(
         &mut self,
         (servers, runs): (&[Server], u32),
@@ -173,12 +181,24 @@ impl Bench<'_> {
     ) -> Result<()> {
         for round in 0..=runs {
             for server in in_turns(round, servers) {
-                let values = measure(server, round)
-                    .with_context(|| format!("{}: {}", server.kind.name(), rows[0].name))?;
-                for (row, value) in rows.iter().zip(values).filter(|_| round > 0) {
-                    self.add(row, server.kind, value);
+                let mut measure = |round| {
+                    measure(server, round)
+                        .with_context(|| format!("{}: {}", server.kind.name(), rows[0].name))
+                };
+                let values = measure(round)?;
+                if round == 0 {
+                    self.warm_up(server, &rows[0].name, |number| measure(runs + 1 + number).map(drop))?;
+                    continue;
                 }
+                rows.iter().zip(values).for_each(|(row, value)| self.add(row, server.kind, value));
             }
+        }
+        Ok(())
+    }
+
+    fn warm_up(&mut self, server: &Server, row: &str, round: impl FnMut(u32) -> Result<()>) -> Result<()> {
+        if !warm_up::repeat(server, self.options.warm_up, round)? {
+            self.cold_rows.push(row.to_owned());
         }
         Ok(())
     }
@@ -189,7 +209,8 @@ pub(super) fn run(options: &Options) -> Result<()> {
     broker::build()?;
     let results =
         Results::new(Part { name: "broker", peer: &format!("Apache Kafka {KAFKA}"), limit: "plain copy" });
-    let mut bench = Bench { tools: &tools, options, folder: tools.run_folder("bench-broker"), results };
+    let folder = tools.run_folder("bench-broker");
+    let mut bench = Bench { tools: &tools, options, folder, results, cold_rows: Vec::new() };
     let begun = Instant::now();
     let mut measured = Ok(());
     if options.groups.iter().any(|group| group != "cluster") {
@@ -200,6 +221,9 @@ pub(super) fn run(options: &Options) -> Result<()> {
     }
     // Also after a failure, which leaves the brokers' logs.
     bench.results.finish()?;
+    for row in &bench.cold_rows {
+        println!("The JVM was still compiling in `{row}`, so that row favours Mainstem. Raise --warm-up.");
+    }
     println!("It took {} s.", begun.elapsed().as_secs());
     measured?;
     Ok(fs::remove_dir_all(&bench.folder)?)

@@ -20,25 +20,29 @@ pub(super) fn run(bench: &mut Bench<'_>, mut broker: Broker) -> Result<()> {
     let partitions =
         || topics.iter().flat_map(|(topic, count)| (0..*count).map(|index| (topic.as_str(), index)));
     let time = bench.options.time;
-    let mut add = |what: &str, unit, value| {
-        let name = format!("{} partitions: {what}", crate::bench::report::whole_number(count.into()));
-        bench.add(&Row::cost(name, unit), server.kind, value);
+    let name =
+        |what: &str| format!("{} partitions: {what}", crate::bench::report::whole_number(count.into()));
+    let add = |bench: &mut Bench<'_>, what: &str, unit, value| {
+        bench.add(&Row::cost(name(what), unit), server.kind, value);
     };
 
     let ((), created) = server
         .measure(|| topics.iter().try_for_each(|(topic, count)| server.create(topic, *count).map(drop)))?;
-    add("create, and write to each", "s", created.seconds);
+    add(bench, "create, and write to each", "s", created.seconds);
 
     let connections = CONNECTIONS.min(count) as usize;
     let mut clients: Vec<_> =
         (0..connections).map(|first| Producer::new(partitions().skip(first).step_by(connections))).collect();
-    let (warm_up, _) = requests::drive(&server, &mut clients, time)?;
+    let (mut warm_up, _) = requests::drive(&server, &mut clients, time)?;
+    bench.warm_up(&server, &name("single records"), |_| {
+        requests::drive(&server, &mut clients, time).map(|(count, _)| warm_up += count)
+    })?;
     let (written, values) = requests::drive(&server, &mut clients, time)?;
-    add("single records", "CPU-µs", values[1]);
+    add(bench, "single records", "CPU-µs", values[1]);
 
     let begun = Instant::now();
     broker.stop()?;
-    add("orderly stop", "s", begun.elapsed().as_secs_f64());
+    add(bench, "orderly stop", "s", begun.elapsed().as_secs_f64());
     ensure!(
         server.data.join(".kafka_cleanshutdown").exists(),
         "the stop of {} was not orderly",
@@ -49,7 +53,7 @@ pub(super) fn run(bench: &mut Bench<'_>, mut broker: Broker) -> Result<()> {
         topics
             .iter()
             .try_for_each(|(topic, count)| thin::write_to_each(&server.addresses, topic, *count).map(drop))?;
-        add("start, and write to each", "s", begun.elapsed().as_secs_f64());
+        add(bench, "start, and write to each", "s", begun.elapsed().as_secs_f64());
         Ok(())
     })?;
     let mut connection = Connection::to(&broker.address)?;
