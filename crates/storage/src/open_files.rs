@@ -23,6 +23,8 @@ pub(crate) struct FileKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FileKind {
     Log,
+    /// The same file once more, for the drain of the write-ahead log. The system reports a failed write once to each descriptor.
+    LogToDrain,
     Index,
     TimeIndex,
     TxnIndex,

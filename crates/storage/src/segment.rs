@@ -39,7 +39,7 @@ pub(crate) struct Files {
 impl FileKind {
     pub(crate) fn suffix(self) -> &'static str {
         match self {
-            Self::Log => suffix::LOG,
+            Self::Log | Self::LogToDrain => suffix::LOG,
             Self::Index => suffix::INDEX,
             Self::TimeIndex => suffix::TIME_INDEX,
             Self::TxnIndex => suffix::TXN_INDEX,

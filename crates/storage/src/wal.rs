@@ -9,33 +9,38 @@
 //!   replaces, moves or deletes a segment calls [`WriteAheadLog::release`] first. So no entry cancels another, and a replay can be
 //!   repeated, interrupted, or skip a damaged entry.
 //! - The segment's name, and all its bytes before an entry, are durable or in earlier entries.
+//! - A drain does not miss a write that has failed in the background. The system is sure to report that only to a descriptor that was open
+//!   at the time. So a segment gets one of its own with its first entry. If that had to be closed, the drain writes the copies again.
 //! - Nothing depends on it. Where it is short of room or file descriptors, logs sync their own segments.
 //! - An orderly stop leaves no file of it.
 //!
-//! Locks are taken in this order: those of a log, `draining`, `writer`, `contents`. No lock of a log is taken under them.
+//! Locks are taken in this order: those of a log, `draining`, `writer`, `contents`. Under them, only a log whose flush lock is held is asked
+//! for a file.
 mod entry;
 mod replay;
 
 pub(crate) use entry::Entry;
-pub(crate) use replay::{Stop, replay};
+pub(crate) use replay::replay;
 
 use crate::{
     Error,
     directory::Directory,
     fs::{self, Access, LogFile},
     names::{self, suffix},
+    open_files::FileKind,
     parallel,
+    segment::Files,
 };
 use base::Offset;
 use entry::FileName;
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, IoSlice},
     ops::RangeInclusive,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
@@ -47,8 +52,8 @@ pub(crate) const ALL_SEGMENTS: RangeInclusive<Offset> = Offset(i64::MIN)..=Offse
 
 /// The last room of a disk is left to the logs.
 const MIN_FREE_BYTES: u64 = 128 << 20;
-/// By then the system has written the segments by itself, so syncing them costs little.
-const MAX_AGE_MS: i64 = 60_000;
+/// By then the system has written the segments by itself, so syncing them costs little. Idle files are closed a little later.
+const MAX_AGE_MS: i64 = 55_000;
 /// A file is filled with zeros ahead of its entries, by as much as it has within these bounds. A sync of bytes that were overwritten does not
 /// wait for the file system's journal.
 const ZEROS_AHEAD: RangeInclusive<u64> = 4 << 10..=256 << 10;
@@ -95,10 +100,18 @@ struct OpenFile {
 #[derive(Debug, Default)]
 struct Contents {
     files: Vec<FileName>,
-    /// By number of the log and base offset: the segment's path, and the number of the last file with an entry of it.
-    segments: BTreeMap<(u64, Offset), (PathBuf, u64)>,
+    /// By number of the log, base offset, and number of the file with the entries.
+    segments: BTreeMap<(u64, Offset, u64), CopiedSegment>,
     /// When maintenance first saw these files.
     since_ms: Option<i64>,
+}
+
+/// A segment that has entries in one file.
+#[derive(Clone, Debug)]
+struct CopiedSegment {
+    path: PathBuf,
+    /// Open since the first of them. It is one of the open files, so it is closed when descriptors are short.
+    file: Option<Weak<dyn LogFile>>,
 }
 
 /// How large the file is after an append.
@@ -140,10 +153,14 @@ impl WriteAheadLog {
         self.is_paused.store(true, Relaxed);
     }
 
-    /// Makes entries durable, with one write and one sync. Each comes with the number of its log, whose flush lock the caller holds.
+    /// Makes entries durable, with one write and one sync. Each comes with the files of its log, whose flush lock the caller holds.
     ///
     /// [`Error::NoSpace`] also means that the disk is nearly full, or that a drain is overdue.
-    pub(crate) fn append(&self, directory: &Directory, entries: &[(u64, Entry)]) -> Result<FileSize, Error> {
+    pub(crate) fn append(
+        &self,
+        directory: &Directory,
+        entries: &[(&Files, Entry)],
+    ) -> Result<FileSize, Error> {
         let mut writer = self.writer.lock();
         directory.check()?;
         if writer.open.is_none() && has_room(directory) {
@@ -179,7 +196,7 @@ impl WriteAheadLog {
         log: u64,
         bases: RangeInclusive<Offset>,
     ) -> Result<(), Error> {
-        let keys = (log, *bases.start())..=(log, *bases.end());
+        let keys = (log, *bases.start(), 0)..=(log, *bases.end(), u64::MAX);
         let has_entries = || self.contents.lock().segments.range(keys.clone()).next().is_some();
         if !has_entries() {
             return Ok(());
@@ -206,15 +223,14 @@ impl WriteAheadLog {
             let mut writer = self.writer.lock();
             writer.open = None;
             let contents = self.contents.lock();
-            let segments: Vec<PathBuf> = contents.segments.values().map(|(path, _)| path.clone()).collect();
+            let segments = contents.segments.values().cloned().collect();
             (contents.files.clone(), segments, writer.next_number)
         };
         if files.is_empty() {
             return Ok(());
         }
         directory.check()?;
-        let threads = self.threads_for(segments.len());
-        parallel::try_each(segments, threads, |path| directory.sync_if_exists(&path))?;
+        self.sync_segments(directory, segments, &files)?;
         // The system reports a failed write of a segment only once, and somebody else may have been told.
         directory.check()?;
         for name in &files {
@@ -224,9 +240,31 @@ impl WriteAheadLog {
         directory.sync_names()?;
         let mut contents = self.contents.lock();
         contents.files.retain(|name| name.number >= next_number);
-        contents.segments.retain(|_, (_, last_file)| *last_file >= next_number);
+        contents.segments.retain(|(_, _, file), _| *file >= next_number);
         contents.since_ms = None;
         Ok(())
+    }
+
+    fn sync_segments(
+        &self,
+        directory: &Directory,
+        segments: Vec<CopiedSegment>,
+        files: &[FileName],
+    ) -> Result<(), Error> {
+        let (threads, closed) = (self.threads_for(segments.len()), Mutex::new(BTreeSet::new()));
+        parallel::try_each(segments, threads, |CopiedSegment { path, file }| {
+            let Some(file) = file.as_ref().and_then(Weak::upgrade) else {
+                closed.lock().insert(path);
+                return Ok(());
+            };
+            file.sync().map_err(|error| directory.fatal(&path, &error))
+        })?;
+        let closed = closed.into_inner();
+        if closed.is_empty() {
+            return Ok(());
+        }
+        files.iter().try_for_each(|name| replay::write_again(directory, *name, &closed))?;
+        parallel::try_each(Vec::from_iter(closed), threads, |path| directory.sync_if_exists(&path))
     }
 
     /// A few segments are not worth a thread.
@@ -253,17 +291,22 @@ impl WriteAheadLog {
 }
 
 impl Contents {
-    fn add(&mut self, directory: &Directory, entries: &[(u64, Entry)], file: u64) {
-        for (log, entry) in entries {
-            let path =
-                || directory.path.join(&entry.folder).join(names::file_name(entry.base.0, suffix::LOG));
-            self.segments.entry((*log, entry.base)).or_insert_with(|| (path(), file)).1 = file;
+    fn add(&mut self, directory: &Directory, entries: &[(&Files, Entry)], file: u64) {
+        for (files, Entry { folder, base, .. }) in entries {
+            self.segments.entry((files.log, *base, file)).or_insert_with(|| CopiedSegment {
+                path: segment_path(directory, folder, *base),
+                file: files.open(*base, FileKind::LogToDrain).ok().as_ref().map(Arc::downgrade),
+            });
         }
     }
 }
 
+fn segment_path(directory: &Directory, folder: &str, base: Offset) -> PathBuf {
+    directory.path.join(folder).join(names::file_name(base.0, suffix::LOG))
+}
+
 impl OpenFile {
-    fn append(&mut self, directory: &Directory, entries: &[(u64, Entry)]) -> Result<(), Error> {
+    fn append(&mut self, directory: &Directory, entries: &[(&Files, Entry)]) -> Result<(), Error> {
         let mut bytes = Vec::with_capacity(entries.iter().map(|(_, entry)| entry.encoded_len()).sum());
         entries.iter().for_each(|(_, entry)| entry.encode(self.name.marker, &mut bytes));
         let end = self.end + bytes.len() as u64;

@@ -5,7 +5,7 @@ use crate::support::*;
 use base::{BrokerEpoch, ByteCount, Offset, TopicId};
 use mainstem_storage::{
     CreateLog, Durability, Error, FileSystem, Log, LogConfig, LogManager, StorageOptions, TopicPartition,
-    fs::{Failure, Fault, MemoryFileSystem, Operation},
+    fs::{Access, Failure, Fault, MemoryFileSystem, Operation},
 };
 use std::{
     io::ErrorKind,
@@ -181,9 +181,7 @@ fn whatever_a_loss_of_power_leaves_in_a_segment_is_replaced() {
 
 #[test]
 fn a_damaged_entry_costs_only_its_own_records() {
-    let (fs, manager, logs) = sample();
-    logs[0].set_high_watermark(logs[0].log_end_offset());
-    manager.checkpoint_high_watermarks().unwrap();
+    let (fs, _manager, _logs) = sample();
     let (path, mut bytes) = files_ending(&fs, ".wal").remove(0);
     let third = Batch::default().stored(2, 0);
     let at = bytes.windows(third.len()).position(|window| window == third).unwrap();
@@ -247,6 +245,53 @@ fn what_another_program_has_written_since_stays() {
         assert!(content(&after, SEGMENT) == expected, "case {case}");
         assert_eq!(files_ending(&after, ".wal.set-aside").len(), 1, "case {case}");
     }
+}
+
+/// What is left of the segment ends just where the copies begin.
+#[test]
+fn what_another_program_has_compacted_since_stays() {
+    let (fs, _manager, _logs) = sample();
+    let (after, compacted) = (fs.crash(1), Batch::default().stored(5, 0).to_vec());
+    after.plant(file(SEGMENT), compacted.clone());
+    after.plant(file("00000000000000000006.log"), Batch::default().stored(6, 0).to_vec());
+    assert_eq!(offsets_on(&after), [5, 6]);
+    assert!(content(&after, SEGMENT) == compacted);
+}
+
+/// The disk has refused a write in the background, and the system has forgotten both the records and the error.
+fn lose_unsynced_records(fs: &MemoryFileSystem) {
+    let segment = fs.open(&file(SEGMENT), Access::Existing).unwrap();
+    segment.set_len(Batch::default().bytes().len() as u64).unwrap();
+}
+
+#[test]
+fn a_start_after_a_kill_does_not_trust_the_segments() {
+    let (fs, _manager, _logs) = sample();
+    assert_eq!(open(&fs.kill(), flushed()).previous_broker_epoch(), Some(BrokerEpoch(1)));
+    let after = fs.kill();
+    lose_unsynced_records(&after);
+    assert_eq!(open(&after, flushed()).previous_broker_epoch(), None);
+    assert_eq!(offsets_on(&after.crash(1)), ALL);
+}
+
+/// A descriptor that is opened later is not told of a failed write that somebody else has seen.
+#[test]
+fn a_drain_syncs_through_descriptors_that_were_open_all_the_time() {
+    let (fs, manager, logs) = sample();
+    fs.inject(fault(Operation::Open, SEGMENT, Failure::Error(ErrorKind::Other)));
+    manager.delete(logs[1].partition(), NOW).unwrap();
+    assert_eq!(files_ending(&fs, ".wal"), []);
+    (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)), ALL));
+}
+
+#[test]
+fn a_drain_writes_the_copies_again_if_it_has_no_such_descriptor() {
+    let fs = MemoryFileSystem::new();
+    let (manager, logs) = sample_with(StorageOptions { open_files: 1, ..options(&fs) }, 2);
+    lose_unsynced_records(&fs);
+    manager.delete(logs[1].partition(), NOW).unwrap();
+    assert_eq!(files_ending(&fs, ".wal"), []);
+    (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)), ALL));
 }
 
 #[test]

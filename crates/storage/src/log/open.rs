@@ -52,6 +52,8 @@ pub(crate) struct OpenLog {
     /// `None` if the log's own files are to say it.
     pub(crate) log_start_offset: Option<Offset>,
     pub(crate) high_watermark: Offset,
+    /// Everything below was durable, if more is known than the checkpoints say.
+    pub(crate) flushed: Offset,
     pub(crate) clean: bool,
     /// Only the process ended that wrote the log last.
     pub(crate) killed: bool,
@@ -78,7 +80,7 @@ impl Log {
         };
         let stop = LastStop {
             clean: open.clean,
-            flushed: open.recovery_point.max(durable),
+            flushed: open.recovery_point.max(durable).max(open.flushed),
             killed: open.killed,
             flushes_each: open.config.durability == Durability::Flush,
         };

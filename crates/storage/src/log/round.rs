@@ -33,7 +33,7 @@ pub(crate) fn flush_together<'a>(
         let Some(range) = log.range_for(directory).filter(|range| !range.positions.is_empty()) else {
             continue;
         };
-        entries.push((log.number(), log.entry(&range)?));
+        entries.push((&log.files, log.entry(&range)?));
         locked.push((log, range, lock));
     }
     if entries.is_empty() {

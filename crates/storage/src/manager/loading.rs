@@ -45,7 +45,7 @@ impl LogManager {
         directory.set_recovery_points(checkpoints.recovery_points.clone());
         let entries =
             directory.fs.list(&directory.path).map_err(|error| directory.failed(&directory.path, &error))?;
-        wal::replay(directory, &entries, checkpoints.stop())?;
+        checkpoints.flushed = wal::replay(directory, &entries, checkpoints.clean)?;
         checkpoints.check_log_starts(directory, &entries);
         if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
             place.scrubber.load(directory);
@@ -101,6 +101,7 @@ impl LogManager {
             recovery_points: directory.read_checkpoint(names::RECOVERY_POINTS)?,
             high_watermarks: directory.read_checkpoint(names::HIGH_WATERMARKS)?,
             log_start_offsets: directory.read_checkpoint(names::LOG_START_OFFSETS)?,
+            flushed: Default::default(),
         })
     }
 

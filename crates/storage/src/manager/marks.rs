@@ -3,9 +3,7 @@
 //! A log that could not be opened keeps what they said until it can. Without it, the log would give offsets out twice and show
 //! deleted records again.
 use super::{DirectorySlot, LogManager};
-use crate::{
-    Error, Log, TopicPartition, checkpoint::Offsets, directory::Directory, fs::Entry, names, wal::Stop,
-};
+use crate::{Error, Log, TopicPartition, checkpoint::Offsets, directory::Directory, fs::Entry, names};
 use base::Offset;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,6 +17,8 @@ pub(super) struct Checkpoints {
     pub(super) recovery_points: Offsets,
     pub(super) high_watermarks: Offsets,
     pub(super) log_start_offsets: Offsets,
+    /// What a damaged write-ahead log proves to have been durable.
+    pub(super) flushed: Offsets,
 }
 
 /// What the checkpoints say about one log.
@@ -28,6 +28,7 @@ pub(super) struct CheckpointedOffsets {
     pub(super) killed: bool,
     pub(super) recovery_point: Offset,
     pub(super) high_watermark: Offset,
+    pub(super) flushed: Offset,
     /// `None` without a checkpoint that could say it: then the log's own files do.
     pub(super) log_start_offset: Option<Offset>,
 }
@@ -35,14 +36,6 @@ pub(super) struct CheckpointedOffsets {
 impl Checkpoints {
     pub(super) fn all(&self) -> [&Offsets; 3] {
         [&self.recovery_points, &self.high_watermarks, &self.log_start_offsets]
-    }
-
-    pub(super) fn stop(&self) -> Stop {
-        match (self.clean, self.killed) {
-            (true, _) => Stop::Orderly,
-            (false, true) => Stop::Killed,
-            (false, false) => Stop::Unknown,
-        }
     }
 
     pub(super) fn of(&self, partition: &TopicPartition) -> CheckpointedOffsets {
@@ -53,6 +46,7 @@ impl Checkpoints {
             killed: self.killed,
             recovery_point: offset(&self.recovery_points),
             high_watermark: offset(&self.high_watermarks),
+            flushed: offset(&self.flushed),
             // Without a line, a log starts with its first segment.
             log_start_offset: (!self.lacks_starts || self.log_start_offsets.contains_key(partition))
                 .then(|| offset(&self.log_start_offsets)),

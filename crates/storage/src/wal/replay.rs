@@ -1,10 +1,16 @@
 //! Writes the entries of the write-ahead log back to their segments, syncs those, and removes its files.
 //!
+//! That is also done after a kill. The system has then kept all that was written, unless the disk has refused some of it meanwhile.
+//!
 //! Apache Kafka and earlier versions ignore these files. One of them may have used the directory since the crash, so a valid batch is
 //! never replaced by another one. A file with an entry that does not fit is set aside.
-use super::entry::{self, FileName, Item};
+use super::{
+    entry::{self, FileName, Item},
+    segment_path,
+};
 use crate::{
     Error,
+    checkpoint::Offsets,
     damaged_places::{report, whole_batch},
     directory::Directory,
     fs::{self, Access, LogFile},
@@ -13,24 +19,14 @@ use crate::{
     parallel, properties,
 };
 use base::{Offset, TopicId};
+use parking_lot::Mutex;
 use records::{BatchHeader, HEADER_LEN};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, IoSlice},
-    path::Path,
+    path::{Path, PathBuf},
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
 };
-
-/// How the last run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stop {
-    /// So it was another program, which has left the files of an earlier run.
-    Orderly,
-    /// The system has kept all that was written to the segments.
-    Killed,
-    /// The segments may lack what was not synced.
-    Unknown,
-}
 
 /// What one file has of one segment.
 #[derive(Debug, Default)]
@@ -51,20 +47,37 @@ type Copies = BTreeMap<(String, Offset), SegmentCopy>;
 
 struct Replay<'a> {
     directory: &'a Directory,
-    stop: Stop,
     /// An entry could not be read, so a segment may lack bytes before a later one.
     has_met_damage: bool,
     restored_bytes: AtomicUsize,
+    /// After such damage: for each log, the offset after the first batch of its last range.
+    ends: Mutex<Offsets>,
 }
 
-/// To be called before any log of the directory is opened. `listing` is what lies in the directory.
-pub(crate) fn replay(directory: &Directory, listing: &[fs::Entry], stop: Stop) -> Result<(), Error> {
+/// To be called before any log of the directory is opened. `listing` is what lies in the directory. If the last stop `was_orderly`, it was
+/// that of another program, which has left the files of an earlier run.
+///
+/// Where entries are damaged, it returns the offsets below which logs were durable. So recovery takes the gaps for damage, and keeps what
+/// lies behind them.
+pub(crate) fn replay(
+    directory: &Directory,
+    listing: &[fs::Entry],
+    was_orderly: bool,
+) -> Result<Offsets, Error> {
     let mut names: Vec<FileName> = listing.iter().filter_map(|entry| FileName::parse(&entry.name)).collect();
     names.sort_unstable();
-    let mut replay = Replay { directory, stop, has_met_damage: false, restored_bytes: AtomicUsize::new(0) };
+    let (has_met_damage, restored_bytes, ends) = Default::default();
+    let mut replay = Replay { directory, has_met_damage, restored_bytes, ends };
     for name in &names {
         let path = name.path_in(&directory.path);
-        let removed = if stop != Stop::Orderly && replay.apply(&path, name.marker)? {
+        let say_to_keep = |_: &Error| {
+            tracing::error!(
+                path = %path.display(),
+                "the write-ahead log could not be written back, and may have the only copy of acknowledged records. Do not remove it; \
+                 make room on the disk or repair it, and start again"
+            );
+        };
+        let removed = if !was_orderly && replay.apply(*name).inspect_err(say_to_keep)? {
             directory.fs.remove_file(&path)
         } else {
             let to = path.with_extension(format!("wal{}", suffix::SET_ASIDE));
@@ -79,60 +92,103 @@ pub(crate) fn replay(directory: &Directory, listing: &[fs::Entry], stop: Stop) -
     }
     let bytes = replay.restored_bytes.into_inner();
     if bytes > 0 {
+        // It was more than a kill, whatever it looks like. Logs without copies may have lost something.
+        directory.last_run.doubt();
         tracing::info!(directory = %directory.path.display(), bytes, "records were restored from the write-ahead log");
     }
     // Also without files: a process that was killed may have removed one, which must not come back.
-    if stop == Stop::Orderly && names.is_empty() { Ok(()) } else { directory.sync_names() }
+    if !was_orderly || !names.is_empty() {
+        directory.sync_names()?;
+    }
+    Ok(replay.ends.into_inner())
+}
+
+/// Writes the copies that one file has of these segments once more, for a drain. What a failed write has left in the page cache is not
+/// written by a sync.
+pub(super) fn write_again(
+    directory: &Directory,
+    name: FileName,
+    segments: &BTreeSet<PathBuf>,
+) -> Result<(), Error> {
+    for ((folder, base), copy) in read(directory, name)?.0 {
+        let path = segment_path(directory, &folder, base);
+        if !segments.contains(&path) {
+            continue;
+        }
+        let written = directory
+            .fs
+            .open(&path, Access::Existing)
+            .and_then(|file| copy.ranges.iter().try_for_each(|range| range.write_to(&*file)));
+        match written {
+            // Retention has removed it. Or the file system needs room to overwrite, and the drain is what makes room.
+            Err(error) if error.kind() == io::ErrorKind::NotFound || fs::is_no_space(&error) => {}
+            written => written.map_err(|error| directory.failed(&path, &error))?,
+        }
+    }
+    Ok(())
+}
+
+/// Also returns whether an entry could not be read.
+fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> {
+    let path = name.path_in(&directory.path);
+    let content =
+        fs::read_if_exists(&*directory.fs, &path).map_err(|error| directory.failed(&path, &error))?;
+    let (mut copies, mut is_damaged) = (Copies::new(), false);
+    for item in entry::read(name.marker, &content.unwrap_or_default().into()) {
+        let entry = match item {
+            Item::Entry(entry) => entry,
+            Item::Unreadable(position) => {
+                is_damaged = true;
+                tracing::warn!(path = %path.display(), position, "an entry of the write-ahead log is torn or damaged");
+                continue;
+            }
+            Item::Unknown(position) => {
+                let why = format!(
+                    "the entry at byte {position} is of an unknown format; start the version that wrote it, and stop that in order"
+                );
+                return Err(Error::Malformed { path, what: "write-ahead log", why });
+            }
+        };
+        let copy = copies.entry((entry.folder, entry.base)).or_default();
+        copy.topic_id = entry.topic_id;
+        match copy.ranges.last_mut().filter(|range| range.end() == u64::from(entry.position)) {
+            Some(range) => range.batches.extend_from_slice(&entry.batches),
+            None => {
+                copy.ranges.push(CopiedRange { position: entry.position, batches: entry.batches.to_vec() });
+            }
+        }
+    }
+    Ok((copies, is_damaged))
 }
 
 impl Replay<'_> {
     /// Returns whether all entries of the file fit their segments.
-    fn apply(&mut self, path: &Path, marker: u64) -> Result<bool, Error> {
-        let copies = Vec::from_iter(self.read(path, marker)?);
+    fn apply(&mut self, name: FileName) -> Result<bool, Error> {
         let (directory, all_fit) = (self.directory, AtomicBool::new(true));
+        let (copies, is_damaged) = read(directory, name)?;
+        self.has_met_damage |= is_damaged;
         let threads = directory.wal.threads_for(copies.len());
-        parallel::try_each(copies, threads, |((folder, base), copy)| {
-            let folder = directory.path.join(folder);
-            let path = folder.join(names::file_name(base.0, suffix::LOG));
-            if self.stop == Stop::Unknown
-                && !self.restore(&folder, base, &copy).map_err(|error| directory.failed(&path, &error))?
-            {
+        parallel::try_each(Vec::from_iter(copies), threads, |((folder, base), copy)| {
+            let path = segment_path(directory, &folder, base);
+            let fits = self.restore(&directory.path.join(&folder), base, &copy);
+            if !fits.map_err(|error| directory.failed(&path, &error))? {
                 tracing::warn!(path = %path.display(), "the segment does not fit its copy in the write-ahead log");
                 all_fit.store(false, Relaxed);
+            } else if self.has_met_damage {
+                self.note_end(&folder, &copy);
             }
             directory.sync_if_exists(&path)
         })?;
         Ok(all_fit.into_inner())
     }
 
-    fn read(&mut self, path: &Path, marker: u64) -> Result<Copies, Error> {
-        let content = self.directory.fs.read(path).map_err(|error| self.directory.failed(path, &error))?;
-        let mut copies = Copies::new();
-        for item in entry::read(marker, &content.into()) {
-            let entry = match item {
-                Item::Entry(entry) => entry,
-                Item::Unreadable(position) => {
-                    self.has_met_damage = true;
-                    tracing::warn!(path = %path.display(), position, "an entry of the write-ahead log is torn or damaged");
-                    continue;
-                }
-                Item::Unknown(position) => {
-                    let why = format!(
-                        "the entry at byte {position} is of an unknown format; start the version that wrote it, and stop that in order"
-                    );
-                    return Err(Error::Malformed { path: path.to_owned(), what: "write-ahead log", why });
-                }
-            };
-            let copy = copies.entry((entry.folder, entry.base)).or_default();
-            copy.topic_id = entry.topic_id;
-            match copy.ranges.last_mut().filter(|range| range.end() == u64::from(entry.position)) {
-                Some(range) => range.batches.extend_from_slice(&entry.batches),
-                None => copy
-                    .ranges
-                    .push(CopiedRange { position: entry.position, batches: entry.batches.to_vec() }),
-            }
+    fn note_end(&self, folder: &str, copy: &SegmentCopy) {
+        let last = copy.ranges.last().and_then(|range| BatchHeader::read(&range.batches).ok());
+        if let (Ok(partition), Some(last)) = (folder.parse(), last) {
+            let mut ends = self.ends.lock();
+            let end = ends.entry(partition).or_default();
+            *end = last.next_offset().max(*end);
         }
-        Ok(copies)
     }
 
     /// Returns whether the copy fits the segment.
@@ -167,7 +223,7 @@ impl Replay<'_> {
                 );
             }
             // Also what seems to be there: after a failed write, the page cache has what the disk lacks.
-            fs::write_all_at(&*file, &mut [IoSlice::new(&range.batches)], position)?;
+            range.write_to(&*file)?;
             length = length.max(range.end());
             self.restored_bytes.fetch_add(lost, Relaxed);
         }
@@ -180,7 +236,11 @@ impl CopiedRange {
         u64::from(self.position) + self.batches.len() as u64
     }
 
-    /// The size of the batches that the segment lacks. `None` if it has other batches in their place, or the next segment has their offsets.
+    fn write_to(&self, file: &dyn LogFile) -> io::Result<()> {
+        fs::write_all_at(file, &mut [IoSlice::new(&self.batches)], u64::from(self.position))
+    }
+
+    /// The size of the batches that the segment lacks. `None` if it has other batches in their place, or their offsets are elsewhere.
     fn lost_bytes(&self, file: &dyn LogFile, next_base: Offset) -> io::Result<Option<usize>> {
         let mut present = Vec::new();
         file.read_at(&mut present, self.batches.len(), u64::from(self.position))?;
@@ -195,8 +255,11 @@ impl CopiedRange {
                 let is_unwritten = found.iter().zip(batch).all(|(found, byte)| *found == 0 || found == byte);
                 let is_lost = is_unwritten
                     || whole_batch(file, position, u32::MAX)?.is_none_or(|other| other.crc == header.crc)
-                        && (at > 0 || is_boundary(file, position)?);
-                if !is_lost || header.next_offset() > next_base {
+                        && (at > 0 || walk_to(file, position)?.0 == u64::from(position));
+                // Compaction moves later batches to the front of a closed segment.
+                let is_passed =
+                    at == 0 && next_base < Offset::MAX && walk_to(file, position)?.1 > header.base_offset;
+                if !is_lost || is_passed || header.next_offset() > next_base {
                     return Ok(None);
                 }
                 lost += batch.len();
@@ -207,16 +270,16 @@ impl CopiedRange {
     }
 }
 
-/// Whether the batches of a segment lead to this position.
-fn is_boundary(file: &dyn LogFile, position: u32) -> io::Result<bool> {
-    let (mut at, mut bytes) = (0, Vec::with_capacity(HEADER_LEN));
+/// Follows the batches of a segment until one ends at or beyond a position. Returns the position and the offset that they lead to.
+fn walk_to(file: &dyn LogFile, position: u32) -> io::Result<(u64, Offset)> {
+    let (mut at, mut next, mut bytes) = (0, Offset::ZERO, Vec::with_capacity(HEADER_LEN));
     while at < u64::from(position) {
         bytes.clear();
         file.read_at(&mut bytes, HEADER_LEN, at)?;
         let Ok(header) = BatchHeader::read(&bytes) else { break };
-        at += header.size_in_bytes() as u64;
+        (at, next) = (at + header.size_in_bytes() as u64, header.next_offset());
     }
-    Ok(at == u64::from(position))
+    Ok((at, next))
 }
 
 fn is_of_topic(fs: &dyn fs::FileSystem, folder: &Path, topic_id: Option<TopicId>) -> io::Result<bool> {
