@@ -144,6 +144,50 @@ impl<'a> Reader<'a> {
         Ok(start..self.position)
     }
 
+    /// Passes over the name of the next member and its colon, if they are `expected`. Otherwise nothing changes.
+    #[inline]
+    pub(super) fn skip_expected_key(&mut self, expected: &ExpectedKey, first: &mut bool) -> bool {
+        let start = match self.rest() {
+            _ if *first => 0,
+            [b',', b' ', ..] => 2,
+            [b',', ..] => 1,
+            _ => return false,
+        };
+        let Some(length) = expected.length_in(&self.rest()[start..]) else { return false };
+        (self.position, *first) = (self.position + start + length, false);
+        true
+    }
+
+    /// Reads a whole number of at most 18 digits that ends a member or an element. Anything else is left for
+    /// [`Reader::token`].
+    #[inline]
+    pub(super) fn plain_integer(&mut self) -> Option<i64> {
+        let is_negative = self.peek()? == b'-';
+        let rest = &self.rest()[usize::from(is_negative)..];
+        let (mut number, mut length) = (0, 0);
+        while let digit @ b'0'..=b'9' = *rest.get(length)?
+            && length < 18
+        {
+            (number, length) = (number * 10 + i64::from(digit - b'0'), length + 1);
+        }
+        let has_digits = length == 1 || (length > 1 && rest[0] != b'0');
+        (has_digits && matches!(rest[length], b',' | b'}' | b']')).then(|| {
+            self.position += usize::from(is_negative) + length;
+            if is_negative { -number } else { number }
+        })
+    }
+
+    /// Reads a string without escapes from a reader of text. Anything else is left for [`Reader::token`].
+    #[inline]
+    pub(super) fn plain_string(&mut self) -> Option<&'a str> {
+        self.peek().filter(|first| *first == b'"')?;
+        let start = self.position + 1;
+        let end = start + unescaped_length(&self.bytes[start..]);
+        let string = self.text?.get(start..end).filter(|_| self.bytes.get(end) == Some(&b'"'))?;
+        self.position = end + 1;
+        Some(string)
+    }
+
     #[inline]
     fn rest(&self) -> &'a [u8] {
         &self.bytes[self.position..]
@@ -341,6 +385,37 @@ impl<'a> Reader<'a> {
             );
         }
         Error(format!("expected {expected} in the JSON, but found {found}").into())
+    }
+}
+
+/// The name of a member with its quotes and its colon, which is compared eight bytes at a time.
+#[derive(Debug)]
+pub(super) struct ExpectedKey {
+    /// The bytes, and the bits of them that count. Letters may have either case.
+    words: Box<[(u64, u64)]>,
+    length: usize,
+}
+
+impl ExpectedKey {
+    /// Returns `None` if the name needs an escape.
+    pub(super) fn new(name: &[u8]) -> Option<Self> {
+        let bytes = [b"\"", name, b"\":"].concat();
+        let word = |chunk: &[u8]| {
+            chunk.iter().rev().fold((0, 0), |(word, mask): (u64, u64), byte| {
+                let bits: u8 = if byte.is_ascii_alphabetic() { !0x20 } else { !0 };
+                (word << 8 | u64::from(byte & bits), mask << 8 | u64::from(bits))
+            })
+        };
+        (unescaped_length(name) == name.len())
+            .then(|| Self { words: bytes.chunks(8).map(word).collect(), length: bytes.len() })
+    }
+
+    /// Returns its length if the bytes begin with it. Near the end of the input it may not be found.
+    #[inline]
+    fn length_in(&self, bytes: &[u8]) -> Option<usize> {
+        let found = bytes.as_chunks::<8>().0.get(..self.words.len())?;
+        let mut pairs = found.iter().zip(&self.words);
+        pairs.all(|(found, (word, mask))| u64::from_le_bytes(*found) & mask == *word).then_some(self.length)
     }
 }
 

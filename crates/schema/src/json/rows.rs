@@ -3,7 +3,7 @@
 //! The reader handles what nearly all records look like. It gives up on everything else, errors included, so that its
 //! caller has the rules for those cases in one place.
 
-use super::{Dialect, Reader, Token, Writer};
+use super::{Dialect, Reader, Token, Writer, reader::ExpectedKey};
 use crate::data::Value;
 use std::{cmp::Ordering, fmt};
 
@@ -53,8 +53,26 @@ impl ValueReader {
         Self { shape, convert: Box::new(convert) }
     }
 
-    /// A value that is not `wanted` is checked like any other, but may be returned incomplete.
+    /// Reads the most frequent values into their slot, if they have one. Returns `false`, and reads nothing, for others.
     #[inline]
+    fn read_plain(&self, reader: &mut Reader<'_>, slot: Option<&mut Value>) -> bool {
+        fn put<T>(found: Option<T>, slot: Option<&mut Value>, value: impl FnOnce(T) -> Value) -> bool {
+            let Some(found) = found else { return false };
+            if let Some(slot) = slot {
+                *slot = value(found);
+            }
+            true
+        }
+        match self.shape {
+            Shape::Int64 => put(reader.plain_integer(), slot, Value::Int64),
+            Shape::Timestamp => put(reader.plain_integer(), slot, Value::Timestamp),
+            Shape::String => put(reader.plain_string(), slot, Value::from),
+            _ => false,
+        }
+    }
+
+    /// A value that is not `wanted` is checked like any other, but may be returned incomplete.
+    #[inline(never)]
     fn read<'a>(&self, text: &'a str, reader: &mut Reader<'a>, wanted: bool) -> Option<Value> {
         let start = reader.position();
         let value = match (reader.token().ok()?, &self.shape) {
@@ -131,6 +149,7 @@ impl fmt::Debug for ValueReader {
 struct Column {
     /// In lower case.
     name: Box<[u8]>,
+    key: Option<ExpectedKey>,
     reader: ValueReader,
     is_wanted: bool,
 }
@@ -167,6 +186,7 @@ impl RowReader {
     pub fn new<'a>(columns: impl IntoIterator<Item = (&'a str, ValueReader)>) -> Option<Self> {
         let column = |(name, reader): (&str, _)| Column {
             name: name.as_bytes().to_ascii_lowercase().into(),
+            key: ExpectedKey::new(name.as_bytes()),
             reader,
             is_wanted: true,
         };
@@ -202,10 +222,20 @@ impl RowReader {
     /// Columns beyond the end of `row` are only checked.
     fn read_members<'a>(&self, text: &'a str, reader: &mut Reader<'a>, row: &mut [Value]) -> Option<()> {
         let (mut seen, mut first, mut next) = ([0_u64; MAX_COLUMNS / 64], true, 0);
-        while let Some(name) = reader.key(&mut first).ok()? {
-            let Some(index) = self.find(name.as_bytes(), next) else {
-                reader.skip().ok()?;
-                continue;
+        loop {
+            // Members mostly come in the order of the columns.
+            let expected = self.columns.get(next).and_then(|column| column.key.as_ref());
+            let index = if expected.is_some_and(|key| reader.skip_expected_key(key, &mut first)) {
+                next
+            } else {
+                let Some(name) = reader.key(&mut first).ok()? else { return Some(()) };
+                let Some(index) = self.find(name.as_bytes()) else {
+                    if reader.plain_string().is_none() && reader.plain_integer().is_none() {
+                        reader.skip().ok()?;
+                    }
+                    continue;
+                };
+                index
             };
             let (word, bit) = (&mut seen[index / 64], 1 << (index % 64));
             if *word & bit != 0 {
@@ -213,21 +243,18 @@ impl RowReader {
             }
             (*word, next) = (*word | bit, index + 1);
             let column = &self.columns[index];
-            let slot = row.get_mut(index).filter(|_| column.is_wanted);
-            let value = column.reader.read(text, reader, slot.is_some())?;
-            if let Some(slot) = slot {
-                *slot = value;
+            let mut slot = row.get_mut(index).filter(|_| column.is_wanted);
+            if !column.reader.read_plain(reader, slot.as_deref_mut()) {
+                let value = column.reader.read(text, reader, slot.is_some())?;
+                if let Some(slot) = slot {
+                    *slot = value;
+                }
             }
         }
-        Some(())
     }
 
-    /// Members mostly come in the order of the columns, so `next` is tried first.
     #[inline]
-    fn find(&self, name: &[u8], next: usize) -> Option<usize> {
-        if self.columns.get(next).is_some_and(|column| column.name.eq_ignore_ascii_case(name)) {
-            return Some(next);
-        }
+    fn find(&self, name: &[u8]) -> Option<usize> {
         let found = self.by_name.binary_search_by(|index| self.columns[*index].compare(name));
         found.ok().map(|at| self.by_name[at])
     }

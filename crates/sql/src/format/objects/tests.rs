@@ -16,6 +16,7 @@ const COLUMNS: &[&str] = &[
     "A ARRAY<BIGINT>, B MAP<STRING, DOUBLE>, C STRUCT<A STRING, B ARRAY<STRUCT<C INTEGER>>>, D MAP<INTEGER, STRING>",
     "A STRUCT<A INTEGER, `a` STRING>, BB ARRAY<ARRAY<STRING>>",
     "A INTEGER, `a` STRING",
+    "ABCDE BIGINT, `A_1@[é` STRING, A_NAME_OF_SEVERAL_WORDS TIMESTAMP",
 ];
 const NUMBERS: &[&str] = &["0", "-0", "7", "-12", "86399999"];
 const STRINGS: &[&str] = &[
@@ -49,6 +50,10 @@ const ODD: &[&str] = &[
     r#"[1, "x", [null]]"#,
     r#"{"a": {"b": 1.10}, "1": "x"}"#,
     "01",
+    "-",
+    "-01",
+    "999999999999999999",
+    "-1000000000000000000",
     "1.",
     "tru",
     r#""\x""#,
@@ -95,6 +100,8 @@ impl Generator {
                     0..5 => name.to_ascii_lowercase(),
                     5 => name.replace('A', "\\u0041"),
                     6 => format!("{name}x"),
+                    // These differ from the name only in the bit of the case.
+                    7 => name.replace('@', "`").replace('_', "\x7f"),
                     _ => name,
                 };
                 let (space, at) = (self.pick(&["", "", " ", "\r\n"]), self.below(8 * members.len() + 1));
