@@ -263,6 +263,15 @@ impl Classic {
         Some(request)
     }
 
+    /// Makes the next heartbeat due at a multiple of a quarter of the interval since `origin`, and never later than it was.
+    ///
+    /// Members with the same origin then wake up together, which costs a program with many of them much less.
+    pub(crate) fn align_heartbeat(&mut self, origin: Instant) {
+        let step = (self.settings.heartbeat_interval / 4).as_nanos().max(1);
+        let excess = self.heartbeat_at.saturating_duration_since(origin).as_nanos() % step;
+        self.heartbeat_at -= Duration::from_nanos(u64::try_from(excess).unwrap_or(0));
+    }
+
     /// Returns when to call [`Classic::next`] again, after it has returned nothing at `now`.
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         if self.in_flight_request.number().is_some() {

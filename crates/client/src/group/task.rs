@@ -12,7 +12,7 @@ use super::{
 use crate::{Error, future::boxed};
 use bytes::Bytes;
 use protocol::ErrorCode;
-use std::time::Instant;
+use std::{sync::LazyLock, time::Instant};
 use tokio::{
     sync::{mpsc, oneshot},
     task::{AbortHandle, JoinSet},
@@ -106,6 +106,7 @@ impl Task {
     }
 
     pub(super) async fn run(mut self) {
+        static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
         let mut is_gone = false;
         loop {
             let now = Instant::now();
@@ -117,6 +118,7 @@ impl Task {
             if is_gone && self.member.is_away() {
                 return;
             }
+            self.member.align_heartbeat(*ORIGIN);
             let wake_at = self.member.wake_at(now);
             tokio::select! {
                 order = self.orders.recv(), if !is_gone => match order {

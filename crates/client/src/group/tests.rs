@@ -110,6 +110,18 @@ fn a_member_joins_syncs_and_shows_that_it_is_alive() {
 }
 
 #[test]
+fn an_aligned_heartbeat_comes_early_once_and_then_at_its_interval() {
+    let mut play = Play::settled(None);
+    let origin = play.at(10);
+    for due in [85, 185, 285] {
+        play.member.align_heartbeat(origin);
+        assert_eq!(play.member.wake_at(play.at(due - 1)), Some(play.at(due)));
+        play.sends(due + 2, "alive 1");
+        play.receives(Classic::is_alive);
+    }
+}
+
+#[test]
 fn a_leader_decides_before_it_syncs() {
     let mut play = Play::new(None);
     play.member.enter();

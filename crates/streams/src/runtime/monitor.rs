@@ -17,8 +17,11 @@ use std::{
 };
 use tokio::time::{sleep, timeout};
 
-/// The longest time between two looks. A smaller `metadata.max.age.ms` counts instead.
+/// The usual time between two looks. A smaller `metadata.max.age.ms` counts instead.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The instances of a large pool look less often: together this often, but each at least once in [`MAX_POOL_INTERVAL`].
+const POOL_LOOKS_PER_SECOND: u64 = 50;
+const MAX_POOL_INTERVAL: Duration = Duration::from_secs(20);
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 /// The time between two looks while something is wrong.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -29,13 +32,16 @@ pub(super) const RECREATED: &str = "deleted and created again";
 
 /// Runs until the instance cannot go on.
 pub(super) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
-    let interval = shared.admin.cluster().config().metadata_max_age.clamp(MIN_INTERVAL, INTERVAL);
+    let max_age = shared.admin.cluster().config().metadata_max_age;
+    let interval = max_age.clamp(MIN_INTERVAL, INTERVAL);
+    let monitors = shared.tuning.pool.as_ref().map(|pool| Arc::clone(&pool.0.monitors));
     let mut monitor = Monitor { shared: &shared, away_since: None, missing_since: None, leaderless: None };
     loop {
         let is_calm =
             monitor.away_since.is_none() && monitor.missing_since.is_none() && monitor.leaderless.is_none();
         let mut pause = if is_calm { interval } else { interval.min(RETRY_INTERVAL) };
-        if pause == INTERVAL && shared.tuning.pool.is_some() {
+        if let Some(monitors) = monitors.as_ref().filter(|_| pause == INTERVAL) {
+            pause = pooled_interval(Arc::strong_count(monitors) - 1).min(max_age);
             // The instances of a pool look at full seconds, so that one wake-up serves many.
             pause -= Duration::from_millis(now_ms().unsigned_abs() % 1000);
         }
@@ -45,6 +51,11 @@ pub(super) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
         }
         monitor.check().await?;
     }
+}
+
+/// The time between two looks in a pool with so many instances.
+fn pooled_interval(instances: usize) -> Duration {
+    Duration::from_secs(instances as u64 / POOL_LOOKS_PER_SECOND).clamp(INTERVAL, MAX_POOL_INTERVAL)
 }
 
 /// The error for a topic that is not the one with which the instance has begun.

@@ -62,7 +62,11 @@ impl fmt::Debug for ThreadPool {
 }
 
 /// A runtime that ends when it is dropped, without waiting for its tasks.
-pub(super) struct Workers(Option<Runtime>);
+pub(super) struct Workers {
+    runtime: Option<Runtime>,
+    /// The monitor of each instance holds a clone, so that they can be counted.
+    pub(super) monitors: Arc<()>,
+}
 
 impl Workers {
     /// Returns a runtime for one instance.
@@ -73,11 +77,14 @@ impl Workers {
 
     fn start(mut builder: Builder, threads: usize) -> Result<Self, Error> {
         let runtime = builder.worker_threads(threads).thread_name("streams-io").enable_all().build();
-        Ok(Self(Some(runtime.map_err(|error| Error::Thread(error.into()))?)))
+        Ok(Self {
+            runtime: Some(runtime.map_err(|error| Error::Thread(error.into()))?),
+            monitors: Arc::default(),
+        })
     }
 
     pub(super) fn handle(&self) -> &runtime::Handle {
-        self.0.as_ref().expect("it is there until it is dropped").handle()
+        self.runtime.as_ref().expect("it is there until it is dropped").handle()
     }
 
     /// Runs a future that may block, on a borrowed thread each time that it is woken.
@@ -89,7 +96,7 @@ impl Workers {
 
 impl Drop for Workers {
     fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
+        if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
     }
