@@ -165,7 +165,17 @@ impl ErrorPolicy {
         Self { reads_records, ..Self::new(move |_| decision.clone()) }
     }
 
+    /// Spares caches a copy of each input record that changes them.
+    ///
+    /// If a result fails when its cache is flushed, [`FailedRecord::record`] then has only the offset of the input record. A
+    /// dead letter for it has neither key nor value.
+    #[must_use]
+    pub fn without_copies(self) -> Self {
+        Self { reads_records: false, ..self }
+    }
+
     /// Whether it may need the bytes of a record, so that caches must keep them.
+    #[inline]
     pub(crate) fn reads_records(&self) -> bool {
         self.reads_records
     }
@@ -229,6 +239,7 @@ impl From<Error> for Failure {
 }
 
 /// Calls a user's function. A panic becomes the failure of the record at hand.
+#[inline]
 pub(crate) fn guard<R>(kind: ErrorKind, call: impl FnOnce() -> R) -> Result<R, Failure> {
     panic::catch_unwind(AssertUnwindSafe(call)).map_err(|payload| {
         let text = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
@@ -238,6 +249,7 @@ pub(crate) fn guard<R>(kind: ErrorKind, call: impl FnOnce() -> R) -> Result<R, F
 }
 
 /// Calls a user's function that takes and gives values of a topology.
+#[inline]
 pub(crate) fn call<R>(function: impl FnOnce() -> R) -> Result<R, Failure> {
     guard(ErrorKind::Process, function)
 }

@@ -78,8 +78,9 @@ impl Headers {
     }
 
     /// Whether there are none.
+    #[inline]
     pub fn is_empty(&self) -> bool {
-        self.iter().next().is_none()
+        self.0.as_ref().is_none_or(|headers| headers.is_empty())
     }
 }
 
@@ -147,6 +148,7 @@ impl InputRecord {
     }
 
     /// The bytes of its key, value and headers.
+    #[inline]
     pub(crate) fn size(&self) -> usize {
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let headers: usize = self.headers.iter().map(|(name, value)| name.len() + length(value)).sum();

@@ -49,15 +49,8 @@ impl<K: Datum, V: Datum> Message for Record<K, V> {
     }
 }
 
-impl Message for InputRecord {
-    fn timestamp(&self) -> i64 {
-        self.timestamp
-    }
-
-    fn headers(&self) -> &Headers {
-        &self.headers
-    }
-}
+/// What a source gets for a record of [`Run::input_record`], which spares a copy of each.
+pub(crate) type Arrival = Record<(), ()>;
 
 /// Index in the input that a record comes from.
 type Index = usize;
@@ -290,7 +283,18 @@ impl<'a, M: Message> Context<'a, M> {
     }
 
     /// Hands a message to all operators behind this one.
+    #[inline]
     pub(crate) fn forward(&mut self, message: M) -> Result<(), Failure> {
+        if self.pending.len() == self.pending.capacity() {
+            return self.forward_slowly(message);
+        }
+        self.pending.push((self.run.origin, message));
+        Ok(())
+    }
+
+    /// For the first message of a batch, and for all that go one by one.
+    #[inline(never)]
+    fn forward_slowly(&mut self, message: M) -> Result<(), Failure> {
         let message = (self.run.origin, message);
         if self.by_record {
             return self.run.scoped(|run| run.forward(self.node, Box::new(vec![message])));
@@ -479,7 +483,13 @@ impl Run {
         newest: i64,
     ) -> Result<(), Failure> {
         self.stream_time = self.stream_time.max(newest);
-        let batch: Vec<(Index, InputRecord)> = records.iter().cloned().enumerate().collect();
+        let arrival = |record: &InputRecord| Arrival {
+            key: (),
+            value: (),
+            timestamp: record.timestamp,
+            headers: record.headers.clone(),
+        };
+        let batch: Vec<(Index, Arrival)> = records.iter().map(arrival).enumerate().collect();
         (self.partition, self.input, self.copied) = (Some(partition), records, None);
         let result = self.deliver(source, Box::new(batch)).and_then(|()| self.settle());
         let latest = self.partition.take().zip(self.input.last());
@@ -490,7 +500,14 @@ impl Run {
         self.tick()
     }
 
+    /// The input record at hand, for its source.
+    #[inline]
+    pub(crate) fn input_record(&self) -> &InputRecord {
+        &self.input[self.origin]
+    }
+
     /// Takes the decoded form of the input record at hand, if it was kept.
+    #[inline]
     pub(crate) fn take_decoded<T: 'static>(&mut self) -> Option<T> {
         Some(*self.decoded.get_mut(self.origin)?.take()?.downcast().ok()?)
     }
@@ -517,6 +534,7 @@ impl Run {
     }
 
     /// Moves a shared clock on to a time, and returns what it shows.
+    #[inline]
     pub(crate) fn observe(&mut self, clock: usize, time: i64) -> i64 {
         self.join_clocks[clock].1.observe(time)
     }
@@ -528,6 +546,7 @@ impl Run {
         self.enter(0, message)
     }
 
+    #[inline]
     fn enter(&mut self, origin: Index, message: &impl Message) -> Result<(), Failure> {
         if self.host.is_interrupted() {
             return Err(Error::Thread("the task was interrupted".into()).into());

@@ -68,6 +68,7 @@ pub(crate) struct Cause {
 
 impl Cause {
     /// The bytes of the input record that it keeps for a dead letter.
+    #[inline]
     fn size(&self) -> usize {
         self.origin.as_ref().map_or(0, RecordOrigin::size)
     }
@@ -247,10 +248,12 @@ impl Stores {
     }
 
     /// Whether the changes of a store go downstream with the commit.
+    #[inline]
     pub(crate) fn is_cached(&self, id: StoreId) -> bool {
         self.stores[id.0].spec.cached
     }
 
+    #[inline]
     pub(crate) fn kind(&self, id: StoreId) -> StoreKind {
         self.stores[id.0].spec.kind
     }

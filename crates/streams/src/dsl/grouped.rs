@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     operators::{
-        aggregate::{self, Counter, Fold, FunctionAggregator, Reducer, Subtract},
+        aggregate::{self, Counter, Fold, FunctionAggregator, InPlaceAggregator, Reducer, Subtract},
         edges::{self, Target},
         table::StoredTable,
     },
@@ -118,6 +118,19 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         materialized: Materialized<K, A>,
     ) -> KTable<K, A> {
         self.fold("KSTREAM-AGGREGATE-", Arc::new(FunctionAggregator { start, add }), materialized)
+    }
+
+    /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate.
+    ///
+    /// An aggregate that stays decoded ([`Serde::size_in_memory`](crate::serde::Serde::size_in_memory)) is then not cloned
+    /// for each record. In return, if `add` panics and the record is skipped, it may keep what `add` has changed by then.
+    pub fn aggregate_in_place<A: Datum>(
+        &self,
+        start: impl Fn() -> A + Send + Sync + 'static,
+        add: impl Fn(&K, &V, &mut A) + Send + Sync + 'static,
+        materialized: Materialized<K, A>,
+    ) -> KTable<K, A> {
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(InPlaceAggregator { start, add }), materialized)
     }
 
     fn fold<A: Datum>(

@@ -3,7 +3,7 @@
 use super::{grouped::GroupedStream, options::Materialized, table::KTable};
 use crate::{
     operators::{
-        aggregate::{Counter, Fold, FunctionAggregator, Reducer},
+        aggregate::{Counter, Fold, FunctionAggregator, InPlaceAggregator, Reducer},
         session::{self, SessionTable},
         windowed::{self, Emit, WindowedTable},
     },
@@ -198,6 +198,17 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
         self.fold("KSTREAM-AGGREGATE-", Arc::new(FunctionAggregator { start, add }), materialized)
+    }
+
+    /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate. See
+    /// [`GroupedStream::aggregate_in_place`].
+    pub fn aggregate_in_place<A: Datum>(
+        &self,
+        start: impl Fn() -> A + Send + Sync + 'static,
+        add: impl Fn(&K, &V, &mut A) + Send + Sync + 'static,
+        materialized: Materialized<K, A>,
+    ) -> KTable<Windowed<K>, A> {
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(InPlaceAggregator { start, add }), materialized)
     }
 
     fn fold<A: Datum>(

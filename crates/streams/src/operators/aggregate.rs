@@ -16,6 +16,15 @@ pub(crate) trait Fold<K, V, A>: Send + Sync + 'static {
     fn start(&self) -> Option<A>;
     fn add(&self, key: &K, value: V, aggregate: Option<A>) -> A;
 
+    /// As [`add`](Self::add), for an aggregate that stays where it is.
+    fn add_to(&self, key: &K, value: &V, aggregate: &mut A)
+    where
+        V: Clone,
+        A: Clone,
+    {
+        *aggregate = self.add(key, value.clone(), Some(aggregate.clone()));
+    }
+
     /// Takes in a null, which only windowed aggregates see. It leaves all but counts as they are.
     fn add_null(&self, aggregate: Option<A>) -> Option<A> {
         aggregate.or_else(|| self.start())
@@ -56,6 +65,32 @@ where
 
     fn add(&self, key: &K, value: V, aggregate: Option<A>) -> A {
         (self.add)(key, &value, aggregate.unwrap_or_else(&self.start))
+    }
+}
+
+/// `aggregate_in_place`.
+pub(crate) struct InPlaceAggregator<I, F> {
+    pub(crate) start: I,
+    pub(crate) add: F,
+}
+
+impl<K, V, A, I, F> Fold<K, V, A> for InPlaceAggregator<I, F>
+where
+    I: Fn() -> A + Send + Sync + 'static,
+    F: Fn(&K, &V, &mut A) + Send + Sync + 'static,
+{
+    fn start(&self) -> Option<A> {
+        Some((self.start)())
+    }
+
+    fn add(&self, key: &K, value: V, aggregate: Option<A>) -> A {
+        let mut aggregate = aggregate.unwrap_or_else(&self.start);
+        (self.add)(key, &value, &mut aggregate);
+        aggregate
+    }
+
+    fn add_to(&self, key: &K, value: &V, aggregate: &mut A) {
+        (self.add)(key, value, aggregate);
     }
 }
 
@@ -117,14 +152,17 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             return Ok(());
         };
         let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.table.format);
-        let changed = match &mut self.changed {
+        let mut changed = match &mut self.changed {
             Some(changed) => Some((changed.index(context.run, &format.key(&key)?), changed)),
             None => None,
         };
-        let found = match changed.as_ref().and_then(|(index, changed)| changed.get(*index, suffix)) {
-            Some(found) => Some(found.clone()),
-            None => store.get(context.run, &key)?,
-        };
+        let add = |aggregate: &mut A| self.fold.add_to(&key, &value, aggregate);
+        if let Some((index, changed)) = &mut changed
+            && changed.update(context.run, (*index, suffix), record.timestamp, add)?
+        {
+            return Ok(());
+        }
+        let found = store.get(context.run, &key)?;
         // Java sends the start as the old value of a new key. An aggregate behind it would subtract a row that never was.
         let sends_old = store.old_values && (found.is_some() || !store.feeds_regroup);
         let (old, timestamp) = match found {

@@ -3,8 +3,8 @@
 use crate::{
     drops::DropReason,
     error::{Error, ErrorKind, Failure, call, guard},
-    record::{Datum, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord},
-    run::{Context, InitContext, NodeFactory, Operator, factory},
+    record::{Datum, Headers, OutputRecord, Partitioning, Record, StreamRecord},
+    run::{Arrival, Context, InitContext, NodeFactory, Operator, factory},
     serde::{DynSerde, Unavailable},
     store::{decode, encode},
     topology::SourceTopic,
@@ -28,10 +28,10 @@ pub(crate) fn source<K: Datum, V: Datum>(
 }
 
 impl<K: Datum, V: Datum> Operator for Source<K, V> {
-    type In = InputRecord;
+    type In = Arrival;
     type Out = StreamRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: InputRecord) -> Result<(), Failure> {
+    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Arrival) -> Result<(), Failure> {
         if record.timestamp < 0 && self.skips_negative_times {
             context.run.drop_record(DropReason::NegativeTimestamp);
             return Ok(());
@@ -43,11 +43,21 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
         if let Some(decoded) = context.run.take_decoded::<Self::Out>() {
             return context.forward(decoded.at(record.timestamp));
         }
-        let record = record.with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
+        let input = context.run.input_record();
+        let joined;
+        let record = if record.headers.is_empty() {
+            input
+        } else {
+            joined = input
+                .clone()
+                .with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
+            &joined
+        };
         let topic = context.run.partition.as_ref().map_or("", |partition| &*partition.topic);
-        let key = record.key.map(|key| decode(&self.keys, topic, &key)).transpose()?;
-        let value = record.value.map(|value| decode(&self.values, topic, &value)).transpose()?;
-        context.forward(Record { key, value, timestamp: record.timestamp, headers: record.headers })
+        let key = record.key.as_ref().map(|key| decode(&self.keys, topic, key)).transpose()?;
+        let value = record.value.as_ref().map(|value| decode(&self.values, topic, value)).transpose()?;
+        let (timestamp, headers) = (record.timestamp, record.headers.clone());
+        context.forward(Record { key, value, timestamp, headers })
     }
 }
 

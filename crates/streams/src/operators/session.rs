@@ -177,10 +177,19 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         let SessionWindows { gap, grace } = self.windows;
         let close = self.observed - grace - gap;
         let keyed = store.format.keyed(&key)?;
-        let mut found =
-            store.overlapping(&mut context.run.stores, &keyed, timestamp - gap, timestamp + gap)?;
-        let changed =
+        let mut changed =
             self.changed.as_mut().map(|changed| (changed.index(context.run, &keyed.bytes), changed));
+        let mut found = Vec::new();
+        if changed.as_ref().is_none_or(|(index, changed)| changed.may_be_stored(*index, timestamp - gap)) {
+            match (
+                store.overlapping(&mut context.run.stores, &keyed, timestamp - gap, timestamp + gap)?,
+                &mut changed,
+            ) {
+                (Some(stored), _) => found = stored,
+                (None, Some((index, changed))) => changed.note_store_end(*index, timestamp - gap),
+                (None, None) => {}
+            }
+        }
         if let Some((index, changed)) = &changed {
             // Sessions do not overlap, so their starts are in order, too.
             let near = changed

@@ -296,9 +296,15 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                 continue;
             }
             let suffix = Suffix::window(start, 0);
-            let changed = self.changed.as_mut().map(|changed| {
+            let mut changed = self.changed.as_mut().map(|changed| {
                 (*index.get_or_insert_with(|| changed.index(context.run, &keyed.bytes)), changed)
             });
+            if let (Some((index, changed)), Some(value)) = (&mut changed, &value)
+                && changed
+                    .update(context.run, (*index, suffix), timestamp, |old| fold.add_to(&key, value, old))?
+            {
+                continue;
+            }
             let found = match changed.as_ref().and_then(|(index, changed)| changed.get(*index, suffix)) {
                 Some(found) => Some(found.clone()),
                 None => output.store.read(&mut context.run.stores, &keyed, start)?,

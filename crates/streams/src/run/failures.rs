@@ -24,6 +24,7 @@ pub(crate) struct RecordOrigin {
 
 impl RecordOrigin {
     /// The bytes that it keeps in memory.
+    #[inline]
     pub(crate) fn size(&self) -> usize {
         self.record.as_ref().map_or(0, |record| size_of::<InputRecord>() + record.size())
     }
@@ -90,6 +91,7 @@ impl fmt::Display for Subject<'_> {
 
 impl Run {
     /// Partition and offset of what is processed now.
+    #[inline]
     pub(crate) fn position(&self) -> Option<(&TopicPartition, i64)> {
         match &self.partition {
             Some(partition) => Some((partition, self.input.get(self.origin)?.offset)),
@@ -98,14 +100,12 @@ impl Run {
     }
 
     /// Returns the origin of what is processed now, to be kept beyond the batch.
+    #[inline]
     pub(crate) fn keep_origin(&mut self) -> Origin {
         let Some(partition) = &self.partition else { return self.carried.clone() };
         let input = self.input.get(self.origin)?;
         if self.policy.reads_records() && self.copied.as_ref().is_none_or(|(at, _)| *at != self.origin) {
-            // A slice would keep the broker's whole response in memory.
-            let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-            let (key, value, headers) = (copy(&input.key), copy(&input.value), input.headers.clone());
-            self.copied = Some((self.origin, Arc::new(InputRecord { key, value, headers, ..*input })));
+            self.copied = Some((self.origin, copy_of(input)));
         }
         let record = self.copied.as_ref().map(|(_, record)| Arc::clone(record));
         Some(RecordOrigin { partition: partition.clone(), offset: input.offset, record })
@@ -134,7 +134,14 @@ impl Run {
         let position = self.position().map(|(partition, offset)| (partition.clone(), offset));
         let record = match &self.partition {
             Some(_) => self.input.get(self.origin).cloned(),
-            None => self.carried.as_ref().and_then(|origin| origin.record.as_deref().cloned()),
+            None => self.carried.as_ref().and_then(|origin| {
+                let empty = InputRecord {
+                    offset: origin.offset,
+                    timestamp: self.timestamp,
+                    ..InputRecord::default()
+                };
+                origin.record.as_deref().cloned().or((!self.policy.reads_records()).then_some(empty))
+            }),
         };
         self.failed_record(at, failure, position, record.as_ref())
     }
@@ -154,6 +161,13 @@ impl Run {
         self.outputs.extend(letter);
         Ok(())
     }
+}
+
+/// A slice would keep the broker's whole response in memory.
+fn copy_of(input: &InputRecord) -> Arc<InputRecord> {
+    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
+    let (key, value, headers) = (copy(&input.key), copy(&input.value), input.headers.clone());
+    Arc::new(InputRecord { key, value, headers, ..*input })
 }
 
 /// The record as it came in, with the headers of KIP-1034.

@@ -55,6 +55,7 @@ impl TaskHost {
         self.partition_counts.as_ref().map_or(Some(1), |count| count(topic))
     }
 
+    #[inline]
     pub(super) fn is_interrupted(&self) -> bool {
         self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }

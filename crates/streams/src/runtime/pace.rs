@@ -12,7 +12,7 @@
 //! order in their partition. Windows need grace for these.
 
 use crate::record::OutputRecord;
-use std::iter::Peekable;
+use std::sync::Arc;
 
 /// What is known of a task's input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,11 +47,12 @@ pub(crate) fn joined(mut outputs: Vec<Vec<OutputRecord>>) -> Vec<OutputRecord> {
         return outputs.pop().unwrap_or_default();
     }
     let mut joined = Vec::with_capacity(outputs.iter().map(Vec::len).sum());
-    let mut rest: Vec<Peekable<_>> =
-        outputs.into_iter().flat_map(by_topic).map(|records| records.into_iter().peekable()).collect();
+    let mut rest: Vec<_> = outputs.into_iter().flat_map(by_topic).map(Vec::into_iter).collect();
     loop {
-        let heads =
-            rest.iter_mut().enumerate().filter_map(|(at, records)| Some((records.peek()?.timestamp, at)));
+        let heads = rest
+            .iter()
+            .enumerate()
+            .filter_map(|(at, records)| Some((records.as_slice().first()?.timestamp, at)));
         let Some((_, first)) = heads.min() else { return joined };
         joined.extend(rest[first].next());
     }
@@ -59,6 +60,9 @@ pub(crate) fn joined(mut outputs: Vec<Vec<OutputRecord>>) -> Vec<OutputRecord> {
 
 /// Returns a list for each repartition topic. The other topics share one, since a task may choose any number of them.
 fn by_topic(records: Vec<OutputRecord>) -> Vec<Vec<OutputRecord>> {
+    if records.iter().all(|record| Arc::ptr_eq(&record.topic, &records[0].topic)) {
+        return vec![records];
+    }
     let mut lists: Vec<Vec<OutputRecord>> = vec![Vec::new()];
     for record in records {
         if !record.topic.ends_with("-repartition") {

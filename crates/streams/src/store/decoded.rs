@@ -4,7 +4,7 @@
 
 use super::{Cause, Format, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp, groups::ReadCacheBudget};
 use crate::{
-    error::Failure,
+    error::{Failure, call},
     record::Datum,
     run::{InitContext, Run},
     serde::Serde,
@@ -24,8 +24,7 @@ pub(crate) struct ChangedAggregates<A> {
     store: StoreId,
     size_of: fn(&A) -> usize,
     indexes: HashMap<Bytes, KeyIndex>,
-    /// Each key with its aggregates, by suffix.
-    keys: Vec<(Bytes, Vec<Changed<A>>)>,
+    keys: Vec<ChangedKey<A>>,
     next_turn: u64,
     /// The part of [`Run::held`] that these entries make.
     records: usize,
@@ -35,6 +34,14 @@ pub(crate) struct ChangedAggregates<A> {
 /// A key in [`ChangedAggregates`], until they are written back.
 #[derive(Clone, Copy)]
 pub(crate) struct KeyIndex(usize);
+
+struct ChangedKey<A> {
+    bytes: Bytes,
+    /// By suffix.
+    entries: Vec<Changed<A>>,
+    /// The store is known to have nothing of this key from this time on. It gets nothing until the write-back.
+    store_ends_at: i64,
+}
 
 struct Changed<A> {
     suffix: Suffix,
@@ -72,19 +79,29 @@ impl<A: Datum> ChangedAggregates<A> {
         let (index, key) = (KeyIndex(self.keys.len()), Bytes::copy_from_slice(key));
         self.count(run, (0, ENTRY_SIZE + key.len()), (0, 0));
         self.indexes.insert(key.clone(), index);
-        self.keys.push((key, Vec::with_capacity(1)));
+        self.keys.push(ChangedKey { bytes: key, entries: Vec::with_capacity(1), store_ends_at: i64::MAX });
         index
     }
 
     pub(crate) fn get(&self, key: KeyIndex, suffix: Suffix) -> Option<&ValueAndTimestamp<A>> {
-        Some(&self.keys[key.0].1[self.find(key, suffix).ok()?].aggregate)
+        Some(&self.keys[key.0].entries[self.find(key, suffix).ok()?].aggregate)
     }
 
     /// The aggregates of a key whose suffix has this time or a later one, in the order of their suffixes.
     pub(crate) fn since(&self, key: KeyIndex, time: i64) -> impl Iterator<Item = (Suffix, &A)> {
-        let entries = &self.keys[key.0].1;
+        let entries = &self.keys[key.0].entries;
         let first = entries.partition_point(|entry| entry.suffix.time() < time);
         entries[first..].iter().map(|entry| (entry.suffix, &entry.aggregate.value))
+    }
+
+    /// Whether the store may have an aggregate of a key whose suffix has this time or a later one.
+    pub(crate) fn may_be_stored(&self, key: KeyIndex, time: i64) -> bool {
+        time < self.keys[key.0].store_ends_at
+    }
+
+    /// Notes that it has none.
+    pub(crate) fn note_store_end(&mut self, key: KeyIndex, time: i64) {
+        self.keys[key.0].store_ends_at = time;
     }
 
     /// Sets an aggregate, as a change by the record at hand.
@@ -99,7 +116,7 @@ impl<A: Datum> ChangedAggregates<A> {
         let size = ENTRY_SIZE + (self.size_of)(&aggregate.value) + cause.size();
         let changed = Changed { suffix, aggregate, turn: self.next_turn, size, cause };
         self.next_turn += 1;
-        let (found, entries) = (self.find(key, suffix), &mut self.keys[key.0].1);
+        let (found, entries) = (self.find(key, suffix), &mut self.keys[key.0].entries);
         let freed = match found {
             Ok(at) => (1, std::mem::replace(&mut entries[at], changed).size),
             Err(at) => {
@@ -110,10 +127,31 @@ impl<A: Datum> ChangedAggregates<A> {
         self.count(run, (1, size), freed);
     }
 
+    /// Changes an aggregate for the record at hand, which has this timestamp. Returns whether it was here.
+    #[inline]
+    pub(crate) fn update(
+        &mut self,
+        run: &mut Run,
+        (key, suffix): (KeyIndex, Suffix),
+        timestamp: i64,
+        change: impl FnOnce(&mut A),
+    ) -> Result<bool, Failure> {
+        let Ok(at) = self.find(key, suffix) else { return Ok(false) };
+        let entry = &mut self.keys[key.0].entries[at];
+        call(|| change(&mut entry.aggregate.value))?;
+        entry.aggregate.timestamp = entry.aggregate.timestamp.max(timestamp);
+        (entry.turn, entry.cause) = (self.next_turn, run.cause(self.store));
+        self.next_turn += 1;
+        let size = ENTRY_SIZE + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
+        let freed = std::mem::replace(&mut entry.size, size);
+        self.count(run, (0, size), (0, freed));
+        Ok(true)
+    }
+
     /// Forgets an aggregate. Returns whether it was here.
     pub(crate) fn remove(&mut self, run: &mut Run, key: KeyIndex, suffix: Suffix) -> bool {
         let Ok(at) = self.find(key, suffix) else { return false };
-        let size = self.keys[key.0].1.remove(at).size;
+        let size = self.keys[key.0].entries.remove(at).size;
         self.count(run, (0, 0), (1, size));
         true
     }
@@ -128,7 +166,7 @@ impl<A: Datum> ChangedAggregates<A> {
         self.indexes = HashMap::new();
         let (keys, mut entries) = (std::mem::take(&mut self.keys), Vec::new());
         let kind = run.stores.kind(self.store);
-        for (key, changes) in keys {
+        for ChangedKey { bytes: key, entries: changes, .. } in keys {
             for Changed { suffix, aggregate: ValueAndTimestamp { value, timestamp }, turn, cause, .. } in
                 changes
             {
@@ -144,7 +182,15 @@ impl<A: Datum> ChangedAggregates<A> {
     }
 
     fn find(&self, key: KeyIndex, suffix: Suffix) -> Result<usize, usize> {
-        self.keys[key.0].1.binary_search_by_key(&suffix, |entry| entry.suffix)
+        /// Most records change the latest windows, and looking at older ones would only miss the processor's cache.
+        const RECENT: usize = 8;
+        let entries = &self.keys[key.0].entries;
+        let older = entries.len().saturating_sub(RECENT);
+        match entries[older..].iter().rposition(|entry| entry.suffix <= suffix).map(|at| older + at) {
+            Some(at) if entries[at].suffix == suffix => Ok(at),
+            Some(at) => Err(at + 1),
+            None => entries[..older].binary_search_by_key(&suffix, |entry| entry.suffix),
+        }
     }
 
     /// Takes numbers of records and of bytes.

@@ -19,6 +19,7 @@ pub(crate) struct ValueAndTimestamp<V> {
 }
 
 impl Run {
+    #[inline]
     pub(super) fn cause(&mut self, store: StoreId) -> Cause {
         // An uncached store has already forwarded the change.
         if !self.stores.is_cached(store) {
@@ -113,12 +114,14 @@ fn too_short(store: &str) -> Failure {
 }
 
 /// Calls a serde, which may be a user's.
+#[inline]
 pub(crate) fn encode<T: 'static>(serde: &DynSerde<T>, topic: &str, value: &T) -> Result<Bytes, Failure> {
     let bytes = guard(ErrorKind::Serialize, || serde.serialize(topic, value))?;
     bytes.map_err(|error| Failure::Record(ErrorKind::Serialize, error))
 }
 
 /// Calls a serde, which may be a user's.
+#[inline]
 pub(crate) fn decode<T: 'static>(serde: &DynSerde<T>, topic: &str, bytes: &Bytes) -> Result<T, Failure> {
     let value = guard(ErrorKind::Deserialize, || serde.deserialize(topic, bytes))?;
     value.map_err(|error| Failure::Record(ErrorKind::Deserialize, error))
@@ -312,21 +315,22 @@ impl<K: 'static, V: 'static> Sessions<K, V> {
         Ok(run.stores.put_window(self.id, &key.bytes, suffix, value, cause)?)
     }
 
-    /// The sessions of a key that end at `earliest_end` or later and start at `latest_start` or before.
+    /// The sessions of a key that end at `earliest_end` or later and start at `latest_start` or before. `None` if none
+    /// ends so late.
     pub(crate) fn overlapping(
         &self,
         stores: &mut Stores,
         key: &EncodedKey<'_, K>,
         earliest_end: i64,
         latest_start: i64,
-    ) -> Result<Vec<(Window, V)>, Failure> {
+    ) -> Result<Option<Vec<(Window, V)>>, Failure> {
         let entries = stores.read_windows(self.id, &key.bytes, earliest_end, i64::MAX)?;
         let overlaps = |(suffix, _): &(Suffix, Bytes)| suffix.session_start() <= latest_start;
         let read = |(suffix, value): (Suffix, Bytes)| {
             let window = Window { start: suffix.session_start(), end: suffix.time() };
             Ok((window, self.format.read_value(&value)?))
         };
-        entries.into_iter().filter(overlaps).map(read).collect()
+        (!entries.is_empty()).then(|| entries.into_iter().filter(overlaps).map(read).collect()).transpose()
     }
 
     /// Takes the sessions of all keys that end up to a time, by end, start and key. See [`Stores::index`].

@@ -57,6 +57,7 @@ impl TimeWindows {
     }
 
     /// Where the windows start that a time lies in.
+    #[inline]
     pub(crate) fn starts(self, time: i64) -> impl Iterator<Item = i64> {
         let first = (time - self.size + self.advance).max(0) / self.advance * self.advance;
         (0..).map(move |index| first + index * self.advance).take_while(move |start| *start <= time)

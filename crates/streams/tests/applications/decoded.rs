@@ -128,6 +128,60 @@ fn hopping_windows_with_late_records() {
 }
 
 #[test]
+fn aggregates_that_change_in_place() {
+    fn windows(stream: &Stream) -> mainstem_streams::WindowedStream<String, String> {
+        stream.group_by_key(Grouped::with(Str, Str)).windowed_by(Hopping::of(ms(100), ms(20)).grace(ms(10)))
+    }
+    let pairs: [[Build; 2]; 2] = [
+        [
+            |_, stream, store| {
+                stream.group_by_key(Grouped::with(Str, Str)).aggregate(String::new, add, store).to_stream()
+            },
+            |_, stream, store| {
+                let groups = stream.group_by_key(Grouped::with(Str, Str));
+                groups.aggregate_in_place(String::new, |_, value, all| all.push_str(value), store).to_stream()
+            },
+        ],
+        [
+            |_, stream, store| flat(&windows(stream).aggregate(String::new, add, store)),
+            |_, stream, store| {
+                flat(&windows(stream).aggregate_in_place(
+                    String::new,
+                    |_, value, all| all.push_str(value),
+                    store,
+                ))
+            },
+        ],
+    ];
+    for [by_value, in_place] in pairs {
+        assert_eq!(run(in_place, true).0, run(by_value, false).0);
+    }
+}
+
+#[test]
+fn a_policy_without_copies_still_knows_the_offset_of_a_failed_result() {
+    let (builder, (sender, failures)) = (StreamsBuilder::new(), std::sync::mpsc::channel());
+    let counts = builder.stream("in", Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+    counts.count(Materialized::named("store")).to_stream().try_map_values(|_, _| Err::<String, _>("refused"));
+    let errors = ErrorPolicy::new(move |failed| {
+        sender.send(failed.record.map(|record| (record.offset, record.value.clone()))).unwrap();
+        Decision::Skip
+    });
+    let options = TaskOptions { caches: true, errors: errors.without_copies(), ..TaskOptions::new("app") };
+    let mut task = Task::open(&builder.build().unwrap(), Part::Whole, 0, options).unwrap();
+    let record = |offset| InputRecord {
+        offset,
+        key: Some("a".into()),
+        value: Some("b".into()),
+        ..InputRecord::default()
+    };
+    task.offer(&TopicPartition::new("in", 0), vec![record(6), record(7)]).unwrap();
+    task.step(0, 10, &mut Vec::new()).unwrap();
+    task.prepare_commit().unwrap();
+    assert_eq!(failures.try_iter().collect::<Vec<_>>(), [Some((7, None))]);
+}
+
+#[test]
 fn sessions_that_grow_and_merge() {
     let build: Build = |_, stream, store| {
         let sessions = stream

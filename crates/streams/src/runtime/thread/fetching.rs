@@ -5,14 +5,16 @@ use crate::{
     DropReason,
     assign::TaskId,
     error::{BoxError, Decision, Error, ErrorKind, FailedRecord},
-    record::InputRecord,
-    runtime::{opening, shared::now_ms},
+    record::{Headers, InputRecord},
+    runtime::shared::now_ms,
 };
 use client::consumer::FetchedBatch;
 use std::{slice, time::Duration};
 
 /// How many batches are taken between two steps.
 const BATCHES: usize = 64;
+/// A batch may claim any number of records.
+const MAX_EXPECTED_RECORDS: usize = 4096;
 /// How many bytes of records wait in all tasks of an instance. Each input can have one batch more than its share.
 const INPUT_MEMORY: usize = 8 << 20;
 
@@ -43,10 +45,28 @@ impl StreamThread {
         };
         let at = batch.at.clone();
         let Some(&id) = self.readers.get(&at) else { return Ok(true) };
-        let (mut records, mut bytes, mut broken) = (Vec::new(), 0, None);
-        for record in batch.into_records() {
-            match record.map(opening::input) {
+        let expected = usize::try_from(batch.batch().record_count).unwrap_or(0).min(MAX_EXPECTED_RECORDS);
+        let (mut records, mut bytes, mut broken) = (Vec::with_capacity(expected), 0, None);
+        let shared = |part: Option<&[u8]>| part.map(|part| batch.shared(part));
+        let header = |it: client::producer::Header<'_>| {
+            (String::from_utf8_lossy(it.key).into_owned(), shared(it.value))
+        };
+        for record in batch.records() {
+            match record {
                 Ok(record) => {
+                    let headers = if record.headers.is_empty() {
+                        Headers::default()
+                    } else {
+                        record.headers.map(header).collect()
+                    };
+                    let (key, value) = (shared(record.key), shared(record.value));
+                    let record = InputRecord {
+                        offset: record.offset.0,
+                        timestamp: record.timestamp,
+                        key,
+                        value,
+                        headers,
+                    };
                     bytes += size(&record);
                     records.push(record);
                 }
