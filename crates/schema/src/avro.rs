@@ -24,7 +24,7 @@ pub use to_avro::{Style, from_connect};
 
 use crate::{
     Error,
-    data::{Schema, Text, Value},
+    data::{RecordBuffer, Schema, Text, Value},
     mapping::Defaults,
 };
 use bytes::Bytes;
@@ -75,7 +75,7 @@ impl Avro {
 
     /// Reads the value that begins at `start`. Its strings share the buffer.
     pub fn read(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
-        read::read(&self.root, buffer, start)
+        read::read(&self.root, &RecordBuffer::shared(buffer), start)
     }
 
     /// Appends a value of [`Avro::schema`].
@@ -104,6 +104,29 @@ impl Avro {
             binary::remove_length(bytes, start);
         }
         Ok(())
+    }
+
+    /// See [`FieldReader::read`](crate::FieldReader::read).
+    pub(crate) fn read_fields(
+        &self,
+        buffer: &RecordBuffer<'_>,
+        start: usize,
+        columns: &[Option<usize>],
+        row: &mut [Value],
+    ) -> bool {
+        matches!(&*self.root.shape, Shape::Record(fields) if fields.len() == columns.len()
+            && read::fields(fields.iter().zip(columns), buffer, start, row).is_ok())
+    }
+
+    /// Appends a record with these values. Returns `None` if the schema is no record with so many fields.
+    pub(crate) fn write_fields(
+        &self,
+        values: &[Value],
+        defaults: Defaults,
+        bytes: &mut Vec<u8>,
+    ) -> Option<Result<(), Error>> {
+        let Shape::Record(fields) = &*self.root.shape else { return None };
+        (fields.len() == values.len()).then(|| write::record((&self.root, fields), values, defaults, bytes))
     }
 
     pub(crate) fn is_bare_bytes(&self) -> bool {

@@ -5,6 +5,9 @@
 
 mod adoption;
 mod earlier;
+mod fields;
+
+pub use fields::FieldReader;
 
 use crate::{
     Error, SchemaId,

@@ -45,4 +45,6 @@ pub use self::{
     value::Value,
     view::{Data, View},
 };
+pub(crate) use text::RecordBuffer;
+
 pub use java::{double_to_string as java_f64, float_to_string as java_f32};

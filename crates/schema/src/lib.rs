@@ -36,7 +36,7 @@ mod schema_id;
 mod tests;
 pub mod typed;
 
-pub use codec::{Codec, Options, SchemaSource, SubjectNameStrategy};
+pub use codec::{Codec, FieldReader, Options, SchemaSource, SubjectNameStrategy};
 pub use decoder::{Decoded, RecordDecoder, resolve};
 pub use error::Error;
 pub use mapping::Mapping;

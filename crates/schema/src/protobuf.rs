@@ -32,7 +32,7 @@ pub(crate) use wire::{read_indexes, write_indexes};
 
 use crate::{
     Error, Mapping,
-    data::{Schema, Text, Value},
+    data::{RecordBuffer, Schema, Text, Value},
 };
 use bytes::Bytes;
 use std::{fmt, sync::Arc};
@@ -115,7 +115,7 @@ impl Protobuf {
 
     /// Reads a message from `start` to the end of the buffer.
     pub fn read(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
-        Ok(match read::read(&self.message, buffer, start)? {
+        Ok(match read::read(&self.message, &RecordBuffer::shared(buffer), start)? {
             Value::Struct(fields) if self.unwrapped.is_some() => fields[0].clone(),
             value => value,
         })
@@ -127,6 +127,27 @@ impl Protobuf {
             Some(_) => write::message(&self.message, &Value::Struct([value.clone()].into()), bytes),
             None => write::message(&self.message, value, bytes),
         }
+    }
+
+    /// As [`write`](Self::write) for a struct with these values.
+    pub fn write_fields(&self, fields: &[Value], bytes: &mut Vec<u8>) -> Result<(), Error> {
+        if self.unwrapped.is_some() || fields.len() != self.message.empty.len() {
+            return self.write(&Value::Struct(fields.into()), bytes);
+        }
+        write::fields(&self.message, fields, bytes)
+    }
+
+    /// See [`FieldReader::read`](crate::FieldReader::read).
+    pub(crate) fn read_fields(
+        &self,
+        buffer: &RecordBuffer<'_>,
+        start: usize,
+        columns: &[Option<usize>],
+        row: &mut [Value],
+    ) -> bool {
+        self.unwrapped.is_none()
+            && columns.len() == self.message.empty.len()
+            && read::fields((&self.message, columns), buffer, start, row).is_ok()
     }
 
     /// Chooses whether a record that is a wrapper, such as `google.protobuf.StringValue`, is its value or a struct.

@@ -3,6 +3,7 @@
 //! A [`Codec`] knows the columns that a key or a value consists of. What cannot be read is an error of the record.
 mod delimited;
 mod examples;
+mod fields;
 mod objects;
 mod registered;
 
@@ -17,6 +18,7 @@ use crate::{
     text::{Error, Field, SqlType},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
+use fields::Fields;
 use json::{Dates, Json};
 use objects::Objects;
 use registered::RegistryCodec;
@@ -35,6 +37,8 @@ pub struct Codec {
     registered: Option<Arc<RegistryCodec>>,
     /// For the formats whose records are JSON objects.
     objects: Option<Arc<Objects>>,
+    /// For records of Avro and Protobuf.
+    fields: Option<Arc<Fields>>,
 }
 
 impl Codec {
@@ -62,19 +66,26 @@ impl Codec {
         let registered =
             if columns.is_empty() { None } else { RegistryCodec::new(info, topic, &columns, bare)? };
         let registered = registered.map(Arc::new);
-        Ok(Self { format, columns, bare, delimiter, registered, objects: None }.with_objects(&|_| true))
+        Ok(Self { format, columns, bare, delimiter, registered, objects: None, fields: None }
+            .with_readers(&|_| true))
     }
 
-    fn with_objects(self, wanted: &dyn Fn(&Field) -> bool) -> Self {
+    fn with_readers(self, wanted: &dyn Fn(&Field) -> bool) -> Self {
         let is_json =
             self.format == Format::Json || self.registered.as_ref().is_some_and(|it| it.is_plain_json);
         let has_objects = is_json && !self.bare;
-        Self { objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted))), ..self }
+        let has_fields =
+            matches!(self.format, Format::Avro | Format::Protobuf | Format::ProtobufNosr) && !self.bare;
+        Self {
+            objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted))),
+            fields: has_fields.then(|| Arc::new(Fields::new(&self.columns, wanted))),
+            ..self
+        }
     }
 
     /// Returns a codec that may read the other columns as NULL. It refuses the same records.
     pub(crate) fn reading_only(&self, wanted: &dyn Fn(&Field) -> bool) -> Self {
-        self.clone().with_objects(wanted)
+        self.clone().with_readers(wanted)
     }
 
     /// Whether the bytes begin with the id of a schema, which a producer may have put into a header instead.
@@ -90,8 +101,8 @@ impl Codec {
     /// JSON, which holds every type, for stores and internal topics.
     pub(crate) fn internal(columns: Vec<Field>) -> Self {
         let format = if columns.is_empty() { Format::None } else { Format::Json };
-        Self { format, columns, bare: false, delimiter: ',', registered: None, objects: None }
-            .with_objects(&|_| true)
+        Self { format, columns, bare: false, delimiter: ',', registered: None, objects: None, fields: None }
+            .with_readers(&|_| true)
     }
 
     /// Keys in stores and internal topics. Kafka's own serializers keep them in ksqlDB's order where they can.
@@ -110,6 +121,7 @@ impl Codec {
                 delimiter: ',',
                 registered: None,
                 objects: None,
+                fields: None,
             }
         } else {
             Self::internal(columns)
@@ -119,7 +131,7 @@ impl Codec {
     /// The columns of a key or value; `None` for a record that has none.
     pub fn read(&self, bytes: Option<&[u8]>) -> Result<Option<Vec<Value>>, RowError> {
         let Some(bytes) = bytes else { return Ok(None) };
-        if self.objects.is_some() {
+        if self.objects.is_some() || self.fields.is_some() {
             let mut row = vec![Value::Null; self.columns.len()];
             if self.read_quickly(bytes, &mut row) {
                 return Ok(Some(row));
@@ -130,6 +142,9 @@ impl Codec {
 
     /// As [`read`](Self::read), with so many NULLs behind the columns.
     pub(crate) fn read_row(&self, bytes: &[u8], extra: usize) -> Result<Option<Arc<[Value]>>, RowError> {
+        if let (Format::Kafka, [column], 0) = (self.format, &self.columns[..], extra) {
+            return Ok(Some([from_kafka(bytes, &column.kind)?].into()));
+        }
         let mut row: Arc<[Value]> = (0..self.columns.len() + extra).map(|_| Value::Null).collect();
         let slots = Arc::get_mut(&mut row).expect("the row is new");
         if !self.read_quickly(bytes, slots) {
@@ -140,6 +155,9 @@ impl Codec {
     }
 
     fn read_quickly(&self, bytes: &[u8], row: &mut [Value]) -> bool {
+        if let (Some(fields), Some(registered)) = (&self.fields, &self.registered) {
+            return fields.read(registered, bytes, &self.columns, row);
+        }
         let Some(objects) = &self.objects else { return false };
         let json =
             if self.format == Format::JsonSr { registered::without_id(bytes).ok() } else { Some(bytes) };
@@ -358,7 +376,10 @@ fn from_kafka(bytes: &[u8], kind: &SqlType) -> Result<Value, RowError> {
         SqlType::Integer => Value::Int32(i32::from_be_bytes(bytes.try_into().map_err(|_| size(4))?)),
         SqlType::Bigint => Value::Int64(i64::from_be_bytes(bytes.try_into().map_err(|_| size(8))?)),
         SqlType::Double => Value::Float64(f64::from_be_bytes(bytes.try_into().map_err(|_| size(8))?)),
-        SqlType::String => Value::string(String::from_utf8_lossy(bytes)),
+        SqlType::String => match std::str::from_utf8(bytes) {
+            Ok(text) => text.into(),
+            Err(_) => Value::string(String::from_utf8_lossy(bytes)),
+        },
         SqlType::Bytes => Value::from(bytes),
         other => {
             return Err(format!("The 'KAFKA' format does not support type '{}'", other.base_name()).into());
@@ -372,7 +393,7 @@ fn to_kafka(value: &Value) -> Result<Option<Vec<u8>>, RowError> {
         Value::Int32(number) => Some(number.to_be_bytes().into()),
         Value::Int64(number) => Some(number.to_be_bytes().into()),
         Value::Float64(number) => Some(number.to_be_bytes().into()),
-        Value::String(text) => Some(text.as_bytes().into()),
+        Value::String(text) => Some(text.as_utf8().into()),
         Value::Bytes(bytes) => Some(bytes.to_vec()),
         other => return Err(format!("The 'KAFKA' format does not support {other:?}").into()),
     })

@@ -7,23 +7,46 @@ use super::{
 };
 use crate::{
     Error,
-    data::{Blob, Decimal, Logical, Text, Value},
+    data::{Decimal, Logical, RecordBuffer, Text, Value},
 };
-use bytes::Bytes;
-use std::sync::Arc;
 
 type Result<T> = std::result::Result<T, Error>;
 
-pub(super) fn read(node: &Node, buffer: &Arc<Bytes>, start: usize) -> Result<Value> {
-    Reader { buffer, input: Input::new(buffer, start) }.value(node)
+pub(super) fn read(node: &Node, buffer: &RecordBuffer<'_>, start: usize) -> Result<Value> {
+    Reader::new(buffer, start).value(node)
+}
+
+/// Reads the fields of a record, each into its column if it has one.
+pub(super) fn fields<'a>(
+    fields: impl Iterator<Item = (&'a Node, &'a Option<usize>)>,
+    buffer: &RecordBuffer<'_>,
+    start: usize,
+    row: &mut [Value],
+) -> Result<()> {
+    let mut reader = Reader::new(buffer, start);
+    reader.input.count(1)?;
+    for (field, column) in fields {
+        reader.builds = column.is_some();
+        let value = reader.value(field)?;
+        if let Some(column) = column {
+            row[*column] = value;
+        }
+    }
+    Ok(())
 }
 
 struct Reader<'a> {
-    buffer: &'a Arc<Bytes>,
+    buffer: &'a RecordBuffer<'a>,
     input: Input<'a>,
+    /// If not, values are checked like any other, but returned incomplete.
+    builds: bool,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(buffer: &'a RecordBuffer<'a>, start: usize) -> Self {
+        Self { buffer, input: Input::new(buffer.bytes, start), builds: true }
+    }
+
     fn value(&mut self, node: &Node) -> Result<Value> {
         self.input.count(1)?;
         Ok(match &*node.shape {
@@ -44,6 +67,10 @@ impl Reader<'_> {
             Shape::Entries(keys, values) => {
                 Value::Map(self.items(|reader| Ok((reader.value(keys)?, reader.value(values)?)))?)
             }
+            Shape::Record(fields) if !self.builds => {
+                fields.iter().try_for_each(|field| self.value(field).map(drop))?;
+                Value::Null
+            }
             Shape::Record(fields) => {
                 Value::Struct(fields.iter().map(|field| self.value(field)).collect::<Result<_>>()?)
             }
@@ -63,7 +90,7 @@ impl Reader<'_> {
     fn items<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Box<[T]>> {
         let (mut items, mut left) = (Vec::new(), 0);
         while self.input.has_item(&mut left)? {
-            items.push(item(self)?);
+            items.extend(Some(item(self)?).filter(|_| self.builds));
         }
         Ok(items.into())
     }
@@ -78,6 +105,9 @@ impl Reader<'_> {
         let before = members[..index].iter().filter(|node| !is_null(node)).count();
         let fields = node.schema.fields().map_or(0, |fields| fields.len());
         self.input.count(fields)?;
+        if !self.builds {
+            return Ok(Value::Null);
+        }
         let mut row = vec![Value::Null; fields];
         row[before] = value;
         Ok(Value::Struct(row.into()))
@@ -86,15 +116,16 @@ impl Reader<'_> {
     fn text(&mut self) -> Result<Text> {
         let length = self.input.prefixed()?.len();
         let range = self.input.at - length..self.input.at;
-        Text::shared(self.buffer, range).ok_or_else(|| Error::data("a string is not UTF-8"))
+        self.buffer.text(range, self.builds).ok_or_else(|| Error::data("a string is not UTF-8"))
     }
 
     fn bytes(&mut self, node: &Node, length: usize) -> Result<Value> {
         let start = self.input.at;
         let bytes = self.input.take(length)?;
         Ok(match node.schema.logical() {
+            _ if !self.builds => Value::Null,
             Some(Logical::Decimal { scale }) => Decimal::from_signed_bytes(bytes, scale).into(),
-            _ => Value::Bytes(Blob::shared(self.buffer, start..start + length)),
+            _ => Value::Bytes(self.buffer.blob(start..start + length)),
         })
     }
 }

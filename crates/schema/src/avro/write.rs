@@ -62,9 +62,7 @@ pub(super) fn write(node: &Node, value: &Value, defaults: Defaults, bytes: &mut 
             })?;
         }
         (Shape::Record(fields), Value::Struct(values)) if fields.len() == values.len() => {
-            for (index, (field, value)) in fields.iter().zip(values).enumerate() {
-                write(field, value, defaults, bytes).map_err(|error| in_field(node, index, error))?;
-            }
+            record((node, fields), values, defaults, bytes)?;
         }
         (Shape::Optional { null, .. }, Value::Null) => count(bytes, *null),
         (Shape::Optional { null, value: node }, value) => {
@@ -80,6 +78,18 @@ pub(super) fn write(node: &Node, value: &Value, defaults: Defaults, bytes: &mut 
             let (class, schema) = (other.java_class(), &node.schema);
             return Err(Error::data(format!("a {class} cannot be written as {schema}")));
         }
+    }
+    Ok(())
+}
+
+pub(super) fn record(
+    (node, fields): (&Node, &[Node]),
+    values: &[Value],
+    defaults: Defaults,
+    bytes: &mut Vec<u8>,
+) -> Result<()> {
+    for (index, (field, value)) in fields.iter().zip(values).enumerate() {
+        write(field, value, defaults, bytes).map_err(|error| in_field(node, index, error))?;
     }
     Ok(())
 }

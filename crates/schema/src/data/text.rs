@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use std::{
     borrow::{Borrow, Cow},
+    cell::OnceCell,
     cmp::Ordering,
     fmt,
     hash::{Hash, Hasher},
@@ -46,6 +47,7 @@ impl Blob {
     }
 
     /// Returns the bytes.
+    #[inline]
     pub fn as_slice(&self) -> &[u8] {
         match &self.0 {
             Slice::Shared { buffer, start, len } => &buffer[*start as usize..][..*len as usize],
@@ -149,6 +151,37 @@ impl fmt::Debug for Blob {
     }
 }
 
+/// The bytes of a record, which its strings share. Borrowed bytes are copied when the first long string needs them.
+pub(crate) struct RecordBuffer<'a> {
+    pub(crate) bytes: &'a [u8],
+    shared: OnceCell<Arc<Bytes>>,
+}
+
+impl<'a> RecordBuffer<'a> {
+    pub(crate) fn borrowed(bytes: &'a [u8]) -> Self {
+        Self { bytes, shared: OnceCell::new() }
+    }
+
+    pub(crate) fn shared(buffer: &'a Arc<Bytes>) -> Self {
+        Self { bytes: buffer, shared: Arc::clone(buffer).into() }
+    }
+
+    pub(crate) fn blob(&self, range: Range<usize>) -> Blob {
+        if range.len() <= INLINE {
+            return Blob::inline(&self.bytes[range]);
+        }
+        Blob::shared(self.shared.get_or_init(|| Arc::new(Bytes::copy_from_slice(self.bytes))), range)
+    }
+
+    /// Returns `None` if the range is not UTF-8. A text that is not `wanted` is only checked, and returned empty.
+    #[inline]
+    pub(crate) fn text(&self, range: Range<usize>, wanted: bool) -> Option<Text> {
+        let bytes = &self.bytes[range.clone()];
+        let is_text = bytes.is_ascii() || std::str::from_utf8(bytes).is_ok();
+        is_text.then(|| if wanted { Text(self.blob(range)) } else { Text::default() })
+    }
+}
+
 /// A string of a record, or of its own. A clone costs a reference count.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Text(Blob);
@@ -178,6 +211,7 @@ impl Text {
     }
 
     /// The UTF-8 bytes, without a check.
+    #[inline]
     pub fn as_utf8(&self) -> &[u8] {
         self.0.as_slice()
     }

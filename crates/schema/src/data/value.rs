@@ -64,6 +64,7 @@ impl Value {
     }
 
     /// Returns whether the value is null.
+    #[inline]
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
@@ -77,6 +78,7 @@ impl Value {
     }
 
     /// The value of an integer of any width.
+    #[inline]
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Self::Int8(value) => Some((*value).into()),

@@ -5,10 +5,8 @@ use super::{
 };
 use crate::{
     Error,
-    data::{Blob, Decimal, Text, Value},
+    data::{Decimal, RecordBuffer, Value},
 };
-use bytes::Bytes;
-use std::sync::Arc;
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -17,19 +15,41 @@ type Result<T> = std::result::Result<T, Error>;
 const MAX_VALUES: usize = 1 << 20;
 const MAX_VALUES_PER_BYTE: usize = 16;
 
-pub(super) fn read(message: &Message, buffer: &Arc<Bytes>, start: usize) -> Result<Value> {
-    let mut remaining = buffer.len().saturating_mul(MAX_VALUES_PER_BYTE).saturating_add(MAX_VALUES);
-    let mut reader = Reader { buffer, at: start, end: buffer.len(), remaining: &mut remaining };
-    reader.message(message)
+pub(super) fn read(message: &Message, buffer: &RecordBuffer<'_>, start: usize) -> Result<Value> {
+    Reader::new(buffer, start, &mut max_values(buffer)).message(message)
+}
+
+/// Reads the fields of a message, each into its column if it has one.
+pub(super) fn fields(
+    (message, columns): (&Message, &[Option<usize>]),
+    buffer: &RecordBuffer<'_>,
+    start: usize,
+    row: &mut [Value],
+) -> Result<()> {
+    let mut remaining = max_values(buffer);
+    let mut reader = Reader::new(buffer, start, &mut remaining);
+    reader.count(message.empty.len() + 1)?;
+    for (empty, column) in message.empty.iter().zip(columns) {
+        if let Some(column) = column {
+            row[*column] = empty.clone();
+        }
+    }
+    reader.fields(message, row, |index| columns[index])
+}
+
+fn max_values(buffer: &RecordBuffer<'_>) -> usize {
+    buffer.bytes.len().saturating_mul(MAX_VALUES_PER_BYTE).saturating_add(MAX_VALUES)
 }
 
 /// Reads one message, which may be a part of another.
 struct Reader<'a, 'b> {
-    buffer: &'a Arc<Bytes>,
+    buffer: &'a RecordBuffer<'a>,
     at: usize,
     end: usize,
     /// How many more values may come.
     remaining: &'b mut usize,
+    /// If not, values are checked like any other, but returned incomplete.
+    builds: bool,
 }
 
 /// The values of a field that can come several times.
@@ -38,10 +58,26 @@ enum RepeatedValues {
     Entries(Vec<(Value, Value)>),
 }
 
-impl Reader<'_, '_> {
+impl<'a, 'b> Reader<'a, 'b> {
+    fn new(buffer: &'a RecordBuffer<'a>, start: usize, remaining: &'b mut usize) -> Self {
+        Self { buffer, at: start, end: buffer.bytes.len(), remaining, builds: true }
+    }
+
     fn message(&mut self, message: &Message) -> Result<Value> {
         self.count(message.empty.len() + 1)?;
-        let mut row = message.empty.clone();
+        let builds = self.builds;
+        let mut row = if builds { message.empty.clone() } else { Box::default() };
+        self.fields(message, &mut row, |index| builds.then_some(index))?;
+        Ok(Value::Struct(row))
+    }
+
+    /// `column_of` says where in `row` the field with an index belongs.
+    fn fields(
+        &mut self,
+        message: &Message,
+        row: &mut [Value],
+        column_of: impl Fn(usize) -> Option<usize>,
+    ) -> Result<()> {
         let mut many: Vec<(usize, RepeatedValues)> = Vec::new();
         while self.at < self.end {
             let tag =
@@ -53,10 +89,14 @@ impl Reader<'_, '_> {
                 continue;
             };
             let field = &message.fields[found];
+            let column = column_of(field.index);
+            self.builds = column.is_some();
             match &field.shape {
                 Shape::Plain(type_) | Shape::Present(type_) => {
                     let value = self.typed(type_, wire)?;
-                    put(&mut row, field, value);
+                    if let Some(column) = column {
+                        row[column] = in_field(field, value);
+                    }
                 }
                 Shape::Repeated { type_, .. } => {
                     let RepeatedValues::Items(items) =
@@ -68,11 +108,11 @@ impl Reader<'_, '_> {
                         let mut part = self.part()?;
                         while part.at < part.end {
                             part.count(1)?;
-                            items.push(part.value(type_)?);
+                            items.extend(column.and(Some(part.value(type_)?)));
                         }
                     } else {
                         self.count(1)?;
-                        items.push(self.typed(type_, wire)?);
+                        items.extend(column.and(Some(self.typed(type_, wire)?)));
                     }
                 }
                 Shape::Map(key, value) => {
@@ -82,17 +122,18 @@ impl Reader<'_, '_> {
                         continue;
                     };
                     self.count(2)?;
-                    entries.push(self.part()?.entry(key, value)?);
+                    entries.extend(column.and(Some(self.part()?.entry(key, value)?)));
                 }
             }
         }
         for (index, values) in many {
-            row[index] = match values {
+            let Some(column) = column_of(index) else { continue };
+            row[column] = match values {
                 RepeatedValues::Items(items) => Value::Array(items.into()),
                 RepeatedValues::Entries(entries) => Value::Map(entries.into()),
             };
         }
-        Ok(Value::Struct(row))
+        Ok(())
     }
 
     fn entry(&mut self, key: &Type, value: &Type) -> Result<(Value, Value)> {
@@ -143,12 +184,12 @@ impl Reader<'_, '_> {
             Type::Boolean => Value::Boolean(self.varint()? != 0),
             Type::String => {
                 let part = self.part()?;
-                let text = Text::shared(part.buffer, part.at..part.end);
+                let text = part.buffer.text(part.at..part.end, part.builds);
                 Value::String(text.ok_or_else(|| Error::data("a string is not UTF-8"))?)
             }
             Type::Bytes => {
                 let part = self.part()?;
-                Value::Bytes(Blob::shared(part.buffer, part.at..part.end))
+                if part.builds { Value::Bytes(part.buffer.blob(part.at..part.end)) } else { Value::Null }
             }
             Type::Enum(names) if names.is_number => Value::Int32(self.varint()? as i32),
             Type::Enum(names) => {
@@ -159,7 +200,7 @@ impl Reader<'_, '_> {
             }
             Type::Json(JsonMessage { file, message }) => {
                 let (mut part, mut text) = (self.part()?, String::new());
-                json::print(file, *message, &part.buffer[part.at..part.end], &mut text)?;
+                json::print(file, *message, &part.buffer.bytes[part.at..part.end], &mut text)?;
                 part.count(text.len() / size_of::<Value>())?;
                 Value::String(text.into())
             }
@@ -193,19 +234,19 @@ impl Reader<'_, '_> {
                 Value::Time(time.ok_or_else(|| Error::data("a time of day is out of range"))?)
             }
             Type::Decimal { scale, .. } => {
-                let (mut digits, mut own) = (Blob::default(), 0);
+                let (mut digits, mut own) = (0..0, 0);
                 self.part()?.each(|number, wire, part| {
                     match (number, wire) {
                         (1, 2) => {
                             let part = part.part()?;
-                            digits = Blob::shared(part.buffer, part.at..part.end);
+                            digits = part.at..part.end;
                         }
                         (3, 0) => own = part.varint()? as i32,
                         _ => return Ok(false),
                     }
                     Ok(true)
                 })?;
-                let decimal = Decimal::from_signed_bytes(&digits, own);
+                let decimal = Decimal::from_signed_bytes(&self.buffer.bytes[digits], own);
                 decimal.with_scale(*scale).unwrap_or(decimal).into()
             }
         })
@@ -245,12 +286,13 @@ impl Reader<'_, '_> {
         let length = usize::try_from(self.varint()?).map_err(|_| early())?;
         let start = self.at;
         self.take(length)?;
-        Ok(Reader { buffer: self.buffer, at: start, end: start + length, remaining: &mut *self.remaining })
+        let (buffer, builds) = (self.buffer, self.builds);
+        Ok(Reader { buffer, at: start, end: start + length, remaining: &mut *self.remaining, builds })
     }
 
     fn take(&mut self, length: usize) -> Result<&[u8]> {
         let end = self.at.checked_add(length).filter(|end| *end <= self.end).ok_or_else(early)?;
-        let bytes = &self.buffer[self.at..end];
+        let bytes = &self.buffer.bytes[self.at..end];
         self.at = end;
         Ok(bytes)
     }
@@ -272,7 +314,7 @@ impl Reader<'_, '_> {
     }
 
     fn skip(&mut self, wire: u32) -> Result<()> {
-        let mut input = Input(&self.buffer[self.at..self.end]);
+        let mut input = Input(&self.buffer.bytes[self.at..self.end]);
         input.value(wire)?;
         self.at = self.end - input.0.len();
         Ok(())
@@ -291,8 +333,9 @@ fn entry(
     &mut many[found].1
 }
 
-fn put(row: &mut [Value], field: &Field, value: Value) {
-    row[field.index] = match field.member {
+/// Returns what the struct has for the value of a field.
+fn in_field(field: &Field, value: Value) -> Value {
+    match field.member {
         None => value,
         // Of several members, the last one counts.
         Some((index, members)) => {
@@ -300,7 +343,7 @@ fn put(row: &mut [Value], field: &Field, value: Value) {
             union[index] = value;
             Value::Struct(union.into())
         }
-    };
+    }
 }
 
 /// Returns the days since 1970-01-01 of a `google.type.Date`, or `None` if a field is out of range.

@@ -11,6 +11,11 @@ pub(super) fn message(message: &Message, value: &Value, bytes: &mut Vec<u8>) -> 
     let Some(row) = value.as_struct().filter(|row| row.len() == message.empty.len()) else {
         return Err(wrong(value));
     };
+    fields(message, row, bytes)
+}
+
+/// `row` has a value for each field of the message's struct.
+pub(super) fn fields(message: &Message, row: &[Value], bytes: &mut Vec<u8>) -> Result<()> {
     for field in &message.fields {
         let value = match (field.member, &row[field.index]) {
             (None, value) => value,

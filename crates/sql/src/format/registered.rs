@@ -7,7 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use schema::{
-    Codec, Error, Mapping, Options, SchemaId, Writing,
+    Codec, Error, FieldReader, Mapping, Options, SchemaId, Writing,
     data::{Data, Kind, Schema, Value, java_f64},
     json_schema::Decimals,
     protobuf::{self, Nulls, Protobuf, Which},
@@ -187,6 +187,14 @@ impl RegistryCodec {
         }
     }
 
+    /// Returns a reader for the schema of a record, if [`read`](Self::read) has seen it.
+    pub(super) fn field_reader(&self, bytes: &[u8]) -> Option<FieldReader> {
+        match &self.records {
+            Records::Registry { codec, .. } => codec.field_reader(bytes),
+            Records::Columns(message) => Some(message.clone().into()),
+        }
+    }
+
     pub(super) fn read(
         &self,
         bytes: &[u8],
@@ -223,19 +231,14 @@ impl RegistryCodec {
     }
 
     pub(super) fn write(&self, values: &[Value], bare: bool) -> Result<Vec<u8>, RowError> {
-        let row;
-        let value = if bare {
-            &values[0]
-        } else {
-            row = Value::Struct(values.into());
-            &row
-        };
-        let written = match &self.records {
-            Records::Registry { codec, .. } => codec.encode(&self.topic, &self.schema, value),
-            Records::Columns(message) => {
-                let mut bytes = Vec::new();
-                message.write(value, &mut bytes).map(|()| bytes)
+        let mut bytes = Vec::new();
+        let written = match (&self.records, bare) {
+            (Records::Registry { codec, .. }, true) => codec.encode(&self.topic, &self.schema, &values[0]),
+            (Records::Registry { codec, .. }, false) => {
+                codec.encode_fields(&self.topic, &self.schema, values)
             }
+            (Records::Columns(message), true) => message.write(&values[0], &mut bytes).map(|()| bytes),
+            (Records::Columns(message), false) => message.write_fields(values, &mut bytes).map(|()| bytes),
         };
         written.map_err(|error| row_error(&error))
     }
@@ -246,7 +249,7 @@ fn row_error(error: &Error) -> RowError {
 }
 
 /// The place of a field by its name, or else by its name in any case.
-fn position(schema: &Schema, name: &str) -> Option<usize> {
+pub(super) fn position(schema: &Schema, name: &str) -> Option<usize> {
     let fields = schema.fields()?;
     let found = fields.named(name);
     found
@@ -255,7 +258,7 @@ fn position(schema: &Schema, name: &str) -> Option<usize> {
 }
 
 /// A value of Kafka Connect as one of a column.
-fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<Value, RowError> {
+pub(super) fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<Value, RowError> {
     let wrong = || RowError::from(format!("Cannot deserialize type {schema} as type {kind}"));
     Ok(match (kind, value) {
         (_, Value::Null) => match schema.default() {
