@@ -5,6 +5,7 @@
 //! the step's context in the plan.
 mod aggregate;
 mod edges;
+mod evaluator;
 mod failures;
 mod internal;
 mod join;
@@ -34,17 +35,18 @@ pub use self::ResultRow as HandedRow;
 
 use crate::{
     catalogue::WindowInfo,
-    eval::{LogEntry, Scope, Scratch},
+    eval::{LogEntry, Scope},
     format::{Codec, Topic},
     functions::Functions,
     plan::{EarlierRows, SinkStep, SourceStep, Step, TransientPlan},
     text::{Error, Expression, Field},
 };
 use edges::{EdgeKeys, EdgeValues, Key, KeySerde, Reader, RowSink, Writer};
+use evaluator::Evaluator;
 use layout::StatePlan;
 use rows::{Explode, Filter, Row, Select};
 use schema::{data::Value, registry::Registry};
-use std::{cell::RefCell, collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::{Consumed, KStream, KTable, Produced, StreamsBuilder, Topology, Windowed, serde::Raw};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -68,21 +70,6 @@ impl fmt::Debug for Host {
 impl Host {
     fn topic<'a>(&'a self, name: &'a str, is_key: bool) -> Topic<'a> {
         Topic { registry: self.registry.as_ref(), name, is_key }
-    }
-
-    /// Runs expressions, and hands on what they logged.
-    fn run<R>(&self, run: impl FnOnce(&mut Scratch) -> R) -> R {
-        thread_local! {
-            static SCRATCH: RefCell<Option<Scratch>> = const { RefCell::new(None) };
-        }
-        SCRATCH.with_borrow_mut(|scratch| {
-            let now = (self.now)();
-            let scratch = scratch.get_or_insert_with(|| Scratch::new(now, now.unsigned_abs()));
-            scratch.now_ms = now;
-            let result = run(scratch);
-            scratch.log.drain(..).filter(|_| !is_reading_state()).for_each(&self.log);
-            result
-        })
     }
 }
 
@@ -233,8 +220,11 @@ impl<'a> TopologyBuilder<'a> {
                     field.name.clone_from(name);
                 }
                 let columns = select.columns.clone();
-                let host = Arc::clone(&self.host);
-                let run = move |row: &Row| host.run(|scratch| select.run(row, scratch));
+                let evaluator =
+                    Evaluator::new(&self.host, it.select_expressions.iter().map(|it| &it.expression));
+                let run = move |row: &Row| {
+                    select.pick(row).unwrap_or_else(|| evaluator.run(|scratch| select.run(row, scratch)))
+                };
                 let flow = match relation.flow {
                     Flow::Stream(stream) => Flow::Stream(stream.map_values(move |_, row| run(row))),
                     Flow::Table(table) => Flow::Table(table.map_values(move |_, row| run(row))),
@@ -247,8 +237,9 @@ impl<'a> TopologyBuilder<'a> {
                 let explode =
                     Explode::new(&it.table_functions, &Scope::new(&relation.columns, self.functions))?;
                 let columns = explode.columns.clone();
-                let host = Arc::clone(&self.host);
-                let run = move |_: Option<&Key>, row: &Row| host.run(|scratch| explode.run(row, scratch));
+                let evaluator = Evaluator::new(&self.host, &it.table_functions);
+                let run =
+                    move |_: Option<&Key>, row: &Row| evaluator.run(|scratch| explode.run(row, scratch));
                 Ok(Relation {
                     flow: Flow::Stream(stream(relation.flow)?.flat_map_values(run)),
                     columns,
@@ -323,15 +314,19 @@ impl<'a> TopologyBuilder<'a> {
         let relation = self.build(source)?;
         let scope = Scope::new(&relation.columns, self.functions);
         let filter = Filter::new(condition, &scope)?;
-        let host = Arc::clone(&self.host);
-        let keeps = move |row: &Row| host.run(|scratch| filter.keeps(row, scratch));
-        let (is_replaced, host) = (earlier.is_some(), Arc::clone(&self.host));
+        let evaluator = Evaluator::new(&self.host, [condition]);
+        let keeps = move |row: &Row| evaluator.run(|scratch| filter.keeps(row, scratch));
+        let is_replaced = earlier.is_some();
         let earlier = match earlier {
-            Some(EarlierRows::Matching(condition)) => Filter::new(condition, &scope).ok(),
+            Some(EarlierRows::Matching(condition)) => {
+                Filter::new(condition, &scope).ok().zip(Some(Evaluator::new(&self.host, [condition])))
+            }
             _ => None,
         };
         let was_sent = move |row: Option<&Row>| match &earlier {
-            Some(earlier) => row.is_some_and(|row| host.run(|scratch| earlier.may_keep(row, scratch))),
+            Some((earlier, evaluator)) => {
+                row.is_some_and(|row| evaluator.run(|scratch| earlier.may_keep(row, scratch)))
+            }
             None => is_replaced,
         };
         let flow = match relation.flow {

@@ -56,14 +56,16 @@ impl Observer {
     /// Returns the error policy of the query.
     pub(super) fn policy(self: &Arc<Self>, wait: &Arc<RegistryWait>, skips_unwritable: bool) -> ErrorPolicy {
         let (observer, wait) = (Arc::clone(self), Arc::clone(wait));
-        ErrorPolicy::new(move |failed| {
+        let policy = ErrorPolicy::new(move |failed| {
             let Some(problem) = problem(failed).filter(|_| wait.failure().is_none()) else {
                 return Decision::Fail;
             };
             let is_write = matches!(problem, Problem::Serialization { .. } | Problem::Production);
             observer.report_record(problem, failed);
             if is_write && !skips_unwritable { Decision::Fail } else { Decision::Skip }
-        })
+        });
+        let logs_rows = self.log.as_ref().is_some_and(|log| log.includes_rows);
+        if logs_rows { policy } else { policy.without_copies() }
     }
 
     pub(super) fn report_record(&self, problem: Problem, failed: &FailedRecord<'_>) {

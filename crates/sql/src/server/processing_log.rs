@@ -70,7 +70,7 @@ pub(super) struct ProcessingLog {
     stream: String,
     topic_creation: Creation,
     stream_creation: Creation,
-    includes_rows: bool,
+    pub includes_rows: bool,
     queue: mpsc::UnboundedSender<(Insertion, OwnedSemaphorePermit)>,
     room: Arc<Semaphore>,
     /// Entries that have not reached the topic.

@@ -2,6 +2,7 @@
 use super::{
     Flow, Host, Relation, Result, TopologyBuilder,
     edges::Key,
+    evaluator::Evaluator,
     layout::{CollectLimits, SESSION_SUFFIX, WINDOW_SUFFIX},
     rows::Row,
     states::StoredColumn,
@@ -40,7 +41,7 @@ struct Aggregators {
     aggregators: Vec<(Aggregation, Vec<Program>)>,
     /// Grows with each row, also from one run of the query to the next.
     sequence: AtomicI64,
-    host: Arc<Host>,
+    evaluator: Evaluator,
 }
 
 impl Aggregators {
@@ -57,39 +58,41 @@ impl Aggregators {
     fn change(
         &self,
         row: &Row,
-        state: &Row,
+        state: &mut Row,
         change: impl Fn(&Aggregation, Value, &[Value]) -> std::result::Result<Value, RowError>,
-    ) -> Row {
-        self.host.run(|scratch| {
-            let changed =
-                self.aggregators.iter().zip(self.states(state)).map(|((aggregation, programs), state)| {
-                    let what = "Error computing the argument of an aggregate function";
-                    let mut evaluate = |program: &Program| program.evaluate(row, scratch, &what);
-                    let changed = match &programs[..] {
-                        [only] => change(aggregation, state.clone(), &[evaluate(only)]),
-                        _ => change(
-                            aggregation,
-                            state.clone(),
-                            &programs.iter().map(evaluate).collect::<Vec<_>>(),
-                        ),
-                    };
-                    logged(changed, scratch).unwrap_or_else(|| state.clone())
-                });
-            self.carried.iter().map(|index| row[*index].clone()).chain(changed).collect()
-        })
+    ) {
+        let (carried, states) = Arc::make_mut(state).split_at_mut(self.carried.len());
+        for (value, index) in carried.iter_mut().zip(&self.carried) {
+            *value = row[*index].clone();
+        }
+        self.evaluator.run(|scratch| {
+            for ((aggregation, programs), state) in self.aggregators.iter().zip(states) {
+                let what = "Error computing the argument of an aggregate function";
+                let mut evaluate = |program: &Program| program.evaluate(row, scratch, &what);
+                let changed = match &programs[..] {
+                    [only] => change(aggregation, state.clone(), &[evaluate(only)]),
+                    _ => {
+                        change(aggregation, state.clone(), &programs.iter().map(evaluate).collect::<Vec<_>>())
+                    }
+                };
+                if let Some(changed) = logged(changed, scratch) {
+                    *state = changed;
+                }
+            }
+        });
     }
 
-    fn add(&self, row: &Row, state: &Row) -> Row {
+    fn add(&self, row: &Row, state: &mut Row) {
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
-        self.change(row, state, |aggregation, state, arguments| aggregation.add(state, arguments, sequence))
+        self.change(row, state, |aggregation, state, arguments| aggregation.add(state, arguments, sequence));
     }
 
-    fn undo(&self, row: &Row, state: &Row) -> Row {
-        self.change(row, state, Aggregation::undo)
+    fn undo(&self, row: &Row, state: &mut Row) {
+        self.change(row, state, Aggregation::undo);
     }
 
     fn merge(&self, left: &Row, right: &Row) -> Row {
-        self.host.run(|scratch| {
+        self.evaluator.run(|scratch| {
             let pairs = self.aggregators.iter().zip(self.states(left).zip(self.states(right)));
             let merged = pairs.map(|((aggregation, _), (left, right))| {
                 let merged = aggregation.merge(left.clone(), right.clone());
@@ -105,7 +108,7 @@ impl Aggregators {
 
     /// The columns of the result: the key, other columns of the group, what the functions give, and the bounds of the window.
     fn finish(&self, key: &Key, state: &Row, window: Option<Window>) -> Row {
-        self.host.run(|scratch| {
+        self.evaluator.run(|scratch| {
             let mut columns = key.columns.to_vec();
             columns.extend(self.shown.iter().map(|index| state[*index].clone()));
             for ((aggregation, _), state) in self.aggregators.iter().zip(self.states(state)) {
@@ -114,6 +117,14 @@ impl Aggregators {
             columns.extend(window.iter().flat_map(|it| [Value::Int64(it.start), Value::Int64(it.end)]));
             columns.into()
         })
+    }
+}
+
+/// Returns a function that takes and returns the state, for one that changes it.
+fn by_value(change: impl Fn(&Key, &Row, &mut Row)) -> impl Fn(&Key, &Row, Row) -> Row {
+    move |key, row, mut state| {
+        change(key, row, &mut state);
+        state
     }
 }
 
@@ -130,7 +141,7 @@ struct GroupBy {
     programs: Vec<Program>,
     /// Whether the parts are joined into one string, as ksqlDB did before 6.2.
     is_concatenated: bool,
-    host: Arc<Host>,
+    evaluator: Evaluator,
 }
 
 impl GroupBy {
@@ -154,13 +165,13 @@ impl GroupBy {
         } else {
             expressions.iter().zip(&programs).enumerate().map(field).collect()
         };
-        Ok((Self { programs, is_concatenated, host: Arc::clone(host) }, key))
+        Ok((Self { programs, is_concatenated, evaluator: Evaluator::new(host, expressions) }, key))
     }
 
     /// Returns `None` if a part of the key is NULL: such rows belong to no group.
     fn key(&self, row: &Row) -> Option<Key> {
         let what = "Error computing the group of a row";
-        let mut columns: Row = self.host.run(|scratch| {
+        let mut columns: Row = self.evaluator.run(|scratch| {
             self.programs.iter().map(|program| program.evaluate(row, scratch, &what)).collect()
         });
         if columns.iter().any(Value::is_null) {
@@ -182,7 +193,7 @@ impl GroupBy {
         self.key(row).or_else(|| {
             let message =
                 "A GROUP BY expression is NULL. The source row is excluded from the table.".to_owned();
-            (self.host.log)(LogEntry { message, cause: "a key cannot be NULL".to_owned() });
+            (self.evaluator.host.log)(LogEntry { message, cause: "a key cannot be NULL".to_owned() });
             None
         })
     }
@@ -263,7 +274,7 @@ impl TopologyBuilder<'_> {
             Arc::clone(&aggregators),
         );
         let start = move || start.start();
-        let add = move |_: &Key, row: &Row, state: Row| add.add(row, &state);
+        let add = move |_: &Key, row: &Row, state: &mut Row| add.add(row, state);
         let finish = move |key: &Key, state: &Row, window| aggregators.finish(key, state, window);
 
         let stream = match relation.flow {
@@ -276,8 +287,8 @@ impl TopologyBuilder<'_> {
                 };
                 let groups =
                     table.filter(move |_, row| known.logged_key(row).is_some()).group_by(group, grouped);
-                let undo = move |_: &Key, row: &Row, state: Row| undo.undo(row, &state);
-                let table = groups.aggregate(start, add, undo, store);
+                let undo = move |_: &Key, row: &Row, state: &mut Row| undo.undo(row, state);
+                let table = groups.aggregate(start, by_value(add), by_value(undo), store);
                 let flow = Flow::Table(table.map_values(move |key, state| finish(key, state, None)));
                 return Ok(Relation { flow, key, columns, window: None });
             }
@@ -293,7 +304,7 @@ impl TopologyBuilder<'_> {
         };
         let groups = stream.group_by_key(grouped);
         let Some(window) = window else {
-            let table = groups.aggregate(start, add, store);
+            let table = groups.aggregate_in_place(start, add, store);
             let flow = Flow::Table(table.map_values(move |key, state| finish(key, state, None)));
             return Ok(Relation { flow, key, columns, window: None });
         };
@@ -308,16 +319,16 @@ impl TopologyBuilder<'_> {
         };
         let table = match window.shape {
             WindowShape::Tumbling { size } => {
-                fixed(Hopping::of(duration(size), duration(size))).aggregate(start, add, store)
+                fixed(Hopping::of(duration(size), duration(size))).aggregate_in_place(start, add, store)
             }
             WindowShape::Hopping { size, advance } => {
-                fixed(Hopping::of(duration(size), duration(advance))).aggregate(start, add, store)
+                fixed(Hopping::of(duration(size), duration(advance))).aggregate_in_place(start, add, store)
             }
             WindowShape::Session { gap } => {
                 let stream = groups.windowed_by(SessionWindows::of(duration(gap)).grace(grace));
                 let stream = if self.only_final { stream.emit_on_close() } else { stream };
                 let merge = move |_: &Key, left: Row, right: Row| merge.merge(&left, &right);
-                stream.aggregate(start, add, merge, store)
+                stream.aggregate(start, by_value(add), merge, store)
             }
         };
         columns.extend(
@@ -348,11 +359,13 @@ impl TopologyBuilder<'_> {
             columns.states.push(field.clone());
             columns.stored.push(StoredColumn::same(field.clone()));
         }
+        let mut arguments = Vec::new();
         for (index, function) in step.aggregation_functions.iter().enumerate() {
             let Expression::Call(call) = function else {
                 return Err(Error::new(format!("{function} is not a function")));
             };
             let (aggregation, varying) = aggregation(call, scope.columns, self.functions)?;
+            arguments.extend(&call.arguments);
             let programs = call.arguments[..varying].iter().map(|argument| compile(argument, scope));
             let programs: Vec<Program> = programs.collect::<Result<_>>()?;
             let argument = programs.first().and_then(|first| first.kind.clone()).unwrap_or(SqlType::String);
@@ -374,7 +387,7 @@ impl TopologyBuilder<'_> {
             aggregators.push((aggregation, programs));
         }
         let sequence = AtomicI64::new((self.host.now)().saturating_mul(1000));
-        let host = Arc::clone(&self.host);
-        Ok((Arc::new(Aggregators { carried, shown, aggregators, sequence, host }), columns))
+        let evaluator = Evaluator::new(&self.host, arguments);
+        Ok((Arc::new(Aggregators { carried, shown, aggregators, sequence, evaluator }), columns))
     }
 }

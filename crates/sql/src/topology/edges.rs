@@ -43,7 +43,7 @@ fn has_key(columns: &[Value]) -> bool {
 /// Turns the columns of a key into bytes and back.
 pub(super) trait KeyCodec: Send + Sync + 'static {
     fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError>;
-    fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError>;
+    fn read_key(&self, bytes: &[u8]) -> Result<Option<Row>, SerdeError>;
 
     fn has_schema_id(&self) -> bool {
         false
@@ -55,8 +55,8 @@ impl KeyCodec for Codec {
         Ok(self.write(Some(columns))?.unwrap_or_default())
     }
 
-    fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError> {
-        Ok(self.read(Some(bytes))?)
+    fn read_key(&self, bytes: &[u8]) -> Result<Option<Row>, SerdeError> {
+        Ok(self.read_row(bytes, 0)?)
     }
 
     fn has_schema_id(&self) -> bool {
@@ -113,8 +113,8 @@ impl Serde<Key> for KeySerde {
             let size = (info.size.unwrap_or_default() * 1000.0) as i64;
             Window { start, end: times.next().unwrap_or_else(|| start.saturating_add(size)) }
         });
-        let columns = self.codec.read_key(key)?.unwrap_or_else(|| vec![Value::Null; self.width]);
-        Ok(Key { columns: columns.into(), window })
+        let columns = self.codec.read_key(key)?.unwrap_or_else(|| vec![Value::Null; self.width].into());
+        Ok(Key { columns, window })
     }
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
@@ -268,7 +268,11 @@ impl Reader {
         }
         let first = row.len() - self.extra;
         let mut slots = Arc::make_mut(&mut row)[first..].iter_mut();
-        let mut add = |value| slots.next().into_iter().zip([value]).for_each(|(slot, value)| *slot = value);
+        let mut add = |value| {
+            if let Some(slot) = slots.next() {
+                *slot = value;
+            }
+        };
         self.headers.iter().for_each(|name| add(header_column(&record.headers, name.as_deref())));
         add(Value::Int64(record.timestamp));
         add(Value::Int32(partition));

@@ -112,10 +112,10 @@ impl InternalCodec {
         Ok(self.exact.write(Some(&[Value::Struct(row.into())]))?.unwrap_or_default())
     }
 
-    fn read(&self, bytes: &[u8]) -> Result<Vec<Value>, SerdeError> {
+    fn read(&self, bytes: &[u8]) -> Result<Row, SerdeError> {
         if bytes.starts_with(EXACT_PREFIX) {
             return match self.exact.read(Some(bytes))?.and_then(|mut row| row.pop()) {
-                Some(Value::Struct(row)) => Ok(row.into_vec()),
+                Some(Value::Struct(row)) => Ok(row.into()),
                 _ => Err(ForeignState::Unreadable(format!("{EXACT_FIELD} is not an object")).into()),
             };
         }
@@ -125,7 +125,7 @@ impl InternalCodec {
         let unreadable = |reason: String| SerdeError::from(ForeignState::Unreadable(reason));
         let codec = self.ksqldb.as_ref();
         let codec = codec.ok_or_else(|| unreadable(format!("{} cannot hold its columns", self.format)))?;
-        let row = match codec.read(Some(bytes)) {
+        let row = match codec.read_row(bytes, 0) {
             Ok(row) => row.ok_or_else(|| unreadable("a row is null".to_owned()))?,
             // The registry may be at fault.
             Err(error) if self.format.infers_schema() => return Err(error.into()),
@@ -134,7 +134,7 @@ impl InternalCodec {
         if !self.converts {
             return Ok(row);
         }
-        let mut stored = row.into_iter();
+        let mut stored = row.iter().cloned();
         let convert = |column: &StoredColumn| {
             let value = if column.is_stored() { stored.next() } else { None };
             column.read(value.unwrap_or_default()).map_err(|reason| unreadable(reason.to_owned()))
@@ -162,7 +162,7 @@ impl Serde<Row> for InternalCodec {
     }
 
     fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Row, SerdeError> {
-        Ok(self.read(bytes)?.into())
+        self.read(bytes)
     }
 
     fn size_in_memory(&self) -> Option<fn(&Row) -> usize> {
@@ -208,7 +208,7 @@ impl KeyCodec for InternalKeys {
         Ok(bytes)
     }
 
-    fn read_key(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, SerdeError> {
+    fn read_key(&self, bytes: &[u8]) -> Result<Option<Row>, SerdeError> {
         self.codec.read(bytes).map(Some)
     }
 }

@@ -2,6 +2,7 @@
 use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::{Key, RowSerde},
+    evaluator::Evaluator,
     layout::WINDOW_SUFFIX,
     rows::Row,
 };
@@ -44,6 +45,10 @@ impl Joiner {
 
     fn join(&self, left: Option<&Row>, right: Option<&Row>) -> Row {
         let nulls = |width: usize| std::iter::repeat_n(Value::Null, width);
+        if let (Some(left), Some(right)) = (left, right) {
+            let key = nulls(usize::from(self.key == Some(left.len() + right.len())));
+            return left.iter().chain(right.iter()).cloned().chain(key).collect();
+        }
         let mut columns = Vec::with_capacity(self.left + self.right + 1);
         match left {
             Some(row) => columns.extend_from_slice(row),
@@ -206,10 +211,10 @@ impl TopologyBuilder<'_> {
         let name = self.name(step, "ForeignJoin");
         let keys = self.keys(step, (&left.key, left.window), &self.state.layout.topic(&name, "changelog"));
         let store = Materialized::named(name).keys(keys).values(RowSerde::new(&columns));
-        let host = Arc::clone(&self.host);
+        let evaluator = Evaluator::new(&self.host, [&expression]);
         let foreign = move |_: &Key, row: &Row| {
             let what = "Error computing a foreign key";
-            let part = host.run(|scratch| program.evaluate(row, scratch, &what));
+            let part = evaluator.run(|scratch| program.evaluate(row, scratch, &what));
             Key::of(vec![part], None)
         };
         let key = left.key.clone();

@@ -105,7 +105,7 @@ impl PartitionCheck {
     fn check(&self, key: &Key, partition: i32) -> std::result::Result<(), String> {
         let Self { topic, group_keys, .. } = self;
         let bytes = group_keys.serialize("", key).map_err(|error| error.to_string())?;
-        let bytes = group_keys.partition_bytes(&bytes);
+        let bytes = if key.window.is_some() { group_keys.partition_bytes(&bytes) } else { bytes };
         let expected = match &self.rule {
             Rule::Agree(seen) => seen.note(&bytes, partition).unwrap_or(partition),
             Rule::Repartition | Rule::Refuse => partition_of(&bytes, self.partitions),

@@ -1,6 +1,7 @@
 //! Filters and projects records without a topology. Setting one up would be most of the work of a lookup by key.
 use super::{
     Host, Result, ResultRow, SourceReader,
+    evaluator::Evaluator,
     failures::RecordError,
     rows::{Filter, Select},
 };
@@ -13,7 +14,7 @@ pub(crate) struct Projection {
     reader: SourceReader,
     filter: Option<Filter>,
     select: Select,
-    host: Arc<Host>,
+    evaluator: Evaluator,
 }
 
 impl Projection {
@@ -33,14 +34,17 @@ impl Projection {
             reader: SourceReader::of_step(source, host)?,
             filter: condition.map(|condition| Filter::new(condition, &scope)).transpose()?,
             select: Select::new(&select.select_expressions, &scope)?,
-            host: Arc::clone(host),
+            evaluator: Evaluator::new(
+                host,
+                select.select_expressions.iter().map(|it| &it.expression).chain(condition),
+            ),
         }))
     }
 
     /// Returns the row of a record, if it has one that meets the condition.
     pub(crate) fn row(&self, record: &InputRecord) -> std::result::Result<Option<ResultRow>, RecordError> {
         let Some(row) = self.reader.row(record)? else { return Ok(None) };
-        Ok(self.host.run(|scratch| {
+        Ok(self.evaluator.run(|scratch| {
             let is_kept = self.filter.as_ref().is_none_or(|filter| filter.keeps(&row, scratch));
             is_kept
                 .then(|| ResultRow { columns: self.select.run(&row, scratch).to_vec(), is_tombstone: false })

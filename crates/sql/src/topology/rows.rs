@@ -17,7 +17,11 @@ pub(super) type Row = Arc<[Value]>;
 
 /// Estimates the memory of a row, in bytes.
 pub(super) fn row_size(row: &Row) -> usize {
-    row.iter().map(value_size).sum()
+    let size = |value: &Value| match value {
+        Value::Null | Value::Int32(_) | Value::Int64(_) | Value::Float64(_) => size_of::<Value>(),
+        other => value_size(other),
+    };
+    row.iter().map(size).sum()
 }
 
 fn value_size(value: &Value) -> usize {
@@ -64,6 +68,10 @@ impl Filter {
 
 pub(super) struct Select {
     programs: Vec<(Program, String)>,
+    /// Where the columns are in the input, if none is computed.
+    indexes: Option<Vec<usize>>,
+    /// Whether these are the first columns of the input, in their order.
+    keeps_order: bool,
     pub columns: Vec<Field>,
 }
 
@@ -75,7 +83,23 @@ impl Select {
             columns.push(Field { name: name.clone(), kind: kind_of(&program) });
             programs.push((program, format!("Error computing expression {expression} for column {name}")));
         }
-        Ok(Self { programs, columns })
+        let index = |selected: &SelectExpression| match &selected.expression {
+            Expression::Column { name, .. } => scope.columns.iter().position(|column| column.name == *name),
+            _ => None,
+        };
+        let indexes: Option<Vec<usize>> = selected.iter().map(index).collect();
+        let keeps_order =
+            indexes.as_ref().is_some_and(|indexes| indexes.iter().copied().eq(0..indexes.len()));
+        Ok(Self { programs, indexes, keeps_order, columns })
+    }
+
+    /// Returns the result if no column is computed.
+    pub(super) fn pick(&self, row: &Row) -> Option<Row> {
+        let indexes = self.indexes.as_ref()?;
+        if self.keeps_order && indexes.len() == row.len() {
+            return Some(Arc::clone(row));
+        }
+        Some(indexes.iter().map(|index| row[*index].clone()).collect())
     }
 
     pub(super) fn run(&self, row: &[Value], scratch: &mut Scratch) -> Row {

@@ -2,6 +2,7 @@
 use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::Key,
+    evaluator::Evaluator,
     records,
     rows::{NewKey, Row},
     states::{Conversion, StoredColumn},
@@ -15,7 +16,6 @@ use crate::{
     text::{Error, Field},
 };
 use schema::data::Value;
-use std::sync::Arc;
 use streams::{Materialized, StreamRecord};
 
 impl TopologyBuilder<'_> {
@@ -81,10 +81,10 @@ impl TopologyBuilder<'_> {
         let new =
             NewKey::new(&it.key_expressions, &relation.key, &Scope::new(&relation.columns, self.functions))?;
         let (key, columns) = (new.key.clone(), new.columns.clone());
-        let host = Arc::clone(&self.host);
+        let evaluator = Evaluator::new(&self.host, &it.key_expressions);
         let run = move |record: StreamRecord<Key, Row>| {
             let window = record.key.as_ref().and_then(|key| key.window);
-            let (key, row) = host.run(|scratch| match &record.value {
+            let (key, row) = evaluator.run(|scratch| match &record.value {
                 Some(row) => {
                     let (key, row) = new.run(row, scratch);
                     (key, Some(row))
@@ -109,12 +109,11 @@ impl TopologyBuilder<'_> {
         };
         let new =
             NewKey::new(&it.key_expressions, &relation.key, &Scope::new(&relation.key, self.functions))?;
-        let (key, host) = (new.key.clone(), Arc::clone(&self.host));
+        let (key, evaluator) = (new.key.clone(), Evaluator::new(&self.host, &it.key_expressions));
         let moved = records(relation.flow).flat_map_records(move |record: StreamRecord<Key, Row>| {
-            let key = record
-                .key
-                .as_ref()
-                .and_then(|old| Key::of(host.run(|scratch| new.run(&old.columns, scratch).0), old.window));
+            let key = record.key.as_ref().and_then(|old| {
+                Key::of(evaluator.run(|scratch| new.run(&old.columns, scratch).0), old.window)
+            });
             vec![record.with_key(key)]
         });
         let formats = it.internal_formats.as_ref();

@@ -2,6 +2,7 @@
 use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::{Key, RowSerde},
+    evaluator::Evaluator,
     records,
     rows::Row,
 };
@@ -10,7 +11,6 @@ use crate::{
     plan::{SelectKeyStep, Step, key_name},
     text::{Error, Field, SqlType},
 };
-use std::sync::Arc;
 use streams::{Materialized, StreamRecord};
 
 impl TopologyBuilder<'_> {
@@ -51,11 +51,11 @@ impl TopologyBuilder<'_> {
             kind: program.kind.clone().unwrap_or(SqlType::String),
         };
         let key = step.key_expressions.iter().zip(&programs).enumerate().map(field).collect();
-        let host = Arc::clone(&self.host);
+        let evaluator = Evaluator::new(&self.host, &step.key_expressions);
         let with_key = move |record: StreamRecord<Key, Row>| {
             let Some(old) = &record.key else { return Vec::new() };
             let what = "Error computing the key of a row of UNION ALL";
-            let columns = host
+            let columns = evaluator
                 .run(|scratch| programs.iter().map(|it| it.evaluate(&old.columns, scratch, &what)).collect());
             vec![record.with_key(Key::of(columns, None))]
         };

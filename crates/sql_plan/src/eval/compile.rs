@@ -46,18 +46,22 @@ impl fmt::Debug for Program {
 
 impl Program {
     /// The value for a row: its columns in the order of the scope that the program was compiled for.
+    #[inline]
     pub fn run(&self, row: &[Value], scratch: &mut Scratch) -> std::result::Result<Value, RowError> {
         (self.run)(row, scratch)
     }
 
     /// The value for a row. An error is NULL and an entry in the log that begins with `what`.
+    #[inline]
     pub fn evaluate(&self, row: &[Value], scratch: &mut Scratch, what: &dyn fmt::Display) -> Value {
-        self.run(row, scratch).unwrap_or_else(|error| {
+        #[cold]
+        fn log(error: RowError, scratch: &mut Scratch, what: &dyn fmt::Display) -> Value {
             scratch
                 .log
                 .push(super::LogEntry { message: format!("{what}: {error}"), cause: error.0.into_owned() });
             Value::Null
-        })
+        }
+        self.run(row, scratch).unwrap_or_else(|error| log(error, scratch, what))
     }
 
     /// Takes another type, by a cast if that is needed.

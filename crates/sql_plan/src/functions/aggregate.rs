@@ -59,6 +59,7 @@ impl Aggregation {
     }
 
     /// Adds a row. `sequence` must grow from row to row, as offsets do.
+    #[inline]
     pub fn add(&self, state: Value, arguments: &[Value], sequence: i64) -> Result<Value> {
         (self.add)(state, arguments, sequence)
     }
