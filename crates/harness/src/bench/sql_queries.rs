@@ -6,7 +6,10 @@
 //!
 //! Flink runs all jobs in one JVM, with a parallelism of 1 and its state on the heap. It is warmed with each query, and the cost
 //! of a job with a thousand bids is subtracted. It writes only the final result of a window, and Mainstem one for each commit.
+//!
+//! With `--format avro` or `protobuf`, Mainstem alone reads and writes that format, with schemas in a registry.
 
+mod format;
 mod workload;
 
 use super::{
@@ -21,11 +24,13 @@ use crate::{
         broker::{self, Broker, Kind},
         process::{self, Process},
         provision::{self, Need, Tools},
+        registry,
         sql_peers::{self, DUCKDB, FLINK},
     },
     workspace,
 };
 use anyhow::{Context, Result, bail, ensure};
+use format::Format;
 use std::{
     fs::{self, File},
     io::{BufWriter, Read, Write},
@@ -51,6 +56,7 @@ pub(crate) struct Options {
     events: u64,
     /// The interval of commits and of Flink's checkpoints.
     commit_ms: u32,
+    format: Format,
     idle: u32,
     idle_seconds: u64,
     only: Option<String>,
@@ -64,6 +70,7 @@ impl Options {
             runs: 2,
             events: 1_000_000,
             commit_ms: 2000,
+            format: Format::Json,
             idle: 1000,
             idle_seconds: 20,
             only: None,
@@ -76,6 +83,9 @@ impl Options {
                 ("--runs", _) => options.runs = value.parse()?,
                 ("--events", _) => options.events = value.parse()?,
                 ("--commit-ms", _) => options.commit_ms = value.parse()?,
+                ("--format", "json") => options.format = Format::Json,
+                ("--format", "avro") => options.format = Format::Avro,
+                ("--format", "protobuf") => options.format = Format::Protobuf,
                 ("--idle", _) => options.idle = value.parse()?,
                 ("--idle-seconds", _) => options.idle_seconds = value.parse()?,
                 ("--only", _) => options.only = Some(value.clone()),
@@ -83,6 +93,9 @@ impl Options {
                 ("--peers", "no") => options.sides.truncate(1),
                 _ => bail!("no option `{word} {value}`"),
             }
+        }
+        if options.format != Format::Json {
+            (options.sides, options.idle) = (vec![Side::Mainstem], 0);
         }
         ensure!(options.events >= 10 * FEW, "`--events` must be at least {}", 10 * FEW);
         ensure!(
@@ -113,8 +126,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let (peer, limit) = (format!("Flink {FLINK}"), format!("DuckDB {DUCKDB}"));
     let mut results = Results::new(Part { name: "sql", peer: &peer, limit: &limit });
+    let (commit_ms, format) = (options.commit_ms, options.format);
+    let start_registry = || registry::start_server(&broker.address, &[], &folder.join("registry.log"));
+    let registry = (format != Format::Json).then(start_registry).transpose()?;
     let mut bench =
-        Bench { tools, broker, folder, commit_ms: options.commit_ms, outputs: 0, flink: None, peak_mib: 0.0 };
+        Bench { tools, registry, broker, folder, commit_ms, format, outputs: 0, flink: None, peak_mib: 0.0 };
     if !queries.is_empty() {
         bench.compare(options, &queries, &mut results)?;
     }
@@ -129,9 +145,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 struct Bench {
     tools: Tools,
+    /// Its process and its URL, if the format needs one.
+    registry: Option<(Process, String)>,
     broker: Broker,
     folder: PathBuf,
     commit_ms: u32,
+    format: Format,
     /// How many output topics there have been.
     outputs: u32,
     /// Its process and its port.
@@ -169,12 +188,13 @@ impl Bench {
                         Side::Limit => self.duckdb(query, &input)?,
                     };
                     ensure!(seconds > 0.0, "the run was too short to be measured; raise `--events`");
-                    let row = Row::rate(QUERIES[query].name, "thousand events per CPU-s");
+                    let row =
+                        Row::rate(self.format.row_name(QUERIES[query].name), "thousand events per CPU-s");
                     results.add(&row, side, options.events as f64 / 1e3 / seconds);
                 }
             }
         }
-        let memory = Row::cost("peak memory of these queries", "MiB");
+        let memory = Row::cost(self.format.row_name("peak memory of these queries"), "MiB");
         results.add(&memory, Side::Mainstem, self.peak_mib);
         if let Some((flink, _)) = self.flink.take() {
             results.add(&memory, Side::Peer, peak_memory(&flink)?);
@@ -184,6 +204,7 @@ impl Bench {
 
     fn cli(&self, arguments: &[&str]) -> Result<String> {
         let mut command = process::command(broker::binary());
+        command.envs(self.registry.iter().map(|(_, url)| ("MAINSTEM_REGISTRY_URL", url)));
         process::capture(command.args(arguments).args(["-b", &self.broker.address]), b"", RUN_TIMEOUT)?.ok()
     }
 
@@ -195,11 +216,19 @@ impl Bench {
         let start_ms = (SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / 60 - 600) * 60_000;
         let (mut bids, mut auctions) = (Vec::new(), Vec::new());
         let expected = workload::generate(events, start_ms, &mut bids, &mut auctions)?;
-        for (topic, lines) in [(format!("{name}-bids"), bids), (format!("{name}-auctions"), auctions)] {
+        let tables = [("bids", "auction", BID_COLUMNS, bids), ("auctions", "id", AUCTION_COLUMNS, auctions)];
+        for (table, key, columns, lines) in tables {
+            let topic = format!("{name}-{table}");
             let path = self.file(&topic);
             fs::write(&path, &lines)?;
             self.cli(&["topic", "create", &topic, "--partitions", "4"])?;
-            self.cli(&["produce", &topic, "-K", " ", "--lines", &path])?;
+            let (mut produce, schema_path) =
+                (vec!["produce", &topic, "-K", " ", "--lines", &path], self.file("schema"));
+            if let Some(schema) = self.format.schema(&format!("{key} STRING, {columns}")) {
+                fs::write(&schema_path, schema)?;
+                produce.extend(["--schema", &schema_path]);
+            }
+            self.cli(&produce)?;
             // DuckDB gets the values alone.
             let mut file = BufWriter::new(File::create(&path)?);
             for (_, json) in
@@ -218,7 +247,8 @@ impl Bench {
     }
 
     fn digest(&self, query: &Query, topic: &str) -> Result<Digest> {
-        let consume = ["consume", topic, "-e", "-X", "isolation.level=read_committed", "-f", "%k{hex} %v\\n"];
+        let line = if self.format == Format::Json { "%k{hex} %v\\n" } else { "%k{hex} %v{json}\\n" };
+        let consume = ["consume", topic, "-e", "-X", "isolation.level=read_committed", "-f", line];
         Ok(query.digest(&self.cli(&consume)?))
     }
 
@@ -226,11 +256,14 @@ impl Bench {
     fn server(&self, name: &str, input: &str) -> Result<(Process, u16)> {
         let [port] = broker::free_ports()?;
         let service = format!("ksql.service.id={name}_");
-        let settings = [service.as_str(), "ksql.streams.auto.offset.reset=earliest"];
+        let registry = self.registry.as_ref().map(|(_, url)| format!("ksql.schema.registry.url={url}"));
+        let mut settings = vec![service.as_str(), "ksql.streams.auto.offset.reset=earliest"];
+        settings.extend(registry.as_deref());
         let server = start_server(&self.broker, port, &self.folder, &settings)?;
+        let format = self.format.name();
         let with = |topic| {
             format!(
-                "WITH (kafka_topic='{input}-{topic}', partitions=4, value_format='JSON', timestamp='ts');"
+                "WITH (kafka_topic='{input}-{topic}', partitions=4, value_format='{format}', timestamp='ts');"
             )
         };
         execute(port, &format!("CREATE STREAM bids (auction STRING KEY, {BID_COLUMNS}) {}", with("bids")))?;
