@@ -212,6 +212,21 @@ impl WriteAheadLog {
         self.sync_and_remove(directory)
     }
 
+    /// Writes the copies of segments again whose descriptors were closed. To be called before logs are closed for a [`discard`](Self::discard).
+    pub(crate) fn prepare_discard(&self, directory: &Directory) {
+        let _draining = self.draining.lock();
+        let (files, closed) = {
+            let contents = self.contents.lock();
+            let is_closed =
+                |segment: &&CopiedSegment| segment.file.as_ref().and_then(Weak::upgrade).is_none();
+            let closed = contents.segments.values().filter(is_closed).map(|segment| segment.path.clone());
+            (contents.files.clone(), closed.collect())
+        };
+        if let Err(error) = replay::write_again(directory, &files, &closed) {
+            tracing::warn!(%error, "the copies in the write-ahead log were not written again before the stop");
+        }
+    }
+
     /// Removes the files, for one who has synced and closed all logs.
     pub(crate) fn discard(&self, directory: &Directory) -> Result<(), Error> {
         self.contents.lock().segments.clear();
@@ -260,10 +275,7 @@ impl WriteAheadLog {
             file.sync().map_err(|error| directory.fatal(&path, &error))
         })?;
         let closed = closed.into_inner();
-        if closed.is_empty() {
-            return Ok(());
-        }
-        files.iter().try_for_each(|name| replay::write_again(directory, *name, &closed))?;
+        replay::write_again(directory, files, &closed)?;
         parallel::try_each(Vec::from_iter(closed), threads, |path| directory.sync_if_exists(&path))
     }
 

@@ -285,13 +285,16 @@ fn a_drain_syncs_through_descriptors_that_were_open_all_the_time() {
 }
 
 #[test]
-fn a_drain_writes_the_copies_again_if_it_has_no_such_descriptor() {
-    let fs = MemoryFileSystem::new();
-    let (manager, logs) = sample_with(StorageOptions { open_files: 1, ..options(&fs) }, 2);
-    lose_unsynced_records(&fs);
-    manager.delete(logs[1].partition(), NOW).unwrap();
-    assert_eq!(files_ending(&fs, ".wal"), []);
-    (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)), ALL));
+fn without_such_a_descriptor_a_drain_and_a_stop_write_the_copies_again() {
+    for is_stop in [false, true] {
+        let fs = MemoryFileSystem::new();
+        let (manager, logs) = sample_with(StorageOptions { open_files: 1, ..options(&fs) }, 2);
+        lose_unsynced_records(&fs);
+        if is_stop { manager.shutdown(BrokerEpoch(1)) } else { manager.delete(logs[1].partition(), NOW) }
+            .unwrap();
+        assert_eq!(files_ending(&fs, ".wal"), []);
+        (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)), ALL, "stop: {is_stop}"));
+    }
 }
 
 #[test]

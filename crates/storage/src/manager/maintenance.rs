@@ -95,6 +95,7 @@ impl LogManager {
         self.moves.stop();
         self.online().for_each(|place| place.scrubber.stop(&place.directory));
         self.all_places().for_each(|place| place.flusher.stop());
+        self.online().for_each(|place| place.directory.wal.prepare_discard(&place.directory));
         if let Some(place) = &self.metadata_place {
             *place.lock.lock() = None;
         }

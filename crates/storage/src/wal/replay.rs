@@ -103,14 +103,21 @@ pub(crate) fn replay(
     Ok(replay.ends.into_inner())
 }
 
-/// Writes the copies that one file has of these segments once more, for a drain. What a failed write has left in the page cache is not
+/// Writes the copies that these files have of these segments once more. What a failed write has left in the page cache is not
 /// written by a sync.
 pub(super) fn write_again(
     directory: &Directory,
-    name: FileName,
+    names: &[FileName],
     segments: &BTreeSet<PathBuf>,
 ) -> Result<(), Error> {
-    for ((folder, base), copy) in read(directory, name)?.0 {
+    if segments.is_empty() {
+        return Ok(());
+    }
+    names.iter().try_for_each(|name| write_copies(directory, read(directory, *name)?.0, segments))
+}
+
+fn write_copies(directory: &Directory, copies: Copies, segments: &BTreeSet<PathBuf>) -> Result<(), Error> {
+    for ((folder, base), copy) in copies {
         let path = segment_path(directory, &folder, base);
         if !segments.contains(&path) {
             continue;
