@@ -1,7 +1,8 @@
 //! The bids of an auction house, after the benchmark Nexmark, with six queries in three dialects and their right results.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashMap,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     io::{self, Write},
 };
 
@@ -14,6 +15,8 @@ const ACTIVE: u64 = 1000;
 /// The size of windows and the gap of sessions, in milliseconds.
 const WINDOW: u64 = 10_000;
 const HOP: u64 = 2000;
+/// All columns of a row are checked if its price is a multiple of this.
+const SAMPLE: u64 = 16;
 
 /// A query. Each dialect reads `bids` and `auctions`.
 pub(super) struct Query {
@@ -99,38 +102,74 @@ pub(super) const QUERIES: [Query; 6] = [
     },
 ];
 
-/// The number of rows of a result, and the sum of one column.
+/// What tells a result from a wrong one, in whatever order its rows are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Digest {
     rows: u64,
+    /// The sum of the prices or of the counts.
     sum: u64,
+    /// Changes with any column of a sampled row, and when a bid is counted for another key or window.
+    checksum: u64,
 }
 
 impl Digest {
-    fn add(&mut self, value: u64) {
+    fn add(&mut self, value: u64, checksum: u64) {
         (self.rows, self.sum) = (self.rows + 1, self.sum + value);
+        self.checksum = self.checksum.wrapping_add(checksum);
+    }
+
+    fn add_count(&mut self, count: u64) {
+        self.add(count, hash(&count.to_string()));
+    }
+
+    /// The row is a JSON object without nesting, and without commas in its texts. Its numbers may be in quotes.
+    fn add_row(&mut self, price: u64, row: impl FnOnce() -> String) {
+        let checksum = price.is_multiple_of(SAMPLE).then(|| {
+            let row = row().to_ascii_lowercase().replace('"', "");
+            let mut members: Vec<_> = row.trim_matches([' ', '{', '}']).split(',').collect();
+            members.sort_unstable();
+            hash(&members.join(","))
+        });
+        self.add(price, checksum.unwrap_or(0));
+    }
+
+    fn of_counts(counts: impl IntoIterator<Item = u64>) -> Self {
+        let mut digest = Self::default();
+        counts.into_iter().for_each(|count| digest.add_count(count));
+        digest
     }
 }
 
+fn hash(text: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(text)
+}
+
+/// Puts an auction that is the key of a record into its row.
+fn with_key(hex: &str, json: &str) -> String {
+    let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok().map(char::from);
+    let auction: String = (0..hex.len()).step_by(2).filter_map(byte).collect();
+    json.replacen('{', &format!(r#"{{"auction":"{auction}","#), 1)
+}
+
 impl Query {
-    /// Sums up lines of JSON. A line may begin with a key and a blank. In a table, a later row replaces that of the same key.
+    /// Sums up lines of JSON. A line may begin with a key in hex and a blank. In a table, a later row replaces that of the same key.
     pub(super) fn digest(&self, lines: &str) -> Digest {
         let names = if self.is_table { ["\"N\":", "\"n\":"] } else { ["\"PRICE\":", "\"price\":"] };
         let value = |json: &str| {
             let (_, rest) = names.iter().find_map(|name| json.split_once(name))?;
-            rest.split([',', '}']).next()?.parse().ok()
+            rest.split([',', '}']).next()?.trim_matches('"').parse().ok()
         };
         let (mut digest, mut table) = (Digest::default(), HashMap::new());
         for line in lines.lines() {
-            match line
-                .split_once(' ')
-                .filter(|(key, _)| self.is_table && !key.is_empty() && !key.starts_with('{'))
-            {
-                Some((key, json)) => drop(table.insert(key, value(json))),
-                None => digest.add(value(line).unwrap_or(0)),
+            let keyed = line.split_once(' ').filter(|(key, _)| !key.is_empty() && !key.starts_with('{'));
+            match (keyed, value(line)) {
+                (Some((key, _)), count) if self.is_table => drop(table.insert(key, count)),
+                (None, count) if self.is_table => digest.add_count(count.unwrap_or(0)),
+                (Some((key, json)), price) => digest.add_row(price.unwrap_or(0), || with_key(key, json)),
+                (None, price) => digest.add_row(price.unwrap_or(0), || line.to_owned()),
             }
         }
-        table.into_values().flatten().for_each(|count| digest.add(count));
+        table.into_values().flatten().for_each(|count| digest.add_count(count));
         digest
     }
 }
@@ -142,40 +181,45 @@ pub(super) fn generate(
     bids: &mut impl Write,
     auctions: &mut impl Write,
 ) -> io::Result<[Digest; 6]> {
+    let details = |id: u64| format!(r#""seller":{},"category":{}"#, id * 7 % 997, id % 5);
     for id in 0..ACTIVE + events / TURNOVER + 1 {
         let opened = start_ms + id.saturating_sub(ACTIVE) * TURNOVER / PACE - 1;
-        let (seller, category) = (id * 7 % 997, id % 5);
-        writeln!(
-            auctions,
-            r#"{id} {{"id":"{id}","seller":{seller},"category":{category},"item":"item number {id}","ts":{opened}}}"#
-        )?;
+        let details = details(id);
+        writeln!(auctions, r#"{id} {{"id":"{id}",{details},"item":"item number {id}","ts":{opened}}}"#)?;
     }
-    let (mut all, mut filtered, mut random) = (Digest::default(), Digest::default(), 1_u64);
-    let (mut slices, mut last_bids, mut sessions) = (HashSet::new(), HashMap::new(), 0);
+    let [mut all, mut filtered, mut joined, mut sessions] = [Digest::default(); 4];
+    let (mut slices, mut open_sessions, mut random) = (HashMap::new(), HashMap::new(), 1_u64);
     for number in 0..events {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let (oldest, ts) = (number / TURNOVER + 1, start_ms + number / PACE);
         let (auction, bidder) = (oldest + (random >> 44) % ACTIVE, oldest + (random >> 24) % ACTIVE);
         let (price, channel) =
             ((random >> 12) % 1_000_000, ["web", "mobile", "telephone", "partner"][number as usize % 4]);
-        writeln!(
-            bids,
-            r#"{auction} {{"auction":"{auction}","bidder":{bidder},"price":{price},"channel":"{channel}","url":"https://auctions.example/items/{auction}/bid?from={channel}","ts":{ts},"extra":"{random:032x}{number:032x}"}}"#
-        )?;
-        all.add(price);
+        let bid = format!(
+            r#"{{"auction":"{auction}","bidder":{bidder},"price":{price},"channel":"{channel}","url":"https://auctions.example/items/{auction}/bid?from={channel}","ts":{ts},"extra":"{random:032x}{number:032x}"}}"#
+        );
+        writeln!(bids, "{auction} {bid}")?;
+        all.add_row(price, || bid);
+        let offer = || format!(r#""auction":"{auction}","price":{price}"#);
         if bidder % 123 == 0 {
-            filtered.add(price);
+            filtered.add_row(price, offer);
         }
-        slices.insert((auction, ts / HOP));
-        sessions += u64::from(last_bids.insert(bidder, ts).is_none_or(|last| ts - last > WINDOW));
+        joined.add_row(price, || format!(r#"{},"bidder":{bidder},{}"#, offer(), details(auction)));
+        *slices.entry((auction, ts / HOP)).or_insert(0) += 1;
+        let (last, count) = open_sessions.entry(bidder).or_insert((ts, 0));
+        if ts - *last > WINDOW {
+            sessions.add_count(std::mem::take(count));
+        }
+        (*last, *count) = (ts, *count + 1);
     }
-    let hops = WINDOW / HOP;
-    let tumbling: HashSet<_> = slices.iter().map(|(auction, slice)| (auction, slice / hops)).collect();
-    let hopping: HashSet<_> =
-        slices.iter().flat_map(|(auction, slice)| (0..hops).map(move |hop| (auction, slice - hop))).collect();
-    let counts = |rows: usize, sum: u64| Digest { rows: rows as u64, sum };
-    let sessions = Digest { rows: sessions, sum: events };
-    Ok([all, filtered, counts(tumbling.len(), events), counts(hopping.len(), events * hops), sessions, all])
+    open_sessions.into_values().for_each(|(_, count)| sessions.add_count(count));
+    let (hops, mut tumbling, mut hopping) = (WINDOW / HOP, HashMap::new(), HashMap::new());
+    for ((auction, slice), count) in slices {
+        *tumbling.entry((auction, slice / hops)).or_insert(0) += count;
+        (0..hops).for_each(|hop| *hopping.entry((auction, slice - hop)).or_insert(0) += count);
+    }
+    let [tumbling, hopping] = [tumbling, hopping].map(|counts| Digest::of_counts(counts.into_values()));
+    Ok([all, filtered, tumbling, hopping, sessions, joined])
 }
 
 #[cfg(test)]
@@ -184,12 +228,19 @@ mod tests {
 
     #[test]
     fn a_table_counts_the_last_row_of_each_key() {
-        let (stream, table) = (&QUERIES[0], &QUERIES[2]);
-        assert_eq!(
-            table.digest("0a {\"N\":1}\n0b {\"N\":2}\n0a {\"N\":5}\n0b \n"),
-            Digest { rows: 1, sum: 5 }
-        );
-        assert_eq!(table.digest(" {\"n\":1}\n{\"at\":\"a b\",\"n\":1}\n"), Digest { rows: 2, sum: 2 });
-        assert_eq!(stream.digest("0a {\"PRICE\":3,\"A\":1}\n0a {\"PRICE\":3}\n"), Digest { rows: 2, sum: 6 });
+        let table = &QUERIES[2];
+        assert_eq!(table.digest("0a {\"N\":1}\n0b {\"N\":2}\n0a {\"N\":5}\n0b \n"), Digest::of_counts([5]));
+        assert_eq!(table.digest(" {\"n\":1}\n{\"at\":\"a b\",\"n\":3}\n"), Digest::of_counts([3, 1]));
+        assert_ne!(Digest::of_counts([3, 1]), Digest::of_counts([2, 2]));
+    }
+
+    #[test]
+    fn every_column_of_a_sampled_row_counts() {
+        let digest = |line| QUERIES[0].digest(line);
+        let right = digest(r#"{"auction":"12","price":32,"seller":1}"#);
+        assert_eq!(digest(r#"3132 {"SELLER":"1","PRICE":"32"}"#), right);
+        assert_eq!(digest(r#" {"price":32,"auction":"12","seller":1}"#), right);
+        assert_ne!(digest(r#"3133 {"SELLER":1,"PRICE":32}"#), right);
+        assert_ne!(digest(r#"3132 {"SELLER":2,"PRICE":32}"#), right);
     }
 }
