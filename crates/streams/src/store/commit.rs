@@ -63,8 +63,9 @@ impl Stores {
         let sending = store.groups.take_unsent();
         let mut entries = Vec::with_capacity(sending.len());
         for UnsentEntry { key, suffix, new, unsent: UnsentChange { old, cause, .. } } in sending {
-            // What was too old for the store behind the cache was not there any more.
-            let old = old.filter(|_| suffix.time() >= store.horizon_at(store.flushed));
+            // What was too old for the store behind the cache was not there any more. But a session that was merged must be
+            // deleted however old it is, or its records would count in both. Java leaves that tombstone out.
+            let old = old.filter(|_| new.is_none() || suffix.time() >= store.horizon_at(store.flushed));
             if new.is_none() && old.is_none() {
                 continue;
             }

@@ -5,6 +5,7 @@
 //! To compare other answers of that program, name their file in `MAINSTEM_STREAMS_ANSWERS`.
 
 mod forgotten;
+mod merged;
 mod topology;
 
 use bytes::Bytes;
@@ -52,6 +53,7 @@ fn compare(case: &Value) -> Result<(), String> {
     let mut driver = TestDriver::with_options(&topology, options).map_err(|error| error.to_string())?;
     let steps = case["steps"].as_array().ok_or("Java has no answer")?;
     let mut forgotten = Forgotten::new(&statements);
+    let mut sessions = merged::Sessions::new(&statements).filter(|_| case["cache"] == true);
     for (index, (input, expected)) in case["input"].as_array().into_iter().flatten().zip(steps).enumerate() {
         feed(&mut driver, input).map_err(|error| format!("step {index}, {input}: {error}"))?;
         let mut found = without_times_of_buffers(written(&mut driver), expected);
@@ -59,6 +61,9 @@ fn compare(case: &Value) -> Result<(), String> {
             forgotten
                 .take(&mut found, expected)
                 .map_err(|error| format!("step {index}, {input}: {error}"))?;
+        }
+        if let Some(sessions) = &mut sessions {
+            sessions.take(&mut found, expected).map_err(|error| format!("step {index}, {input}: {error}"))?;
         }
         if found != *expected {
             return Err(format!(
