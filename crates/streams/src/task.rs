@@ -240,6 +240,22 @@ impl Task {
         self.run.stores.set_closed(closed);
     }
 
+    /// The stream time of each windowed aggregate and join, by its name. It says which records are late, and can be behind
+    /// that of the task, as after a filter.
+    pub(crate) fn clocks(&self) -> Vec<(String, i64)> {
+        let clocks = self.run.join_clocks.iter();
+        clocks.filter_map(|(name, clock)| Some((name.to_string(), clock.stream_time()?))).collect()
+    }
+
+    /// Takes over the [`clocks`](Self::clocks) of an earlier task, so that closed windows stay closed.
+    pub(crate) fn set_clocks(&mut self, clocks: &[(String, i64)]) {
+        for (name, clock) in &mut self.run.join_clocks {
+            if let Some((_, time)) = clocks.iter().find(|(known, _)| **known == **name) {
+                clock.observe(*time);
+            }
+        }
+    }
+
     /// The largest timestamp that was processed of a partition; -1 before the first.
     pub fn partition_time(&self, at: &TopicPartition) -> i64 {
         self.inputs.find(at).map_or(-1, |partition| self.inputs.partitions[partition].processed_time)

@@ -70,6 +70,11 @@ impl Default for JoinClock {
 }
 
 impl JoinClock {
+    /// The largest timestamp so far, if there has been a record.
+    pub(crate) fn stream_time(&self) -> Option<i64> {
+        (self.stream_time >= 0).then_some(self.stream_time)
+    }
+
     pub(crate) fn observe(&mut self, time: i64) -> i64 {
         self.stream_time = self.stream_time.max(time);
         self.stream_time

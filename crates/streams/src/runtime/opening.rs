@@ -79,6 +79,7 @@ pub(crate) async fn open(
         let position = Position::decode(committed.get(&at).map_or("", |committed| &committed.metadata));
         task.seek(&at, start, position.time)?;
         task.set_closed(&position.closed);
+        task.set_clocks(&position.clocks);
         let start = start.or_else(|| log_starts.get(&at).copied());
         starts.push((at, start.map_or(Start::Earliest, Start::Offset)));
     }

@@ -1,11 +1,15 @@
 //! Pure: the text that is committed with an offset. It has the largest timestamp of the partition so far, so that time goes
 //! on where it was when a task moves, and up to where closed windows were sent, so that they are not sent again. The bytes
-//! are those of Kafka Streams.
+//! are those of Kafka Streams. It passes over the entries for clocks, which it does not store.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::{Buf as _, BufMut as _};
 
 const VERSION: u8 = 2;
+/// Stands before the name of a clock. No store can have it in its name.
+const CLOCK: char = '@';
+/// What fits into the default of `offset.metadata.max.bytes` as Base64. A broker refuses a commit with more.
+const MAX_BYTES: usize = 4096 / 4 * 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
@@ -13,19 +17,29 @@ pub(crate) struct Position {
     pub(crate) time: i64,
     /// The stores whose closed windows are sent, with the time before which all have been.
     pub(crate) closed: Vec<(String, i64)>,
+    /// The stream times of windowed aggregates and joins. Those for which the text has no room are left out.
+    pub(crate) clocks: Vec<(String, i64)>,
 }
 
 impl Position {
     pub(crate) fn encode(&self) -> String {
+        let mut entries = self.closed.clone();
+        let size = |name: &str| 4 + name.len() + 8;
+        let mut length = 1 + 8 + 4 + entries.iter().map(|(name, _)| size(name)).sum::<usize>();
+        let clocks = self.clocks.iter().map(|(name, time)| (format!("{CLOCK}{name}"), *time));
+        entries.extend(clocks.take_while(|(name, _)| {
+            length += size(name);
+            length <= MAX_BYTES
+        }));
         let mut bytes = vec![VERSION];
         bytes.put_i64(self.time);
-        if !self.closed.is_empty() {
-            bytes.put_i32(i32::try_from(self.closed.len()).unwrap_or(i32::MAX));
+        if !entries.is_empty() {
+            bytes.put_i32(i32::try_from(entries.len()).unwrap_or(i32::MAX));
         }
-        for (store, close) in &self.closed {
-            bytes.put_i32(i32::try_from(store.len()).unwrap_or(i32::MAX));
-            bytes.put_slice(store.as_bytes());
-            bytes.put_i64(*close);
+        for (name, time) in &entries {
+            bytes.put_i32(i32::try_from(name.len()).unwrap_or(i32::MAX));
+            bytes.put_slice(name.as_bytes());
+            bytes.put_i64(*time);
         }
         STANDARD.encode(bytes)
     }
@@ -33,18 +47,21 @@ impl Position {
     /// What such a text says, as far as it can be read.
     pub(crate) fn decode(text: &str) -> Self {
         let bytes = STANDARD.decode(text).unwrap_or_default();
-        let mut position = Self { time: -1, closed: Vec::new() };
+        let mut position = Self { time: -1, closed: Vec::new(), clocks: Vec::new() };
         let Some((1..=VERSION, mut rest)) = bytes.split_first() else { return position };
         position.time = rest.try_get_i64().unwrap_or(-1);
         for _ in 0..rest.try_get_i32().unwrap_or(0) {
-            let Some(closed) = read_closed(&mut rest) else { break };
-            position.closed.push(closed);
+            let Some((name, time)) = read_entry(&mut rest) else { break };
+            match name.strip_prefix(CLOCK) {
+                Some(name) => position.clocks.push((name.to_owned(), time)),
+                None => position.closed.push((name, time)),
+            }
         }
         position
     }
 }
 
-fn read_closed(bytes: &mut &[u8]) -> Option<(String, i64)> {
+fn read_entry(bytes: &mut &[u8]) -> Option<(String, i64)> {
     let length = usize::try_from(bytes.try_get_i32().ok()?).ok()?;
     let store = String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()?;
     Some((store, bytes.try_get_i64().ok()?))
@@ -54,24 +71,37 @@ fn read_closed(bytes: &mut &[u8]) -> Option<(String, i64)> {
 mod tests {
     use super::*;
 
+    fn position(time: i64, closed: Vec<(String, i64)>) -> Position {
+        Position { time, closed, clocks: Vec::new() }
+    }
+
+    #[test]
+    fn clocks_are_kept_as_far_as_a_broker_takes_them() {
+        let clocks: Vec<_> = (0..200).map(|number| (format!("store-{number:03}"), number)).collect();
+        let closed = vec![("store-000".to_owned(), 7)];
+        let text = Position { time: 9, closed: closed.clone(), clocks: clocks.clone() }.encode();
+        assert!(text.len() <= 4096);
+        assert_eq!(Position::decode(&text), Position { time: 9, closed, clocks: clocks[..138].to_vec() });
+    }
+
     #[test]
     fn positions_are_those_of_java() {
-        assert_eq!(Position { time: 1, closed: Vec::new() }.encode(), "AgAAAAAAAAAB");
+        assert_eq!(position(1, Vec::new()).encode(), "AgAAAAAAAAAB");
         for time in [-1, 0, 1_700_000_000_000] {
             for closed in [Vec::new(), vec![("minutes".to_owned(), 7), ("hours".to_owned(), time)]] {
-                let position = Position { time, closed };
+                let position = position(time, closed);
                 assert_eq!(Position::decode(&position.encode()), position);
             }
         }
         for text in ["", "?", "Ag==", "CQAAAAAAAAAB"] {
-            assert_eq!(Position::decode(text), Position { time: -1, closed: Vec::new() }, "{text}");
+            assert_eq!(Position::decode(text), position(-1, Vec::new()), "{text}");
         }
         // The second entry is missing, and the length of the first is wrong.
         let [cut, long] =
             [&[0, 0, 0, 2, 0, 0, 0, 1, b'a', 0, 0, 0, 0, 0, 0, 0, 5][..], &[0, 0, 0, 1, 9, 9, 9, 9]].map(
                 |rest| Position::decode(&STANDARD.encode([&[2, 0, 0, 0, 0, 0, 0, 0, 3][..], rest].concat())),
             );
-        assert_eq!(cut, Position { time: 3, closed: vec![("a".to_owned(), 5)] });
-        assert_eq!(long, Position { time: 3, closed: Vec::new() });
+        assert_eq!(cut, position(3, vec![("a".to_owned(), 5)]));
+        assert_eq!(long, position(3, Vec::new()));
     }
 }

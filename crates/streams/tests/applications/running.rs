@@ -4,6 +4,7 @@ pub(crate) mod backlog;
 mod fencing;
 mod guide;
 mod handle;
+mod late;
 pub(crate) mod refusals;
 pub(crate) mod standbys;
 mod stopping;

@@ -150,9 +150,9 @@ impl StreamThread {
                 // With its offsets, the group checks that the stream thread still has the tasks. So a transaction commits
                 // all of them.
                 if is_exactly_once || running.committed.get(at) != Some(&offset) {
-                    let metadata =
-                        Position { time: running.task.partition_time(at), closed: running.task.closed() }
-                            .encode();
+                    let task = &running.task;
+                    let (time, closed, clocks) = (task.partition_time(at), task.closed(), task.clocks());
+                    let metadata = Position { time, closed, clocks }.encode();
                     pending
                         .offsets
                         .insert(at.clone(), CommittedOffset { offset, leader_epoch: -1, metadata });

@@ -1,0 +1,61 @@
+//! Records that come out of order: a restart does not change which are late, and none counts twice.
+
+use super::{place, send_at, start};
+use crate::{last, rig::Rig, table};
+use mainstem_streams::{
+    KTable, SessionWindows, SlidingWindows, Tumbling, Windowed,
+    prelude::*,
+    serde::{SessionWindowed, Str},
+};
+use std::time::Duration;
+
+const HOUR: i64 = 3_600_000;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn closed_windows_stay_closed_after_a_restart() {
+    let (place, builder) = (place(1).await, StreamsBuilder::new());
+    let counted = builder.stream("in", Consumed::with(Str, Str)).filter(|_, value| value == "count");
+    let (groups, second) = (counted.group_by_key(Grouped::with(Str, Str)), Duration::from_secs(1));
+    let send = |kind: &'static str, counts: KTable<Windowed<String>, i64>| {
+        let named = counts
+            .to_stream()
+            .map(move |key, count| (format!("{kind} {}", key.unwrap().key), count.to_string()));
+        named.to("out", Produced::with(Str, Str));
+    };
+    send("tumbling", groups.windowed_by(Tumbling::of(second)).count(Materialized::named("tumbling")));
+    send("sliding", groups.windowed_by(SlidingWindows::of(second)).count(Materialized::named("sliding")));
+    send("session", groups.windowed_by(SessionWindows::of(second)).count(Materialized::named("session")));
+    let (topology, kinds) = (builder.build().unwrap(), ["session", "sliding", "tumbling"]);
+    // The filter keeps the latest record from the windows, so that `c` is in time.
+    let before =
+        [("a", "count", HOUR), ("a", "count", HOUR), ("b", "count", 2 * HOUR), ("x", "skip", 9 * HOUR)];
+    let after = [("a", "count", HOUR), ("c", "count", 2 * HOUR)];
+    for (records, awaited) in [(&before[..], "b"), (&after[..], "c")] {
+        let records = records.iter().map(|(key, value, time)| (Some((*key).into()), (*value).into(), *time));
+        send_at(&place, "in", records).await;
+        let application = start(&topology, place.config("app"), &[]).await;
+        let has_all = |out: &[_]| kinds.iter().all(|kind| last(out, &format!("{kind} {awaited}")).is_some());
+        place.read_until("out", has_all).await;
+        application.stop().await.unwrap();
+    }
+    let out = place.read("out").await;
+    let counts: Vec<_> = table(&out).into_values().collect();
+    assert_eq!(counts, ["2", "1", "1"].repeat(kinds.len()), "{out:?}");
+}
+
+#[test]
+fn a_closed_session_is_deleted_when_it_is_merged_into_an_open_one() {
+    let builder = StreamsBuilder::new();
+    let groups = builder.stream("in", Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+    let sessions = groups.windowed_by(SessionWindows::of(Duration::from_millis(10)));
+    let counts = sessions.count(Materialized::named("sessions")).to_stream();
+    counts.map_values(|_, count| count.to_string()).to("out", Produced::with(SessionWindowed::new(Str), Str));
+    let mut rig = Rig::new(&builder.build().unwrap());
+    for (key, time) in [("a", 100), ("b", 115), ("a", 108)] {
+        rig.offer("in", key, Some("x"), time);
+        rig.run().unwrap();
+        rig.commit();
+    }
+    assert_eq!(rig.values("out"), ["1", "1", "-", "2"]);
+    assert_eq!(rig.table("app-sessions-changelog").len(), 2);
+}
