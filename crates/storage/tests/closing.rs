@@ -5,10 +5,7 @@ use mainstem_storage::{
     Append, CreateLog, Log, LogManager, TopicPartition,
     fs::{Failure, Fault, MemoryFileSystem, Operation},
 };
-use std::{
-    io::ErrorKind,
-    sync::{Arc, mpsc},
-};
+use std::{io::ErrorKind, sync::Arc};
 
 const LOGS: i32 = 100;
 /// Of each of two runs.
@@ -60,25 +57,14 @@ fn check(fs: &MemoryFileSystem) -> Option<BrokerEpoch> {
     manager.previous_broker_epoch()
 }
 
-/// Sends the disk as a loss of power would leave it, after every so many operations.
-fn crash_regularly(fs: &MemoryFileSystem, seed: u64, disks: mpsc::Sender<MemoryFileSystem>) {
-    let own = fs.clone();
-    fs.interrupt(149, move || {
-        // First, because other threads go on meanwhile, and their operations must count.
-        crash_regularly(&own, seed + 1, disks.clone());
-        disks.send(own.crash(seed)).unwrap();
-    });
-}
-
 #[test]
 fn the_power_may_fail_during_the_stop_and_after_it() {
     let (fs, manager) = running();
-    let (sender, disks) = mpsc::channel();
-    crash_regularly(&fs, 0, sender);
-    manager.shutdown(BrokerEpoch(2)).unwrap();
-    fs.stop_interrupting();
-    let starts: Vec<_> = disks.try_iter().map(|disk| check(&disk)).collect();
-    assert!(starts.len() >= 5);
+    let disks = fs.crashes_during(149, || manager.shutdown(BrokerEpoch(2)).unwrap());
+    assert!(disks.len() >= 5, "{}", disks.len());
+    for disk in &disks {
+        check(disk);
+    }
     for seed in 0..cases(2) {
         let after = fs.crash(seed);
         assert!(after.files() == fs.files(), "all is durable");

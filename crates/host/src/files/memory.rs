@@ -81,6 +81,14 @@ impl fmt::Debug for Interruption {
     }
 }
 
+/// Collects the disks that a loss of power would leave.
+#[derive(Debug)]
+struct Sampling {
+    interval: u64,
+    operations: u64,
+    disks: Vec<MemoryFileSystem>,
+}
+
 #[derive(Debug, Default)]
 struct State {
     nodes: Tree,
@@ -92,6 +100,7 @@ struct State {
     locks: BTreeSet<PathBuf>,
     faults: Vec<Fault>,
     interruption: Option<Interruption>,
+    sampling: Option<Sampling>,
     capacity: Option<u64>,
     is_cold: bool,
     syncs: u64,
@@ -191,21 +200,14 @@ impl MemoryFileSystem {
     /// The disk after a loss of power now. Equal seeds lose equal things.
     #[must_use]
     pub fn crash(&self, seed: u64) -> Self {
-        let state = self.0.lock();
-        let mut random = SplitMix(seed);
-        let mut nodes = state.durable.clone();
-        let survivors = random.below(state.journal.len() + 1);
-        for change in &state.journal[..survivors] {
-            apply(&mut nodes, change);
-        }
-        let survive = |(&id, inode): (&u64, &Inode)| {
-            let data = inode.after_crash(&mut random);
-            (id, Inode { synced: data.clone(), data, is_marked: false, ..*inode })
-        };
-        let inodes = state.inodes.iter().map(survive).collect();
-        let after =
-            State { durable: nodes.clone(), nodes, inodes, next_inode: state.next_inode, ..State::default() };
-        Self(Arc::new(Mutex::new(after)))
+        self.0.lock().crash(seed)
+    }
+
+    /// Runs `work`, and returns the disk after a loss of power at every `interval`th operation of all threads.
+    pub fn crashes_during(&self, interval: u64, work: impl FnOnce()) -> Vec<Self> {
+        self.0.lock().sampling = Some(Sampling { interval, operations: 0, disks: Vec::new() });
+        work();
+        self.0.lock().sampling.take().map(|sampling| sampling.disks).unwrap_or_default()
     }
 
     /// The disk as another process finds it after this one was killed: nothing is lost but the locks.
@@ -269,6 +271,33 @@ impl Inode {
 }
 
 impl State {
+    fn crash(&self, seed: u64) -> MemoryFileSystem {
+        let mut random = SplitMix(seed);
+        let mut nodes = self.durable.clone();
+        let survivors = random.below(self.journal.len() + 1);
+        for change in &self.journal[..survivors] {
+            apply(&mut nodes, change);
+        }
+        let survive = |(&id, inode): (&u64, &Inode)| {
+            let data = inode.after_crash(&mut random);
+            (id, Inode { synced: data.clone(), data, is_marked: false, ..*inode })
+        };
+        let inodes = self.inodes.iter().map(survive).collect();
+        let after =
+            Self { durable: nodes.clone(), nodes, inodes, next_inode: self.next_inode, ..Self::default() };
+        MemoryFileSystem(Arc::new(Mutex::new(after)))
+    }
+
+    /// Counts an operation. The caller holds the lock, so no other thread's operation goes uncounted.
+    fn sample(&mut self) {
+        let Some(mut sampling) = self.sampling.take() else { return };
+        sampling.operations += 1;
+        if sampling.operations.is_multiple_of(sampling.interval) {
+            sampling.disks.push(self.crash(sampling.disks.len() as u64));
+        }
+        self.sampling = Some(sampling);
+    }
+
     fn used(&self) -> u64 {
         let size = |node: &Node| if let Node::File(id) = node { self.inodes[id].taken() } else { 0 };
         self.nodes.values().map(size).sum()
@@ -363,6 +392,7 @@ fn apply(tree: &mut Tree, change: &Change) {
 /// The state, for the next operation.
 fn enter(state: &Mutex<State>) -> MutexGuard<'_, State> {
     let mut locked = state.lock();
+    locked.sample();
     match &mut locked.interruption {
         None => return locked,
         Some(interruption) if interruption.skip > 0 => {
