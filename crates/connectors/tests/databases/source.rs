@@ -179,7 +179,8 @@ async fn rows_that_commit_late_are_not_missed_on_a_standby() {
         let Database::Server { name, .. } = &database else { panic!("it is a server") };
         let copy = Database::Server { server: &STANDBY, name: name.clone() };
         let replayed = async || {
-            let here = database.rows("SELECT pg_current_wal_insert_lsn()").await.remove(0);
+            // What is only inserted may not be sent for a long time. All commits are flushed.
+            let here = database.rows("SELECT pg_current_wal_flush_lsn()").await.remove(0);
             let sql = format!("SELECT pg_last_wal_replay_lsn() >= '{here}'");
             // The database itself may not be there yet.
             let anywhere = Database::Server { server: &STANDBY, name: "postgres".to_owned() };

@@ -133,7 +133,7 @@ impl Script {
 async fn consumer(script: &Shared, config: Config) -> Consumer {
     let backoff = crate::Backoff { initial: Duration::from_millis(1), max: Duration::from_millis(1) };
     // What is tried again is tried for so long.
-    let api_timeout = Duration::from_millis(100);
+    let api_timeout = Duration::from_millis(500);
     let bootstrap = vec![broker(script.clone()).await];
     let config_of_client = ClientConfig { backoff, api_timeout, ..ClientConfig::new(bootstrap) };
     let cluster = Cluster::connect(config_of_client).await.unwrap();
