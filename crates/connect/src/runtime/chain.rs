@@ -133,8 +133,7 @@ impl PluginInstance<dyn HeaderConverter> {
 
 impl<T: ?Sized> PluginInstance<T> {
     fn failed(&self, stage: Stage) -> impl FnOnce(crate::Error) -> Failure {
-        let class = self.class.clone();
-        move |error| Failure { stage, class, error }
+        move |error| Failure { stage, class: self.class.clone(), error }
     }
 }
 

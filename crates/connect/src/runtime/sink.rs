@@ -23,7 +23,7 @@ use client::{
     consumer::{ConsumedRecord, Event, FetchedBatch, Position},
 };
 use std::{
-    collections::VecDeque,
+    collections::{BTreeSet, VecDeque},
     convert::Infallible,
     future::pending,
     sync::Arc,
@@ -281,6 +281,8 @@ impl Sink {
     async fn convert(&mut self) -> Result<()> {
         let count = self.read.len().min(self.max_batch_records);
         let raw: Vec<_> = self.read.drain(..count).collect();
+        // Each batch names its topics again, because a user may have reset the list.
+        let mut topics = BTreeSet::new();
         for mut read in raw {
             let (raw, looks_at) = (&read.record, self.looks_at);
             let decoded = match read.decoded.take() {
@@ -289,7 +291,10 @@ impl Sink {
             };
             match decoded.and_then(|record| self.context.transform(record)) {
                 Ok(Some(record)) => {
-                    self.context.report_topic(&raw.at.topic);
+                    if !topics.contains(&raw.at.topic) {
+                        self.context.report_topic(&raw.at.topic);
+                        topics.insert(raw.at.topic.clone());
+                    }
                     self.batch.push(SinkRecord { record, at: raw.at.clone(), offset: raw.offset });
                     self.raw.push(read);
                 }

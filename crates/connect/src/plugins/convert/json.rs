@@ -330,11 +330,11 @@ fn decode_as(reader: &mut Reader<'_>, schema: &Schema, token: Token<'_>, default
                     }
                 }
             }
-            let values = fields.iter().zip(row).map(|(field, value)| match value {
-                Some(value) => Ok(value),
-                None => absent(&field.schema, defaults),
-            });
-            Value::Struct(values.collect::<Result<_>>()?)
+            let mut values = Vec::with_capacity(row.len());
+            for (field, value) in fields.iter().zip(row) {
+                values.push(value.map_or_else(|| absent(&field.schema, defaults), Ok)?);
+            }
+            Value::Struct(values.into())
         }
         (Kind::Struct(_), token) => {
             return Err(Error::new(format!(
