@@ -19,6 +19,7 @@ mod select;
 mod settings;
 mod sink;
 mod source;
+mod statements;
 mod transactions;
 mod write;
 

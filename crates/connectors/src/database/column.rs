@@ -186,18 +186,20 @@ impl RowSchema {
     /// Makes the record's value of a row.
     pub(crate) fn value(&self, row: &[Cell], mapping: &Mapping) -> Result<Value, FieldMismatch> {
         let fields = self.schema.fields().map_or(&[][..], |fields| fields);
-        let values = fields.iter().zip(&self.columns).map(|(field, &(position, timestamp))| {
+        let mut values = Vec::with_capacity(fields.len());
+        for (field, &(position, timestamp)) in fields.iter().zip(&self.columns) {
             let cell = row.get(position).cloned().unwrap_or(Cell::Null);
-            if row.get(position) == Some(&Cell::Null) && !field.schema.is_optional() {
+            if matches!(row.get(position), Some(Cell::Null)) && !field.schema.is_optional() {
                 let mismatch = TypeMismatch::new(&cell, "that it declares, which is NOT NULL");
                 return Err(FieldMismatch { column: field.name.to_string(), mismatch });
             }
             let instant = if timestamp { cell.instant(&mapping.zone) } else { None };
             let cell = instant.map_or(cell, Cell::Instant);
-            cell::to_value(cell, &field.schema, mapping.granularity, &mapping.zone)
-                .map_err(|mismatch| FieldMismatch { column: field.name.to_string(), mismatch })
-        });
-        Ok(Value::Struct(values.collect::<Result<_, _>>()?))
+            let value = cell::to_value(cell, &field.schema, mapping.granularity, &mapping.zone);
+            values
+                .push(value.map_err(|mismatch| FieldMismatch { column: field.name.to_string(), mismatch })?);
+        }
+        Ok(Value::Struct(values.into()))
     }
 }
 

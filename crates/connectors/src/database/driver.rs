@@ -17,7 +17,7 @@ use super::{
     cell::Cell,
     column::Column,
     names::TableName,
-    table::Table,
+    table::{ElementType, Table},
 };
 use std::{collections::VecDeque, fmt::Display, pin::Pin};
 use tokio::sync::mpsc;
@@ -71,6 +71,14 @@ pub(crate) struct Statement {
 pub(crate) struct Write {
     pub(crate) sql: String,
     pub(crate) parameters: Vec<Row>,
+    /// If it has types, the statement runs once, with each column of `parameters` as an array. See [`Table::element_types`].
+    pub(crate) arrays: Vec<ElementType>,
+}
+
+impl Write {
+    pub(crate) fn new(sql: String, parameters: Row) -> Self {
+        Self { sql, parameters: vec![parameters], arrays: Vec::new() }
+    }
 }
 
 /// Connects to a database. `create` allows a new file.

@@ -1,6 +1,7 @@
 //! Pure: the description of a table: its columns and keys.
 
 use super::column::Column;
+use std::collections::BTreeMap;
 
 /// A table as the database has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,6 +15,15 @@ pub(crate) struct Table {
     pub(crate) cannot_roll_back: bool,
     /// The length at which the database cuts names off.
     pub(crate) max_name_bytes: Option<usize>,
+    /// The columns whose values a statement can take as one array.
+    pub(crate) element_types: BTreeMap<String, ElementType>,
+}
+
+/// The type of the elements of an array in PostgreSQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ElementType {
+    pub(crate) id: u32,
+    pub(crate) name: &'static str,
 }
 
 impl Table {

@@ -16,9 +16,9 @@ use crate::database::{
     table::Table,
 };
 use connect_api::{connector::Finding, record::SinkRecord};
-use schema::data::{Schema, Value, View};
+use schema::data::{Schema, Text, Value, View};
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, LazyLock},
 };
 
@@ -110,7 +110,7 @@ impl Table {
     }
 }
 
-pub(crate) type Tables = HashMap<TableName, Table>;
+pub(crate) type Tables = BTreeMap<TableName, Table>;
 
 /// Why a record cannot be written as things are.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -170,9 +170,11 @@ static COORDINATE_SCHEMAS: LazyLock<[Arc<Schema>; 3]> =
 pub(crate) struct Coordinates([Value; 3]);
 
 impl Coordinates {
-    pub(crate) fn new(record: &SinkRecord) -> Self {
+    pub(crate) fn new(record: &SinkRecord, key_mode: KeyMode) -> Self {
         let SinkRecord { at, offset, .. } = record;
-        Self([Value::string(&*at.topic), Value::Int32(at.partition), Value::Int64(*offset)])
+        // Only this mode is worth a copy of the name.
+        let topic = if key_mode == KeyMode::Kafka { Value::string(&*at.topic) } else { Value::Null };
+        Self([topic, Value::Int32(at.partition), Value::Int64(*offset)])
     }
 }
 
@@ -292,7 +294,8 @@ impl Rules {
             };
         }
         // In a change event, a null is what the source has.
-        let values = event.map_or_else(|| self.fields_of_value(value), |event| fields(event.row, "value"))?;
+        let mut others =
+            event.map_or_else(|| self.fields_of_value(value), |event| fields(event.row, "value"))?;
         let keys: Vec<FieldValue<'_>> = match self.key_mode {
             KeyMode::None => Vec::new(),
             KeyMode::Kafka => {
@@ -303,14 +306,15 @@ impl Rules {
                 names.zip(values).map(|(name, value)| FieldValue { name, value }).collect()
             }
             KeyMode::RecordKey => self.keys_of_record(key)?,
-            KeyMode::RecordValue => self.chosen(values.clone(), "value")?,
+            KeyMode::RecordValue => self.chosen(&others, "value")?,
         };
-        let others = values
-            .into_iter()
-            .filter(|field| self.is_written(&record.record.topic, field.name))
-            .filter(|field| keys.iter().all(|key| key.name != field.name));
-        let (unchanged, others): (Vec<_>, Vec<_>) =
-            others.partition(|field| is_event && change_event::is_placeholder(field.value.value));
+        let is_chosen = !(self.fields.is_empty() && self.included.is_empty() && self.excluded.is_empty());
+        others.retain(|field| {
+            (!is_chosen || self.is_written(&record.record.topic, field.name))
+                && keys.iter().all(|key| key.name != field.name)
+        });
+        let is_unchanged = |field: &mut FieldValue<'_>| change_event::is_placeholder(field.value.value);
+        let unchanged = if is_event { others.extract_if(.., is_unchanged).collect() } else { Vec::new() };
         if let Some(field) = unchanged
             .first()
             .filter(|_| operation == Some(Operation::Create) && self.insert_mode != InsertMode::Insert)
@@ -356,7 +360,7 @@ impl Rules {
             Value::Null => {
                 Err(refuse("the record has no key, and pk.mode=record_key needs one; set it with ValueToKey"))
             }
-            Value::Struct(_) | Value::Map(_) => self.chosen(fields(key, "key")?, "key"),
+            Value::Struct(_) | Value::Map(_) => self.chosen(&fields(key, "key")?, "key"),
             _ => match self.key_fields.as_slice() {
                 [name] => Ok(vec![FieldValue { name, value: key }]),
                 _ => Err(refuse(
@@ -366,9 +370,9 @@ impl Rules {
         }
     }
 
-    fn chosen<'a>(&self, fields: Vec<FieldValue<'a>>, part: &str) -> Result<Vec<FieldValue<'a>>, Reason> {
+    fn chosen<'a>(&self, fields: &[FieldValue<'a>], part: &str) -> Result<Vec<FieldValue<'a>>, Reason> {
         if self.key_fields.is_empty() {
-            return Ok(fields);
+            return Ok(fields.to_vec());
         }
         let find = |name: &String| {
             let found = fields.iter().find(|field| field.name == name).copied();
@@ -434,17 +438,18 @@ impl<'a> Row<'a> {
         let fields = || self.keys.iter().chain(&self.others);
         // Fields mostly have the order of the columns, so a wide table needs no search for each of them.
         let mut rest = table.columns.iter();
-        let find = |field: &FieldValue<'_>| {
+        let (mut columns, mut missing) =
+            (Vec::with_capacity(self.keys.len() + self.others.len()), Vec::new());
+        for field in fields() {
             let next = rest.as_slice().iter().take(self.keys.len() + 1).position(|it| it.name == field.name);
-            next.map_or_else(|| table.column(field.name), |skipped| rest.nth(skipped))
-        };
-        let found: Vec<Option<&Column>> = fields().map(find).collect();
-        if found.contains(&None) {
-            let missing = fields().zip(&found).filter(|(_, column)| column.is_none());
-            let missing = missing.map(|(field, _)| field.name.to_owned()).collect();
+            match next.map_or_else(|| table.column(field.name), |skipped| rest.nth(skipped)) {
+                Some(column) => columns.push(column),
+                None => missing.push(field.name.to_owned()),
+            }
+        }
+        if !missing.is_empty() {
             return Err(Reason::NoColumns { table: self.table.clone(), missing });
         }
-        let columns: Vec<&Column> = found.into_iter().flatten().collect();
         let (keys, others) = columns.split_at(self.keys.len());
         let same_names = |names: &[String], columns: &[&Column]| {
             names.iter().eq(columns.iter().map(|column| &column.name))
@@ -480,7 +485,10 @@ impl<'a> Row<'a> {
             cell.and_then(|cell| keep_digits(cell, column, self.rules.dialect))
                 .map_err(|mismatch| Reason::Record(format!("field `{}`: {mismatch}", field.name)))
         };
-        let mut parameters = fields().zip(&columns).map(cell).collect::<Result<Vec<_>, _>>()?;
+        let mut parameters = Vec::with_capacity(columns.len());
+        for pair in fields().zip(&columns) {
+            parameters.push(cell(pair)?);
+        }
         if self.change == Change::Update {
             parameters.rotate_left(keys.len());
         }
@@ -505,18 +513,44 @@ pub(crate) fn append(groups: &mut Vec<Group>, shape: Option<Shape>, parameters: 
 }
 
 impl Group {
-    /// Leaves only the last row for each key. PostgreSQL changes no row twice in one statement.
+    /// Leaves only the last upsert of each key (`use.reduction.buffer`).
     pub(crate) fn keep_last(&mut self) {
         if self.shape.change != Change::Upsert {
             return;
         }
-        let keys = self.shape.keys.len();
-        let (mut numbers, mut others) = (HashSet::with_capacity(self.rows.len()), HashSet::new());
-        let is_new = |row: &Vec<Cell>| match &row[..keys] {
-            [Cell::Integer(number)] => numbers.insert(*number),
-            key => others.insert(format!("{key:?}")),
-        };
-        let mut last: Vec<bool> = self.rows.iter().rev().map(is_new).collect();
-        self.rows.retain(|_| last.pop().unwrap_or(true));
+        let mut seen = HashSet::with_capacity(self.rows.len());
+        let mut is_last: Vec<bool> = self.rows.iter().rev().map(|row| seen.insert(self.key(row))).collect();
+        self.rows.retain(|_| is_last.pop().unwrap_or(true));
     }
+
+    /// Returns the lengths of the runs in which no key is upserted twice. PostgreSQL changes no row twice in one statement.
+    pub(crate) fn runs(&self) -> Vec<usize> {
+        if self.shape.change != Change::Upsert {
+            return vec![self.rows.len()];
+        }
+        let (mut last_places, mut lengths, mut start) =
+            (HashMap::with_capacity(self.rows.len()), Vec::new(), 0);
+        for (place, row) in self.rows.iter().enumerate() {
+            if last_places.insert(self.key(row), place).is_some_and(|last| last >= start) {
+                lengths.push(place - std::mem::replace(&mut start, place));
+            }
+        }
+        lengths.push(self.rows.len() - start);
+        lengths
+    }
+
+    fn key(&self, row: &[Cell]) -> RowKey {
+        match &row[..self.shape.keys.len()] {
+            [Cell::Integer(number)] => RowKey::Integer(*number),
+            [Cell::Text(text)] => RowKey::Text(text.clone()),
+            cells => RowKey::Other(format!("{cells:?}")),
+        }
+    }
+}
+
+#[derive(PartialEq, Eq, Hash)]
+enum RowKey {
+    Integer(i64),
+    Text(Text),
+    Other(String),
 }

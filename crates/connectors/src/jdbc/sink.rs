@@ -9,11 +9,12 @@ use super::{
     plan::{Coordinates, Group, InsertMode, KeyMode, Reason, Row, Tables, append},
     settings::{Sink, Vendor},
     source::{explain, finding},
-    write::{NewColumn, Shape, add_column, create_table, rows_at_once},
+    statements::statements,
+    write::{NewColumn, Shape, add_column, create_table},
 };
 use crate::database::{
     cell::Cell,
-    driver::{self, Database, Error as DatabaseError, ErrorClass, Write},
+    driver::{self, Database, Error as DatabaseError, ErrorClass},
     names::TableName,
     table::Table,
 };
@@ -26,7 +27,7 @@ use connect_api::{
     record::SinkRecord,
 };
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
     sync::Arc,
     time::Instant,
 };
@@ -36,8 +37,6 @@ type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// How often a batch is planned again at once because a table was changed.
 const MAX_TABLE_CHANGES: u32 = 3;
-/// A statement with several rows has at most so many bytes of values. MySQL's `max_allowed_packet` can be as low as 1 MiB.
-const MAX_STATEMENT_BYTES: usize = 512 << 10;
 
 /// All tasks of a sink are equal: they share the partitions of the topics.
 pub(crate) struct SinkConnector {
@@ -92,7 +91,7 @@ impl Connector for SinkConnector {
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
-        let (rules, place) = (&self.settings.rules, Coordinates::new(record));
+        let (rules, place) = (&self.settings.rules, Coordinates::new(record, self.settings.rules.key_mode));
         let Ok(table) = rules.table(&record.record.topic) else { return Vec::new() };
         let event = rules.event(record, None);
         // Without the table, it is not known whether an event is stored whole.
@@ -114,6 +113,8 @@ pub(crate) struct Task {
     tables: Tables,
     /// Whether somebody else has changed a table while the last plan was made. Its first rows then rest on the old description.
     has_changed: bool,
+    /// Whether rows go as arrays where a table allows it. That ends when a server refuses such a statement.
+    uses_arrays: bool,
     /// Calls that failed in a row because the database was unavailable or busy.
     failures: u32,
     /// When the next attempt may begin.
@@ -154,6 +155,7 @@ impl Task {
             database: None,
             tables: Tables::new(),
             has_changed: false,
+            uses_arrays: true,
             failures: 0,
             pause: None,
             written: HashMap::new(),
@@ -199,7 +201,7 @@ impl Task {
     ) -> Result<(), Failure> {
         let (mut parts, mut compared, mut changes) = (vec![batch], BTreeSet::new(), 0);
         while let Some(part) = parts.pop() {
-            let Plan { groups, tables, refused } = self.plan(database, part).await?;
+            let Plan { mut groups, tables, refused } = self.plan(database, part).await?;
             if std::mem::take(&mut self.has_changed) {
                 parts.push(part);
                 continue;
@@ -212,7 +214,12 @@ impl Task {
                 continue;
             }
             tables.retain(|(name, _)| compared.insert((*name).clone()));
-            let written = database.write(&tables, &self.statements(groups)).await;
+            if self.settings.reduces_upserts {
+                groups.iter_mut().for_each(Group::keep_last);
+            }
+            let writes =
+                statements(groups, self.settings.access.quoting, self.uses_arrays.then_some(&self.tables));
+            let written = database.write(&tables, &writes).await;
             let refused = match (written, part) {
                 (Ok(()), _) => refused,
                 (Err(error), _)
@@ -222,6 +229,17 @@ impl Task {
                     changes += 1;
                     compared.clear();
                     self.tables.clear();
+                    parts.push(part);
+                    continue;
+                }
+                // Not every server with PostgreSQL's protocol has `unnest`, or lets this user call it.
+                (Err(error), _)
+                    if error.class == ErrorClass::Statement
+                        && writes.iter().any(|write| !write.arrays.is_empty()) =>
+                {
+                    tracing::info!("{error}; writing rows as lists of values instead of arrays");
+                    self.uses_arrays = false;
+                    compared.clear();
                     parts.push(part);
                     continue;
                 }
@@ -245,7 +263,8 @@ impl Task {
             if self.ends_here() {
                 break;
             }
-            self.written.extend(part.iter().map(|record| (record.at.clone(), record.offset + 1)));
+            let last = part.chunk_by(|a, b| a.at == b.at).filter_map(<[_]>::last);
+            self.written.extend(last.map(|record| (record.at.clone(), record.offset + 1)));
         }
         Ok(())
     }
@@ -269,22 +288,21 @@ impl Task {
     ) -> Result<Plan<'a>, Failure> {
         let mut refused = Vec::new();
         let (mut groups, rules) = (Vec::<Group>::new(), Arc::clone(&self.settings.rules));
-        let mut names: HashMap<&str, TableName> = HashMap::new();
+        let mut names: BTreeMap<&str, TableName> = BTreeMap::new();
         for record in batch {
             let topic = &*record.record.topic;
-            if !names.contains_key(topic) {
-                names.insert(
-                    topic,
-                    rules.table(topic).map_err(|reason| Failure::Settings(reason.to_string()))?,
-                );
-            }
-            let coordinates = Coordinates::new(record);
-            let (table, value) = (&names[topic], record.record.value.view());
-            if (value.value.is_null() || ChangeEvent::of(value).is_some()) && !self.tables.contains_key(table)
-            {
+            let table = &*match names.entry(topic) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => {
+                    new.insert(rules.table(topic).map_err(|reason| Failure::Settings(reason.to_string()))?)
+                }
+            };
+            let (coordinates, value) = (Coordinates::new(record, rules.key_mode), record.record.value.view());
+            let is_event = ChangeEvent::of(value).is_some();
+            if (value.value.is_null() || is_event) && !self.tables.contains_key(table) {
                 self.tables.extend(database.describe(table).await?.map(|found| (table.clone(), found)));
             }
-            let event = rules.event(record, self.tables.get(table));
+            let event = if is_event { rules.event(record, self.tables.get(table)) } else { None };
             if let Some(setting) = rules.skips(record, event) {
                 if self.skipping.insert(setting) {
                     tracing::warn!(
@@ -391,47 +409,6 @@ impl Task {
             }
             _ => Ok(changed),
         }
-    }
-
-    fn statements(&self, groups: Vec<Group>) -> Vec<Write> {
-        let quoting = self.settings.access.quoting;
-        let mut writes: Vec<Write> = Vec::new();
-        for mut group in groups {
-            group.keep_last();
-            let shape = &group.shape;
-            if let Some(steps) = shape.steps(quoting) {
-                for row in &group.rows {
-                    writes.extend(steps.iter().map(|(sql, places)| {
-                        let parameters = places.iter().map(|&place| row[place].clone()).collect();
-                        Write { sql: sql.clone(), parameters: vec![parameters] }
-                    }));
-                }
-                continue;
-            }
-            let columns = shape.keys.len() + shape.others.len();
-            let (mut rows, mut last_count) = (group.rows.into_iter(), 0);
-            while rows.len() > 0 {
-                let mut count = if shape.takes_several() {
-                    rows_at_once(quoting.dialect, rows.len(), columns)
-                } else {
-                    1
-                };
-                while count > 1
-                    && rows.as_slice()[..count].iter().map(|row| driver::size(row)).sum::<usize>()
-                        > MAX_STATEMENT_BYTES
-                {
-                    count /= 2;
-                }
-                let parameters = rows.by_ref().take(count).flatten().collect();
-                match writes.last_mut() {
-                    Some(write) if count == last_count => write.parameters.push(parameters),
-                    _ => writes
-                        .push(Write { sql: shape.statement(quoting, count), parameters: vec![parameters] }),
-                }
-                last_count = count;
-            }
-        }
-        writes
     }
 }
 

@@ -4,6 +4,7 @@ use super::{change_event, select::placeholder};
 use crate::database::{
     address::Dialect,
     names::{Quoting, TableName},
+    table::ElementType,
 };
 use schema::data::{Kind, Logical, Schema};
 
@@ -57,15 +58,33 @@ impl Shape {
             }
             Change::Insert | Change::InsertOnce | Change::Upsert => {}
         }
-        let columns: Vec<&str> = self.keys.iter().chain(&self.others).map(String::as_str).collect();
+        let columns = self.columns().count();
         let row = |row: usize| {
-            let places = (1..=columns.len()).map(|column| placeholder(dialect, row * columns.len() + column));
+            let places = (1..=columns).map(|column| placeholder(dialect, row * columns + column));
             format!("({})", places.collect::<Vec<_>>().join(","))
         };
-        let values = (0..rows).map(row).collect::<Vec<_>>().join(",");
-        let insert =
-            format!("INSERT INTO {table} ({}) VALUES {values}", quoting.list(columns.iter().copied()));
-        format!("{insert}{}", self.on_conflict(quoting))
+        self.insert(quoting, &format!("VALUES {}", (0..rows).map(row).collect::<Vec<_>>().join(",")))
+    }
+
+    /// Writes PostgreSQL's statement for any number of rows, with an array for each column.
+    pub(crate) fn array_statement(&self, quoting: Quoting, elements: &[ElementType]) -> String {
+        let column = |(element, at): (&ElementType, usize)| {
+            format!("pg_catalog.unnest(${at}::pg_catalog.{}[])", element.name)
+        };
+        self.insert(
+            quoting,
+            &format!("SELECT {}", elements.iter().zip(1..).map(column).collect::<Vec<_>>().join(",")),
+        )
+    }
+
+    /// The names of the keys, and then the others.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = &str> {
+        self.keys.iter().chain(&self.others).map(String::as_str)
+    }
+
+    fn insert(&self, quoting: Quoting, rows: &str) -> String {
+        let (table, columns) = (quoting.table(&self.table), quoting.list(self.columns()));
+        format!("INSERT INTO {table} ({columns}) {rows}{}", self.on_conflict(quoting))
     }
 
     /// The statements that write a row one after the other, each with the places of its parameters in the row. `None` if
@@ -79,7 +98,7 @@ impl Shape {
         }
         let (table, count) = (quoting.table(&self.table), self.keys.len() + self.others.len());
         let (keys, others) = (0..self.keys.len(), self.keys.len()..count);
-        let names = quoting.list(self.keys.iter().chain(&self.others).map(String::as_str));
+        let names = quoting.list(self.columns());
         let same: Vec<_> = self.keys.iter().map(|key| format!("{} = ?", quoting.identifier(key))).collect();
         let insert = format!(
             "INSERT INTO {table} ({names}) SELECT {} FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM {table} WHERE {})",

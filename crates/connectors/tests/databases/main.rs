@@ -5,6 +5,7 @@
 #![cfg(feature = "databases")]
 #![allow(clippy::unwrap_used, reason = "a panic says where a test failed")]
 
+mod arrays;
 mod capture;
 mod columns;
 mod conformance;

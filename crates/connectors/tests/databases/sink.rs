@@ -231,6 +231,45 @@ async fn unique_columns_on_sqlite() {
     unique_columns(Which::Sqlite).await;
 }
 
+/// Every upsert reaches the table, wherever a batch ends, unless the user asks for fewer.
+async fn repeated_keys(which: Which) {
+    // Long and short runs of different keys.
+    let ids = (0..40).chain([1, 1, 2, 1]).chain(0..20);
+    let name = |offset| if offset == 41 { "bad".to_owned() } else { format!("v{offset}") };
+    let records: Vec<_> = ids.zip(0..).map(|(id, offset)| user(offset, id, &name(offset))).collect();
+    for (is_reduced, expected) in [("false", vec![41]), ("true", vec![])] {
+        let database = Database::new(which).await;
+        database
+            .run("CREATE TABLE users (id integer primary key, name varchar(50) CHECK (name <> 'bad'))")
+            .await;
+        let upsert = [("insert.mode", "upsert"), ("pk.mode", "record_key"), ("pk.fields", "id")];
+        let more = [("errors.tolerance", "all"), ("use.reduction.buffer", is_reduced)];
+        let mut task = sink(&settings(&database, &[&upsert[..], &more].concat())).await;
+        let reply = put(&mut *task, &records).await.unwrap();
+        assert_eq!(reply.rejected.iter().map(|(index, _)| *index).collect::<Vec<_>>(), expected, "{which:?}");
+        let last: Vec<_> =
+            (0..40).map(|id| format!("{id}|v{}", if id < 20 { 44 + id } else { id })).collect();
+        assert_eq!(database.rows("SELECT id, name FROM users ORDER BY id").await, last, "{which:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn repeated_keys_on_postgres() {
+    repeated_keys(Which::Postgres).await;
+}
+
+#[tokio::test]
+#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+async fn repeated_keys_on_mariadb() {
+    repeated_keys(Which::Mariadb).await;
+}
+
+#[tokio::test]
+async fn repeated_keys_on_sqlite() {
+    repeated_keys(Which::Sqlite).await;
+}
+
 /// A trigger refuses one record, and the others are written.
 async fn triggers(which: Which, function: &str, trigger: &str) {
     let database = Database::new(which).await;

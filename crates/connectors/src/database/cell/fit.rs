@@ -71,14 +71,13 @@ pub(crate) fn keep_digits(cell: Cell, column: &Column, dialect: Dialect) -> Resu
     let text = number.to_plain_string();
     let (whole, places) = text.split_once('.').unwrap_or((&text, ""));
     let places = places.trim_end_matches('0');
-    let is_kept = match dialect {
-        Dialect::Postgres | Dialect::Mysql => *scale < MAX_SCALE || places.len() <= MAX_SCALE as usize,
-        Dialect::Sqlite => {
-            let digits = format!("{}{places}", whole.trim_start_matches('-'));
-            let digits = digits.trim_start_matches('0');
-            let is_integer = places.is_empty() && whole.parse::<i64>().is_ok();
-            is_integer || digits.trim_end_matches('0').len() <= 15
-        }
+    let is_kept = if dialect == Dialect::Mysql {
+        *scale < MAX_SCALE || places.len() <= MAX_SCALE as usize
+    } else {
+        let digits = format!("{}{places}", whole.trim_start_matches('-'));
+        let digits = digits.trim_start_matches('0');
+        let is_integer = places.is_empty() && whole.parse::<i64>().is_ok();
+        is_integer || digits.trim_end_matches('0').len() <= 15
     };
     if is_kept { Ok(cell) } else { Err(TypeMismatch::new(&plain(number), &column.kind.to_string())) }
 }

@@ -95,7 +95,7 @@ impl Server {
             unique: super::unique_keys(&self.rows(KEYS, &names).await?),
             generated: numbered.map(|column| column.name_str().into_owned()),
             cannot_roll_back: !self.rows(WITHOUT_TRANSACTIONS, &names).await?.is_empty(),
-            max_name_bytes: None,
+            ..Table::default()
         })
     }
 

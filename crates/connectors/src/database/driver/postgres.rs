@@ -1,6 +1,7 @@
 //! PostgreSQL. Values come in the binary form of their types, and go as text, which the server reads as each column needs it.
 //!
 //! The session keeps the server's settings, and nothing outlasts a transaction. So it works through a pooler in transaction mode.
+mod arrays;
 mod columns;
 mod login;
 mod session;
@@ -15,7 +16,7 @@ use crate::database::{
     table::Table,
 };
 use columns::Types;
-use session::{Event, Field, RawRow, Session};
+use session::{DataRow, Event, Field, Session};
 use std::{
     collections::HashSet,
     sync::Arc,
@@ -118,7 +119,10 @@ impl Server {
         }
         let columns = self.columns(&all.fields, |field| filled.contains(&field.name)).await?;
         let unique = super::unique_keys(&keys);
-        Ok(Table { columns, unique, generated, max_name_bytes: Some(MAX_NAME_BYTES), ..Table::default() })
+        let element = |field: &Field| Some((field.name.clone(), arrays::element_type(field.type_id)?));
+        let (element_types, max_name_bytes) =
+            (all.fields.iter().filter_map(element).collect(), Some(MAX_NAME_BYTES));
+        Ok(Table { columns, unique, generated, max_name_bytes, element_types, ..Table::default() })
     }
 
     /// Begins a transaction with a portal for the statement.
@@ -176,25 +180,42 @@ impl Server {
     }
 
     async fn write(&mut self, planned_for: &[(&TableName, &Table)], writes: &[Write]) -> Result<(), Error> {
-        /// So many bytes of requests are sent before their responses are awaited.
-        const PIPELINE_BYTES: usize = 1 << 20;
         self.begin()?;
         for (name, table) in planned_for {
             if self.describe(name).await? != **table {
                 return Err(Error::changed(name));
             }
         }
-        for write in writes {
-            self.session.parse(&write.sql)?;
-            for parameters in &write.parameters {
-                self.session.bind("", parameters)?;
-                self.session.execute("", 0)?;
-                if self.session.requests.len() >= PIPELINE_BYTES {
-                    self.session.run().await?;
-                }
+        let mut parsed = "";
+        for Write { sql, parameters, arrays } in writes {
+            if std::mem::replace(&mut parsed, sql) != sql {
+                self.session.parse(sql)?;
             }
+            if arrays.is_empty() {
+                for parameters in parameters {
+                    self.session.bind("", parameters)?;
+                    self.execute().await?;
+                }
+                continue;
+            }
+            let column = |(at, element): (usize, &_)| {
+                arrays::encode(*element, parameters.iter().map(move |row| &row[at]))
+            };
+            self.session.bind_arrays(&arrays.iter().enumerate().map(column).collect::<Vec<_>>())?;
+            self.execute().await?;
         }
         self.session.run().await.map(drop)
+    }
+
+    /// Runs the statement that was bound last, without waiting for each response.
+    async fn execute(&mut self) -> Result<(), Error> {
+        /// So many bytes of requests are sent before their responses are awaited.
+        const PIPELINE_BYTES: usize = 1 << 20;
+        self.session.execute("", 0)?;
+        if self.session.requests.len() >= PIPELINE_BYTES {
+            self.session.run().await?;
+        }
+        Ok(())
     }
 }
 
@@ -266,14 +287,15 @@ impl Database for Connection {
     }
 }
 
-fn cells(fields: &[Field], row: &RawRow) -> Result<Row, Error> {
-    let cell = |(field, raw): (&Field, &Option<bytes::Bytes>)| {
-        let Some(raw) = raw else { return Ok(Cell::Null) };
-        columns::decode(field.type_id, raw).ok_or_else(|| Error {
+fn cells(fields: &[Field], row: &DataRow) -> Result<Row, Error> {
+    let mut cells = Vec::with_capacity(fields.len());
+    for (field, range) in fields.iter().zip(row.ranges()) {
+        let cell = range.map_or(Some(Cell::Null), |range| columns::decode(field.type_id, &row.0, range));
+        cells.push(cell.ok_or_else(|| Error {
             // The rest of the response is unread, so the connection cannot be used again.
             class: ErrorClass::Unavailable,
             message: format!("a value of the column `{}` does not have the form of its type", field.name),
-        })
-    };
-    fields.iter().zip(row).map(cell).collect()
+        })?);
+    }
+    Ok(cells)
 }

@@ -50,7 +50,8 @@ fn record(key: Value, value: Value) -> SinkRecord {
 
 /// Shows the change, its columns and its values, or why there is none.
 fn plan(rules: &Rules, record: &SinkRecord) -> String {
-    let (table, place) = (rules.table("users").expect("it is a name"), Coordinates::new(record));
+    let (table, place) =
+        (rules.table("users").expect("it is a name"), Coordinates::new(record, rules.key_mode));
     match rules.row(&table, record, None, &place).and_then(|row| row.fit(Some(&users()), &rules.zone, None)) {
         Ok((shape, values)) => {
             let shape = shape.expect("it is the first row");
@@ -186,6 +187,7 @@ fn neighbours_are_written_together() {
     for ((change, id), value) in changes.into_iter().zip(0..) {
         append(&mut groups, change.map(shape), vec![Cell::Integer(id), Cell::Integer(value)]);
     }
+    assert_eq!(groups.iter().map(Group::runs).collect::<Vec<_>>(), [vec![2, 1], vec![1], vec![1]]);
     groups.iter_mut().for_each(Group::keep_last);
     let values: Vec<Vec<&Cell>> =
         groups.iter().map(|group| group.rows.iter().map(|row| &row[1]).collect()).collect();
@@ -196,7 +198,8 @@ fn neighbours_are_written_together() {
 #[test]
 fn rows_of_the_same_shape_are_recognised() {
     let (rules, record) = (rules(), record(Value::Null, person()));
-    let (table, place) = (rules.table("users").expect("it is a name"), Coordinates::new(&record));
+    let (table, place) =
+        (rules.table("users").expect("it is a name"), Coordinates::new(&record, rules.key_mode));
     let row = rules.row(&table, &record, None, &place).expect("it has fields");
     let fit = |last: Option<&Shape>| row.fit(Some(&users()), &rules.zone, last).expect("it fits").0;
     let first = fit(None);

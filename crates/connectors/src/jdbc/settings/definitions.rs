@@ -296,6 +296,13 @@ pub(super) fn sink_keys() -> ConfigDef {
         .check(word(&["insert", "upsert", "update"])),
         key("batch.size", Type::Int, Medium, "Maximum number of records in one transaction.").default("3000").at_least(1),
         key(
+            "use.reduction.buffer",
+            Type::Boolean,
+            Importance::Low,
+            "Whether an upsert may be left out if the same batch has a later one with its key. Triggers and constraints then do not see it.",
+        )
+        .default("false"),
+        key(
             "delete.enabled",
             Type::Boolean,
             Medium,

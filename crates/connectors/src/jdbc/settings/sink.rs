@@ -15,6 +15,8 @@ pub(crate) struct Sink {
     pub(crate) auto_create: bool,
     pub(crate) auto_evolve: bool,
     pub(crate) batch_rows: usize,
+    /// `use.reduction.buffer`
+    pub(crate) reduces_upserts: bool,
     pub(crate) retries: u32,
     pub(crate) retry_backoff: Duration,
 }
@@ -87,6 +89,7 @@ impl Sink {
             auto_create: config.boolean("auto.create"),
             auto_evolve: config.boolean("auto.evolve"),
             batch_rows: usize::try_from(config.int("batch.size")).unwrap_or(1),
+            reduces_upserts: config.boolean("use.reduction.buffer"),
             retries: u32::try_from(config.int("max.retries")).unwrap_or(0),
             retry_backoff: config.millis("retry.backoff.ms").unwrap_or_default(),
             access,

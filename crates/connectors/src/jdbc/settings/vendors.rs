@@ -158,13 +158,7 @@ fn debezium_definition() -> ConfigDef {
 
 fn debezium_policy() -> Policy {
     const NO_CLASSES: &str = "the connector cannot load Java classes; remove it";
-    let tuning = [
-        "connection.pool.*",
-        "connection.provider",
-        "connection.restart.on.errors",
-        "hibernate.*",
-        "use.reduction.buffer",
-    ];
+    let tuning = ["connection.pool.*", "connection.provider", "connection.restart.on.errors", "hibernate.*"];
     Policy::new()
         .without_effect(tuning, "each task has one connection, which it opens again by itself")
         .without_effect(["dialect.*"], "`connection.url` says which database it is")

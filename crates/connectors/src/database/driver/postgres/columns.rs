@@ -5,35 +5,36 @@ use crate::database::{
     cell::{Cell, DAY, SECOND},
     column::Kind,
 };
-use schema::data::Decimal;
-use std::collections::HashMap;
+use bytes::Bytes;
+use schema::data::{Blob, Decimal, Text};
+use std::{collections::HashMap, ops::Range, sync::Arc};
 
-const BOOL: u32 = 16;
-const BYTEA: u32 = 17;
+pub(super) const BOOL: u32 = 16;
+pub(super) const BYTEA: u32 = 17;
 const CHAR: u32 = 18;
 const NAME: u32 = 19;
-const INT8: u32 = 20;
-const INT2: u32 = 21;
-const INT4: u32 = 23;
-const TEXT: u32 = 25;
+pub(super) const INT8: u32 = 20;
+pub(super) const INT2: u32 = 21;
+pub(super) const INT4: u32 = 23;
+pub(super) const TEXT: u32 = 25;
 const OID: u32 = 26;
-const JSON: u32 = 114;
+pub(super) const JSON: u32 = 114;
 const XML: u32 = 142;
-const FLOAT4: u32 = 700;
-const FLOAT8: u32 = 701;
+pub(super) const FLOAT4: u32 = 700;
+pub(super) const FLOAT8: u32 = 701;
 const UNKNOWN: u32 = 705;
 const MONEY: u32 = 790;
-const BPCHAR: u32 = 1042;
-const VARCHAR: u32 = 1043;
-const DATE: u32 = 1082;
-const TIME: u32 = 1083;
-const TIMESTAMP: u32 = 1114;
-const TIMESTAMPTZ: u32 = 1184;
-const TIMETZ: u32 = 1266;
+pub(super) const BPCHAR: u32 = 1042;
+pub(super) const VARCHAR: u32 = 1043;
+pub(super) const DATE: u32 = 1082;
+pub(super) const TIME: u32 = 1083;
+pub(super) const TIMESTAMP: u32 = 1114;
+pub(super) const TIMESTAMPTZ: u32 = 1184;
+pub(super) const TIMETZ: u32 = 1266;
 const BIT: u32 = 1560;
-const NUMERIC: u32 = 1700;
-const UUID: u32 = 2950;
-const JSONB: u32 = 3802;
+pub(super) const NUMERIC: u32 = 1700;
+pub(super) const UUID: u32 = 2950;
+pub(super) const JSONB: u32 = 3802;
 
 /// The other types that a connection has met. The server describes a domain by its base type.
 #[derive(Default)]
@@ -109,8 +110,8 @@ fn built_in(id: u32, modifier: i32) -> Option<Kind> {
 }
 
 /// Microseconds and days from 1970 to 2000, where PostgreSQL begins.
-const EPOCH_DAYS: i32 = 10_957;
-const EPOCH: i64 = EPOCH_DAYS as i64 * DAY;
+pub(super) const EPOCH_DAYS: i32 = 10_957;
+pub(super) const EPOCH: i64 = EPOCH_DAYS as i64 * DAY;
 
 /// Makes a cell of microseconds since 1970. The least and the greatest number are infinities.
 fn since_1970(micros: i64, cell: fn(i64) -> Cell) -> Cell {
@@ -121,8 +122,10 @@ fn since_1970(micros: i64, cell: fn(i64) -> Cell) -> Cell {
     }
 }
 
-pub(super) fn decode(id: u32, raw: &[u8]) -> Option<Cell> {
-    let text = |raw: &[u8]| Some(Cell::Text(std::str::from_utf8(raw).ok()?.into()));
+/// Reads the value in a part of a message. Texts and bytes share its memory.
+pub(super) fn decode(id: u32, message: &Arc<Bytes>, range: Range<usize>) -> Option<Cell> {
+    let raw = &message[range.clone()];
+    let text = |skipped: usize| Text::shared(message, range.start + skipped..range.end).map(Cell::Text);
     let long = |raw: &[u8]| Some(i64::from_be_bytes(raw.get(..8)?.try_into().ok()?));
     Some(match id {
         BOOL => Cell::Boolean(raw.first()? != &0),
@@ -145,8 +148,8 @@ pub(super) fn decode(id: u32, raw: &[u8]) -> Option<Cell> {
             ];
             Cell::Text(parts.join("-").into())
         }
-        JSONB => text(raw.get(1..)?)?,
-        BYTEA => Cell::Bytes(raw.into()),
+        JSONB => raw.first().and_then(|_version| text(1))?,
+        BYTEA => Cell::Bytes(Blob::shared(message, range)),
         DATE => Cell::Date(match i32::from_be_bytes(raw.try_into().ok()?) {
             i32::MIN => i32::MIN,
             days => days.saturating_add(EPOCH_DAYS),
@@ -164,7 +167,7 @@ pub(super) fn decode(id: u32, raw: &[u8]) -> Option<Cell> {
             (bits @ 1..=8, [byte, ..]) => Cell::Integer((byte >> (8 - bits)).cast_signed().into()),
             (_, bytes) => Cell::Bytes(bytes.into()),
         },
-        _ => text(raw).unwrap_or_else(|| Cell::Bytes(raw.into())),
+        _ => text(0).unwrap_or_else(|| Cell::Bytes(raw.into())),
     })
 }
 
@@ -179,14 +182,14 @@ fn numeric(raw: &[u8]) -> Option<Cell> {
         0xf000 => return Some(Cell::Text("-Infinity".into())),
         _ => return Some(Cell::Text("NaN".into())),
     };
-    let digits: Vec<i16> = numbers.collect();
+    let digits = numbers;
     let fraction = 4 * (i32::try_from(digits.len()).ok()? - 1 - i32::from(weight));
     let small =
-        digits.iter().try_fold(0_i128, |sum, digit| sum.checked_mul(10_000)?.checked_add((*digit).into()));
+        digits.clone().try_fold(0_i128, |sum, digit| sum.checked_mul(10_000)?.checked_add(digit.into()));
     let number = match small {
         Some(value) => Decimal::new(if negative { -value } else { value }, fraction),
         None => {
-            let digits: String = digits.iter().map(|digit| format!("{digit:04}")).collect();
+            let digits: String = digits.map(|digit| format!("{digit:04}")).collect();
             format!("{}{digits}E{}", if negative { "-" } else { "" }, -fraction).parse().ok()?
         }
     };
@@ -217,7 +220,11 @@ mod tests {
     #[test]
     fn infinities_come_and_go() {
         let check = |id: u32, raw: &[u8], expected: &str| {
-            assert_eq!(decode(id, raw).map(|cell| cell.to_string()).as_deref(), Some(expected));
+            let message = Arc::new(Bytes::copy_from_slice(raw));
+            assert_eq!(
+                decode(id, &message, 0..raw.len()).map(|cell| cell.to_string()).as_deref(),
+                Some(expected)
+            );
         };
         check(TIMESTAMP, &i64::MAX.to_be_bytes(), "infinity");
         check(TIMESTAMPTZ, &i64::MIN.to_be_bytes(), "-infinity");

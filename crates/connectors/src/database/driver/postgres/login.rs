@@ -77,7 +77,7 @@ async fn is_primary(session: &mut Session) -> Result<bool, Error> {
     let mut is_primary = false;
     loop {
         match session.event().await? {
-            Event::Row(row) => is_primary = row.iter().flatten().any(|value| value == "off"),
+            Event::Row(row) => is_primary = row.values().iter().flatten().any(|value| value == "off"),
             Event::Ready => return Ok(is_primary),
             _ => {}
         }

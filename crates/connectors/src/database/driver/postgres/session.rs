@@ -1,18 +1,21 @@
 //! PostgreSQL's extended query protocol, with unnamed statements only.
 //!
 //! A pooler such as PgBouncer can give each transaction another server, so nothing may outlast a transaction there. That rules out
-//! `tokio-postgres`, which looks up types with named statements. Parameters go as text, and values come in binary form.
+//! `tokio-postgres`, which looks up types with named statements. Single parameters go as text, and values come in binary form.
 
-use super::super::{Error, ErrorClass, tls::Stream};
+use super::{
+    super::{Error, ErrorClass, tls::Stream},
+    arrays::Array,
+};
 use crate::database::cell::Cell;
 use bytes::{Buf, Bytes, BytesMut};
 use postgres_protocol::{IsNull, message::frontend};
-use std::{fmt::Write as _, io};
+use std::{fmt::Write as _, io, ops::Range, sync::Arc};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 
 /// The server sends no longer message.
 const MAX_MESSAGE_BYTES: usize = 1 << 30;
-const READ_BYTES: usize = 16 << 10;
+const READ_BYTES: usize = 64 << 10;
 
 /// A connection. Requests are collected, and then sent together.
 pub(super) struct Session {
@@ -41,10 +44,38 @@ pub(super) struct Field {
 /// The values of a row, as the server sent them.
 pub(crate) type RawRow = Vec<Option<Bytes>>;
 
+/// A `DataRow` message whose lengths fit.
+#[derive(Debug)]
+pub(super) struct DataRow(pub(super) Arc<Bytes>);
+
+impl DataRow {
+    fn new(body: Bytes) -> Option<Self> {
+        let count = u16::from_be_bytes(*body.first_chunk()?);
+        let row = Self(Arc::new(body));
+        (row.ranges().count() == usize::from(count)).then_some(row)
+    }
+
+    /// Where the values are in the message. A null has no place.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = Option<Range<usize>>> {
+        let (body, mut at) = (&self.0[..], 2);
+        std::iter::from_fn(move || {
+            let length = i32::from_be_bytes(*body.get(at..)?.first_chunk()?);
+            at += 4;
+            let Ok(length) = usize::try_from(length) else { return Some(None) };
+            at += length;
+            (at <= body.len()).then_some(Some(at - length..at))
+        })
+    }
+
+    pub(super) fn values(&self) -> RawRow {
+        self.ranges().map(|range| Some(self.0.slice(range?))).collect()
+    }
+}
+
 /// What the server says about the requests before a `Sync`.
 pub(super) enum Event {
     Fields(Vec<Field>),
-    Row(RawRow),
+    Row(DataRow),
     /// The portal has more rows.
     Suspended,
     Ready,
@@ -54,7 +85,7 @@ pub(super) enum Event {
 #[derive(Debug, Default)]
 pub(super) struct ResultSet {
     pub(super) fields: Vec<Field>,
-    pub(super) rows: Vec<RawRow>,
+    pub(super) rows: Vec<DataRow>,
 }
 
 impl Session {
@@ -85,8 +116,19 @@ impl Session {
             Ok(IsNull::No)
         };
         self.add(|requests| {
-            frontend::bind(portal, "", [], parameters, write, [BINARY], requests)
-                .map_err(|_| io::Error::other("the parameters are too large"))
+            frontend::bind(portal, "", [], parameters, write, [BINARY], requests).map_err(|_| too_large())
+        })
+    }
+
+    /// Binds the last statement to the unnamed portal.
+    pub(super) fn bind_arrays(&mut self, arrays: &[Array]) -> Result<(), Error> {
+        let formats = arrays.iter().map(|array| i16::from(array.is_binary));
+        let write = |array: &Array, out: &mut BytesMut| {
+            out.extend_from_slice(&array.bytes);
+            Ok(IsNull::No)
+        };
+        self.add(|requests| {
+            frontend::bind("", "", formats, arrays, write, [], requests).map_err(|_| too_large())
         })
     }
 
@@ -161,6 +203,10 @@ impl Drop for Session {
     }
 }
 
+fn too_large() -> io::Error {
+    io::Error::other("the parameters are too large")
+}
+
 async fn write(writer: &mut WriteHalf<Stream>, bytes: &[u8]) -> io::Result<()> {
     writer.write_all(bytes).await?;
     writer.flush().await
@@ -175,7 +221,8 @@ impl Reader {
                     return Err(self.malformed());
                 }
                 if self.buffer.len() > length {
-                    return Ok((kind, self.buffer.split_to(1 + length).freeze().slice(5..)));
+                    self.buffer.advance(5);
+                    return Ok((kind, self.buffer.split_to(length - 4).freeze()));
                 }
             }
             self.buffer.reserve(READ_BYTES);
@@ -200,7 +247,7 @@ impl Reader {
                 b'E' => failure = Some(error(&body)),
                 b'Z' => return failure.map_or(Ok(Event::Ready), Err),
                 b'T' => return fields(body).map(Event::Fields).ok_or_else(|| self.malformed()),
-                b'D' => return row(body).map(Event::Row).ok_or_else(|| self.malformed()),
+                b'D' => return DataRow::new(body).map(Event::Row).ok_or_else(|| self.malformed()),
                 b's' => return Ok(Event::Suspended),
                 _ => {}
             }
@@ -222,15 +269,6 @@ fn fields(mut body: Bytes) -> Option<Vec<Field>> {
         Some(Field { name, origin, type_id, modifier: rest.get_i32() })
     };
     (0..count).map(field).collect()
-}
-
-fn row(mut body: Bytes) -> Option<RawRow> {
-    let count = body.try_get_u16().ok()?;
-    let value = |_| match usize::try_from(body.try_get_i32().ok()?) {
-        Ok(length) => (length <= body.len()).then(|| Some(body.split_to(length))),
-        Err(_) => Some(None),
-    };
-    (0..count).map(value).collect()
 }
 
 /// Reads an `ErrorResponse`.
@@ -270,6 +308,7 @@ mod tests {
         let field = fields(Bytes::from_static(description)).unwrap().remove(0);
         assert_eq!((&*field.name, field.origin, field.type_id, field.modifier), ("id", (7, 2), 23, -1));
         let values = b"\0\x02\xff\xff\xff\xff\0\0\0\x01a";
+        let row = |body| DataRow::new(body).map(|row| row.values());
         assert_eq!(row(Bytes::from_static(values)), Some(vec![None, Some(Bytes::from_static(b"a"))]));
         assert!((0..description.len()).all(|end| fields(Bytes::from_static(&description[..end])).is_none()));
         assert!((0..values.len()).all(|end| row(Bytes::from_static(&values[..end])).is_none()));

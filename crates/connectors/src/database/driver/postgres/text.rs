@@ -52,7 +52,7 @@ impl TextSession {
             let event = self.session.event().await?;
             self.is_reading = !matches!(event, Event::Ready);
             if let Event::Row(row) = event {
-                return Ok(Some(row));
+                return Ok(Some(row.values()));
             }
         }
         Ok(None)

@@ -1,0 +1,117 @@
+//! Pure: the cells of one column as an array parameter.
+//!
+//! An array goes in binary form if all its cells have the column's own type. Otherwise it goes as text, and the server reads each
+//! element as it would read a single parameter.
+
+use super::columns::{
+    BOOL, BPCHAR, BYTEA, DATE, EPOCH, EPOCH_DAYS, FLOAT4, FLOAT8, INT2, INT4, INT8, JSON, JSONB, NUMERIC,
+    TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, TIMETZ, UUID, VARCHAR,
+};
+use crate::database::{cell::Cell, table::ElementType};
+use bytes::BufMut;
+use std::fmt::Write as _;
+
+/// A parameter as it is sent.
+#[derive(Debug)]
+pub(super) struct Array {
+    pub(super) is_binary: bool,
+    pub(super) bytes: Vec<u8>,
+}
+
+/// Returns the type of an array's elements for a column of this type. Other columns take single parameters.
+pub(super) fn element_type(id: u32) -> Option<ElementType> {
+    let name = match id {
+        BOOL => "bool",
+        BYTEA => "bytea",
+        INT2 => "int2",
+        INT4 => "int4",
+        INT8 => "int8",
+        FLOAT4 => "float4",
+        FLOAT8 => "float8",
+        NUMERIC => "numeric",
+        TEXT => "text",
+        VARCHAR => "varchar",
+        BPCHAR => "bpchar",
+        JSON => "json",
+        JSONB => "jsonb",
+        UUID => "uuid",
+        DATE => "date",
+        TIME => "time",
+        TIMETZ => "timetz",
+        TIMESTAMP => "timestamp",
+        TIMESTAMPTZ => "timestamptz",
+        _ => return None,
+    };
+    Some(ElementType { id, name })
+}
+
+pub(super) fn encode<'a>(
+    element: ElementType,
+    cells: impl ExactSizeIterator<Item = &'a Cell> + Clone,
+) -> Array {
+    match binary(element.id, cells.clone()) {
+        Some(bytes) => Array { is_binary: true, bytes },
+        None => Array { is_binary: false, bytes: text(cells) },
+    }
+}
+
+fn binary<'a>(id: u32, cells: impl ExactSizeIterator<Item = &'a Cell>) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(20 + 12 * cells.len());
+    // One dimension, which may have nulls and begins at 1.
+    for number in [1, 1, id, u32::try_from(cells.len()).ok()?, 1] {
+        out.put_u32(number);
+    }
+    for cell in cells {
+        let mut put = |bytes: &[u8]| {
+            out.put_i32(i32::try_from(bytes.len()).ok()?);
+            out.extend_from_slice(bytes);
+            Some(())
+        };
+        match (id, cell) {
+            (_, Cell::Null) => out.put_i32(-1),
+            (BOOL, Cell::Boolean(value)) => put(&[u8::from(*value)])?,
+            (INT2, Cell::Integer(value)) => put(&i16::try_from(*value).ok()?.to_be_bytes())?,
+            (INT4, Cell::Integer(value)) => put(&i32::try_from(*value).ok()?.to_be_bytes())?,
+            (INT8, Cell::Integer(value)) | (TIME, Cell::Time(value)) => put(&value.to_be_bytes())?,
+            (FLOAT8, Cell::Float(value)) => put(&value.to_be_bytes())?,
+            (TEXT | VARCHAR | BPCHAR | JSON, Cell::Text(text)) => put(text.as_utf8())?,
+            (BYTEA, Cell::Bytes(bytes)) => put(bytes)?,
+            // The least and the greatest numbers are infinities, which go as text.
+            (DATE, Cell::Date(days)) if *days != i32::MAX => {
+                put(&days.checked_sub(EPOCH_DAYS).filter(|days| *days != i32::MIN)?.to_be_bytes())?;
+            }
+            (TIMESTAMP, Cell::Local(micros)) | (TIMESTAMPTZ, Cell::Instant(micros))
+                if *micros != i64::MAX =>
+            {
+                put(&micros.checked_sub(EPOCH).filter(|micros| *micros != i64::MIN)?.to_be_bytes())?;
+            }
+            _ => return None,
+        }
+    }
+    Some(out)
+}
+
+fn text<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<u8> {
+    let (mut out, mut element) = (vec![b'{'], String::new());
+    for (index, cell) in cells.enumerate() {
+        if index > 0 {
+            out.push(b',');
+        }
+        if matches!(cell, Cell::Null) {
+            out.extend_from_slice(b"NULL");
+            continue;
+        }
+        element.clear();
+        write!(element, "{cell}").expect("a string takes any text");
+        out.push(b'"');
+        for byte in element.bytes() {
+            if matches!(byte, b'"' | b'\\') {
+                out.push(b'\\');
+            }
+            out.push(byte);
+        }
+        out.push(b'"');
+    }
+    out.push(b'}');
+    out
+}
