@@ -1,12 +1,13 @@
 //! From bytes to values.
 use super::{
     Field, JsonMessage, Message, Shape, Type, json,
-    wire::{Input, early, from_zigzag},
+    wire::{Input, early, from_zigzag, prefixed},
 };
 use crate::{
     Error,
     data::{Decimal, RecordBuffer, Value},
 };
+use std::collections::BTreeMap;
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -79,6 +80,8 @@ impl<'a, 'b> Reader<'a, 'b> {
         column_of: impl Fn(usize) -> Option<usize>,
     ) -> Result<()> {
         let mut many: Vec<(usize, RepeatedValues)> = Vec::new();
+        // A bit for each field with a message that has come. Fields can share a bit.
+        let (start, mut seen, mut may_be_split) = (self.at, 0_u64, false);
         while self.at < self.end {
             let tag =
                 u32::try_from(self.varint()?).map_err(|_| Error::data("a field has no valid number"))?;
@@ -94,6 +97,11 @@ impl<'a, 'b> Reader<'a, 'b> {
             match &field.shape {
                 Shape::Plain(type_) | Shape::Present(type_) => {
                     let value = self.typed(type_, wire)?;
+                    if is_message(type_) {
+                        let bit = 1 << (found % 64);
+                        may_be_split |= seen & bit != 0;
+                        seen |= bit;
+                    }
                     if let Some(column) = column {
                         row[column] = in_field(field, value);
                     }
@@ -132,6 +140,49 @@ impl<'a, 'b> Reader<'a, 'b> {
                 RepeatedValues::Items(items) => Value::Array(items.into()),
                 RepeatedValues::Entries(entries) => Value::Map(entries.into()),
             };
+        }
+        if may_be_split {
+            self.at = start;
+            self.merge(message, row, &column_of)?;
+        }
+        Ok(())
+    }
+
+    /// Reads those fields again whose message comes in several parts, as when two records were concatenated. The parts
+    /// together are the message.
+    #[cold]
+    fn merge(
+        &mut self,
+        message: &Message,
+        row: &mut [Value],
+        column_of: &dyn Fn(usize) -> Option<usize>,
+    ) -> Result<()> {
+        let mut latest = BTreeMap::new();
+        self.each(|number, _, reader| {
+            let found = message.fields.binary_search_by_key(&number, |field| field.number.into());
+            let Ok(field) = found.map(|found| &message.fields[found]) else { return Ok(false) };
+            let (Shape::Plain(type_) | Shape::Present(type_)) = &field.shape else { return Ok(false) };
+            let entry = latest.entry(field.index).or_insert((field, type_, Vec::new()));
+            // Another member of a `oneof` begins anew.
+            if entry.0.number != field.number {
+                *entry = (field, type_, Vec::new());
+            }
+            if is_message(type_) {
+                let part = reader.part()?;
+                entry.2.push(part.at..part.end);
+            }
+            Ok(is_message(type_))
+        })?;
+        for (field, type_, parts) in latest.into_values().filter(|(_, _, parts)| parts.len() > 1) {
+            let parts: Vec<&[u8]> = parts.into_iter().map(|part| &self.buffer.bytes[part]).collect();
+            let mut bytes = Vec::new();
+            prefixed(&parts.concat(), &mut bytes);
+            // Parts within parts are read again at each level.
+            self.count(bytes.len())?;
+            let value = Reader::new(&RecordBuffer::borrowed(&bytes), 0, self.remaining).value(type_)?;
+            if let Some(column) = column_of(field.index) {
+                row[column] = in_field(field, value);
+            }
         }
         Ok(())
     }
@@ -319,6 +370,10 @@ impl<'a, 'b> Reader<'a, 'b> {
         self.at = self.end - input.0.len();
         Ok(())
     }
+}
+
+fn is_message(type_: &Type) -> bool {
+    type_.wire() == 2 && !matches!(type_, Type::String | Type::Bytes)
 }
 
 fn entry(

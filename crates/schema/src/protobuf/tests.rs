@@ -54,6 +54,26 @@ fn messages_are_written_as_the_specification_says() {
 }
 
 #[test]
+fn the_parts_of_a_message_are_merged() {
+    let check = |field: &str, bytes: &'static [u8], expected: Value| {
+        let message = parse(&format!("message I {{ int32 x = 1; repeated int32 y = 2; }} {field}")).unwrap();
+        assert_eq!(message.read(&Arc::new(Bytes::from_static(bytes)), 0), Ok(row([expected])), "{bytes:?}");
+    };
+    let inner = |x: i32, y: &[i32]| row([x.into(), Value::array(y.iter().map(|y| Value::Int32(*y)))]);
+    check("I a = 1;", &[10, 4, 8, 1, 16, 2, 24, 9, 10, 2, 16, 3], inner(1, &[2, 3]));
+    check("I a = 1;", &[10, 2, 8, 1, 10, 2, 8, 5, 10, 0], inner(5, &[]));
+    check(
+        "google.protobuf.Timestamp a = 1;",
+        &[10, 2, 8, 1, 10, 4, 16, 0xc0, 0x84, 0x3d],
+        Value::Timestamp(1_001),
+    );
+    let union = "oneof u { I a = 1; int32 b = 2; }";
+    check(union, &[10, 2, 8, 1, 10, 2, 16, 3], row([inner(1, &[3]), Value::Null]));
+    check(union, &[10, 2, 8, 1, 16, 7, 10, 2, 16, 3], row([inner(0, &[3]), Value::Null]));
+    check(union, &[10, 2, 8, 1, 10, 2, 16, 3, 16, 7], row([Value::Null, 7.into()]));
+}
+
+#[test]
 fn files_for_schemas_lead_back() {
     let inner = Schema::structure().field("x", Schema::int32().optional()).build().unwrap();
     let fields = Schema::structure()
