@@ -41,6 +41,8 @@ struct Aggregators {
     aggregators: Vec<(Aggregation, Vec<Program>)>,
     /// Grows with each row, also from one run of the query to the next.
     sequence: AtomicI64,
+    /// Whether the sequence keeps up with the clock, because states that different servers have numbered are merged.
+    follows_clock: bool,
     evaluator: Evaluator,
 }
 
@@ -83,6 +85,9 @@ impl Aggregators {
     }
 
     fn add(&self, row: &Row, state: &mut Row) {
+        if self.follows_clock {
+            self.sequence.fetch_max(sequence_now(&self.evaluator.host), Ordering::Relaxed);
+        }
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         self.change(row, state, |aggregation, state, arguments| aggregation.add(state, arguments, sequence));
     }
@@ -118,6 +123,10 @@ impl Aggregators {
             columns.into()
         })
     }
+}
+
+fn sequence_now(host: &Host) -> i64 {
+    (host.now)().saturating_mul(1000)
 }
 
 /// Returns a function that takes and returns the state, for one that changes it.
@@ -386,8 +395,15 @@ impl TopologyBuilder<'_> {
             columns.results.push(Field { name, kind: aggregation.result.clone() });
             aggregators.push((aggregation, programs));
         }
-        let sequence = AtomicI64::new((self.host.now)().saturating_mul(1000));
+        let sequence = AtomicI64::new(sequence_now(&self.host));
+        let window = step.window_expression.as_deref().map(parse_window).transpose()?;
+        let is_ordered = |function: &Expression| matches!(function, Expression::Call(call) if call.name.to_ascii_uppercase().ends_with("_BY_OFFSET"));
+        let follows_clock = window.is_some_and(|window| matches!(window.shape, WindowShape::Session { .. }))
+            && step.aggregation_functions.iter().any(is_ordered);
         let evaluator = Evaluator::new(&self.host, arguments);
-        Ok((Arc::new(Aggregators { carried, shown, aggregators, sequence, evaluator }), columns))
+        Ok((
+            Arc::new(Aggregators { carried, shown, aggregators, sequence, follows_clock, evaluator }),
+            columns,
+        ))
     }
 }

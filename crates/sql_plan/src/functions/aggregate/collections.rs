@@ -184,12 +184,14 @@ pub(super) fn by_order(
         )),
         result,
         start: Value::Array([].into()),
-        add: Box::new(move |state, arguments, sequence| {
+        add: Box::new(move |state, arguments, given| {
             if ignore_nulls && arguments[0].is_null() {
                 return Ok(state);
             }
             let mut entries = items(state);
-            entries.push(Value::Struct([Value::Int64(sequence), arguments[0].clone()].into()));
+            // Another server may have written the state, with higher numbers.
+            let next = entries.last().map_or(given, |last| given.max(sequence(last).saturating_add(1)));
+            entries.push(Value::Struct([Value::Int64(next), arguments[0].clone()].into()));
             Ok(trimmed(entries))
         }),
         undo: None,
