@@ -54,7 +54,7 @@ use schema::registry::Registry;
 use serde_json::{Map, Value};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::AtomicU64},
 };
 
 type Result<T> = std::result::Result<T, Error>;
@@ -199,6 +199,8 @@ pub struct Engine {
     registry: Option<Arc<dyn Registry>>,
     /// Whether somebody has ended this service for good.
     is_terminated: bool,
+    /// The seed of `UUID()` and `RANDOM()` in the next INSERT VALUES. Clones share it.
+    next_seed: Arc<AtomicU64>,
 }
 
 impl Engine {
@@ -210,6 +212,11 @@ impl Engine {
     /// Takes columns that statements leave out from this registry.
     pub fn with_registry(self, registry: Option<Arc<dyn Registry>>) -> Self {
         Self { registry, ..self }
+    }
+
+    /// Gives `UUID()` and `RANDOM()` other values than on other servers.
+    pub(crate) fn with_seed(self, seed: u64) -> Self {
+        Self { next_seed: Arc::new(seed.into()), ..self }
     }
 
     /// The command that ends all servers of this service, and their queries.

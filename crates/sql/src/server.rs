@@ -144,6 +144,7 @@ impl fmt::Debug for Server {
 impl Server {
     async fn new(parts: Parts, commands: Option<String>) -> Self {
         let engine = Engine::new(parts.settings.clone()).with_registry(parts.host.registry.clone());
+        let engine = engine.with_seed(crate::topology::random_seed());
         let session = Session::default();
         let limit = |name: &str| {
             let limit = engine.number::<usize>(&session, name);

@@ -22,6 +22,7 @@ mod union;
 mod usage;
 
 pub(crate) use edges::RowCallback;
+pub(crate) use evaluator::random_seed;
 pub(crate) use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
 pub(crate) use internal::{ForeignState, SchemaId};
 pub(crate) use layout::{CollectLimits, Inventory, Layout, Naming, StateTopic};

@@ -42,12 +42,23 @@ pub fn insertion(
 
 /// The records that INSERT VALUES or DELETE writes. The statement has been checked against the catalogue.
 ///
-/// One wrong row fails the whole statement.
+/// One wrong row fails the whole statement. Equal statements at equal times give equal values.
 pub fn insertions(
     source: &Source,
     insert: &InsertValues,
     functions: &Functions,
     now_ms: i64,
+    registry: Option<&Arc<dyn Registry>>,
+) -> Result<Vec<Insertion>> {
+    insertions_with(source, insert, functions, Scratch::new(now_ms, now_ms.unsigned_abs()), registry)
+}
+
+/// The same with the time and the random numbers of `scratch`.
+pub(super) fn insertions_with(
+    source: &Source,
+    insert: &InsertValues,
+    functions: &Functions,
+    mut scratch: Scratch,
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<Vec<Insertion>> {
     let (is_delete, keys);
@@ -73,8 +84,7 @@ pub fn insertions(
         insert.columns.iter().map(String::as_str).collect()
     };
     let writer = RecordWriter::new(source, registry).map_err(failed)?;
-    // Equal statements at equal times give equal values.
-    let mut scratch = Scratch::new(now_ms, now_ms.unsigned_abs());
+    let now_ms = scratch.now_ms;
     let mut record = |expressions: &[Expression]| {
         let mut row = NewRow::new(source, now_ms);
         for (name, expression) in names.iter().zip(expressions) {

@@ -1,15 +1,17 @@
 //! Validates a statement, and decides what it does.
 use super::{
     Command, CommandId, Engine, ExternalRequest, Origin, Outcome, Response, Session, StatementError, Topics,
-    VERSION, Write, insertions, settings, stored_settings, to_json_map, topics,
+    VERSION, Write, insert::insertions_with, settings, stored_settings, to_json_map, topics,
 };
 use crate::{
+    eval::Scratch,
     functions::Functions,
     plan::{DdlCommand, Plan, Planner, Settings, upgraded},
     registry::{check_schema_ids, with_columns},
     text::{Error, ParsedStatement, QuerySelection, Statement, quoted},
 };
 use config::policy::Notice;
+use std::sync::atomic::Ordering;
 
 impl Engine {
     /// Validates a statement, and decides what it does. Only the session changes. `now_ms` is the time for rows that are inserted without one.
@@ -94,8 +96,9 @@ impl Engine {
                 self.planner(&settings).plan(parsed, 0)?;
                 let source = self.catalogue.source(&insert.target);
                 let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
+                let scratch = Scratch::new(now_ms, self.next_seed.fetch_add(1, Ordering::Relaxed));
                 let records =
-                    insertions(source, insert, Functions::built_in(), now_ms, self.registry.as_ref())?;
+                    insertions_with(source, insert, Functions::built_in(), scratch, self.registry.as_ref())?;
                 Ok(records.try_into().map_or_else(Outcome::InsertAll, |[only]: [_; 1]| Outcome::Insert(only)))
             }
             Statement::AssertTopic { exists, topic, properties, timeout } => {

@@ -241,6 +241,17 @@ fn inserted_values_become_records() {
 }
 
 #[test]
+fn inserts_at_the_same_time_get_different_uuids() {
+    let statement = parse("INSERT INTO orders (city) VALUES (UUID());").unwrap();
+    let insert = |engine: &Engine| match engine.ask(&statement[0], &mut Session::default(), &topics(), 5) {
+        Ok(Reply::Insert(record)) => record.value,
+        other => panic!("{other:?}"),
+    };
+    let [one, other] = [100, 200].map(|seed| server().engine.with_seed(seed));
+    assert_eq!(std::collections::BTreeSet::from([&one, &one, &other].map(insert)).len(), 3);
+}
+
+#[test]
 fn rows_of_json_become_records() {
     let server = server();
     let source = server.engine.catalogue().source("ORDERS").unwrap();

@@ -1,10 +1,19 @@
 //! Runs the expressions of a step with the clock and the processing log of their host.
 use super::{Host, is_reading_state};
 use crate::{eval::Scratch, text::Expression};
-use std::{cell::RefCell, sync::Arc};
+use std::{
+    cell::RefCell,
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+};
 
 thread_local! {
     static SCRATCH: RefCell<Option<Scratch>> = const { RefCell::new(None) };
+}
+
+/// Returns a seed for `UUID()` and `RANDOM()`. The time is none: threads and servers begin in the same millisecond.
+pub(crate) fn random_seed() -> u64 {
+    RandomState::new().hash_one(())
 }
 
 #[derive(Clone)]
@@ -23,10 +32,7 @@ impl Evaluator {
     /// Runs the expressions, and hands on what they logged.
     pub(super) fn run<R>(&self, run: impl FnOnce(&mut Scratch) -> R) -> R {
         SCRATCH.with_borrow_mut(|scratch| {
-            let scratch = scratch.get_or_insert_with(|| {
-                let now = (self.host.now)();
-                Scratch::new(now, now.unsigned_abs())
-            });
+            let scratch = scratch.get_or_insert_with(|| Scratch::new((self.host.now)(), random_seed()));
             if self.reads_clock {
                 scratch.now_ms = (self.host.now)();
             }
@@ -43,3 +49,6 @@ impl Evaluator {
         scratch.log.drain(..).filter(|_| !is_reading_state()).for_each(&self.host.log);
     }
 }
+
+#[cfg(test)]
+mod tests;

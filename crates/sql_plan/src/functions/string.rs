@@ -197,7 +197,9 @@ pub(super) fn functions() -> Vec<Function> {
             "A random UUID, or the one that 16 bytes stand for.",
             vec![
                 form("() -> STRING", |call| {
-                    let (high, low) = (call.scratch.random(), call.scratch.random());
+                    // The sequence has only 64 bits of state. With the time, two that meet still give different values.
+                    let high = call.scratch.random();
+                    let low = call.scratch.random() ^ call.scratch.now_ms.cast_unsigned();
                     let high = high & !0xf000 | 0x4000;
                     let low = low & !(0b11 << 62) | (0b10 << 62);
                     Ok(uuid((u128::from(high) << 64) | u128::from(low)).into())
