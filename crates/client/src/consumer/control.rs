@@ -76,6 +76,9 @@ impl Consumer {
 
     /// Returns no more records from these partitions until [`Consumer::resume`]. Records that were already fetched
     /// are kept.
+    ///
+    /// If such a partition has a backlog, fetches wait at most 10 ms during the next two seconds, so that it goes on soon
+    /// after it is resumed. That does not apply if `fetch.min.bytes` is above 1.
     pub fn pause(&mut self, partitions: &[TopicPartition]) -> Result<(), Error> {
         self.set_paused(partitions, true)
     }

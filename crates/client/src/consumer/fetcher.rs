@@ -271,6 +271,13 @@ impl Fetcher {
         self.partitions.iter().filter(|(_, partition)| partition.is_paused).map(|(at, _)| at)
     }
 
+    /// Whether a paused partition has records that were not fetched yet.
+    pub(super) fn has_paused_backlog(&self) -> bool {
+        self.partitions.values().filter(|state| state.is_paused).any(|state| {
+            state.fetched.zip(state.ends).is_some_and(|(fetched, ends)| fetched.offset < ends.high_watermark)
+        })
+    }
+
     pub(super) fn assigned(&self) -> impl Iterator<Item = &TopicPartition> {
         self.partitions.keys()
     }

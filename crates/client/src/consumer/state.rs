@@ -48,7 +48,15 @@ pub(super) struct State {
     queue: Queue,
     unreadable: UnreadableBatches,
     refreshing: bool,
+    /// When a partition was last paused.
+    paused_at: Option<Instant>,
 }
+
+/// A fetch that waits for records holds up the next one of a partition that is resumed meanwhile. So it waits only this long
+/// while a paused partition has a backlog.
+const SHORT_WAIT: Duration = Duration::from_millis(10);
+/// That ends this long after the last pause. The program then no longer pauses partitions just to regulate its intake.
+const SHORT_WAITS_END_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) enum JobResult {
@@ -98,6 +106,7 @@ impl State {
             errors: VecDeque::new(),
             stats: Stats::default(),
             refreshing: false,
+            paused_at: None,
         }
     }
 
@@ -150,6 +159,9 @@ impl State {
 
     pub(super) fn set_paused(&mut self, at: &TopicPartition, is_paused: bool) {
         self.fetcher.set_paused(at, is_paused);
+        if is_paused {
+            self.paused_at = Some(Instant::now());
+        }
         self.hold_back(at);
     }
 
@@ -338,7 +350,16 @@ impl State {
 
     fn fetch(&mut self, now: Instant, node: NodeId, targets: Vec<Target>) {
         let long_wait = self.idle.begin(now, node);
-        let (cluster, config) = (self.cluster.clone(), self.config.clone());
+        let (cluster, mut config) = (self.cluster.clone(), self.config.clone());
+        let may_resume =
+            self.paused_at.is_some_and(|at| now.saturating_duration_since(at) < SHORT_WAITS_END_AFTER);
+        if may_resume
+            && config.min_bytes <= 1
+            && config.max_wait > SHORT_WAIT
+            && self.fetcher.has_paused_backlog()
+        {
+            Arc::make_mut(&mut config).max_wait = SHORT_WAIT;
+        }
         let mut session = self.sessions.take(node);
         self.jobs.spawn(boxed(async move {
             let sent_at = Instant::now();

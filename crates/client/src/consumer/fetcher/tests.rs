@@ -592,3 +592,16 @@ fn metadata_without_topic_ids_says_nothing_of_a_topic_that_was_made_again() {
         }
     }
 }
+
+#[test]
+fn a_paused_partition_has_a_backlog_until_its_end_is_fetched() {
+    let mut play = Play::new(&[1], None);
+    for (offset, count, has_backlog) in [(0, 40, true), (40, 60, false)] {
+        play.sends(0, &[&format!("1: 0@{offset}")]);
+        play.responds(0, 1, &[(0, NONE, &[(offset, count)])]);
+        assert!(!play.fetcher.has_paused_backlog());
+        play.fetcher.set_paused(&at(0), true);
+        assert_eq!(play.fetcher.has_paused_backlog(), has_backlog);
+        play.fetcher.set_paused(&at(0), false);
+    }
+}
