@@ -411,7 +411,8 @@ impl Handlers {
     /// letter queue, if there is one.
     fn over(self, other: ErrorPolicy) -> ErrorPolicy {
         let queue: Option<Arc<str>> = self.dead_letter_queue.as_deref().map(Arc::from);
-        ErrorPolicy::new(move |failed| {
+        let reads_records = other.reads_records() || queue.is_some();
+        let policy = ErrorPolicy::new(move |failed| {
             let continues = match failed.kind {
                 ErrorKind::Deserialize => self.deserialization,
                 ErrorKind::Process => self.processing,
@@ -426,7 +427,8 @@ impl Handlers {
                 (Decision::Skip, Some(queue)) => Decision::DeadLetter(Arc::clone(queue)),
                 (decision, _) => decision,
             }
-        })
+        });
+        if reads_records { policy } else { policy.without_copies() }
     }
 }
 

@@ -18,11 +18,16 @@ use std::{
 
 /// What an entry takes besides its key and value, here or later in its store.
 const ENTRY_SIZE: usize = 300;
+/// The same for an aggregate, whose flush holds it in the store, in the changelog and on its way downstream at once.
+const AGGREGATE_SIZE: usize = 500;
+/// A store with windows also has a group and a longer key for it.
+const WINDOW_SIZE: usize = 1000;
 
 /// The aggregates that have changed since their cached store was last flushed. The store does not know them yet.
 pub(crate) struct ChangedAggregates<A> {
     store: StoreId,
     size_of: fn(&A) -> usize,
+    overhead: usize,
     indexes: HashMap<Bytes, KeyIndex>,
     keys: Vec<ChangedKey<A>>,
     next_turn: u64,
@@ -64,6 +69,11 @@ impl<A: Datum> ChangedAggregates<A> {
         Some(Self {
             store,
             size_of,
+            overhead: if opening.stores.kind(store).retention().is_some() {
+                WINDOW_SIZE
+            } else {
+                AGGREGATE_SIZE
+            },
             indexes: HashMap::new(),
             keys: Vec::new(),
             next_turn: 0,
@@ -113,7 +123,7 @@ impl<A: Datum> ChangedAggregates<A> {
         aggregate: ValueAndTimestamp<A>,
     ) {
         let cause = run.cause(self.store);
-        let size = ENTRY_SIZE + (self.size_of)(&aggregate.value) + cause.size();
+        let size = self.overhead + (self.size_of)(&aggregate.value) + cause.size();
         let changed = Changed { suffix, aggregate, turn: self.next_turn, size, cause };
         self.next_turn += 1;
         let (found, entries) = (self.find(key, suffix), &mut self.keys[key.0].entries);
@@ -142,7 +152,7 @@ impl<A: Datum> ChangedAggregates<A> {
         entry.aggregate.timestamp = entry.aggregate.timestamp.max(timestamp);
         (entry.turn, entry.cause) = (self.next_turn, run.cause(self.store));
         self.next_turn += 1;
-        let size = ENTRY_SIZE + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
+        let size = self.overhead + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
         let freed = std::mem::replace(&mut entry.size, size);
         self.count(run, (0, size), (0, freed));
         Ok(true)
