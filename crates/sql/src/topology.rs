@@ -168,6 +168,8 @@ struct TopologyBuilder<'a> {
     only_final: bool,
     /// Whether the next aggregate must have a row without any input.
     is_total: bool,
+    /// The only columns that the next join must have.
+    joined_columns: Option<Vec<String>>,
     state: StatePlan,
 }
 
@@ -175,7 +177,18 @@ impl<'a> TopologyBuilder<'a> {
     fn new(functions: &'a Functions, host: Arc<Host>, state: StatePlan) -> Self {
         let (builder, names, topics) = (StreamsBuilder::new(), BTreeMap::new(), BTreeMap::new());
         let readers = BTreeMap::new();
-        Self { builder, functions, host, names, topics, readers, only_final: false, is_total: false, state }
+        Self {
+            builder,
+            functions,
+            host,
+            names,
+            topics,
+            readers,
+            only_final: false,
+            is_total: false,
+            joined_columns: None,
+            state,
+        }
     }
 
     /// Tells the readers of the built plan which columns it uses. A repartition topic behind a source gets all of them.
@@ -214,6 +227,7 @@ impl<'a> TopologyBuilder<'a> {
             },
             Step::StreamSelect(it) | Step::TableSelect(it) => {
                 self.is_total = step.is_total() && self.state.layout.is_pull_query;
+                self.joined_columns = usage::joined_columns(it);
                 let mut relation = self.build(&it.source)?;
                 let select =
                     Select::new(&it.select_expressions, &Scope::new(&relation.columns, self.functions))?;

@@ -26,11 +26,23 @@ struct Joiner {
     right: usize,
     /// Where the key goes, if no other column has it.
     key: Option<usize>,
+    /// The columns of both rows that the result has, if not all.
+    kept: Option<Vec<usize>>,
 }
 
 impl Joiner {
     /// Also gives the columns of the result.
     fn new(left: &Relation, right: &Relation, key: &Field) -> (Arc<Self>, Vec<Field>) {
+        Self::keeping(left, right, key, None)
+    }
+
+    /// As [`new`](Self::new), but the result may have only the columns with these names.
+    fn keeping(
+        left: &Relation,
+        right: &Relation,
+        key: &Field,
+        names: Option<&[String]>,
+    ) -> (Arc<Self>, Vec<Field>) {
         let mut columns: Vec<Field> = left.columns.iter().chain(&right.columns).cloned().collect();
         let mut index = None;
         if key.name.starts_with(SYNTHETIC) {
@@ -40,15 +52,24 @@ impl Joiner {
                 columns.push(key.clone());
             }
         }
-        (Arc::new(Self { left: left.columns.len(), right: right.columns.len(), key: index }), columns)
+        let position = |name: &String| columns.iter().position(|column| column.name == *name);
+        let kept: Option<Vec<usize>> =
+            names.filter(|_| index.is_none()).and_then(|names| names.iter().map(position).collect());
+        if let Some(kept) = &kept {
+            columns = kept.iter().map(|index| columns[*index].clone()).collect();
+        }
+        (Arc::new(Self { left: left.columns.len(), right: right.columns.len(), key: index, kept }), columns)
     }
 
     fn join(&self, left: Option<&Row>, right: Option<&Row>) -> Row {
-        let nulls = |width: usize| std::iter::repeat_n(Value::Null, width);
-        if let (Some(left), Some(right)) = (left, right) {
-            let key = nulls(usize::from(self.key == Some(left.len() + right.len())));
-            return left.iter().chain(right.iter()).cloned().chain(key).collect();
+        if let Some(kept) = &self.kept {
+            let value = |index: &usize| match index.checked_sub(self.left) {
+                None => left.map_or(Value::Null, |row| row[*index].clone()),
+                Some(index) => right.map_or(Value::Null, |row| row[index].clone()),
+            };
+            return kept.iter().map(value).collect();
         }
+        let nulls = |width: usize| std::iter::repeat_n(Value::Null, width);
         let mut columns = Vec::with_capacity(self.left + self.right + 1);
         match left {
             Some(row) => columns.extend_from_slice(row),
@@ -157,9 +178,10 @@ impl TopologyBuilder<'_> {
 
     /// Joins a stream or a table with a table.
     pub(super) fn join_table(&mut self, step: &Step, it: &TableJoinStep) -> Result<Relation> {
+        let names = self.joined_columns.take();
         let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
         let key = key_field(&left, &it.key_col_name)?;
-        let (joiner, columns) = Joiner::new(&left, &right, &key);
+        let (joiner, columns) = Joiner::keeping(&left, &right, &key, names.as_deref());
         let name = self.operator_name(step, "Left");
         let topic = self.state.layout.topic(&name, "repartition");
         let keys = self.keys(step, (&left.key, left.window), &topic);

@@ -1,6 +1,6 @@
 //! Pure: finds the columns of a stream that a plan uses, so that the others need not be built.
 use crate::{
-    plan::{SelectExpression, SourceStep, Step},
+    plan::{SelectExpression, SelectStep, SourceStep, Step},
     text::Expression,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +67,29 @@ fn visit<'a>(
     for input in step.inputs() {
         visit(input, used.clone(), converts_keys, topics);
     }
+}
+
+/// Returns the columns that a projection needs of the stream-table join before it, in the order of their first use. There may
+/// be a filter between them.
+pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
+    let (join, condition) = match &*select.source {
+        Step::StreamFilter(it) => (&*it.source, Some(&it.filter_expression)),
+        source => (source, None),
+    };
+    if !matches!(join, Step::StreamTableJoin(_)) || join.union_inputs().is_some() {
+        return None;
+    }
+    let (mut names, mut seen) = (Vec::new(), BTreeSet::new());
+    for expression in select.select_expressions.iter().map(|it| &it.expression).chain(condition) {
+        expression.walk(&mut |part| {
+            if let Expression::Column { name, .. } = part
+                && seen.insert(name)
+            {
+                names.push(name.clone());
+            }
+        });
+    }
+    Some(names)
 }
 
 /// Whether a stream has the key of its source, so that a join does not write it to a repartition topic.
