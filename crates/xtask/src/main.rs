@@ -66,6 +66,7 @@ cargo xtask COMMAND
           --keys N  --budget-mib N  --clients N  --seconds N
   bench sql-queries      six SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
+          --format json|avro|protobuf
   bench streams          our stream processing beside Kafka Streams
           --runs N  --events N  --broker mainstem|kafka  --only TEXT
   bench tls              bytes through TLS for each processor second, ours beside Apache Kafka
