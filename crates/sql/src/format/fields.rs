@@ -89,7 +89,7 @@ impl Plan {
     }
 }
 
-/// Whether [`column`] returns each value of a schema as it is.
+/// Whether [`column()`] returns each value of a schema as it is.
 fn is_same(schema: &Schema, kind: &SqlType) -> bool {
     if schema.is_json() || schema.default().is_some_and(|default| !default.is_null()) {
         return false;
