@@ -1,5 +1,6 @@
 //! The partitions that have a replica here: leading, following, validation of batches, retention and compaction.
 pub(crate) mod cleaning;
+pub(crate) mod cold_reads;
 pub(crate) mod directory_assignments;
 pub(crate) mod directory_moves;
 pub(crate) mod fetch_sessions;

@@ -73,7 +73,16 @@ impl CheckedRanges {
     }
 
     pub(crate) fn forget(&self, file: &Arc<dyn LogFile>) {
-        self.0.lock().retain(|range| !range.is_in(file));
+        self.forget_from(file, 0);
+    }
+
+    pub(crate) fn forget_from(&self, file: &Arc<dyn LogFile>, position: u32) {
+        self.0.lock().retain_mut(|range| {
+            if range.is_in(file) {
+                range.positions.end = range.positions.end.min(position);
+            }
+            !range.positions.is_empty()
+        });
     }
 }
 

@@ -34,6 +34,8 @@ pub struct FileRecords {
     pub(crate) next_offset: Offset,
     /// How often the log had been truncated when the batches were found.
     pub(crate) truncations: u64,
+    /// Whether they were found by a thread that has had to wait for the disk.
+    pub(crate) is_cold: bool,
     pub(crate) check: Option<Box<BatchCheck>>,
 }
 

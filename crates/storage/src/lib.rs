@@ -82,7 +82,7 @@ pub use descriptors::raise_open_file_limit;
 pub use error::{Error, ProducerError};
 pub use file_records::FileRecords;
 pub use fs::FileSystem;
-pub use log::{DamageSummary, FlushCallback, Gap, Log};
+pub use log::{DamageSummary, FlushCallback, Gap, Log, ReadAhead, ReadAheadStep};
 pub use manager::{
     CreateLog, DirectoryDescription, LogDescription, LogManager, MetaProperties, MoveDescription,
     MoveProgress, ScrubCounts,

@@ -2,7 +2,7 @@
 use crate::support::*;
 use base::{ByteCount, Offset};
 use mainstem_storage::{
-    Error, FileRecords, Log, LogManager, Read, RecordLocation, StorageOptions,
+    Error, FileRecords, Log, LogManager, Read, ReadAhead, ReadAheadStep, RecordLocation, StorageOptions,
     fs::{Access, FileSystem, MemoryFileSystem, cached_only},
 };
 use records::BatchHeader;
@@ -299,4 +299,104 @@ fn nothing_is_sent_from_a_file_that_was_truncated() {
     let (socket, _peer) = UnixStream::pair().unwrap();
     socket.set_nonblocking(true).unwrap();
     assert!(records.send(socket.as_fd()).is_err());
+}
+
+/// A consumer that begins on a cold disk, and fetches three batches at a time.
+struct ColdReader {
+    log: Arc<Log>,
+    read_ahead: ReadAhead,
+    offset: Offset,
+    _manager: LogManager,
+}
+
+impl ColdReader {
+    const BATCHES: usize = 60;
+
+    fn new(fs: &MemoryFileSystem) -> Self {
+        let config = mainstem_storage::LogConfig { segment_bytes: ByteCount(1 << 20), ..config() };
+        let manager = try_open(StorageOptions { tail_cache: ByteCount(0), ..options(fs) }, config).unwrap();
+        let log = create(&manager, config);
+        append_many(&log, Self::BATCHES);
+        Self { log, read_ahead: ReadAhead::default(), offset: Offset(0), _manager: manager }
+    }
+
+    fn batch_bytes() -> usize {
+        Batch::default().bytes().len()
+    }
+
+    fn fetch(&mut self, max_ahead: usize) -> Result<(FileRecords, Vec<ReadAheadStep>), Error> {
+        let find = || self.log.find(Read { max_bytes: 3 * Self::batch_bytes(), ..all_from(self.offset.0) });
+        let found = if self.offset == Offset(0) { find() } else { cached_only(find).unwrap() };
+        let RecordLocation::File(records) = found? else { panic!("nothing at {}", self.offset) };
+        self.offset = records.next_offset();
+        let steps = self.read_ahead.advance([&records].into_iter(), max_ahead);
+        Ok((records, steps))
+    }
+
+    /// Returns the bytes that need no check when they are fetched, from the third response up to the first that does.
+    fn sent_unread(&mut self) -> Vec<u8> {
+        let mut sent = Vec::new();
+        for response in 0..Self::BATCHES / 3 {
+            let Ok((mut records, steps)) = self.fetch(usize::MAX) else { break };
+            steps.into_iter().for_each(ReadAheadStep::run);
+            match send_piece(&mut records) {
+                Some(piece) => sent.extend(piece),
+                None if response < 2 => {}
+                None => break,
+            }
+        }
+        sent
+    }
+}
+
+#[test]
+fn what_is_read_ahead_of_a_cold_reader_is_sent_without_another_check() {
+    let fs = MemoryFileSystem::new();
+    assert_eq!(ColdReader::new(&fs).sent_unread(), content(&fs, FIRST)[6 * ColdReader::batch_bytes()..]);
+}
+
+#[test]
+fn reading_ahead_lets_no_damage_pass() {
+    let size = ColdReader::batch_bytes();
+    // The first step reads batches 6 to 29.
+    for batch in [6, 7, 16, 29, 30] {
+        // Base offset, length, leader epoch, magic, CRC, and a record.
+        for (at, flip) in [(7, 2), (7, 4), (6, 1), (11, 1), (8, 1), (15, 1), (16, 1), (17, 1), (size - 2, 1)]
+        {
+            let fs = MemoryFileSystem::new();
+            let mut reader = ColdReader::new(&fs);
+            let mut bytes = content(&fs, FIRST);
+            let sound = bytes[6 * size..].to_vec();
+            bytes[batch * size + at] ^= flip;
+            overwrite(&fs, FIRST, &bytes);
+            let sent = reader.sent_unread();
+            assert!(sound.starts_with(&sent), "byte {at} of batch {batch}");
+        }
+    }
+}
+
+#[test]
+fn reading_ahead_checks_again_what_it_may_bring_from_the_disk() {
+    let fs = MemoryFileSystem::new();
+    let mut reader = ColdReader::new(&fs);
+    reader.fetch(usize::MAX).unwrap();
+    find_cached(&reader.log).read_all().unwrap();
+    let (_, steps) = reader.fetch(usize::MAX).unwrap();
+    steps.into_iter().for_each(ReadAheadStep::run);
+    assert_eq!(send_piece(&mut cached_only(|| find(&reader.log, 40)).unwrap()), None);
+}
+
+#[test]
+fn it_is_read_ahead_only_for_a_reader_that_goes_on_and_within_its_limit() {
+    let mut reader = ColdReader::new(&MemoryFileSystem::new());
+    let mut steps = |offset, max_ahead| {
+        reader.offset = Offset(offset);
+        (reader.fetch(max_ahead).unwrap().1.len(), reader.read_ahead.is_behind())
+    };
+    assert_eq!(steps(0, usize::MAX), (0, false), "the first response");
+    assert_eq!(steps(3, 5 * ColdReader::batch_bytes()), (0, false), "no room for two responses");
+    assert_eq!(steps(6, usize::MAX), (1, true));
+    assert_eq!(steps(9, usize::MAX), (1, true), "the last step was not run");
+    assert_eq!(steps(30, usize::MAX), (0, false), "a seek");
+    assert_eq!(steps(33, usize::MAX), (0, false), "it has not missed the cache since");
 }

@@ -90,6 +90,7 @@ mod tests {
             served: specs(),
             client_software: Default::default(),
             refused_batches: Default::default(),
+            cold_reads: Default::default(),
             share: Default::default(),
             throttle: Default::default(),
         });

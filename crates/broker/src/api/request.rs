@@ -7,7 +7,7 @@ use crate::{
         principal::{Principal, Requester},
     },
     coordinators::share::ShareConnection,
-    partitions::refused_batches::RefusedBatches,
+    partitions::{cold_reads::ColdReads, refused_batches::RefusedBatches},
 };
 use ::metadata::controller::Decide;
 use bytes::Bytes;
@@ -50,6 +50,7 @@ pub(crate) struct ConnectionContext {
     /// From ApiVersions (KIP-511).
     pub client_software: Mutex<Option<(Text, Text)>>,
     pub refused_batches: Mutex<RefusedBatches>,
+    pub cold_reads: ColdReads,
     /// Set by the first request of a share session.
     pub share: OnceLock<ShareConnection>,
     pub throttle: Arc<Throttle>,

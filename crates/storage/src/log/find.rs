@@ -99,6 +99,7 @@ impl Log {
             base_offset: first.base_offset,
             next_offset: end.next_offset,
             truncations,
+            is_cold: crate::fs::may_wait(),
             check: self
                 .settings
                 .verify_crc_on_read

@@ -97,6 +97,7 @@ pub(crate) async fn handle(
     let registration = services.fetch_sessions.lock().registration(&admitted);
     let limits = Limits { topic_access: topic_access(context, &admitted, &limits), ..limits };
     let mut fetch = Arc::new(Fetch { context: context.clone(), admitted, limits: Arc::new(limits) });
+    context.connection.cold_reads.catch_up().await;
     let parts = match registration {
         Some(registration) => {
             let parts;
@@ -111,6 +112,8 @@ pub(crate) async fn handle(
     } else {
         throttling::charge_fetched(context, || parts.iter().map(Part::record_bytes).sum());
     }
+    let files = parts.iter().filter_map(|part| part.file.as_ref());
+    context.connection.cold_reads.advance(files, parts.len(), &services.node.host.threads);
     count(&fetch, &parts);
     answer(&fetch, parts)
 }

@@ -205,6 +205,7 @@ impl ListeningSocket {
                     served,
                     client_software: Mutex::default(),
                     refused_batches: Mutex::default(),
+                    cold_reads: Default::default(),
                     share: Default::default(),
                     throttle: Default::default(),
                 };
