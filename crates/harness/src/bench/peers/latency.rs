@@ -3,7 +3,7 @@
 //! It counts from when a record was due, not from when it was sent. So a broker that holds the producer up pays for all records that waited.
 
 use super::{
-    Bench, Server,
+    Bench, Cost, Server,
     thin::{self, Connection},
     throughput,
 };
@@ -20,6 +20,8 @@ use std::{
 
 const TOPIC: &str = "latency";
 const COLD_TOPIC: &str = "cold";
+/// One pass from the disk is too short for a 99th percentile.
+const COLD_PASSES: u64 = 3;
 /// The warm-up is so many times as long as a round.
 const WARM_UP: u32 = 10;
 const WARM_UP_RATE: u32 = 10_000;
@@ -38,13 +40,19 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
     let [rate, cost] = throughput::rows("catch up from the disk");
     let rows = [rate, cost, Row::cost("end to end at 1,000/s meanwhile, p99", "ms")];
     bench.rounds((servers, runs), &rows, |server, _| {
-        evict(server)?;
-        thread::scope(|scope| {
-            let reader = scope.spawn(|| server.measure(|| throughput::read_all(server, COLD_TOPIC, mib)));
-            let [_, p99] = percentiles(&server.addresses[0], 1000, |_| reader.is_finished())?;
-            let [rate, cost] = reader.join().map_err(|_| anyhow!("the reader has panicked"))??.1.of_mib(mib);
-            Ok(vec![rate, cost, p99])
-        })
+        let (mut total, mut meanwhile) = (Cost { seconds: 0.0, processor_seconds: 0.0 }, Vec::new());
+        for _ in 0..COLD_PASSES {
+            evict(server)?;
+            let ((), cost) = thread::scope(|scope| {
+                let reader = scope.spawn(|| server.measure(|| throughput::read_all(server, COLD_TOPIC, mib)));
+                meanwhile.extend(latencies(&server.addresses[0], 1000, |_| reader.is_finished())?);
+                reader.join().map_err(|_| anyhow!("the reader has panicked"))?
+            })?;
+            total.seconds += cost.seconds;
+            total.processor_seconds += cost.processor_seconds;
+        }
+        let ([rate, cost], [_, p99]) = (total.of_mib(COLD_PASSES * mib), percentiles(meanwhile));
+        Ok(vec![rate, cost, p99])
     })?;
     servers.iter().try_for_each(|server| server.delete(COLD_TOPIC))
 }
@@ -56,7 +64,7 @@ pub(super) fn steady(bench: &mut Bench<'_>, turns: (&[Server], u32), prefix: &st
     let time = bench.options.time;
     bench.rounds(turns, &rows, |server, _| {
         let leader = thin::write_to_each(&server.addresses, TOPIC, 1)?.remove(0);
-        Ok(percentiles(&leader, rate, |elapsed| elapsed >= time)?.into())
+        Ok(percentiles(latencies(&leader, rate, |elapsed| elapsed >= time)?).into())
     })
 }
 
@@ -64,7 +72,7 @@ pub(super) fn steady(bench: &mut Bench<'_>, turns: (&[Server], u32), prefix: &st
 pub(super) fn prepare(server: &Server, round_time: Duration) -> Result<()> {
     let leader = server.create(TOPIC, 1)?.remove(0);
     if server.kind == Kind::Kafka {
-        percentiles(&leader, WARM_UP_RATE, |elapsed| elapsed >= WARM_UP * round_time)?;
+        latencies(&leader, WARM_UP_RATE, |elapsed| elapsed >= WARM_UP * round_time)?;
     }
     Ok(())
 }
@@ -79,8 +87,13 @@ fn evict(server: &Server) -> Result<()> {
     Ok(())
 }
 
-/// In milliseconds.
-fn percentiles(leader: &str, rate: u32, is_over: impl Fn(Duration) -> bool + Send) -> Result<[f64; 2]> {
+/// The median and the 99th percentile, in milliseconds.
+fn percentiles(mut latencies: Vec<Duration>) -> [f64; 2] {
+    latencies.sort_unstable();
+    [50, 99].map(|percent| latencies[latencies.len() * percent / 100].as_secs_f64() * 1e3)
+}
+
+fn latencies(leader: &str, rate: u32, is_over: impl Fn(Duration) -> bool + Send) -> Result<Vec<Duration>> {
     let (producer, mut consumer) = (Connection::to(leader)?, Connection::to(leader)?);
     let first = consumer.end_offset(TOPIC, 0)?;
     let (schedule, sent) = (Schedule { begun: Instant::now(), rate }, OnceLock::new());
@@ -99,8 +112,7 @@ fn percentiles(leader: &str, rate: u32, is_over: impl Fn(Duration) -> bool + Sen
             latencies.extend((received..(next - first) as u32).map(|record| now - schedule.due(record)));
         }
     })?;
-    latencies.sort_unstable();
-    Ok([50, 99].map(|percent| latencies[latencies.len() * percent / 100].as_secs_f64() * 1e3))
+    Ok(latencies)
 }
 
 #[derive(Clone, Copy)]
