@@ -40,6 +40,7 @@ cargo xtask COMMAND
           --runs N  --mib N  --seconds N  --partitions N  --broker mainstem|kafka|both
           --warm-up SECONDS         the limit for each row, while the JVM still compiles
           --only GROUP,...          requests, throughput, latency, partitions, cluster
+          --rows TEXT               of the rows that have rounds, only those with this in their name
   bench client           the client's scoreboard, ours beside librdkafka and kcat
           --runs N  --mib N  --broker mainstem|kafka  --only TEXT
   bench cluster          three nodes of ours beside three of Apache Kafka

@@ -45,6 +45,8 @@ pub(super) struct Options {
     partitions: u32,
     kinds: Vec<Kind>,
     groups: Vec<String>,
+    /// Of the rows that have rounds, only those with this in their name are measured.
+    rows: String,
 }
 
 impl Options {
@@ -57,6 +59,7 @@ impl Options {
             partitions: 10_000,
             kinds: vec![Kind::Mainstem, Kind::Kafka],
             groups: GROUPS.map(str::to_owned).into(),
+            rows: String::new(),
         };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
@@ -70,6 +73,7 @@ impl Options {
                 "--broker" if value == "both" => {}
                 "--broker" => options.kinds = vec![Kind::parse(value)?],
                 "--only" => options.groups = value.split(',').map(str::to_owned).collect(),
+                "--rows" => options.rows.clone_from(value),
                 other => bail!("no option `{other}`"),
             }
         }
@@ -179,6 +183,9 @@ impl Bench<'_> {
         rows: &[Row],
         mut measure: impl FnMut(&Server, u32) -> Result<Vec<f64>>,
     ) -> Result<()> {
+        if !rows.iter().any(|row| row.name.contains(&self.options.rows)) {
+            return Ok(());
+        }
         for round in 0..=runs {
             for server in in_turns(round, servers) {
                 let mut measure = |round| {
