@@ -101,6 +101,11 @@ pub trait LogFile: Send + Sync + Debug {
     }
     /// Makes the content and the length durable.
     fn sync(&self) -> io::Result<()>;
+    /// Fails as [`sync`](Self::sync) would if a write in the background has failed, but need not make anything durable. It saves the
+    /// flush of the disk's cache for a file that [`FileSystem::sync_all`] has covered.
+    fn check_written(&self) -> io::Result<()> {
+        self.sync()
+    }
     /// Marks the file in the memory of the system and nowhere else, or takes the mark back. This never waits for a disk.
     ///
     /// While the mark [is there](Self::is_marked), the system has had the file in memory all the time. So the machine has not lost its

@@ -34,6 +34,15 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io:
     Ok(counts[0] == (position + length).div_ceil(page) - position / page)
 }
 
+/// Writes the changed pages of a file and waits for that, without a flush of the disk's cache. It reports the same errors of earlier writes as
+/// `fsync` (`man 2 sync_file_range`).
+pub(crate) fn write_back(file: BorrowedFd<'_>) -> io::Result<()> {
+    let flags =
+        libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    // SAFETY: the file is open, and the call takes no pointer. A length of zero is the whole file.
+    check(unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) })
+}
+
 /// Sets how many bytes a socket must have before it counts as readable (`SO_RCVLOWAT` in `man 7 socket`).
 pub(crate) fn set_low_water_mark(socket: BorrowedFd<'_>, bytes: libc::c_int) -> io::Result<()> {
     let (value, size) = ((&raw const bytes).cast(), size_of_val(&bytes) as libc::socklen_t);

@@ -257,6 +257,18 @@ impl LogFile for OsFile {
     }
 
     #[cfg(target_os = "linux")]
+    fn check_written(&self) -> io::Result<()> {
+        use std::os::fd::AsFd;
+        match crate::linux::write_back(self.0.as_fd()) {
+            // Sandboxes may lack the call, or forbid it.
+            Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOSYS | Errno::PERM)) => {
+                self.sync()
+            }
+            written => written,
+        }
+    }
+
+    #[cfg(target_os = "linux")]
     fn mark(&self, is_marked: bool) -> io::Result<()> {
         memory_mark::set(&self.0, is_marked)
     }
@@ -294,6 +306,17 @@ mod tests {
         open(&path, Access::ReadOnly).mark(false).unwrap();
         assert!(!open(&path, Access::ReadOnly).is_marked());
         fs::remove_dir_all(&folder).unwrap();
+    }
+
+    #[test]
+    fn a_check_of_writes_reports_what_the_system_says() {
+        let path = std::env::temp_dir().join(format!("mainstem-host-written-{}", std::process::id()));
+        let file = OsFileSystem.open(&path, Access::Fresh).unwrap();
+        fs::remove_file(&path).unwrap();
+        file.write_at(&[IoSlice::new(b"0123456789")], 0).unwrap();
+        file.check_written().unwrap();
+        let (_reader, writer) = io::pipe().unwrap();
+        assert!(OsFile(std::os::fd::OwnedFd::from(writer).into()).check_written().is_err());
     }
 
     #[test]

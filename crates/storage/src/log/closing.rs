@@ -27,11 +27,13 @@ struct UnsyncedLog<'a> {
 pub(crate) fn close_all(directory: &Directory, logs: &[&Arc<Log>], threads: usize) -> Result<(), Error> {
     let logs: Vec<&Log> = logs.iter().map(|log| &***log).filter(|log| !log.is_closed()).collect();
     let changed = logs.iter().filter(|log| log.log_end_offset() > log.recovery_point()).count();
+    let ends: Vec<_> = logs.iter().map(|log| (*log, log.end_and_truncations())).collect();
     if changed < MIN_LOGS_FOR_ONE_SYNC || !sync_all(directory)? {
         return try_each(logs, threads, Log::close);
     }
     let unsynced = Mutex::new(Vec::new());
-    let written = try_each(logs, threads, |log| log.close_unsynced().map(|log| unsynced.lock().push(log)));
+    let written =
+        try_each(ends, threads, |(log, end)| log.close_unsynced(end).map(|log| unsynced.lock().push(log)));
     let unsynced = unsynced.into_inner();
     sync_all(directory)?;
     try_each(unsynced.iter().collect(), threads, UnsyncedLog::rename_and_remove)?;
@@ -61,14 +63,24 @@ impl Log {
         self.release_files(&mut writer)
     }
 
-    fn close_unsynced(&self) -> Result<UnsyncedLog<'_>, Error> {
+    /// Changes whenever the records do.
+    fn end_and_truncations(&self) -> (Offset, u64) {
+        (self.log_end_offset(), self.truncations())
+    }
+
+    /// `synced` is where the log ended before the file system was synced.
+    fn close_unsynced(&self, synced: (Offset, u64)) -> Result<UnsyncedLog<'_>, Error> {
         let _ = self.update_damage();
         let _flush = self.flush_lock.lock();
         let mut writer = self.writer.lock();
         self.check_usable()?;
         self.closed.store(true, Release);
-        // The records are on the disk, so this is quick. But only the sync of a file is sure to report that a write of it has failed.
-        self.sync_segments(self.unsynced())?;
+        // The records are on the disk, unless some have come since. But only a file itself is sure to report that a write of it has failed.
+        let is_synced = self.end_and_truncations() == synced;
+        self.sync_segments_by(
+            self.unsynced(),
+            |file| if is_synced { file.check_written() } else { file.sync() },
+        )?;
         let has_new_epochs = self.write_checkpoint_unsynced(&mut writer)?;
         self.release_files(&mut writer)?;
         Ok(UnsyncedLog { log: self, end: self.log_end_offset(), has_new_epochs })

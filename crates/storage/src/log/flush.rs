@@ -142,12 +142,20 @@ impl Log {
     }
 
     pub(super) fn sync_segments(&self, unsynced: UnsyncedSegments) -> Result<(), Error> {
+        self.sync_segments_by(unsynced, |file| file.sync())
+    }
+
+    pub(super) fn sync_segments_by(
+        &self,
+        unsynced: UnsyncedSegments,
+        sync: impl Fn(&dyn fs::LogFile) -> std::io::Result<()>,
+    ) -> Result<(), Error> {
         let UnsyncedSegments { bases, end, end_position } = unsynced;
         if end != self.synced_offset() {
             let begun = Instant::now();
             for base in bases {
                 let file = self.files.log_file(base)?;
-                file.sync()
+                sync(&*file)
                     .map_err(|error| self.directory().fatal(&self.files.path(base, suffix::LOG), &error))?;
             }
             self.directory().flushed(begun.elapsed());
