@@ -13,8 +13,8 @@ use anyhow::{Result, ensure};
 /// The name of a size of batches, and `batch.size`. The first is librdkafka's default, and the second Java's.
 pub(super) const BATCHES: [(&str, u32); 2] =
     [("batches of 1 MB", 1_000_000), ("batches of 16 KiB", 16 << 10)];
-/// One pass of a reader that catches up is too short for the kernel's count of processor time.
-const PASSES: u64 = 2;
+/// One pass of a reader takes a quarter of a second. That varies by a fifth, and is too short for the kernel's count of processor time.
+const PASSES: u64 = 4;
 
 /// The rate and the processor time of one kind of work.
 pub(super) fn rows(name: &str) -> [Row; 2] {
@@ -29,11 +29,12 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
         bench.rounds((servers, runs), rows.as_flattened(), |server, round| {
             let topic = format!("throughput.{batch_bytes}.{round}");
             let produced = fill(tools, server, (&topic, 1), batch_bytes, mib)?;
-            let consumed = consume(tools, server, &topic, mib)?;
+            let ((), consumed) =
+                server.measure(|| (0..PASSES).try_for_each(|_| consume(tools, server, &topic, mib)))?;
             let ((), caught_up) =
                 server.measure(|| (0..PASSES).try_for_each(|_| read_all(server, &topic, mib)))?;
             server.delete(&topic)?;
-            Ok([produced.of_mib(mib), consumed.of_mib(mib), caught_up.of_mib(PASSES * mib)].concat())
+            Ok([produced.of_mib(mib), consumed.of_mib(PASSES * mib), caught_up.of_mib(PASSES * mib)].concat())
         })?;
         for _ in 0..runs {
             let costs = plain_copy::there_and_back(&bench.folder.join("copy"), mib)?;
@@ -74,15 +75,15 @@ pub(super) fn fill(
     Ok(cost)
 }
 
-fn consume(tools: &Tools, server: &Server, topic: &str, mib: u64) -> Result<Cost> {
+fn consume(tools: &Tools, server: &Server, topic: &str, mib: u64) -> Result<()> {
     let mut consumer = client_of(tools, &server.addresses[0]);
     consumer.args(["-C", "-t", topic, "-p", "0", "-o", "1", "-c", &count(mib).to_string()]);
     // By default it rests for a second whenever its queue is full.
     consumer.args(["-X", "fetch.queue.backoff.ms=1", "-X", "fetch.wait.max.ms=10"]);
-    let (said, cost) = server.measure(|| process::capture(&mut consumer, b"", RUN_TIMEOUT)?.ok())?;
+    let said = process::capture(&mut consumer, b"", RUN_TIMEOUT)?.ok()?;
     let expected = format!("{} messages ({} bytes) consumed", count(mib), mib << 20);
     ensure!(said.contains(&expected), "not all was consumed: {said}");
-    Ok(cost)
+    Ok(())
 }
 
 /// Reads what [`fill`] has written to one partition.
