@@ -138,7 +138,12 @@ impl Log {
             && (first.next_offset..upper_bound).contains(&header.base_offset)
         {
             let before = End { position, next_offset: header.base_offset };
-            return self.follow(file, segment, before, fits);
+            let end = self.follow(file, segment, before, fits)?;
+            // A batch that is left out is not checked, so its offset counts only if the index agrees.
+            let indexed = segment.base().plus(i64::from(entry.relative_offset));
+            if end.position > position || header.last_offset() == indexed {
+                return Ok(end);
+            }
         }
         self.follow(file, segment, first, fits)
     }
