@@ -11,7 +11,6 @@ use crate::{
     record::{Record, SinkRecord},
     runtime::{
         budget::Permit,
-        chain::Chain,
         dead_letters::{DeadLetter, DeadLetters},
         failures::{Failure, Stage},
         task::{Command, Context},
@@ -23,7 +22,7 @@ use client::{
     consumer::{ConsumedRecord, Event, FetchedBatch, Position},
 };
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
     future::pending,
     sync::Arc,
@@ -76,6 +75,8 @@ pub(crate) struct Sink {
     raw: Vec<ConsumedEntry>,
     /// Dead letters, which are sent when the task has taken the records around them. Until then, all of them can come again.
     refused: Vec<(TopicPartition, DeadLetter)>,
+    /// What the consumer has said during `put` beside records. It is handled when that call has returned.
+    deferred: Option<Result<Event>>,
     /// The position behind what the task took, for each partition.
     taken: Offsets,
     committed: Offsets,
@@ -104,6 +105,7 @@ impl Sink {
             batch,
             raw,
             refused,
+            deferred: None,
             taken,
             committed,
             uncommitted: 0,
@@ -163,24 +165,7 @@ impl Sink {
                 () = sleep(patience) => None,
             };
             let is_more = event.is_some();
-            match event {
-                Some(Event::Records(batch)) => self.add(batch)?,
-                Some(Event::Assigned(partitions)) => {
-                    self.context.metrics.waits(None);
-                    self.assigned(consumer, &partitions).await?;
-                }
-                Some(Event::Revoked(partitions)) => {
-                    self.commit(consumer).await?;
-                    self.give_up(&partitions).await?;
-                    self.context.metrics.waits(Some(JOINS.to_owned()));
-                }
-                // Others may already read these partitions, so nothing is committed.
-                Some(Event::Lost(partitions)) => {
-                    self.give_up(&partitions).await?;
-                    self.context.metrics.waits(Some(JOINS.to_owned()));
-                }
-                None => {}
-            }
+            self.handle(consumer, event).await?;
             let is_due = self.timer().is_some_and(|at| at.max(not_before) <= Instant::now());
             if is_due || !is_paused && (!is_more || self.read.len() >= self.max_batch_records) {
                 if !is_paused && self.batch.is_empty() {
@@ -194,11 +179,35 @@ impl Sink {
                     }
                     None => attempts = 0,
                 }
+                let deferred = self.deferred.take().transpose()?;
+                self.handle(consumer, deferred).await?;
             }
             if Instant::now() >= commit_at {
                 commit_at = Instant::now() + self.context.flush_interval;
                 self.commit(consumer).await?;
             }
+        }
+        Ok(())
+    }
+
+    async fn handle(&mut self, consumer: &mut Consumer, event: Option<Event>) -> Result<()> {
+        match event {
+            Some(Event::Records(batch)) => add(&self.context, &mut self.read, batch)?,
+            Some(Event::Assigned(partitions)) => {
+                self.context.metrics.waits(None);
+                self.assigned(consumer, &partitions).await?;
+            }
+            Some(Event::Revoked(partitions)) => {
+                self.commit(consumer).await?;
+                self.give_up(&partitions).await?;
+                self.context.metrics.waits(Some(JOINS.to_owned()));
+            }
+            // Others may already read these partitions, so nothing is committed.
+            Some(Event::Lost(partitions)) => {
+                self.give_up(&partitions).await?;
+                self.context.metrics.waits(Some(JOINS.to_owned()));
+            }
+            None => {}
         }
         Ok(())
     }
@@ -213,20 +222,6 @@ impl Sink {
         !self.batch.is_empty() || !self.read.is_empty()
     }
 
-    fn add(&mut self, batch: FetchedBatch) -> Result<()> {
-        let records = batch.into_records().collect::<Result<Vec<_>, _>>()?;
-        let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);
-        let size = |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
-        let memory = Arc::new(self.context.budget.take(records.iter().map(size).sum()));
-        self.context.metrics.read.add(records.len() as u64);
-        self.read.extend(records.into_iter().map(|record| ConsumedEntry {
-            record,
-            decoded: None,
-            _memory: memory.clone(),
-        }));
-        Ok(())
-    }
-
     /// Hands records over. Returns the pause that the task wants; the inner `None` lets the worker choose it.
     async fn put(&mut self, consumer: &mut Consumer, is_due: bool) -> Result<Option<Option<Duration>>> {
         if self.batch.is_empty() && !is_due {
@@ -236,11 +231,12 @@ impl Sink {
         }
         let started = Instant::now();
         self.last_put = started;
-        let Self { context, task, batch, read, .. } = self;
+        let Self { context, task, batch, read, deferred, .. } = self;
+        let (stall, wanted) = (context.stall, (self.looks_at, self.max_batch_records));
         let outcome = select! {
             biased;
-            outcome = Context::within(context.stall, "`put`", task.put(batch)) => outcome,
-            never = decode_ahead(&mut context.chain, self.looks_at, read.iter_mut().take(self.max_batch_records)) => match never {},
+            outcome = Context::within(stall, "`put`", task.put(batch)) => outcome,
+            never = read_ahead((context, consumer), read, wanted, deferred) => match never {},
         };
         let reply = match outcome {
             Ok(reply) => reply,
@@ -268,10 +264,18 @@ impl Sink {
             }
         }
         self.send_letters().await?;
+        // After an error, the consumer may be beyond records that nobody has.
+        if matches!(self.deferred, Some(Err(_))) {
+            self.note_taken_before(self.batch.len());
+        } else {
+            self.note_taken(consumer);
+        }
         self.batch.clear();
         self.raw.clear();
-        self.note_taken(consumer);
         for (at, offset) in reply.rewind {
+            if matches!(&self.deferred, Some(Ok(Event::Lost(lost))) if lost.contains(&at)) {
+                continue;
+            }
             self.seek(consumer, &at, offset)?;
         }
         Ok(reply.pause.map(Some))
@@ -324,12 +328,17 @@ impl Sink {
 
     /// Notes how far the task is, once it has taken everything that was read.
     fn note_taken(&mut self, consumer: &Consumer) {
-        let mut lag = 0;
+        // What is still held back is not taken.
+        let (mut held, mut last, mut lag) = (BTreeMap::new(), None, 0);
+        for ConsumedEntry { record, .. } in &self.read {
+            if last.replace(&record.at) != Some(&record.at) {
+                held.entry(&record.at).or_insert(record.offset);
+            }
+        }
         for (at, Position { offset, .. }) in consumer.positions() {
-            // What is still held back is not taken.
-            let held = self.read.iter().find(|read| read.record.at == at).map(|read| read.record.offset);
+            let next = held.get(&at).copied().unwrap_or(offset);
             lag = lag.max(consumer.current_lag(&at).unwrap_or(0));
-            self.taken.insert(at, held.unwrap_or(offset));
+            self.taken.insert(at, next);
         }
         self.context.metrics.lag.set(lag.try_into().unwrap_or(0));
         self.context.metrics.partitions.set(self.taken.len() as u64);
@@ -411,20 +420,53 @@ impl Sink {
     }
 }
 
-/// Decodes the next records while the task waits for the other system.
+fn add(context: &Context, read: &mut VecDeque<ConsumedEntry>, batch: FetchedBatch) -> Result<()> {
+    let records = batch.into_records().collect::<Result<Vec<_>, _>>()?;
+    let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);
+    let size = |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
+    let memory = Arc::new(context.budget.take(records.iter().map(size).sum()));
+    context.metrics.read.add(records.len() as u64);
+    read.extend(records.into_iter().map(|record| ConsumedEntry {
+        record,
+        decoded: None,
+        _memory: memory.clone(),
+    }));
+    Ok(())
+}
+
+/// Reads and decodes the next `count` records while the task waits for the other system.
 ///
-/// It stops at a record that cannot be decoded. That one is tried again in its turn, with retries and dead letters.
-async fn decode_ahead(
-    chain: &mut Chain,
-    looks_at: Parts,
-    next: impl Iterator<Item = &mut ConsumedEntry>,
+/// It stops at a record that cannot be decoded. That one is tried again in its turn, with retries and dead letters. It also stops at a change
+/// of the partitions or an error, and leaves that in `deferred`.
+async fn read_ahead(
+    (context, consumer): (&mut Context, &mut Consumer),
+    read: &mut VecDeque<ConsumedEntry>,
+    (looks_at, count): (Parts, usize),
+    deferred: &mut Option<Result<Event>>,
 ) -> Infallible {
-    for (count, entry) in next.filter(|entry| entry.decoded.is_none()).enumerate() {
-        if count % DECODED_AT_ONCE == 0 {
+    for place in 0..count {
+        if place % DECODED_AT_ONCE == 0 {
             yield_now().await;
         }
-        let Ok(record) = chain.decode(&entry.record, looks_at) else { break };
-        entry.decoded = Some(record.into());
+        while place >= read.len() {
+            if context.budget.is_full() {
+                return pending().await;
+            }
+            *deferred = match consumer.next_event().await {
+                Ok(Some(Event::Records(batch))) => add(context, read, batch).err().map(Err),
+                Ok(Some(change)) => Some(Ok(change)),
+                Ok(None) => return pending().await,
+                Err(error) => Some(Err(error.into())),
+            };
+            if deferred.is_some() {
+                return pending().await;
+            }
+        }
+        let entry = &mut read[place];
+        if entry.decoded.is_none() {
+            let Ok(record) = context.chain.decode(&entry.record, looks_at) else { break };
+            entry.decoded = Some(record.into());
+        }
     }
     pending().await
 }
