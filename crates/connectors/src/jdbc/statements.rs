@@ -35,7 +35,7 @@ pub(super) fn statements(groups: Vec<Group>, quoting: Quoting, tables: Option<&T
             let run = rows.by_ref().take(length);
             match &arrays {
                 Some((sql, arrays)) if length >= MIN_ARRAY_ROWS => {
-                    as_arrays(sql, arrays, run.collect(), &mut writes)
+                    as_arrays(sql, arrays, run.collect(), &mut writes);
                 }
                 // Short runs would each need a statement for their length.
                 _ if runs.len() > 1 && length < MIN_ARRAY_ROWS => one_by_one(&single, run, &mut writes),
