@@ -1,10 +1,12 @@
 //! Records go from a source through a topic into a sink.
 
 use super::*;
+use client::{Admin, Cluster, Consumer, consumer};
 use connect::{
     control::Position,
     herder::{Request, Target},
 };
+use std::sync::atomic::Ordering::SeqCst;
 
 async fn taken(place: &Fixture, count: u64) {
     let all: Vec<u64> = (0..count).collect();
@@ -24,6 +26,39 @@ async fn every_record_arrives_once_and_in_order() {
     taken(&place, 1500).await;
     assert_eq!(place.connect.connector("numbers").await.unwrap().topics, ["t".to_owned()].into());
     assert!(place.folder.path().join("offsets").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance() {
+    let place = Fixture::new();
+    place.world.is_slow.store(true, SeqCst);
+    place.numbers("t", 1).await;
+    place.collect("t", &[("consumer.override.heartbeat.interval.ms", "20")]).await;
+    taken(&place, 1).await;
+    place.numbers("t", 20).await;
+    let read = r#"sink_record_read_total{connector="collect",task="0"} 20"#;
+    eventually("the next records are read", || async {
+        place.connect.metrics().await.unwrap().contains(read).then_some(())
+    })
+    .await;
+    // Another member makes the sink give up its partition, and get it back.
+    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str()).await.unwrap();
+    let config = consumer::Config { group_id: Some("connect-collect".to_owned()), ..Default::default() };
+    let mut other = Consumer::new(&cluster, config);
+    other.subscribe(["other"]).unwrap();
+    let other = tokio::spawn(async move { while other.next_event().await.is_ok() {} });
+    let admin = Admin::new(&cluster);
+    eventually("a second member", || async {
+        (admin.describe_group("connect-collect").await.ok()?.members.len() == 2).then_some(())
+    })
+    .await;
+    // The result is the same if the sink hears of it later.
+    sleep(Duration::from_millis(200)).await;
+    assert_eq!(place.world.taken(), [0]);
+    place.world.is_slow.store(false, SeqCst);
+    place.numbers("t", 30).await;
+    taken(&place, 30).await;
+    other.abort();
 }
 
 #[tokio::test(flavor = "multi_thread")]

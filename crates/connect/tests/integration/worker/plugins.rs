@@ -30,6 +30,8 @@ pub(crate) struct World {
     pub(crate) is_away: AtomicBool,
     pub(crate) panics: AtomicBool,
     pub(crate) hangs: AtomicBool,
+    /// Whether sinks wait after they have taken records, before they say so.
+    pub(crate) is_slow: AtomicBool,
     /// The topics of sources that run.
     pub(crate) running: Mutex<Vec<Arc<str>>>,
     /// Whether sources take a moment to end.
@@ -179,6 +181,9 @@ impl SinkTask for Collect {
                 } else {
                     world.taken.lock().unwrap().push(number);
                 }
+            }
+            while world.is_slow.load(SeqCst) {
+                tokio::time::sleep(Duration::from_millis(5)).await;
             }
             Ok(reply)
         })
