@@ -15,10 +15,25 @@ use crate::{
 };
 use config::policy::Notice;
 use std::{sync::Arc, time::Duration};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long a request waits for its command to be applied.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a start waits for enough brokers. A cluster that starts at the same time answers before all of them have registered.
+const BROKERS_TIMEOUT: Duration = Duration::from_secs(60);
+
+async fn create_command_topic(parts: &Parts, topic: &NewTopic) -> Result<(), ClusterError> {
+    let deadline = Instant::now() + BROKERS_TIMEOUT;
+    loop {
+        match parts.cluster.create_topic(topic).await {
+            Err(error) if error.0.contains("INVALID_REPLICATION_FACTOR") && Instant::now() < deadline => {
+                tracing::warn!(%error, "waiting for more brokers");
+                sleep(Duration::from_secs(1)).await;
+            }
+            created => return created,
+        }
+    }
+}
 
 impl Server {
     /// Starts a server. It serves requests as soon as it has read all commands.
@@ -65,7 +80,7 @@ impl Server {
         let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let replicas = setting("ksql.internal.topic.replicas").and_then(|replicas| replicas.parse().ok());
         let new = NewTopic { name: topic.clone(), partitions: 1, replicas, configs };
-        parts.cluster.create_topic(&new).await?;
+        create_command_topic(&parts, &new).await?;
         let server = Self::new(parts, Some(topic.clone())).await;
         let reader = server.0.parts.cluster.read(vec![topic], StartAt::Beginning);
         tokio::spawn(server.clone().follow_commands(reader));
