@@ -1,5 +1,5 @@
 /* send BROKERS TOPIC PARTITIONS PRODUCER FILE SECONDS: librdkafka's idempotent producer does what `load send` does (see
- * crates/history/examples/load), and writes the same lines. */
+ * dev/history/examples/load), and writes the same lines. */
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>

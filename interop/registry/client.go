@@ -1,4 +1,4 @@
-// Command client runs franz-go's registry client against the URL in its argument. crates/harness/src/interop/registry.rs runs it.
+// Command client runs franz-go's registry client against the URL in its argument. dev/harness/src/interop/registry.rs runs it.
 package main
 
 import (

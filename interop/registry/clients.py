@@ -1,6 +1,6 @@
 """confluent-kafka's registry client and serializers.
 
-The arguments are the name of a check and its own arguments. crates/harness/src/interop/registry.rs runs it.
+The arguments are the name of a check and its own arguments. dev/harness/src/interop/registry.rs runs it.
 """
 
 import json

@@ -1,4 +1,4 @@
-// Java's producer and consumer with TLS and SASL. crates/harness/src/interop/security.rs says what the arguments and the output are.
+// Java's producer and consumer with TLS and SASL. dev/harness/src/interop/security.rs says what the arguments and the output are.
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;

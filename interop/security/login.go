@@ -1,4 +1,4 @@
-// Command login runs franz-go with TLS and SASL. crates/harness/src/interop/security.rs says what the arguments and the output are.
+// Command login runs franz-go with TLS and SASL. dev/harness/src/interop/security.rs says what the arguments and the output are.
 package main
 
 import (

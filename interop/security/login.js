@@ -1,5 +1,5 @@
 // @ts-check
-// KafkaJS with TLS and SASL. crates/harness/src/interop/security.rs says what the arguments and the output are.
+// KafkaJS with TLS and SASL. dev/harness/src/interop/security.rs says what the arguments and the output are.
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");

@@ -1,6 +1,6 @@
 """Clients for Python with TLS and SASL. The first argument names the library.
 
-crates/harness/src/interop/security.rs says what the other arguments and the output are.
+dev/harness/src/interop/security.rs says what the other arguments and the output are.
 """
 
 import sys

@@ -1,4 +1,4 @@
-//! How the settings become limits. `crates/e2e/tests/compaction.rs` shows the cleaner at work.
+//! How the settings become limits. `dev/e2e/tests/compaction.rs` shows the cleaner at work.
 use super::*;
 use crate::testing::TestServer;
 use protocol::{DescribeConfigsRequest, describe_configs::request::DescribeConfigsResource};

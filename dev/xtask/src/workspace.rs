@@ -26,7 +26,7 @@ pub(crate) struct Dependency {
 /// One of our crates.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
-    /// The folder's name under `crates/`, which is also the name the design uses.
+    /// The folder's name under `crates/` or `dev/`, which is also the name the design uses.
     pub(crate) name: String,
     pub(crate) package: String,
     pub(crate) folder: PathBuf,

@@ -1,6 +1,6 @@
 //! Records how Apache Kafka with `StandardAuthorizer` answers restricted users, and compares Mainstem with that.
 //!
-//! The walk through all APIs and the recorded answers are in `crates/e2e/tests/acls`. So the ordinary tests need no Kafka.
+//! The walk through all APIs and the recorded answers are in `dev/e2e/tests/acls`. So the ordinary tests need no Kafka.
 
 use super::{
     broker::{self, Kind},
@@ -26,7 +26,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ensure!(said.contains("1 passed"), "no test ran\n{said}");
         Ok(())
     };
-    let file = fs::read_to_string(workspace::root().join("crates/e2e/tests/acls/server.properties"))?;
+    let file = fs::read_to_string(workspace::root().join("dev/e2e/tests/acls/server.properties"))?;
     let listeners = format!("USERS://{users},TOOLS://{tools}");
     let settings = file.lines().filter_map(|line| line.split_once('='));
     let kafka = session.broker_of(

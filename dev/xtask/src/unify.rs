@@ -18,7 +18,7 @@ use std::{
 
 pub(crate) const NAME: &str = "unify";
 const PACKAGE: &str = "mainstem-unify";
-const MANIFEST: &str = "crates/unify/Cargo.toml";
+const MANIFEST: &str = "dev/unify/Cargo.toml";
 const MARK: &str = "# Written by `cargo xtask unify` from here on.\n";
 
 /// A dependency as it is compiled.

@@ -98,7 +98,7 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
     for member in &workspace.members {
         let Some(place) = place_of(&member.name) else {
             problems
-                .push(format!("crates/{}: has no rank in the table of layers of xtask's tidy", member.name));
+                .push(format!("crate `{}`: has no rank in the table of layers of xtask's tidy", member.name));
             continue;
         };
         let used = member.dependencies.iter().filter(|dependency| dependency.usage == Use::Normal);
@@ -107,7 +107,7 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
         problems.extend(used.filter_map(|used| wrong_arrow(place, used)));
         let has_reqwest = member.dependencies.iter().any(|dependency| dependency.package == "reqwest");
         if has_reqwest && !["web", unify::NAME].contains(&place.name) {
-            problems.push(format!("crates/{}/Cargo.toml: only `web` depends on `reqwest`", member.name));
+            problems.push(format!("crate `{}`: only `web` depends on `reqwest`", member.name));
         }
         if place.kind == Kind::PureCore {
             problems
@@ -123,7 +123,7 @@ fn wrong_arrow(from: &Place, used: &Member) -> Option<String> {
 }
 
 pub(super) fn arrow_problem(from: &Place, to: &Place) -> Option<String> {
-    let arrow = format!("crates/{}/Cargo.toml: {} -> {}", from.name, from.name, to.name);
+    let arrow = format!("crate `{}`: {} -> {}", from.name, from.name, to.name);
     if to.kind == Kind::Development && from.kind != Kind::Development {
         return Some(format!("{arrow}: only tests may use `{}`", to.name));
     }
@@ -138,5 +138,5 @@ pub(super) fn arrow_problem(from: &Place, to: &Place) -> Option<String> {
 
 fn runtime_problem(workspace: &Workspace, member: &Member, runtime: &str) -> Option<String> {
     let path = workspace.path(&member.package, runtime)?;
-    Some(format!("crates/{}/Cargo.toml: a pure core reaches {runtime}: {}", member.name, path.join(" -> ")))
+    Some(format!("crate `{}`: a pure core reaches {runtime}: {}", member.name, path.join(" -> ")))
 }

@@ -33,7 +33,7 @@ const MACHINE_FOLDERS: &[&str] = &["/work/", "/root/", "/home/", "/tmp/", "/User
 const KAFKA_FOLDERS: &[&str] = &["/tmp/kafka-logs", "/tmp/kraft-combined-logs", "/tmp/kafka-streams"];
 
 /// The rules' own words are here, so this file cannot be held to them.
-const RULES: &str = "crates/xtask/src/tidy";
+const RULES: &str = "dev/xtask/src/tidy";
 
 pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String> {
     let mut problems = Vec::new();
@@ -159,7 +159,7 @@ pub(super) fn unsafe_problems(workspace: &Workspace) -> Vec<String> {
             let text = fs::read_to_string(root).unwrap_or_default();
             if !text.contains("#![forbid(unsafe_code)]") {
                 problems.push(format!(
-                    "crates/{}: {} must say #![forbid(unsafe_code)], or the crate is listed with its one unsafe module",
+                    "crate `{}`: {} must say #![forbid(unsafe_code)], or the crate is listed with its one unsafe module",
                     member.name,
                     root.file_name().map(|name| name.to_string_lossy()).unwrap_or_default(),
                 ));

@@ -38,7 +38,7 @@ static MEMORY: memory::Counting = memory::Counting;
 #[test]
 fn decoders_keep_their_promises_on_any_bytes() {
     let missing = mainstem_fuzz::missing_requests();
-    assert!(missing.is_empty(), "requests without a line in crates/fuzz/src/messages.rs: {missing:?}");
+    assert!(missing.is_empty(), "requests without a line in dev/fuzz/src/messages.rs: {missing:?}");
     let seed = testkit::seed();
     let only = env::var("MAINSTEM_FUZZ_TARGET").ok();
     let targets: Vec<_> =

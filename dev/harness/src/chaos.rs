@@ -3,7 +3,7 @@
 //! Three brokers and one to five controllers run on hosts of their own, which are network namespaces, with disks of their own,
 //! which are files with ext4. The seed chooses the layout, and probes, metrics and `doctor` are checked in each episode. A row
 //! is one kind of fault. It is made again and again while three producers write, one of them in transactions, and two consumers read; after each episode the cluster
-//! must become whole again. At the end `load judge` (`crates/history/examples/load`) compares what the clients were told with
+//! must become whole again. At the end `load judge` (`dev/history/examples/load`) compares what the clients were told with
 //! what each node has on its disk.
 //!
 //! Each round of at most ten episodes begins with a new cluster, in a process that the kernel cleans up after

@@ -9,7 +9,7 @@
 //! An address is `HOST:PORT`, or `here` for our broker in this process. To record Kafka's anew:
 //!
 //! ```text
-//! cargo run -p mainstem-e2e --example verdicts -- HOST:PORT 0 400 > crates/e2e/tests/batches/kafka-4.4.0.txt
+//! cargo run -p mainstem-e2e --example verdicts -- HOST:PORT 0 400 > dev/e2e/tests/batches/kafka-4.4.0.txt
 //! ```
 #![allow(clippy::unwrap_used, reason = "it is a part of a test")]
 

@@ -53,7 +53,7 @@ pub(crate) struct Programs {
     pub(super) mainstem: PathBuf,
     /// The binary of an earlier release, from which the nodes are upgraded.
     pub(super) released: Option<PathBuf>,
-    /// `crates/history/examples/load`.
+    /// `dev/history/examples/load`.
     pub(super) load: PathBuf,
     /// The folder of what is made from `interop/chaos`.
     pub(super) tools: PathBuf,
