@@ -1,5 +1,6 @@
-//! The broker's modules form layers, and no circle.
+//! The modules of a large crate form layers, and no circle.
 //!
+//! The crate's `lib.rs` names its top modules in order, in a table whose first column is `layer`.
 //! A layer uses only those before it. Within a layer, no module reaches itself through others. A module and its children count as
 //! one; the layer's own file counts as one more. Tests may use everything.
 //!
@@ -10,8 +11,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-const SOURCES: &str = "crates/broker/src/";
-const LAYERS: [&str; 6] = ["context", "cluster", "partitions", "coordinators", "api", "server"];
+/// Crates that must declare layers. Any other may.
+const LAYERED: &[&str] = &["crates/broker/src/"];
 
 /// The segments of a path from the crate's root.
 type Path<'a> = Vec<&'a str>;
@@ -20,19 +21,40 @@ type Graph<'a> = BTreeMap<Path<'a>, BTreeMap<Path<'a>, &'a str>>;
 
 /// `files` has the path and text of every file of the repository.
 pub(super) fn problems(files: &[(String, String)]) -> Vec<String> {
-    let mut sources: Vec<_> = files.iter().filter_map(|(file, text)| Source::read(file, text)).collect();
+    let mut problems = Vec::new();
+    for (file, text) in files {
+        let Some(folder) = file.strip_suffix("lib.rs") else { continue };
+        let layers = declared_layers(text);
+        if !layers.is_empty() {
+            problems.extend(crate_problems(folder, &layers, files));
+        } else if LAYERED.contains(&folder) {
+            problems.push(format!("{file}: names no layers; add a table whose first column is `layer`"));
+        }
+    }
+    problems
+}
+
+/// Returns the names in the first column of the table of layers.
+fn declared_layers(root: &str) -> Vec<&str> {
+    let from_start = root.lines().skip_while(|line| !line.starts_with("//! | layer |"));
+    let cells = from_start.map_while(|line| line.strip_prefix("//! |")?.split('|').next());
+    cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+}
+
+fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> Vec<String> {
+    let rank = |path: &[&str]| layers.iter().position(|layer| path.first() == Some(layer));
+    let mut sources: Vec<_> =
+        files.iter().filter_map(|(file, text)| Source::read(folder, file, text)).collect();
     let tests: Vec<_> = sources.iter().flat_map(|source| source.test_modules.clone()).collect();
     sources.retain(|source| !tests.iter().any(|test| source.module.starts_with(test)));
     let modules: BTreeSet<_> = sources.iter().map(|source| source.module.clone()).collect();
-    let Some(root) = sources.iter().find(|source| source.module.is_empty()) else {
-        return vec![format!("{SOURCES}lib.rs: not found, so the broker's layers cannot be checked")];
-    };
+    let root = sources.iter().find(|source| source.module.is_empty()).expect("it has named the layers");
     let reexports: BTreeMap<_, _> = root.uses.iter().map(|used| (used.name, &used.path)).collect();
 
     let (mut problems, mut graph) = (BTreeSet::new(), Graph::new());
     for Source { file, module, uses, .. } in sources.iter().filter(|source| !source.module.is_empty()) {
         let Some(layer) = rank(module) else {
-            problems.insert(format!("{file}: is in no layer; move it into one of {}", LAYERS.join(", ")));
+            problems.insert(format!("{file}: is in no layer; move it into one of {}", layers.join(", ")));
             continue;
         };
         for Use { path, .. } in uses {
@@ -54,10 +76,6 @@ pub(super) fn problems(files: &[(String, String)]) -> Vec<String> {
         }
     }
     problems.into_iter().chain(circles(&graph)).collect()
-}
-
-fn rank(path: &[&str]) -> Option<usize> {
-    LAYERS.iter().position(|layer| path.first() == Some(layer))
 }
 
 /// The module of a layer that a path leads into, or else the layer itself.
@@ -101,7 +119,7 @@ fn leads_back<'g, 'a>(
     false
 }
 
-/// What a file of the broker uses of its own crate, outside of tests.
+/// What a file uses of its own crate, outside of tests.
 struct Source<'a> {
     file: &'a str,
     module: Path<'a>,
@@ -117,8 +135,8 @@ struct Use<'a> {
 }
 
 impl<'a> Source<'a> {
-    fn read(file: &'a str, text: &'a str) -> Option<Self> {
-        let name = file.strip_prefix(SOURCES)?.strip_suffix(".rs")?;
+    fn read(folder: &str, file: &'a str, text: &'a str) -> Option<Self> {
+        let name = file.strip_prefix(folder)?.strip_suffix(".rs")?;
         let module: Path<'a> = if name == "lib" { Vec::new() } else { name.split('/').collect() };
         let mut source = Self { file, module: module.clone(), uses: Vec::new(), test_modules: Vec::new() };
         let tokens = tokens(text);

@@ -1,7 +1,12 @@
-use super::{SOURCES, problems};
+use super::problems;
 use std::fs;
 
-const LIB: &str = "mod api; mod server; #[cfg(test)] mod testing; pub use server::{broker::Broker as Node};";
+const SOURCES: &str = "crates/broker/src/";
+const LIB: &str = "//! | layer | what it has |
+//! |---|---|
+//! | `context`, `cluster`, `partitions` | no `server` |
+//! | `coordinators`, `api`, `server` | the rest |
+mod api; mod server; #[cfg(test)] mod testing; pub use server::{broker::Broker as Node};";
 
 /// Checks a broker of these files. Each expected text is part of one problem.
 #[track_caller]
