@@ -44,6 +44,9 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
     if path.ends_with("/mod.rs") {
         problems.push(format!("{path}: a module is `NAME.rs` beside its folder"));
     }
+    if let Some(index) = text.lines().position(is_conflict_marker) {
+        problems.push(format!("{path}:{}: a conflict marker is left over; finish the merge", index + 1));
+    }
     if path.starts_with(RULES) {
         return problems;
     }
@@ -86,6 +89,11 @@ impl PureModules {
                 path.strip_prefix(module.as_str()).is_some_and(|rest| rest == ".rs" || rest.starts_with('/'))
             })
     }
+}
+
+/// A line of equals signs alone is not one: it can underline a heading.
+fn is_conflict_marker(line: &str) -> bool {
+    matches!(line.split(' ').next(), Some("<<<<<<<" | "|||||||" | ">>>>>>>"))
 }
 
 fn is_test_source(path: &str) -> bool {

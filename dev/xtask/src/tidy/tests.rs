@@ -52,6 +52,13 @@ fn left_overs_are_refused_in_code_and_not_in_prose() {
 }
 
 #[test]
+fn conflict_markers_are_refused() {
+    check_source("README.md", "text\n<<<<<<< HEAD\nours", 1);
+    check_source("README.md", "theirs\r\n>>>>>>>\r\n", 1);
+    check_source("README.md", "Heading\n=======\n>>> print(1)", 0);
+}
+
+#[test]
 fn folders_of_a_machine_are_refused() {
     check_source("README.md", "see /home/me/notes", 1);
     check_source("README.md", "(/tmp/x)", 1);
