@@ -51,7 +51,7 @@ pub(crate) fn run() -> Result<()> {
 }
 
 /// Paths from the root of all files that are, or are about to be, in the repository.
-fn committed_files() -> Result<Vec<String>> {
+pub(crate) fn committed_files() -> Result<Vec<String>> {
     let list =
         steps::quiet(Command::new("git").args(["ls-files", "--cached", "--others", "--exclude-standard"]))?;
     Ok(list.lines().map(str::to_owned).collect())
