@@ -2,15 +2,21 @@
 //!
 //! Nothing here decides anything: a newtype has its value, an order, a text form, and only the arithmetic
 //! that means something. `Offset - Offset` is a count; `Offset + Offset` does not compile.
+//!
+//! [`CollectOrdered`] and [`ColdSort`] stand in for the functions of the standard library that cost the most build time.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod byte_count;
+mod collect;
 mod identifiers;
 mod offset;
+mod sort;
 mod topic_id;
 
 pub use byte_count::ByteCount;
+pub use collect::CollectOrdered;
 pub use identifiers::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, ProducerEpoch, ProducerId};
 pub use offset::Offset;
+pub use sort::ColdSort;
 pub use topic_id::{InvalidTopicId, TopicId};
