@@ -1,4 +1,4 @@
-//! Makes the pages in `docs/commands` from the declarations that parse the command line.
+//! Makes the pages in `docs/reference/commands` from the declarations that parse the command line.
 use crate::args;
 use clap::{Arg, ArgAction, Command};
 use std::fmt::Write as _;
@@ -26,7 +26,7 @@ const EXIT_CODES: &str = "
 | 129, 130, 143 | SIGHUP, Ctrl-C or SIGTERM stopped the command before its end. |
 ";
 
-/// Returns the name and the text of every page in `docs/commands`.
+/// Returns the name and the text of every page in `docs/reference/commands`.
 #[must_use]
 pub fn pages() -> Vec<(String, String)> {
     let mut root = args::command();

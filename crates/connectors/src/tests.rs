@@ -31,13 +31,13 @@ from the URL, too. A refused parameter is accepted with a value that asks for wh
     ] {
         page += &format!("\n### {name}\n\n{}", parameters::to_markdown(dialect));
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/connect/connector-settings.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/connector-settings.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::write(&path, &page).unwrap();
     }
     let is_fresh = fs::read_to_string(&path).is_ok_and(|committed| committed == page);
     assert!(
         is_fresh,
-        "docs/connect/connector-settings.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
+        "docs/reference/connector-settings.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
     );
 }

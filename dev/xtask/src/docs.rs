@@ -4,7 +4,7 @@ use crate::{steps, workspace};
 use anyhow::{Context, Result};
 use std::{collections::BTreeMap, fs, path::Path};
 
-const COMMANDS: &str = "docs/commands";
+const COMMANDS: &str = "docs/reference/commands";
 
 /// Each page by where it is, from the workspace root, and what it should say.
 fn pages() -> Result<BTreeMap<String, String>> {

@@ -3,17 +3,17 @@ use std::{collections::BTreeMap, fs, path::Path};
 
 #[test]
 fn pages_are_as_the_code_would_write_them() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
     let pages: BTreeMap<String, String> = cli::pages().into_iter().collect();
     for (name, text) in &pages {
         let found = fs::read_to_string(docs.join("commands").join(name)).unwrap_or_default();
-        assert!(found == *text, "docs/commands/{name} is not up to date; run `cargo xtask docs`");
+        assert!(found == *text, "docs/reference/commands/{name} is not up to date; run `cargo xtask docs`");
     }
     for file in fs::read_dir(docs.join("commands")).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();
         assert!(
             pages.contains_key(&name),
-            "docs/commands/{name} is about no command; run `cargo xtask docs`"
+            "docs/reference/commands/{name} is about no command; run `cargo xtask docs`"
         );
     }
 }

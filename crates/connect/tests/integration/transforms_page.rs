@@ -96,7 +96,7 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ("Filter", "Drops every record. Use it with a predicate."),
     (
         "ExtractNewRecordState",
-        "`io.debezium.transforms.ExtractNewRecordState` replaces a [change event](change-data-capture.md) by its row. It drops truncate events.",
+        "`io.debezium.transforms.ExtractNewRecordState` replaces a [change event](../connect/change-data-capture.md) by its row. It drops truncate events.",
     ),
     (
         "EventRouter",
@@ -174,7 +174,7 @@ fn the_page_is_fresh() {
         section(&mut page, *described, &plugin.definition);
     }
 
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/connect/transforms.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/transforms.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, &page).unwrap();
@@ -182,6 +182,6 @@ fn the_page_is_fresh() {
     let committed = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == page,
-        "docs/connect/transforms.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
+        "docs/reference/transforms.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
     );
 }

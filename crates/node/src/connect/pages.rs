@@ -1,4 +1,4 @@
-//! Makes the pages in `docs/connect/connectors` from the definitions of the connectors' settings.
+//! Makes the pages in `docs/reference/connectors` from the definitions of the connectors' settings.
 
 use connect::catalogue::Kind;
 
@@ -48,7 +48,7 @@ pub fn pages() -> Vec<(String, String)> {
         let undefined: Vec<_> = UNDEFINED.iter().copied().filter(is_ruled).collect();
         let page = format!(
             "# {name}\n\nThe {kind} `{class}`. It also has {COMMON}. Any other setting is\n\
-             [refused, or named as having no effect](../README.md#settings-obeyed-without-effect-or-refused).\n\n{}",
+             [refused, or named as having no effect](../../connect/README.md#settings-obeyed-without-effect-or-refused).\n\n{}",
             definition.to_markdown(&undefined)
         );
         pages.push((file, page));
@@ -63,10 +63,10 @@ mod tests {
 
     #[test]
     fn the_pages_are_fresh() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/connect/connectors");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/connectors");
         for (name, text) in super::pages() {
             let is_fresh = fs::read_to_string(folder.join(&name)).is_ok_and(|found| found == text);
-            assert!(is_fresh, "docs/connect/connectors/{name} is stale; run `cargo xtask docs`");
+            assert!(is_fresh, "docs/reference/connectors/{name} is stale; run `cargo xtask docs`");
         }
     }
 }

@@ -16,13 +16,16 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 #[test]
 fn the_list_of_functions_is_fresh() {
     let page = reference(Functions::built_in());
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/sql/functions.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/sql-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, &page).unwrap();
     }
     let committed = fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == page, "docs/sql/functions.md is stale: run this test with MAINSTEM_WRITE_DOCS=1");
+    assert!(
+        committed == page,
+        "docs/reference/sql-functions.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
+    );
 }
 
 const PAGES: [&str; 8] = [
@@ -33,7 +36,7 @@ const PAGES: [&str; 8] = [
     "formats.md",
     "joins.md",
     "windows.md",
-    "settings.md",
+    "../reference/sql-settings.md",
 ];
 
 /// Each page's SQL blocks run in order on a new server. A block with `--@test` is a test script.

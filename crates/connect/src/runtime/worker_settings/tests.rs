@@ -156,7 +156,7 @@ fn the_reference_page_is_fresh() {
         "# Settings of the worker
 
 This page is generated from the declarations in the code. [Settings of the connectors](connectors/README.md) has those of each connector class, and
-[Obeyed, without effect, or refused](README.md#settings-obeyed-without-effect-or-refused) says what happens to all others.
+[Obeyed, without effect, or refused](../connect/README.md#settings-obeyed-without-effect-or-refused) says what happens to all others.
 
 ## Standalone and distributed mode
 
@@ -186,10 +186,10 @@ with `topic.creation.default.partitions`, `topic.creation.default.replication.fa
         source.to_markdown(OF_SOURCES),
         select(&sink, &|key| differs(key, &source)).to_markdown(&[]),
     );
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/connect/worker-settings.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/worker-settings.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::write(&path, &page).unwrap();
     }
     let is_fresh = fs::read_to_string(&path).is_ok_and(|committed| committed == page);
-    assert!(is_fresh, "docs/connect/worker-settings.md is stale: run this test with MAINSTEM_WRITE_DOCS=1");
+    assert!(is_fresh, "docs/reference/worker-settings.md is stale: run this test with MAINSTEM_WRITE_DOCS=1");
 }

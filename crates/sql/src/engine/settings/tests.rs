@@ -39,7 +39,7 @@ fn every_obeyed_setting_is_read() {
 
 #[test]
 fn the_manual_has_every_setting() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/sql/settings.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/sql-settings.md");
     let page = fs::read_to_string(page).unwrap();
     let row = |Definition(Setting { name, default, about }, _, origin): &Definition| {
         let default = if default.is_empty() { "none".to_owned() } else { format!("`{default}`") };
@@ -51,7 +51,7 @@ fn the_manual_has_every_setting() {
         format!("| `{name}` | {default} | {origin} | {about} |\n")
     };
     let table: String = DEFINITIONS.iter().map(row).collect();
-    assert!(page.contains(&table), "docs/sql/settings.md must have these rows:\n{table}");
+    assert!(page.contains(&table), "docs/reference/sql-settings.md must have these rows:\n{table}");
 }
 
 #[test]
