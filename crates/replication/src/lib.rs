@@ -13,6 +13,8 @@
 //! - Every running replica in the ISR or among the eligible leader replicas has all committed records.
 //! - A follower removes only records that its leader does not have, and never a committed one.
 //!
+//! A replica that the high watermark waits for is never throttled. A leader that no follower reaches hands over.
+//!
 //! Not here: logs, sockets, clocks, threads. The caller reads the log, sends what [`Progress`] and [`Step`] say, and passes
 //! the time in. Elections and the controller's checks are in `metadata`; who fetches from whom is the broker's affair.
 //! Sources: KIP-101, KIP-279 and KIP-595 (truncation by epochs), KIP-497 and KIP-903 (changes of the ISR), KIP-966 (eligible
