@@ -32,7 +32,8 @@ fn names_in(file: &str) -> BTreeSet<String> {
 #[test]
 fn the_guide_and_the_dashboard_name_what_is_there() {
     let at_broker = names_at_broker();
-    assert_eq!(names_in("docs/operations/monitoring.md"), at_broker, "the guide, and the broker");
+    assert_eq!(names_in("docs/reference/metrics.md"), at_broker, "the reference, and the broker");
+    assert!(names_in("docs/operations/monitoring.md").is_subset(&at_broker), "the guide, and the broker");
     let in_dashboard = names_in("packaging/grafana-dashboard.json");
     assert!(!in_dashboard.is_empty());
     let unknown: Vec<_> = in_dashboard.difference(&at_broker).collect();

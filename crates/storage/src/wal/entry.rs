@@ -1,4 +1,4 @@
-//! The format of the write-ahead log. `docs/broker/durability.md` describes it field by field.
+//! The format of the write-ahead log. `docs/reference/storage.md` describes it field by field.
 //!
 //! Each entry begins with the marker of its file, a random number that is also in the file's name. So a reader finds the next entry behind a
 //! damaged one, and takes neither a producer's bytes nor those of an earlier file for an entry.

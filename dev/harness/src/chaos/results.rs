@@ -47,7 +47,7 @@ impl Run {
     }
 }
 
-/// Adds up the runs of each row, as a table for `docs/broker/reliability.md`.
+/// Adds up the runs of each row, as a Markdown table.
 pub(super) fn table(text: &str, order: &[&str]) -> Result<String> {
     let mut rows: BTreeMap<usize, Vec<Run>> = BTreeMap::new();
     for line in text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
