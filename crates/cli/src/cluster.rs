@@ -3,20 +3,19 @@
 //! Client properties come from the profile, the environment, `-X` and `--bootstrap-server`. A later source wins over an
 //! earlier one.
 use crate::{
-    failure::{BootstrapState, Exit, Failure},
+    failure::{Exit, Failure, connection},
     output::OutputArguments,
     profiles::Profiles,
-    schema_registry::is_registry_property,
     text::key_value,
 };
 use clap::Args;
 use clap_complete::engine::ArgValueCompleter;
 use client::{
-    Address, Admin, Cluster, Config, consumer, producer,
+    Admin, Cluster, Config, consumer, producer,
     properties::{self, Warning},
 };
 use config::Properties;
-use std::{env, sync::OnceLock, time::Duration};
+use std::{env, time::Duration};
 
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 const BOOTSTRAP: &str = "bootstrap.servers";
@@ -29,11 +28,11 @@ pub(crate) struct ClusterArguments {
     bootstrap_server: Option<String>,
     /// Profile with the bootstrap servers and the authentication settings of a cluster. Default: `$MAINSTEM_PROFILE`, then the profile that
     /// `mainstem profile use` chose.
-    #[arg(long, value_name = "NAME", add = ArgValueCompleter::new(crate::completion::profiles))]
+    #[arg(long, value_name = "NAME", add = ArgValueCompleter::new(crate::candidates::profiles))]
     profile: Option<String>,
     /// Client property, by its name in Kafka's Java clients or in librdkafka. Repeatable. Other users of this machine can
     /// see it, so put passwords into a profile.
-    #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(crate::completion::client_properties))]
+    #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(crate::candidates::client_properties))]
     properties: Vec<(String, String)>,
 }
 
@@ -104,7 +103,7 @@ impl ClusterArguments {
     pub(crate) fn config(&self) -> Result<Config, Failure> {
         let mut config = interactive_config();
         client_properties(self.merged()?).apply(&mut config).map_err(|error| unusable(&error))?;
-        let _ = BOOTSTRAP_ADDRESSES.set(config.bootstrap.clone());
+        connection::set_bootstrap(&config.bootstrap);
         Ok(config)
     }
 
@@ -187,9 +186,9 @@ impl ClusterArguments {
         for warning in warnings.map_err(|error| unusable(&error))?.iter().filter(is_typed) {
             note!("warning: {warning}");
         }
-        let _ = BOOTSTRAP_ADDRESSES.set(config.bootstrap.clone());
+        connection::set_bootstrap(&config.bootstrap);
         let cluster = Cluster::connect(config).await?;
-        let _ = CLUSTER.set(cluster.clone());
+        connection::set_connected(&cluster);
         Ok(cluster)
     }
 }
@@ -214,6 +213,11 @@ pub(crate) fn check(properties: &Properties) -> Result<(), Failure> {
         .map_err(|error| unusable(&error))
 }
 
+/// Whether a client property is for the registry, and not for the cluster.
+pub(crate) fn is_registry_property(key: &str) -> bool {
+    ["schema.registry.", "basic.auth.", "bearer.auth."].iter().any(|prefix| key.starts_with(prefix))
+}
+
 fn client_properties(properties: Properties) -> client::Properties {
     let mut all = client::Properties::default();
     properties
@@ -225,22 +229,6 @@ fn client_properties(properties: Properties) -> client::Properties {
 
 fn unusable(error: &properties::Error) -> Failure {
     Failure::new(Exit::Usage, error.to_string())
-}
-
-/// The bootstrap addresses of the command. A process runs one command, so there is one list.
-static BOOTSTRAP_ADDRESSES: OnceLock<Vec<Address>> = OnceLock::new();
-/// The cluster, if one of the addresses responded.
-static CLUSTER: OnceLock<Cluster> = OnceLock::new();
-
-/// Returns the cluster that the command is connected to.
-pub(crate) fn connected() -> Option<&'static Cluster> {
-    CLUSTER.get()
-}
-
-/// Returns what an error message about an address needs to know.
-pub(crate) fn bootstrap_state() -> BootstrapState {
-    let addresses = BOOTSTRAP_ADDRESSES.get().into_iter().flatten().map(ToString::to_string);
-    BootstrapState { addresses: addresses.collect(), is_connected: CLUSTER.get().is_some() }
 }
 
 /// Fails with the address if no broker can be reached where the cluster says that it is. Without this check, a command

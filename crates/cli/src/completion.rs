@@ -1,11 +1,12 @@
 //! Completes names of topics, groups and settings while a command is typed.
 //!
 //! The shell waits for the result. So the search for names ends after a short time, and prints no errors. [`shells`] quotes
-//! the names for each shell. Names that nobody can type are left out.
+//! the names for each shell.
 mod bash;
+mod engine;
 mod shells;
 
-use crate::{cluster::ClusterArguments, commands::config::ResourceType, profiles::Profiles};
+use crate::{candidates::candidates, cluster::ClusterArguments, resource::ResourceType};
 use clap::{Parser, ValueEnum};
 use clap_complete::engine::CompletionCandidate;
 use client::{
@@ -15,7 +16,6 @@ use client::{
 use config::Scope;
 pub(crate) use shells::shells;
 use std::{env, ffi::OsStr, future::Future, pin::Pin, time::Duration};
-use terminal::completed;
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -55,11 +55,6 @@ pub(crate) fn subjects(typed: &OsStr) -> Vec<CompletionCandidate> {
     candidates(receiver.recv_timeout(2 * TIMEOUT).unwrap_or_default(), typed)
 }
 
-pub(crate) fn profiles(typed: &OsStr) -> Vec<CompletionCandidate> {
-    let names = Profiles::of_user().and_then(|profiles| profiles.names().ok());
-    candidates(names.unwrap_or_default(), typed)
-}
-
 pub(crate) fn transactional_ids(typed: &OsStr) -> Vec<CompletionCandidate> {
     let names = fetch_names(|cluster| {
         Box::pin(async move {
@@ -76,11 +71,6 @@ pub(crate) fn topic_settings(typed: &OsStr) -> Vec<CompletionCandidate> {
 
 pub(crate) fn topic_setting_keys(typed: &OsStr) -> Vec<CompletionCandidate> {
     candidates(keys(Scope::Topic).map(str::to_owned).collect(), typed)
-}
-
-pub(crate) fn client_properties(typed: &OsStr) -> Vec<CompletionCandidate> {
-    let known = client::Properties::known_keys();
-    candidates(known.into_iter().map(|key| format!("{key}=")).collect(), typed)
 }
 
 /// Completes the words of `config`: names of the kind that was typed, and for a change also settings.
@@ -128,19 +118,13 @@ fn typed_words() -> Vec<String> {
     bash::words().unwrap_or_else(|| words.skip_while(|word| word != "--").skip(1).collect())
 }
 
-fn candidates(names: Vec<String>, typed: &OsStr) -> Vec<CompletionCandidate> {
-    let Some(typed) = typed.to_str().map(completed::unquoted) else { return Vec::new() };
-    let names = names.into_iter().filter(|name| name.starts_with(&typed) && completed::is_offered(name));
-    names.map(CompletionCandidate::new).collect()
-}
-
 /// A request for names. It is boxed, so that the code around it is compiled once.
 type Lookup = fn(Cluster) -> Pin<Box<dyn Future<Output = Result<Vec<String>, Error>>>>;
 
 /// Requests names from the cluster that the typed words name. Returns none after an error or the timeout.
 fn fetch_names(lookup: Lookup) -> Vec<String> {
     let words = typed_words();
-    let Ok(runtime) = crate::commands::runtime() else { return Vec::new() };
+    let Ok(runtime) = crate::runtime::current_thread() else { return Vec::new() };
     let names = runtime.block_on(async {
         let fetch = async {
             let cluster = named_in(&words).connect_within(TIMEOUT).await.ok()?;

@@ -1,9 +1,9 @@
 //! The error message and the exit code of a command that failed.
 mod address;
+pub(crate) mod connection;
 
-use crate::{cluster, rights, suggestion::UnknownName};
-pub(crate) use address::BootstrapState;
-use address::seconds;
+use crate::{rights, suggestion::UnknownName};
+use address::{BootstrapState, seconds};
 use client::{Error, ErrorCode, sasl};
 use inspect::acls::is_denial;
 use protocol::ApiKey;
@@ -45,7 +45,7 @@ impl Failure {
 
     /// Adds the most similar name that exists, if the command named a topic or group that does not.
     pub(crate) async fn with_suggestion(mut self) -> Self {
-        if let (Some(missing), Some(cluster)) = (&self.missing, cluster::connected())
+        if let (Some(missing), Some(cluster)) = (&self.missing, connection::connected())
             && let Some(meant) = missing.nearest(cluster).await
         {
             let then = self.next_step.map_or(String::new(), |step| format!(" {step}"));
@@ -88,7 +88,7 @@ impl Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self::of(&error, &cluster::bootstrap_state())
+        Self::of(&error, &connection::bootstrap_state())
     }
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn bug(panic: &str) -> String {
 
 /// Returns what happened, without a next step.
 pub(crate) fn description_of(error: &Error) -> String {
-    address::diagnosis(error, &cluster::bootstrap_state())
+    address::diagnosis(error, &connection::bootstrap_state())
         .map_or_else(|| describe(error), |diagnosis| diagnosis.what)
 }
 

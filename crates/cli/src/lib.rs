@@ -3,6 +3,18 @@
 //! A command is a file in `commands`: its arguments, and a function that runs it. Commands know a cluster only
 //! through `client`. Those that start a role use `node`, and those that diagnose or plan use `inspect`.
 //!
+//! | layer | what it has |
+//! |---|---|
+//! | `text`, `times`, `progress`, `confirm` | what people type and see |
+//! | `rights`, `suggestion`, `failure` | error messages and exit codes |
+//! | `runtime`, `output`, `resource` | what runs a command and prints its results |
+//! | `profiles`, `candidates`, `cluster`, `schema_registry`, `secrets` | the choice of servers and logins |
+//! | `completion`, `scripts`, `image` | what shells, Kafka's scripts and container images pass in |
+//! | `commands` | one module for each command |
+//! | `args`, `dispatch`, `pages` | the whole command line, and its manual |
+//!
+//! A module uses only those named before it, which `cargo xtask tidy` checks.
+//!
 //! Standard output is for results, standard error for everything else. A list or a description is a typed value that
 //! `output` renders. A failure is one line with what went wrong, the value that caused it and what to do next, and
 //! an exit code that scripts can tell apart: see [`terminal::Exit`]. A closed pipe behind standard output ends a command
@@ -15,16 +27,20 @@
 extern crate terminal;
 
 mod args;
+mod candidates;
 mod cluster;
 mod commands;
 mod completion;
 mod confirm;
+mod dispatch;
 mod failure;
 mod output;
 mod pages;
 mod profiles;
 mod progress;
+mod resource;
 mod rights;
+mod runtime;
 mod schema_registry;
 mod scripts;
 mod secrets;
@@ -62,5 +78,5 @@ pub fn main() -> ExitCode {
 }
 
 fn run(words: Vec<OsString>) -> Result<(), Failure> {
-    commands::run(args::parse(words).command.unwrap_or_default())
+    dispatch::run(args::parse(words).command.unwrap_or_default())
 }

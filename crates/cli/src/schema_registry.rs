@@ -27,11 +27,6 @@ const DEFAULT_PORT: u16 = 8081;
 const DEFAULT_URL: &str = "http://localhost:8081";
 const CHOOSE: &str = "name one with --registry URL, or with `schema.registry.url` in a profile";
 
-/// Whether a client property is for the registry, and not for the cluster.
-pub(crate) fn is_registry_property(key: &str) -> bool {
-    ["schema.registry.", "basic.auth.", "bearer.auth."].iter().any(|prefix| key.starts_with(prefix))
-}
-
 fn is_login(key: &str) -> bool {
     key.contains(".auth.") || key == AUTHORIZATION
 }

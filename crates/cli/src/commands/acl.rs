@@ -328,7 +328,9 @@ async fn create(arguments: Create, permission: AclPermission) -> Result<(), Fail
     };
     let acls: Vec<_> = rights.pairs()?.into_iter().map(acl).collect();
     let created = cluster.connect_to_change().await?.create_acls(&acls).await;
-    super::print_each(created, |acl, result| Ok(result.map(|()| format!("added: {}", sentence(acl)))?))
+    super::results::print_each(created, |acl, result| {
+        Ok(result.map(|()| format!("added: {}", sentence(acl)))?)
+    })
 }
 
 /// Returns the ACLs that apply to one of these resources, or with `is_exact` those that have its very pattern.

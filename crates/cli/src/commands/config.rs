@@ -1,19 +1,18 @@
-use super::topic::source_name;
 use crate::{
     cluster::{self, ClusterArguments},
     completion,
     failure::{Exit, Failure},
     output::{self, Column, OutputArguments, Row, or_dash},
+    resource::ResourceType,
     text::key_value,
     times,
 };
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin, Error, ErrorCode,
     admin::{ConfigChange, ConfigSource, DescribeConfigsOptions, Resource},
 };
-use config::Scope;
 use serde::Serialize;
 
 /// Show and change the settings of topics, brokers, groups and client metrics.
@@ -42,15 +41,6 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem config unset topic orders retention.ms segment.bytes")]
     Unset(Unset),
-}
-
-/// The kinds of things that have settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ResourceType {
-    Topic,
-    Broker,
-    Group,
-    ClientMetrics,
 }
 
 #[derive(Debug, Args)]
@@ -231,52 +221,6 @@ pub(super) fn check_values(settings: &[(String, String)]) -> Result<(), Failure>
     Ok(())
 }
 
-impl ResourceType {
-    fn named(self, name: Option<&str>) -> Result<Resource, Failure> {
-        match (self, name) {
-            (Self::Topic, Some(name)) => Ok(Resource::Topic(name.to_owned())),
-            (Self::Group, Some(name)) => Ok(Resource::Group(name.to_owned())),
-            (Self::Broker, Some(id)) if id.parse::<i32>().is_err() => {
-                Err(Failure::new(Exit::Usage, format!("`{id}` is not the id of a broker"))
-                    .next_step("use its number, or leave it out for the defaults of all brokers"))
-            }
-            (Self::Broker, id) => Ok(Resource::Broker(id.unwrap_or_default().to_owned())),
-            (Self::ClientMetrics, Some(name)) => Ok(Resource::ClientMetrics(name.to_owned())),
-            (Self::Topic | Self::Group | Self::ClientMetrics, None) => {
-                let what = match self {
-                    Self::Topic => "topic",
-                    Self::Group => "group",
-                    _ => "subscription",
-                };
-                Err(Failure::new(Exit::Usage, format!("the name of the {what} is missing")))
-            }
-        }
-    }
-
-    pub(crate) fn scope(self) -> Scope {
-        match self {
-            Self::Topic => Scope::Topic,
-            Self::Broker => Scope::Broker,
-            Self::Group => Scope::Group,
-            Self::ClientMetrics => Scope::ClientMetrics,
-        }
-    }
-
-    /// Rejects a key that is similar to a known one, because it is most likely a typo. Any other unknown key may belong
-    /// to another broker's software, so the broker decides about it.
-    pub(super) fn check_keys(self, keys: &[&str]) -> Result<(), Failure> {
-        for key in keys {
-            if let Err(config::Error::UnknownKey { nearest: Some(nearest), .. }) =
-                config::lookup(self.scope(), key)
-            {
-                return Err(Failure::new(Exit::Usage, format!("unknown setting `{key}`"))
-                    .next_step(format!("did you mean `{nearest}`?")));
-            }
-        }
-        Ok(())
-    }
-}
-
 /// The name, if there is one, and the settings.
 type NameAndSettings<'a> = (Option<&'a str>, Vec<(String, String)>);
 
@@ -314,6 +258,20 @@ fn with_missing_topic(error: Error, resource: &Resource) -> Error {
             Error::UnknownTopic(name.clone())
         }
         _ => error,
+    }
+}
+
+pub(super) fn source_name(source: ConfigSource) -> &'static str {
+    match source {
+        ConfigSource::Topic => "topic",
+        ConfigSource::DynamicBroker => "dynamic-broker",
+        ConfigSource::DynamicDefaultBroker => "dynamic-default-broker",
+        ConfigSource::StaticBroker => "static-broker",
+        ConfigSource::Default => "default",
+        ConfigSource::BrokerLogger => "broker-logger",
+        ConfigSource::ClientMetrics => "client-metrics",
+        ConfigSource::Group => "group",
+        ConfigSource::Unknown => "unknown",
     }
 }
 

@@ -193,7 +193,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Offsets(arguments) => offsets(arguments),
         Command::Validate(arguments) => validate(arguments),
         Command::Preview(arguments) => preview(arguments),
-        Command::Dlq(command) => super::block_on(dlq::run(command)),
+        Command::Dlq(command) => crate::runtime::block_on(dlq::run(command)),
     }
 }
 

@@ -1,9 +1,9 @@
 //! `mainstem console`: serves the console for any cluster.
 use super::roles;
 use crate::{
-    cluster::ClusterArguments,
+    cluster::{ClusterArguments, is_registry_property},
     failure::{Exit, Failure},
-    schema_registry::{self, is_registry_property},
+    schema_registry,
 };
 use clap::Args;
 use config::Properties;

@@ -1,7 +1,7 @@
 //! `mainstem group`: shows groups of every kind and changes their offsets.
 mod reset;
 
-use super::Descriptions;
+use super::results::Descriptions;
 use super::retried::Before;
 use crate::{
     cluster::{self, ClusterArguments},
@@ -522,15 +522,18 @@ async fn delete_offsets(arguments: DeleteOffsets) -> Result<(), Failure> {
     let committed = admin.group_offsets(&arguments.group).await?;
     // A group goes with its last offset.
     let before = Before::new(&admin, (!committed.is_empty()).then(|| arguments.group.clone()));
-    super::print_each(admin.delete_group_offsets(&arguments.group, &partitions).await, |at, deleted| {
-        unless_own(&before, &arguments.group, deleted)?;
-        Ok(match committed.get(at) {
-            Some(removed) => {
-                format!("deleted offset {} of group `{}` for {at}", removed.offset, arguments.group)
-            }
-            None => format!("group `{}` had no committed offset for {at}", arguments.group),
-        })
-    })
+    super::results::print_each(
+        admin.delete_group_offsets(&arguments.group, &partitions).await,
+        |at, deleted| {
+            unless_own(&before, &arguments.group, deleted)?;
+            Ok(match committed.get(at) {
+                Some(removed) => {
+                    format!("deleted offset {} of group `{}` for {at}", removed.offset, arguments.group)
+                }
+                None => format!("group `{}` had no committed offset for {at}", arguments.group),
+            })
+        },
+    )
 }
 
 async fn delete_share_offsets(admin: &Admin, arguments: &DeleteOffsets) -> Result<(), Failure> {
@@ -541,7 +544,7 @@ async fn delete_share_offsets(admin: &Admin, arguments: &DeleteOffsets) -> Resul
             .next_step(format!("use --topic {}", terminal::word(&selection.topic))));
     }
     let topics: Vec<String> = arguments.topics.iter().map(|selection| selection.topic.clone()).collect();
-    super::print_each(admin.delete_share_group_offsets(group, &topics).await, |topic, deleted| {
+    super::results::print_each(admin.delete_share_group_offsets(group, &topics).await, |topic, deleted| {
         deleted?;
         Ok(format!("deleted the offsets of group `{group}` for topic `{topic}`"))
     })
@@ -554,7 +557,7 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
         existing.extend(groups::describe(&admin, group).await.map(|_| group.clone()));
     }
     let before = Before::new(&admin, existing);
-    super::print_each(admin.delete_groups(&arguments.groups).await, |group, deleted| {
+    super::results::print_each(admin.delete_groups(&arguments.groups).await, |group, deleted| {
         unless_own(&before, group, deleted)?;
         Ok(format!("deleted group `{group}`"))
     })

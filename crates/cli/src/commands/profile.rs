@@ -60,7 +60,7 @@ pub(crate) struct Create {
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
     /// Client property, by its name in Kafka's Java clients or in librdkafka. Repeatable.
-    #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(crate::completion::client_properties))]
+    #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(crate::candidates::client_properties))]
     properties: Vec<(String, String)>,
     /// Also make it the default profile.
     #[arg(long = "use")]
@@ -70,7 +70,7 @@ pub(crate) struct Create {
 #[derive(Debug, Args)]
 pub(crate) struct Use {
     /// Profile to use.
-    #[arg(add = ArgValueCompleter::new(crate::completion::profiles))]
+    #[arg(add = ArgValueCompleter::new(crate::candidates::profiles))]
     name: String,
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct List {
 #[derive(Debug, Args)]
 pub(crate) struct Show {
     /// Profile to show. Default: the one in use.
-    #[arg(add = ArgValueCompleter::new(crate::completion::profiles))]
+    #[arg(add = ArgValueCompleter::new(crate::candidates::profiles))]
     name: Option<String>,
     #[command(flatten)]
     output: OutputArguments,
@@ -92,7 +92,7 @@ pub(crate) struct Show {
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
     /// Profiles to delete.
-    #[arg(required = true, add = ArgValueCompleter::new(crate::completion::profiles))]
+    #[arg(required = true, add = ArgValueCompleter::new(crate::candidates::profiles))]
     names: Vec<String>,
 }
 

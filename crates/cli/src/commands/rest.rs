@@ -38,9 +38,8 @@ impl LoginArguments {
         let tls = file.iter().filter(|(key, _)| key.starts_with("ssl."));
         let mut properties: config::Properties =
             tls.map(|(key, value)| (format!("schema.registry.{key}"), value.clone())).collect();
-        properties.extend(
-            file.clone().into_iter().filter(|(key, _)| crate::schema_registry::is_registry_property(key)),
-        );
+        properties
+            .extend(file.clone().into_iter().filter(|(key, _)| crate::cluster::is_registry_property(key)));
         if let Some(path) = &self.ca_file {
             properties.retain(|key, _| !key.contains("ssl.truststore.") && !key.contains("ssl.ca."));
             properties

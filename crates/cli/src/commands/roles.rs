@@ -22,7 +22,7 @@ pub(super) fn run(
     aborted: fn() -> Failure,
     start: impl AsyncFnOnce(&mut Node) -> Result<String, Failure>,
 ) -> Result<(), Failure> {
-    super::block_on(async {
+    crate::runtime::block_on(async {
         // Before anything is opened, so that a signal during the start is handled too.
         let mut signals = listen_for_signals()?;
         let mut node = Node::default();

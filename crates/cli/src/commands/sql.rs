@@ -95,7 +95,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
     };
     let session = Session::new(Api::new(url, login)?, format, define);
     match statements {
-        Some(statements) => super::block_on(session.run_all(&statements)),
+        Some(statements) => crate::runtime::block_on(session.run_all(&statements)),
         None => prompt::run(session),
     }
 }

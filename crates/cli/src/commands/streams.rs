@@ -1,5 +1,5 @@
 //! `mainstem streams`: shows and resets stream processing applications, with [`inspect::streams`].
-use super::{Descriptions, group};
+use super::{group, results::Descriptions};
 use crate::{
     cluster::ClusterArguments,
     completion,

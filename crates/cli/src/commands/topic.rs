@@ -1,7 +1,7 @@
 use super::retried::{Before, partition_counts};
 use super::{
-    Descriptions,
-    config::{ResourceType, check_values},
+    config::{check_values, source_name},
+    results::Descriptions,
 };
 use crate::{
     cluster::ClusterArguments,
@@ -9,6 +9,7 @@ use crate::{
     confirm::{is_confirmed, is_typed},
     failure::Failure,
     output::{self, Column, Document, Grid, OutputArguments, Row, Section, joined, or_dash},
+    resource::ResourceType,
     text::key_value,
 };
 use clap::{Args, Subcommand};
@@ -16,8 +17,8 @@ use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin, Error, ErrorCode, Partition, Topic, TopicPartition,
     admin::{
-        ConfigChange, ConfigSource, CreateOptions, DescribeConfigsOptions, IsolationLevel, NewPartitions,
-        NewTopic, OffsetSpec, Resource, TopicRef,
+        ConfigChange, CreateOptions, DescribeConfigsOptions, IsolationLevel, NewPartitions, NewTopic,
+        OffsetSpec, Resource, TopicRef,
     },
 };
 use serde::Serialize;
@@ -248,7 +249,7 @@ async fn create(arguments: Create) -> Result<(), Failure> {
         partition_counts(&admin, &arguments.names).await.into_iter().filter(|(_, count)| count.is_none());
     let before = Before::new(&admin, missing.map(|(name, _)| name));
     let results = admin.create_topics(&topics, CreateOptions::default()).await;
-    super::print_each(results, |name, created| {
+    super::results::print_each(results, |name, created| {
         let partitions = match created {
             Err(error) if before.is_own_success(name, &error, ErrorCode::TOPIC_ALREADY_EXISTS) => None,
             created => created?.partitions,
@@ -336,20 +337,6 @@ async fn offsets(admin: &Admin, topic: &Topic, spec: OffsetSpec) -> Result<Offse
     Ok(listed.into_iter().filter_map(|(at, listed)| Some((at.partition, listed.offset?))).collect())
 }
 
-pub(super) fn source_name(source: ConfigSource) -> &'static str {
-    match source {
-        ConfigSource::Topic => "topic",
-        ConfigSource::DynamicBroker => "dynamic-broker",
-        ConfigSource::DynamicDefaultBroker => "dynamic-default-broker",
-        ConfigSource::StaticBroker => "static-broker",
-        ConfigSource::Default => "default",
-        ConfigSource::BrokerLogger => "broker-logger",
-        ConfigSource::ClientMetrics => "client-metrics",
-        ConfigSource::Group => "group",
-        ConfigSource::Unknown => "unknown",
-    }
-}
-
 /// Rejects misspelled topic settings before asking the broker.
 fn check_keys<'a>(keys: impl Iterator<Item = &'a String>) -> Result<(), Failure> {
     ResourceType::Topic.check_keys(&keys.map(String::as_str).collect::<Vec<_>>())
@@ -398,7 +385,7 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
     let existing =
         partition_counts(&admin, &arguments.names).await.into_iter().filter(|(_, count)| count.is_some());
     let before = Before::new(&admin, existing.map(|(name, _)| name));
-    super::print_each(admin.delete_topics(&topics).await, |topic, deleted| {
+    super::results::print_each(admin.delete_topics(&topics).await, |topic, deleted| {
         let name = match topic {
             TopicRef::Name(name) => name.clone(),
             TopicRef::Id(id) => id.to_string(),

@@ -2,7 +2,7 @@
 //!
 //! Bash splits words at `:` and `=`, replaces only the last part of a word, and needs other escapes inside of quotes.
 //! So the script passes the whole command line up to the cursor, with the part that bash will replace.
-use super::shells::completions;
+use super::engine::completions;
 use clap::Command;
 use clap_complete::env::EnvCompleter;
 use std::{env, ffi::OsString, io, path::Path};

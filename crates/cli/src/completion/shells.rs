@@ -2,37 +2,17 @@
 //!
 //! Bash and PowerShell put a completion on the command line as it is, so a name like `a;b` must be quoted here. Zsh and
 //! fish quote names themselves.
-use super::bash::Bash;
-use clap::Command;
-use clap_complete::{
-    engine::{CompletionCandidate, complete},
-    env::{self, Elvish, EnvCompleter, Fish, Shells},
+use super::{
+    bash::Bash,
+    engine::{Completion, completions},
 };
+use clap::Command;
+use clap_complete::env::{self, Elvish, EnvCompleter, Fish, Shells};
 use std::{ffi::OsString, io, path::Path};
 use terminal::completed;
 
 pub(crate) fn shells() -> Shells<'static> {
     Shells(&[&Bash, &Elvish, &Fish, &Powershell, &Zsh])
-}
-
-pub(super) struct Completion {
-    pub(super) text: String,
-    candidate: CompletionCandidate,
-}
-
-/// Completes the word at `index`.
-pub(super) fn completions(
-    command: &mut Command,
-    words: Vec<OsString>,
-    index: usize,
-    folder: Option<&Path>,
-) -> io::Result<Vec<Completion>> {
-    let completions = complete(command, words, index, folder)?.into_iter().map(|candidate| Completion {
-        text: candidate.get_value().to_string_lossy().into_owned(),
-        candidate,
-    });
-    // clap also completes files, and their names may have control characters.
-    Ok(completions.filter(|completion| !completion.text.chars().any(char::is_control)).collect())
 }
 
 struct Powershell;

@@ -42,7 +42,7 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
         Ok((cluster_id_of(&candidate).await == Some(id)).then_some(candidate))
     };
     let run = || {
-        let runtime = crate::commands::runtime()?;
+        let runtime = crate::runtime::current_thread()?;
         let found = runtime.block_on(search());
         runtime.shutdown_background();
         found

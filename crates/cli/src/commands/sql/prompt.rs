@@ -253,7 +253,7 @@ pub(super) fn run(mut session: Session) -> Result<(), Failure> {
     session.is_prompt = true;
     let failed =
         |error: ReadlineError| Failure::new(Exit::Other, format!("cannot read from the terminal: {error}"));
-    let runtime = crate::commands::runtime()?;
+    let runtime = crate::runtime::current_thread()?;
     let mut editor: Editor<EditorHelper, FileHistory> =
         Editor::with_config(Config::builder().auto_add_history(true).build()).map_err(failed)?;
     let history = history_file();
