@@ -4,10 +4,14 @@
 //! was not synced, as a machine does that loses power.
 //!
 //! Nothing is memory-mapped: a page that cannot be read would be a signal instead of an error.
+#[cfg(target_os = "linux")]
+mod linux;
 mod memory;
 #[cfg(target_os = "linux")]
 mod memory_mark;
 mod os;
+mod plain;
+mod tracked;
 #[cfg(target_os = "linux")]
 mod uncached;
 mod waiting;
@@ -16,10 +20,10 @@ pub use memory::{Failure, Fault, MemoryFileSystem, Operation};
 pub use os::OsFileSystem;
 pub use waiting::{cached_only, has_missed, may_wait};
 
+use crate::network::BorrowedSocket;
 use std::{
     fmt::Debug,
     io::{self, IoSlice},
-    os::fd::BorrowedFd,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -45,6 +49,15 @@ pub trait FileSystem: Send + Sync + Debug {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
+    }
+    /// Whether the path leads to something whose name differs in case, as it can on macOS and Windows.
+    fn exists_in_other_case(&self, _path: &Path) -> io::Result<bool> {
+        Ok(false)
+    }
+    /// Whether another program keeps the file from being renamed or removed, as it can on Windows. An attempt would fail with
+    /// [`io::ErrorKind::ResourceBusy`].
+    fn is_pinned(&self, _path: &Path) -> bool {
+        false
     }
     /// With its parents; it may exist.
     fn create_folder(&self, folder: &Path) -> io::Result<()>;
@@ -81,7 +94,7 @@ pub trait LogFile: Send + Sync + Debug {
     }
     /// Hands at most `length` bytes from the page cache to a socket, without a copy, and returns how many that is. Fails with
     /// [`io::ErrorKind::WouldBlock`] if the socket is full, and with [`io::ErrorKind::Unsupported`] unless all bytes are known to be cached.
-    fn send_cached(&self, _socket: BorrowedFd<'_>, _position: u64, _length: usize) -> io::Result<usize> {
+    fn send_cached(&self, _socket: BorrowedSocket<'_>, _position: u64, _length: usize) -> io::Result<usize> {
         Err(io::ErrorKind::Unsupported.into())
     }
     /// Says that this part will be read soon, so that the disk can begin.
@@ -245,4 +258,9 @@ pub fn remove_if_exists(fs: &dyn FileSystem, path: &Path) -> io::Result<()> {
 /// Whether the error says that the disk is full.
 pub fn is_no_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether the error says that access stayed refused for seconds, as it does on Windows while another program has a file open.
+pub fn is_blocked(error: &io::Error) -> bool {
+    cfg!(windows) && error.kind() == io::ErrorKind::ResourceBusy
 }

@@ -1,4 +1,7 @@
-//! The machine that a node runs on, as a value that tests can replace.
+//! The machine that a node runs on: all that differs between Linux, macOS and Windows, and a value that tests can replace.
+//!
+//! Other crates name no system, which `cargo xtask tidy` checks. [`console`], [`fs`], [`machine`], [`process`] and [`signals`] have
+//! the functions that they need beyond the standard library.
 //!
 //! A [`Host`] has the files, the network and the threads of a node. The default is the machine itself and adds nothing to it. In a
 //! simulation, several nodes run on one thread: their files are in memory and forget what was not synced, their connections are
@@ -8,10 +11,14 @@
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
+pub mod console;
 pub mod files;
-#[cfg(target_os = "linux")]
-mod linux;
+pub mod fs;
+pub mod machine;
 pub mod network;
+pub mod process;
+pub mod signals;
+mod system;
 pub mod threads;
 
 use files::{FileSystem, OsFileSystem};

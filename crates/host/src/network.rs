@@ -1,9 +1,13 @@
 //! Connections to other machines: the system's, or those of a simulation.
 mod low_water_mark;
+mod private;
 mod simulated;
+mod sockets;
 
 pub use low_water_mark::LowWaterMark;
+pub use private::{PrivateListener, PrivateStream};
 pub use simulated::{Listener as SimulatedListener, Member, SimulatedNetwork, Stream as SimulatedStream};
+pub use sockets::{BorrowedSocket, allow_rebinding, borrow_socket, wait_for_client};
 
 use std::{
     io::{self, IoSlice},
@@ -36,7 +40,7 @@ impl Network {
     pub fn own_name(&self) -> String {
         match self {
             Self::Real => {
-                let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+                let name = crate::machine::name();
                 let resolves = (name.as_str(), 0).to_socket_addrs().is_ok();
                 if resolves { name } else { "localhost".to_owned() }
             }
@@ -60,7 +64,14 @@ impl Network {
     /// All addresses of a name.
     pub async fn look_up(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         match self {
-            Self::Real => Ok(tokio::net::lookup_host((host, port)).await?.collect()),
+            Self::Real => {
+                let mut addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
+                // Windows takes seconds to refuse a connection, and most local servers listen only for IPv4.
+                if cfg!(windows) {
+                    addresses.sort_by_key(|address| address.is_ipv6() && address.ip().is_loopback());
+                }
+                Ok(addresses)
+            }
             Self::Simulated(member) => member.look_up(host, port).map(|address| vec![address]),
         }
     }

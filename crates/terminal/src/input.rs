@@ -1,15 +1,11 @@
 //! Splits an input stream into records.
 //!
 //! All reads use one buffer, which grows to the size of the longest record.
+use host::console;
 use memchr::memmem;
-use rustix::{
-    event::{self, PollFd, PollFlags, Timespec},
-    io::Errno,
-};
 use std::{
     fs::File,
     io::{self, Read},
-    os::fd::AsFd,
     sync::Arc,
 };
 
@@ -17,7 +13,7 @@ const CHUNK: usize = 256 << 10;
 
 /// Returns standard input without Rust's buffer.
 pub fn stdin_file() -> io::Result<File> {
-    Ok(File::from(io::stdin().as_fd().try_clone_to_owned()?))
+    console::stdin()
 }
 
 /// Runs blocking work in a thread of its own. Opening a FIFO, for example, waits for its writer, and records that were
@@ -30,23 +26,11 @@ pub async fn run_blocking<T: Send + 'static>(
 
 /// Waits until the file can be read without blocking. Other tasks run meanwhile.
 pub async fn ready(file: &Arc<File>) -> io::Result<()> {
-    if poll(file, Some(&Timespec::default()))? {
+    if console::is_readable(file)? {
         return Ok(());
     }
     let file = file.clone();
-    run_blocking(move || {
-        while !poll(&file, None)? {}
-        Ok(())
-    })
-    .await
-}
-
-fn poll(file: &File, timeout: Option<&Timespec>) -> io::Result<bool> {
-    match event::poll(&mut [PollFd::new(file, PollFlags::IN)], timeout) {
-        Ok(count) => Ok(count > 0),
-        Err(Errno::INTR) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
+    run_blocking(move || console::wait_until_readable(&file)).await
 }
 
 /// The result of one read.

@@ -107,11 +107,14 @@ impl<W: Write> Write for ForPeople<W> {
     }
 }
 
-/// Returns the name as one argument for a POSIX shell, with quotes if necessary. If it begins with `-`, it gets `--`
+/// Returns the name as one argument for the system's shell, with quotes if necessary. If it begins with `-`, it gets `--`
 /// before it, so that it is not read as an option.
 pub fn word(name: &str) -> String {
     let quoted = if !name.is_empty() && name.chars().all(is_plain) {
         name.to_owned()
+    } else if cfg!(windows) {
+        // Only these quotes work in both `cmd` and PowerShell. Neither may expand what is between them.
+        format!("\"{}\"", visible(name).replace(['"', '“', '”', '„', '%', '!', '$', '`'], "?"))
     } else if name.chars().any(is_hidden) {
         // Bash, zsh and ksh read escapes between these quotes.
         let mut quoted = String::from("$'");

@@ -1,10 +1,10 @@
 use super::{Access, Entry, FileSystem, Lock, LogFile, Space, waiting};
+use crate::network::BorrowedSocket;
 use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     io::{self, IoSlice},
-    os::fd::BorrowedFd,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -553,11 +553,11 @@ impl LogFile for MemoryFile {
         Ok(())
     }
 
-    fn send_cached(&self, socket: BorrowedFd<'_>, position: u64, length: usize) -> io::Result<usize> {
+    fn send_cached(&self, socket: BorrowedSocket<'_>, position: u64, length: usize) -> io::Result<usize> {
         let state = enter(&self.state);
         let from = usize::try_from(position).expect("test files are small");
         let cached = state.inodes[&self.inode].data.get(from..from + length).filter(|_| !state.is_cold);
-        Ok(rustix::io::write(socket, cached.ok_or(io::ErrorKind::Unsupported)?)?)
+        socket2::SockRef::from(&socket).send(cached.ok_or(io::ErrorKind::Unsupported)?)
     }
 
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<usize> {

@@ -5,7 +5,7 @@
 //! the file system was unmounted. A copy of the file has none. The hint changes nothing about a file that is hardly written to.
 //!
 //! ZFS can go back to a snapshot without forgetting any file, so nothing is marked there.
-use crate::linux;
+use crate::system::linux;
 use std::{fs::File, io, os::fd::AsFd};
 
 // From `linux/fcntl.h`.

@@ -1,20 +1,19 @@
-#[cfg(target_os = "linux")]
-use super::memory_mark;
-use super::{Access, Entry, FileSystem, Lock, LogFile, Space, waiting};
-use rustix::{
-    buffer::spare_capacity,
-    fs::{Advice, FallocateFlags, FlockOperation},
-    io::{Errno, ReadWriteFlags},
-};
+//! The file system of the operating system.
+use super::{Access, Entry, FileSystem, Lock, LogFile, Space, tracked};
+use crate::system::files::{self as system, literal_path};
 use std::{
-    fs::{self, File, Metadata, OpenOptions},
-    io::{self, IoSlice, IoSliceMut},
-    num::NonZeroU64,
-    os::unix::fs::DirBuilderExt,
+    env,
+    fs::{self, Metadata, OpenOptions},
+    io,
     path::Path,
-    sync::Arc,
-    time::UNIX_EPOCH,
+    sync::{Arc, LazyLock},
+    thread,
+    time::{Duration, UNIX_EPOCH},
 };
+
+/// Whether files are plain and [`tracked`], as Windows needs it. The variable lets tests take these paths on any system.
+static IS_TRACKED: LazyLock<bool> =
+    LazyLock::new(|| cfg!(windows) || env::var_os("MAINSTEM_TEST_PLAIN_FILES").is_some());
 
 /// The machine's own files.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,26 +28,33 @@ impl FileSystem for OsFileSystem {
             Access::Kept => options.read(true).write(true).create(true),
             Access::Fresh => options.read(true).write(true).create(true).truncate(true),
         };
-        Ok(Arc::new(OsFile(options.open(path)?)))
+        if *IS_TRACKED {
+            return retry(&|| tracked::open(path, &options, access));
+        }
+        #[cfg(target_os = "linux")]
+        let file = super::linux::LinuxFile(options.open(path)?);
+        #[cfg(not(target_os = "linux"))]
+        let file = super::plain::PlainFile(options.open(path)?);
+        Ok(Arc::new(file))
     }
 
     #[cfg(target_os = "linux")]
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn LogFile>> {
-        match super::uncached::UncachedFile::open(path)? {
-            Some(file) => Ok(Arc::new(file)),
-            None => self.open(path, Access::ReadOnly),
+        if !*IS_TRACKED && let Some(file) = super::uncached::UncachedFile::open(path)? {
+            return Ok(Arc::new(file));
         }
+        self.open(path, Access::ReadOnly)
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        fs::read(path)
+        retry(&|| fs::read(literal_path(path)))
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(literal_path(folder))? {
             let entry = entry?;
-            let metadata = match entry.metadata() {
+            let metadata = match system::metadata(&entry) {
                 Ok(metadata) => metadata,
                 // Removed since the folder was read.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -65,7 +71,7 @@ impl FileSystem for OsFileSystem {
 
     fn find(&self, path: &Path) -> io::Result<Option<Entry>> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        match fs::metadata(path) {
+        match fs::metadata(literal_path(path)) {
             Ok(metadata) => entry(name, &metadata).map(Some),
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 Ok(None)
@@ -74,57 +80,77 @@ impl FileSystem for OsFileSystem {
         }
     }
 
+    fn exists_in_other_case(&self, path: &Path) -> io::Result<bool> {
+        let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { return Ok(false) };
+        if self.find(path)?.is_none() {
+            return Ok(false);
+        }
+        for entry in fs::read_dir(literal_path(folder))? {
+            if entry?.file_name() == name {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn is_pinned(&self, path: &Path) -> bool {
+        system::is_pinned(&literal_path(path))
+    }
+
     fn create_folder(&self, folder: &Path) -> io::Result<()> {
         // The records are for this user and his group, whatever the umask says.
-        fs::DirBuilder::new().recursive(true).mode(0o750).create(folder)
+        system::create_folder(&literal_path(folder), 0o750)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        if !*IS_TRACKED {
+            return fs::rename(from, to);
+        }
+        match retry(&|| tracked::rename(from, to)) {
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
+                tracked::replace_open(from, to).or(Err(error))
+            }
+            renamed => renamed,
+        }
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        if *IS_TRACKED { retry(&|| tracked::remove_file(path)) } else { fs::remove_file(path) }
     }
 
     fn remove_folder(&self, folder: &Path) -> io::Result<()> {
-        fs::remove_dir_all(folder)
+        if *IS_TRACKED { retry(&|| tracked::remove_folder(folder)) } else { fs::remove_dir_all(folder) }
     }
 
     fn sync_folder(&self, folder: &Path) -> io::Result<()> {
-        File::open(folder)?.sync_all()
+        retry(&|| system::sync_folder(&literal_path(folder)))
     }
 
     #[cfg(target_os = "linux")]
     fn sync_all(&self, folder: &Path) -> io::Result<()> {
-        // ext4, XFS and Btrfs. On others, such as those of FUSE, the call can return before anything is durable.
-        const RELIABLE: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
-        let folder = File::open(folder)?;
-        if !RELIABLE.contains(&(rustix::fs::fstatfs(&folder)?.f_type as u32)) {
-            return Err(io::ErrorKind::Unsupported.into());
-        }
-        Ok(rustix::fs::syncfs(&folder)?)
+        if *IS_TRACKED { Err(io::ErrorKind::Unsupported.into()) } else { super::linux::sync_all(folder) }
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        // The JVM takes the second kind, which knows processes; the first also tells two owners in one process apart.
-        let exclusive = FlockOperation::NonBlockingLockExclusive;
-        let locked =
-            rustix::fs::flock(&file, exclusive).and_then(|()| rustix::fs::fcntl_lock(&file, exclusive));
-        match locked {
-            Ok(()) => Ok(Some(Box::new(OsLock(file)))),
-            Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        system::lock(&literal_path(path))
     }
 
     fn space(&self, folder: &Path) -> io::Result<Space> {
-        let statistics = rustix::fs::statvfs(folder)?;
-        Ok(Space {
-            total_bytes: statistics.f_blocks.saturating_mul(statistics.f_frsize),
-            usable_bytes: statistics.f_bavail.saturating_mul(statistics.f_frsize),
-        })
+        system::space(&literal_path(folder))
+    }
+}
+
+/// Repeats for two seconds what another program blocks, as virus scanners do on Windows. Then it fails with `ResourceBusy`.
+pub(super) fn retry<T>(action: &dyn Fn() -> io::Result<T>) -> io::Result<T> {
+    let mut pauses = (0..11).map(|attempt| Duration::from_millis(1 << attempt));
+    loop {
+        match action() {
+            Err(error) if system::is_blocked(&error) => match pauses.next() {
+                Some(pause) => thread::sleep(pause),
+                None => return Err(io::Error::new(io::ErrorKind::ResourceBusy, error)),
+            },
+            result => return result,
+        }
     }
 }
 
@@ -138,211 +164,5 @@ fn entry(name: String, metadata: &Metadata) -> io::Result<Entry> {
     })
 }
 
-#[derive(Debug)]
-struct OsFile(File);
-
-impl OsFile {
-    /// Reads the front part that is in the page cache. Zero bytes are the end of the file.
-    #[cfg(target_os = "linux")]
-    fn read_cached(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        loop {
-            let slices = &mut [IoSliceMut::new(buffer)];
-            match rustix::io::preadv2(&self.0, slices, position, ReadWriteFlags::NOWAIT) {
-                Ok(count) => return Ok(count),
-                Err(Errno::INTR) => {}
-                // Some file systems cannot say. Then only a thread that may wait should find out.
-                Err(Errno::AGAIN | Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
-                    return Err(waiting::missed());
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn read_cached(&self, _buffer: &mut [u8], _position: u64) -> io::Result<usize> {
-        Err(waiting::missed())
-    }
-}
-
-impl LogFile for OsFile {
-    fn read_into(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        if !waiting::may_wait() && !buffer.is_empty() {
-            return self.read_cached(buffer, position);
-        }
-        let mut filled = 0;
-        while filled < buffer.len() {
-            match rustix::io::pread(&self.0, &mut buffer[filled..], position + filled as u64) {
-                Ok(0) => break,
-                Ok(count) => filled += count,
-                Err(Errno::INTR) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(filled)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn send_cached(
-        &self,
-        socket: std::os::fd::BorrowedFd<'_>,
-        mut position: u64,
-        length: usize,
-    ) -> io::Result<usize> {
-        use std::os::fd::AsFd;
-        // `sendfile` itself would wait for the disk.
-        if length == 0 || !crate::linux::is_cached(self.0.as_fd(), position, length as u64).unwrap_or(false) {
-            return Err(io::ErrorKind::Unsupported.into());
-        }
-        Ok(rustix::fs::sendfile(socket, &self.0, Some(&mut position), length)?)
-    }
-
-    fn read_ahead(&self, position: u64, length: u64) {
-        // Only a hint.
-        let _ = rustix::fs::fadvise(&self.0, position, NonZeroU64::new(length), Advice::WillNeed);
-    }
-
-    fn read_at(&self, buffer: &mut Vec<u8>, length: usize, position: u64) -> io::Result<()> {
-        let end = buffer.len() + length;
-        if !waiting::may_wait() {
-            let mut filled = buffer.len();
-            buffer.resize(end, 0);
-            while filled < end {
-                let at = position + (filled + length - end) as u64;
-                match self.read_cached(&mut buffer[filled..], at)? {
-                    0 => break,
-                    count => filled += count,
-                }
-            }
-            buffer.truncate(filled);
-            return Ok(());
-        }
-        buffer.reserve_exact(length);
-        while buffer.len() < end {
-            let at = position + (buffer.len() + length - end) as u64;
-            match rustix::io::pread(&self.0, spare_capacity(buffer), at) {
-                Ok(0) => break,
-                Ok(_) => {}
-                Err(Errno::INTR) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        // The allocation may have been larger than asked for.
-        buffer.truncate(end);
-        Ok(())
-    }
-
-    fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<usize> {
-        Ok(rustix::io::pwritev(&self.0, buffers, position)?)
-    }
-
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        self.0.set_len(length)
-    }
-
-    fn reserve(&self, position: u64, length: u64) {
-        // Only a hint.
-        let _ = self.allocate(position, length);
-    }
-
-    fn allocate(&self, position: u64, length: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.0, FallocateFlags::KEEP_SIZE, position, length) {
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
-            allocated => Ok(allocated?),
-        }
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.0.sync_data()
-    }
-
-    #[cfg(target_os = "linux")]
-    fn check_written(&self) -> io::Result<()> {
-        use std::os::fd::AsFd;
-        match crate::linux::write_back(self.0.as_fd()) {
-            // Sandboxes may lack the call, or forbid it.
-            Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOSYS | Errno::PERM)) => {
-                self.sync()
-            }
-            written => written,
-        }
-    }
-
-    #[cfg(target_os = "linux")]
-    fn mark(&self, is_marked: bool) -> io::Result<()> {
-        memory_mark::set(&self.0, is_marked)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn is_marked(&self) -> bool {
-        memory_mark::is_set(&self.0)
-    }
-}
-
-#[derive(Debug)]
-struct OsLock(#[expect(dead_code, reason = "the lock goes with the file")] File);
-
-impl Lock for OsLock {}
-
-#[cfg(all(test, target_os = "linux"))]
-mod tests {
-    use super::*;
-
-    /// The file system of the folder for temporary files must be one that the system keeps files of in memory, as ext4, XFS and tmpfs are.
-    #[test]
-    fn a_mark_stays_with_the_file_and_not_with_its_content() {
-        let folder = std::env::temp_dir().join(format!("mainstem-host-{}", std::process::id()));
-        let [path, copy] = ["marked", "copy"].map(|name| folder.join(name));
-        OsFileSystem.create_folder(&folder).unwrap();
-        let open = |path: &Path, access| OsFileSystem.open(path, access).unwrap();
-        let file = open(&path, Access::Fresh);
-        assert!(!file.is_marked());
-        file.mark(true).unwrap();
-        file.sync().unwrap();
-        drop(file);
-        assert!(open(&path, Access::ReadOnly).is_marked());
-        fs::copy(&path, &copy).unwrap();
-        assert!(!open(&copy, Access::ReadOnly).is_marked());
-        open(&path, Access::ReadOnly).mark(false).unwrap();
-        assert!(!open(&path, Access::ReadOnly).is_marked());
-        fs::remove_dir_all(&folder).unwrap();
-    }
-
-    #[test]
-    fn a_check_of_writes_reports_what_the_system_says() {
-        let path = std::env::temp_dir().join(format!("mainstem-host-written-{}", std::process::id()));
-        let file = OsFileSystem.open(&path, Access::Fresh).unwrap();
-        fs::remove_file(&path).unwrap();
-        file.write_at(&[IoSlice::new(b"0123456789")], 0).unwrap();
-        file.check_written().unwrap();
-        let (_reader, writer) = io::pipe().unwrap();
-        assert!(OsFile(std::os::fd::OwnedFd::from(writer).into()).check_written().is_err());
-    }
-
-    #[test]
-    fn only_what_is_cached_is_sent() {
-        use std::{
-            io::Read,
-            os::{fd::AsFd, unix::net::UnixStream},
-        };
-        let path = std::env::temp_dir().join(format!("mainstem-host-sent-{}", std::process::id()));
-        let file = OsFileSystem.open(&path, Access::Fresh).unwrap();
-        fs::remove_file(&path).unwrap();
-        file.write_at(&[IoSlice::new(b"0123456789")], 0).unwrap();
-        // Nothing has read the hole, so it has no pages.
-        file.set_len(64 << 20).unwrap();
-        let (socket, mut peer) = UnixStream::pair().unwrap();
-        socket.set_nonblocking(true).unwrap();
-        let send = |position, length| {
-            file.send_cached(socket.as_fd(), position, length).map_err(|error| error.kind())
-        };
-        assert_eq!(send(0, 64 << 20), Err(io::ErrorKind::Unsupported));
-        // Older systems cannot tell what is cached.
-        if send(3, 4) != Err(io::ErrorKind::Unsupported) {
-            drop(socket);
-            let mut received = String::new();
-            peer.read_to_string(&mut received).unwrap();
-            assert_eq!(received, "3456");
-        }
-    }
-}
+#[cfg(test)]
+mod tests;

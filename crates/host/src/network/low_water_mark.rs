@@ -1,16 +1,15 @@
 //! Lets a reader sleep until many bytes have arrived, in place of waking for each packet.
-use super::Stream;
-use std::os::fd::{AsFd, BorrowedFd};
+use super::{BorrowedSocket, Stream, borrow_socket};
 
 /// While it lives, its connection is readable only with enough bytes, at its end, or when its buffer is full.
 #[derive(Debug)]
-pub struct LowWaterMark<'a>(BorrowedFd<'a>);
+pub struct LowWaterMark<'a>(BorrowedSocket<'a>);
 
 impl Stream {
     /// Has [`readable`](Self::readable) wait for so many bytes. Returns `None` where the system cannot do that.
     pub fn low_water_mark(&self, bytes: usize) -> Option<LowWaterMark<'_>> {
         let Self::Tcp(stream) = self else { return None };
-        set(stream.as_fd(), bytes).then(|| LowWaterMark(stream.as_fd()))
+        set(borrow_socket(stream), bytes).then(|| LowWaterMark(borrow_socket(stream)))
     }
 }
 
@@ -22,7 +21,7 @@ impl Drop for LowWaterMark<'_> {
 }
 
 #[cfg(target_os = "linux")]
-fn set(socket: BorrowedFd<'_>, bytes: usize) -> bool {
+fn set(socket: BorrowedSocket<'_>, bytes: usize) -> bool {
     /// Before Linux 4.18, lowering the mark wakes no reader for what has arrived meanwhile.
     static IS_RELIABLE: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
         let release = rustix::system::uname().release().to_string_lossy().into_owned();
@@ -30,11 +29,11 @@ fn set(socket: BorrowedFd<'_>, bytes: usize) -> bool {
         numbers.ge([4, 18])
     });
     *IS_RELIABLE
-        && bytes.try_into().is_ok_and(|bytes| crate::linux::set_low_water_mark(socket, bytes).is_ok())
+        && bytes.try_into().is_ok_and(|bytes| crate::system::linux::set_low_water_mark(socket, bytes).is_ok())
 }
 
 #[cfg(not(target_os = "linux"))]
-fn set(_socket: BorrowedFd<'_>, _bytes: usize) -> bool {
+fn set(_socket: BorrowedSocket<'_>, _bytes: usize) -> bool {
     false
 }
 

@@ -1,5 +1,4 @@
 //! The system calls of Linux for which no library has a safe function.
-#![allow(unsafe_code)]
 use std::{
     io,
     os::fd::{AsRawFd, BorrowedFd},

@@ -1,0 +1,69 @@
+//! The name and the memory of this machine, and the folders of its user.
+mod memory;
+
+pub use memory::memory;
+
+use std::{env, path::PathBuf};
+
+/// The environment variable with the user's home folder.
+pub const HOME_VARIABLE: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
+
+/// Returns the host name.
+pub fn name() -> String {
+    crate::system::process::machine_name()
+}
+
+/// Returns the folder that a shell means by `~`. Windows' `cmd` has none.
+pub fn tilde_folder() -> Option<PathBuf> {
+    if cfg!(windows) { None } else { env::home_dir() }
+}
+
+/// A folder in which a user's programs keep their files, as the XDG specification has them.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum UserFolder {
+    /// For settings.
+    Config,
+    /// For data.
+    Data,
+    /// For what may be lost, such as a history of commands.
+    State,
+}
+
+impl UserFolder {
+    /// Returns its path, if the user has a home.
+    pub fn path(self) -> Option<PathBuf> {
+        self.find(|name| env::var_os(name).map(PathBuf::from), env::home_dir())
+    }
+
+    /// Ignores relative paths, as the specification asks.
+    fn find(self, variable: impl Fn(&str) -> Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
+        let (xdg, windows, in_home) = match self {
+            Self::Config => ("XDG_CONFIG_HOME", "APPDATA", ".config"),
+            Self::Data => ("XDG_DATA_HOME", "LOCALAPPDATA", ".local/share"),
+            Self::State => ("XDG_STATE_HOME", "LOCALAPPDATA", ".local/state"),
+        };
+        let usual = if cfg!(windows) { variable(windows) } else { home.map(|home| home.join(in_home)) };
+        [variable(xdg), usual].into_iter().flatten().find(|path| path.is_absolute())
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::{UserFolder::*, *};
+
+    #[test]
+    fn an_absolute_path_in_the_variable_wins_over_the_home() {
+        for (folder, xdg, home, expected) in [
+            (Data, Some("/x"), Some("/h"), Some("/x")),
+            (Data, None, Some("/h"), Some("/h/.local/share")),
+            (Config, Some("relative"), Some("/h"), Some("/h/.config")),
+            (State, None, Some("/h"), Some("/h/.local/state")),
+            (Data, Some(""), None, None),
+            (Config, None, None, None),
+        ] {
+            let found = folder.find(|_| xdg.map(PathBuf::from), home.map(PathBuf::from));
+            assert_eq!(found, expected.map(PathBuf::from), "{xdg:?} {home:?}");
+        }
+    }
+}
