@@ -31,7 +31,6 @@ use openraft::{
     impls::ProgressResponder,
 };
 use records::HEADER_LEN;
-use rustix::io::Errno;
 use std::{collections::VecDeque, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -280,12 +279,9 @@ impl Controller {
     }
 
     fn refusal(&self, shortage: &std::io::Error) -> Refusal {
-        let errno = match disk::shortage(shortage) {
-            Some(Shortage::OpenFiles) => Errno::MFILE,
-            _ => Errno::NOSPC,
-        };
+        let shortage = disk::shortage(shortage).unwrap_or(Shortage::Room);
         let path = self.log.dir().to_owned();
-        Box::new(move || Error::Io { path: path.clone(), source: errno.into() })
+        Box::new(move || Error::Io { path: path.clone(), source: shortage.into() })
     }
 
     async fn propose(&self, records: &[Record], term: u64) -> Result<Offset, Refusal> {

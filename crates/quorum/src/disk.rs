@@ -1,6 +1,6 @@
 //! Files that are there whole or not at all, and what to make of a machine that runs short.
 use host::files::{self, Access, FileSystem};
-use rustix::io::Errno;
+use host::process;
 use std::{io, path::Path};
 
 /// What a machine has too little of. What was just tried fails, and may work later; nothing is broken.
@@ -12,12 +12,18 @@ pub(crate) enum Shortage {
 
 /// Tells a shortage from a disk that fails.
 pub(crate) fn shortage(error: &io::Error) -> Option<Shortage> {
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Some(Shortage::Room),
-        _ => match Errno::from_io_error(error) {
-            Some(Errno::MFILE | Errno::NFILE) => Some(Shortage::OpenFiles),
-            _ => None,
-        },
+    if files::is_no_space(error) {
+        return Some(Shortage::Room);
+    }
+    process::is_out_of_files(error).then_some(Shortage::OpenFiles)
+}
+
+impl From<Shortage> for io::Error {
+    fn from(shortage: Shortage) -> Self {
+        match shortage {
+            Shortage::Room => Self::from_raw_os_error(process::OUT_OF_SPACE[0]),
+            Shortage::OpenFiles => process::out_of_files(),
+        }
     }
 }
 

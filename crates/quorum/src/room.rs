@@ -4,7 +4,6 @@
 //! kept free behind the metadata log. Whatever makes something new is refused, before it is decided.
 use crate::disk::{Shortage, shortage};
 use metadata::Record;
-use rustix::io::Errno;
 use std::io;
 
 /// New things are made only while the disk has so much free.
@@ -34,15 +33,12 @@ impl SpaceBudget {
         }
         let free = match &mut self.free {
             Ok(free) => free,
-            Err(error) => {
-                let is_room = shortage(error) == Some(Shortage::Room);
-                return Err(if is_room { Errno::NOSPC.into() } else { Errno::MFILE.into() });
-            }
+            Err(error) => return Err(shortage(error).unwrap_or(Shortage::OpenFiles).into()),
         };
         let logs = records.iter().filter(|record| matches!(record, Record::Partition(_))).count() as u64;
         let needed = logs.saturating_mul(BYTES_OF_A_LOG);
         if *free < needed.saturating_add(MIN_FREE_BYTES) {
-            return Err(Errno::NOSPC.into());
+            return Err(Shortage::Room.into());
         }
         *free -= needed;
         Ok(())
@@ -78,7 +74,7 @@ mod tests {
         let partition = Record::from(PartitionRecord::default());
         let removal = Record::from(RemoveTopicRecord::default());
         let config = Record::from(ConfigRecord::default());
-        let full = || Err(Errno::NOSPC.into());
+        let full = || Err(Shortage::Room.into());
         for (free, records, is_possible) in [
             (Ok(MIN_FREE_BYTES + BYTES_OF_A_LOG), vec![topic.clone(), partition.clone()], true),
             (
@@ -90,8 +86,8 @@ mod tests {
             (Ok(0), vec![removal.clone(), config.clone()], true),
             (full(), vec![removal], true),
             (full(), vec![config, topic], false),
-            (Err(Errno::MFILE.into()), vec![partition.clone()], false),
-            (Err(Errno::IO.into()), vec![partition.clone()], true),
+            (Err(Shortage::OpenFiles.into()), vec![partition.clone()], false),
+            (Err(io::ErrorKind::Other.into()), vec![partition.clone()], true),
         ] {
             let what = format!("{free:?} {records:?}");
             assert_eq!(SpaceBudget::new(free).take(&records).is_ok(), is_possible, "{what}");

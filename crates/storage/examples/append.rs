@@ -126,7 +126,5 @@ fn figure(total: usize, work: impl FnOnce() -> Result<()>) -> Result<String> {
 
 /// Of all threads of this process.
 fn cpu_seconds() -> f64 {
-    let spent = |clock| rustix::time::clock_gettime(clock);
-    let time = spent(rustix::time::ClockId::ProcessCPUTime);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+    host::process::Usage::read().cpu_seconds.unwrap_or(f64::NAN)
 }

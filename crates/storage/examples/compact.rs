@@ -119,8 +119,7 @@ fn clean(folder: &str, topic: &str) -> Result<()> {
 
 /// Of all threads of this process.
 fn cpu_seconds() -> f64 {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+    host::process::Usage::read().cpu_seconds.unwrap_or(f64::NAN)
 }
 
 struct Random(u64);

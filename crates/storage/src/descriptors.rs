@@ -7,32 +7,22 @@ use crate::{
     fs::{Access, Entry, FileSystem, Lock, LogFile, Space},
     open_files::OpenFiles,
 };
-use rustix::{
-    io::Errno,
-    process::{Resource, Rlimit, getrlimit, setrlimit},
-};
+use host::process::{self, is_out_of_files};
 use std::{io, path::Path, sync::Arc};
-
-/// macOS refuses more than this where the hard limit says "unlimited" (`OPEN_MAX`).
-const ALWAYS_ALLOWED: u64 = 10_240;
 
 /// Raises the soft limit of open files to the hard one, as the JVM does, and returns what holds now.
 ///
 /// Shells and service managers start programs with a soft limit of 1,024 or 256, for the sake of programs that use
 /// `select`. This one does not.
 pub fn raise_open_file_limit() -> u64 {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current != maximum {
-        let raised = |limit| setrlimit(Resource::Nofile, Rlimit { current: limit, maximum });
-        if let Err(error) = raised(maximum).or_else(|_| raised(Some(ALWAYS_ALLOWED))) {
-            tracing::warn!(%error, ?current, ?maximum, "the limit of open files stays as it is");
-        }
+    if let Err(error) = process::raise_open_file_limit() {
+        tracing::warn!(%error, limit = open_file_limit(), "the limit of open files stays as it is");
     }
     open_file_limit()
 }
 
 fn open_file_limit() -> u64 {
-    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+    process::open_file_limit().unwrap_or(u64::MAX)
 }
 
 /// Files of logs to keep open between uses: half of what the process may have. The rest is for connections.
@@ -40,12 +30,6 @@ pub(crate) fn files_to_keep_open() -> usize {
     /// Each costs the kernel about a kilobyte.
     const MAX_OPEN_FILES: u64 = 1 << 16;
     (open_file_limit() / 2).clamp(1, MAX_OPEN_FILES) as usize
-}
-
-/// Whether the process, or the whole machine, has no descriptor left.
-pub(crate) fn ran_out(error: &io::Error) -> bool {
-    let code = Errno::from_io_error(error);
-    code == Some(Errno::MFILE) || code == Some(Errno::NFILE)
 }
 
 /// A file system that closes files of logs when there is no descriptor left.
@@ -63,9 +47,9 @@ impl ReclaimingFileSystem {
     fn with_room<T>(&self, action: impl Fn() -> io::Result<T>) -> io::Result<T> {
         loop {
             match action() {
-                Err(error) if ran_out(&error) && self.open_files.close_some() => {}
+                Err(error) if is_out_of_files(&error) && self.open_files.close_some() => {}
                 // Another thread may have closed them all just now.
-                Err(error) if ran_out(&error) => return action(),
+                Err(error) if is_out_of_files(&error) => return action(),
                 result => return result,
             }
         }
@@ -87,6 +71,18 @@ impl FileSystem for ReclaimingFileSystem {
 
     fn list(&self, folder: &Path) -> io::Result<Vec<Entry>> {
         self.with_room(|| self.inner.list(folder))
+    }
+
+    fn find(&self, path: &Path) -> io::Result<Option<Entry>> {
+        self.with_room(|| self.inner.find(path))
+    }
+
+    fn exists_in_other_case(&self, path: &Path) -> io::Result<bool> {
+        self.with_room(|| self.inner.exists_in_other_case(path))
+    }
+
+    fn is_pinned(&self, path: &Path) -> bool {
+        self.inner.is_pinned(path)
     }
 
     fn create_folder(&self, folder: &Path) -> io::Result<()> {
@@ -137,7 +133,7 @@ mod tests {
                 0 => Ok(()),
                 failures => {
                     left.set(failures - 1);
-                    Err(Errno::MFILE.into())
+                    Err(process::out_of_files())
                 }
             };
             assert_eq!(fs.with_room(open).is_err(), is_refused, "{failures} failures");

@@ -4,13 +4,12 @@
 //! failed flush is never tried again: the kernel may have thrown the pages away, and the second try would succeed
 //! without them. A shortage is no failure: when the disk is full, or the process has no file descriptor left, the request
 //! at hand is refused, what was written of it is cut off, and the next one may succeed. (Kafka takes the directory
-//! offline for that too.)
+//! offline for that too.) A file that another program blocks, as it can on Windows, counts as a shortage.
 use crate::{
     DirectoryId, Error, TopicPartition,
     checkpoint::{self, Offsets},
     cleaner::CleanedOffsets,
     damaged_places::report,
-    descriptors,
     fs::{self, FileSystem},
     last_run::LastRun,
     names,
@@ -37,6 +36,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A shortage of room is over when nothing was refused for so long, and so many bytes are free.
 const SHORTAGE_OVER_AFTER: Duration = Duration::from_secs(5);
 const SHORTAGE_OVER_BYTES: u64 = 1 << 20;
+
+/// Time between two attempts to remove what another program has open.
+const REMOVAL_RETRY_MS: i64 = 60_000;
 
 pub(crate) type FlushListener = Arc<dyn Fn(Duration) + Send + Sync>;
 
@@ -182,6 +184,10 @@ impl Directory {
             // The log has just moved here, and somebody had its former path.
             return Error::SegmentGone(path.to_owned());
         }
+        if fs::is_blocked(error) {
+            tracing::warn!(path = %path.display(), %error, "access is refused; close other programs that use this path, and check its permissions");
+            return Error::NoSpace(self.path.clone());
+        }
         if fs::is_no_space(error) {
             self.note_full();
             return Error::NoSpace(self.path.clone());
@@ -192,7 +198,7 @@ impl Directory {
     /// The same for a file or folder that was to be opened and made durable. A disk that is full at this point has lost
     /// what it took before; without a file descriptor nothing was tried.
     pub(crate) fn failed_to_sync(&self, path: &Path, error: &io::Error) -> Error {
-        if descriptors::ran_out(error) {
+        if host::process::is_out_of_files(error) {
             self.complain(path, error);
             return Error::NoSpace(self.path.clone());
         }
@@ -331,6 +337,20 @@ impl Directory {
         self.checkpoints.lock().closed = true;
     }
 
+    /// Returns the folder for a log that comes to this directory. Where case is ignored, `Orders-0` may have taken the name of `orders-0`.
+    pub(crate) fn folder_for(&self, partition: &TopicPartition) -> Result<PathBuf, Error> {
+        let mut name = partition.to_string();
+        while name.len() <= names::MAX_NAME_BYTES {
+            let folder = self.path.join(&name);
+            if !self.fs.exists_in_other_case(&folder).map_err(|error| self.failed(&folder, &error))? {
+                return Ok(folder);
+            }
+            name.insert(0, names::CASE_PREFIX);
+        }
+        let why = "it is too long; give the topic a shorter name".to_owned();
+        Err(Error::Malformed { path: self.path.join(name), what: "name for a folder", why })
+    }
+
     /// Takes note that there is a folder for the log of this number.
     pub(crate) fn note_new_folder(&self, log: u64) {
         self.new_folders.made.fetch_max(log + 1, AcqRel);
@@ -399,6 +419,10 @@ impl Directory {
                 false => fs::remove_if_exists(&*self.fs, &doomed.path),
             };
             match removed {
+                Err(error) if fs::is_blocked(&error) => {
+                    tracing::warn!(path = %doomed.path.display(), %error, "it is in use, and will be removed later");
+                    self.remove_later(doomed.path, doomed.is_folder, now_ms.saturating_add(REMOVAL_RETRY_MS));
+                }
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     tracing::warn!(path = %doomed.path.display(), %error, "could not remove");
                 }

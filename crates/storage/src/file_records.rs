@@ -15,7 +15,8 @@ use crate::{
 };
 use base::Offset;
 use bytes::Bytes;
-use std::{fmt, io, os::fd::BorrowedFd, sync::Arc};
+use host::network::BorrowedSocket;
+use std::{fmt, io, sync::Arc};
 
 /// Most bytes for one call of `sendfile`.
 const MAX_SENT_BYTES: usize = 1 << 20;
@@ -82,7 +83,7 @@ impl FileRecords {
 
     /// Sends what comes next to a socket without reading it, if it was checked before and is in the page cache. Returns how many bytes that
     /// is, or `None` if they must be [read](Self::read). A full socket is [`io::ErrorKind::WouldBlock`].
-    pub fn send(&mut self, socket: BorrowedFd<'_>) -> io::Result<Option<usize>> {
+    pub fn send(&mut self, socket: BorrowedSocket<'_>) -> io::Result<Option<usize>> {
         let Self { log, file, .. } = &*self;
         if !log.checked.contain(file, self.truncations, &(self.position..self.end)) {
             return Ok(None);

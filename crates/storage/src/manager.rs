@@ -17,7 +17,7 @@ pub use scrubber::ScrubCounts;
 
 use crate::{
     DirectoryId, Error, Log, LogConfig, StorageOptions, TopicPartition,
-    descriptors::{self, ReclaimingFileSystem},
+    descriptors::ReclaimingFileSystem,
     directory::FlushListener,
     former_names::FormerNames,
     home::{Directories, Home},
@@ -439,7 +439,7 @@ impl LogManager {
             Some(place) => place,
             None => self.place_for_new(directory)?,
         };
-        let folder = place.directory.path.join(partition.to_string());
+        let folder = place.directory.folder_for(partition)?;
         let failed = |error: std::io::Error| place.directory.failed(&folder, &error);
         place.directory.fs.create_folder(&folder).map_err(failed)?;
         let open = self.open_new(place, partition.clone(), folder.clone(), config, now_ms);
@@ -493,7 +493,7 @@ impl LogManager {
     /// Closes files that are only kept open for the next use, if `error` says that there is no file descriptor left. Returns
     /// whether it is worth another try.
     pub fn make_room(&self, error: &std::io::Error) -> bool {
-        descriptors::ran_out(error) && self.open_files.close_some()
+        host::process::is_out_of_files(error) && self.open_files.close_some()
     }
 
     /// Memory that the newest batches of all logs take.

@@ -131,12 +131,23 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(i64, &str)> {
     Some((digits.parse().ok()?, suffix))
 }
 
+/// The longest name that file systems take.
+pub(crate) const MAX_NAME_BYTES: usize = 255;
+
+/// Precedes the name of a log's folder as often as needed to tell it from names that differ only in case. No topic has it.
+pub(crate) const CASE_PREFIX: char = '+';
+
+/// Returns the partition whose log is in a folder of this name.
+pub(crate) fn parse_log_folder(name: &str) -> Option<TopicPartition> {
+    name.trim_start_matches(CASE_PREFIX).parse().ok()
+}
+
 /// The name of the folder of a deleted partition. No longer than a file name may be.
 pub(crate) fn deleted_folder_name(partition: &TopicPartition, unique: Uuid) -> String {
     let tail = format!(".{}-delete", unique.simple());
     let name = partition.to_string();
     // The name is ASCII, so that any length is a character boundary.
-    let room = 255 - tail.len();
+    let room = MAX_NAME_BYTES - tail.len();
     format!("{}{tail}", &name[..name.len().min(room)])
 }
 
@@ -160,7 +171,7 @@ pub(crate) fn parse_future_folder(name: &str) -> Option<(TopicPartition, Uuid)> 
 fn folder_name(partition: &TopicPartition, unique: Uuid, kind: &str) -> String {
     let TopicPartition { topic, partition } = partition;
     let tail = format!("-{partition}.{}-{kind}", unique.simple());
-    let room = 255 - tail.len();
+    let room = MAX_NAME_BYTES - tail.len();
     format!("{}{tail}", &topic[..topic.len().min(room)])
 }
 

@@ -105,6 +105,15 @@ impl Files {
         })
     }
 
+    /// Whether another program keeps a segment from being [discarded](Self::discard).
+    pub(crate) fn is_pinned(&self, base: Offset) -> bool {
+        let paths = [suffix::INDEX, suffix::TIME_INDEX, suffix::TXN_INDEX, suffix::LOG]
+            .map(|kind| self.path(base, kind));
+        let Some(path) = paths.iter().find(|path| self.directory.fs.is_pinned(path)) else { return false };
+        tracing::warn!(path = %path.display(), "the segment stays until another program closes this file");
+        true
+    }
+
     /// Renames a segment's files out of the way, to be removed later.
     pub(crate) fn discard(&self, base: Offset, due_ms: i64) -> Result<(), Error> {
         // The log last: until it goes, a restart finds the segment whole enough.

@@ -16,10 +16,12 @@ mod recovery;
 mod repair;
 mod scarce;
 mod scrubber;
+#[cfg(target_os = "linux")]
 mod sending;
 mod shortages;
 mod strays;
 mod support;
+mod systems;
 mod transactions;
 mod unopened;
 mod write_ahead;

@@ -276,12 +276,14 @@ fn a_broken_index_is_not_believed() {
     }
 }
 
+#[cfg(target_os = "linux")]
 fn open_descriptors(directory: &Path) -> usize {
     let links =
         fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| fs::read_link(entry.unwrap().path()).ok());
     links.filter(|path| path.starts_with(directory) && !path.ends_with(".lock")).count()
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn idle_logs_hold_no_descriptor() {
     let directory = tempfile::tempdir().unwrap();

@@ -40,7 +40,7 @@ impl Descriptors {
     fn take(&self) -> io::Result<Descriptor> {
         let taken = Descriptor(self.open.clone());
         if self.open.fetch_add(1, SeqCst) >= self.limit.load(SeqCst) {
-            return Err(rustix::io::Errno::MFILE.into());
+            return Err(host::process::out_of_files());
         }
         Ok(taken)
     }

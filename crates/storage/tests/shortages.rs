@@ -48,8 +48,8 @@ fn there_may_be_more_partitions_than_descriptors() {
         manager.maintain(NOW);
     }
     // Connections may ask for descriptors, too.
-    let ran_out = rustix::io::Errno::MFILE.into();
-    assert!(!manager.make_room(&rustix::io::Errno::NOSPC.into()));
+    let ran_out = host::process::out_of_files();
+    assert!(!manager.make_room(&std::io::ErrorKind::StorageFull.into()));
     // Logs that are being flushed may just have closed what there was.
     while !manager.make_room(&ran_out) {
         read_all(&manager.logs()[0], 0).unwrap();

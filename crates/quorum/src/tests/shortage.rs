@@ -2,9 +2,9 @@
 use super::*;
 use crate::raft_types::{Entry, EntryPayload, log_id};
 use host::files::{Failure, Fault, FileSystem as _, Operation};
+use host::process::{OUT_OF_FILES, OUT_OF_SPACE};
 use openraft::{entry::RaftEntry as _, storage::RaftLogStorageExt as _};
 use protocol::{ErrorCode, metadata_records::RemoveTopicRecord};
-use rustix::io::Errno;
 
 async fn create(quorum: &Quorum, number: u128) -> Result<(), Error> {
     let decided = quorum.decide(move |_| Ok(Decision { records: vec![topic(number)], reply: () }));
@@ -12,29 +12,23 @@ async fn create(quorum: &Quorum, number: u128) -> Result<(), Error> {
 }
 
 /// Has the machine run short until it is repaired. What was set aside or is open stays usable.
-fn run_short(disk: &MemoryFileSystem, errno: Errno) {
-    let operations = match errno {
-        Errno::MFILE | Errno::NFILE => &[(Operation::Open, "")][..],
-        _ => &[(Operation::Space, ""), (Operation::Allocate, ""), (Operation::Write, ".part")],
+fn run_short(disk: &MemoryFileSystem, errno: i32) {
+    let operations = match OUT_OF_FILES.contains(&errno) {
+        true => &[(Operation::Open, "")][..],
+        false => &[(Operation::Space, ""), (Operation::Allocate, ""), (Operation::Write, ".part")],
     };
     for &(operation, suffix) in operations {
-        disk.inject(Fault {
-            operation,
-            suffix,
-            skip: 0,
-            times: usize::MAX,
-            failure: Failure::System(errno.raw_os_error()),
-        });
+        disk.inject(Fault { operation, suffix, skip: 0, times: usize::MAX, failure: Failure::System(errno) });
     }
 }
 
 #[tokio::test]
 async fn a_shortage_refuses_what_is_new_and_nothing_else() {
     for (errno, why) in [
-        (Errno::NOSPC, "too little room"),
-        (Errno::DQUOT, "too little room"),
-        (Errno::MFILE, "too many files"),
-        (Errno::NFILE, "too many files"),
+        (OUT_OF_SPACE[0], "too little room"),
+        (OUT_OF_SPACE[1], "too little room"),
+        (OUT_OF_FILES[0], "too many files"),
+        (OUT_OF_FILES[1], "too many files"),
     ] {
         let disk = MemoryFileSystem::new();
         let config = QuorumConfig { host: machine(&disk), ..config(Path::new(DISK)) };

@@ -119,6 +119,9 @@ impl Log {
         if self.truncations() != truncations || self.is_moving.load(Acquire) || !self.has_unharmed(old) {
             return Ok(false);
         }
+        if old.iter().any(|segment| self.files.is_pinned(segment.base)) {
+            return Ok(false);
+        }
         self.leave_write_ahead_log(new.base..=old.last().map_or(new.base, |last| last.base))?;
         self.prepare_replacement(new.base)?;
         {

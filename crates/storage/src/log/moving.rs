@@ -117,10 +117,10 @@ impl Log {
             // A reader has made an index anew.
             return Ok(None);
         }
+        let to = future.directory.folder_for(&self.partition)?;
         future.mark_complete(&self.partition)?;
 
         let (source, target) = (self.directory(), &*future.directory);
-        let to = target.path.join(self.partition.to_string());
         let deleted = source.path.join(names::deleted_folder_name(&self.partition, uuid::Uuid::new_v4()));
         let _at_work = Replacement::begin(&self.offsets.removals);
         {

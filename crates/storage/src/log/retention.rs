@@ -107,8 +107,7 @@ impl Log {
         if count == segments.len() {
             self.roll_to(&mut writer, self.log_end_offset(), now_ms)?;
         }
-        self.delete_oldest(&mut writer, count, &config, now_ms)?;
-        Ok(count)
+        self.delete_oldest(&mut writer, count, &config, now_ms)
     }
 
     /// `written_ms` is when something was last appended.
@@ -132,16 +131,18 @@ impl Log {
         Ok(aged)
     }
 
+    /// Returns how many of `count` segments could be deleted.
     fn delete_oldest(
         &self,
         writer: &mut Writer,
         count: usize,
         config: &LogConfig,
         now_ms: i64,
-    ) -> Result<(), Error> {
+    ) -> Result<usize, Error> {
         let due_ms = now_ms.saturating_add(policy::millis(config.file_delete_delay_ms));
         let oldest: Vec<_> = self.view.read().closed.keys().take(count).copied().collect();
-        for base in oldest {
+        let count = oldest.iter().take_while(|base| !self.files.is_pinned(**base)).count();
+        for &base in &oldest[..count] {
             // Oldest first: if it ends in the middle, the log has no hole.
             let first = {
                 let mut view = self.view.write();
@@ -158,7 +159,7 @@ impl Log {
             writer.snapshots.remove(&offset);
             self.remove_snapshot(Offset(offset));
         }
-        Ok(())
+        Ok(count)
     }
 
     /// Lets the log start at `offset`, if that is later than now.

@@ -95,7 +95,7 @@ impl Log {
         let file = match self.directory().fs.open_uncached(&path) {
             Ok(file) => Ok(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::SegmentGone(path)),
-            Err(error) if crate::descriptors::ran_out(&error) => {
+            Err(error) if host::process::is_out_of_files(&error) || fs::is_blocked(&error) => {
                 return Err(self.directory().failed(&path, &error));
             }
             Err(error) => Err((0, error)),

@@ -119,7 +119,7 @@ impl LogManager {
                 directory.remove_later(path, true, now_ms);
             } else if let Some(partition) = names::parse_stray_folder(&entry.name) {
                 self.note_stray(directory, path, partition);
-            } else if let Ok(partition) = entry.name.parse() {
+            } else if let Some(partition) = names::parse_log_folder(&entry.name) {
                 folders.push((partition, path));
             } else {
                 tracing::debug!(path = %path.display(), "not a log");

@@ -57,7 +57,8 @@ impl Checkpoints {
     /// without a line then tell where those start.
     pub(super) fn check_log_starts(&mut self, directory: &Directory, entries: &[Entry]) {
         let path = directory.path.join(names::LOG_START_OFFSETS);
-        let folders: BTreeSet<&str> = entries.iter().map(|entry| &*entry.name).collect();
+        let folders: BTreeSet<&str> =
+            entries.iter().map(|entry| entry.name.trim_start_matches(names::CASE_PREFIX)).collect();
         // After a crash, the line of a log that was deleted or moved may be left.
         let is_unknown = |name: &String| {
             let renamed = format!("{name}.");

@@ -107,7 +107,7 @@ impl LogManager {
         let Some(stray) = strays.get(&key) else { return Ok(None) };
         let directory = &self.place_of(stray.directory).ok_or(Error::NoDirectory)?.directory;
         directory.check()?;
-        let folder = directory.path.join(partition.to_string());
+        let folder = directory.folder_for(partition)?;
         tracing::info!(%partition, from = %stray.folder.display(), "the log's topic is there again, and so is the log");
         directory
             .fs

@@ -2,7 +2,7 @@
 //!
 //! Each entry begins with the marker of its file, a random number that is also in the file's name. So a reader finds the next entry behind a
 //! damaged one, and takes neither a producer's bytes nor those of an earlier file for an entry.
-use crate::TopicPartition;
+use crate::names;
 use base::{Offset, TopicId};
 use bytes::{Buf, BufMut, Bytes};
 use std::path::{Path, PathBuf};
@@ -78,7 +78,7 @@ impl Entry {
         let length = usize::from(body.try_get_u16().ok()?);
         let folder = str::from_utf8(body.get(..length)?).ok()?.to_owned();
         let batches = body.slice(length..);
-        let is_possible = folder.parse::<TopicPartition>().is_ok()
+        let is_possible = names::parse_log_folder(&folder).is_some()
             && i32::try_from(u64::from(position) + batches.len() as u64).is_ok();
         let topic_id = topic_id.map(|id| TopicId(Uuid::from_u128(id)));
         is_possible.then_some(Self { folder, topic_id, base, position, batches })

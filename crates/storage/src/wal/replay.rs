@@ -191,7 +191,7 @@ impl Replay<'_> {
 
     fn note_end(&self, folder: &str, copy: &SegmentCopy) {
         let last = copy.ranges.last().and_then(|range| BatchHeader::read(&range.batches).ok());
-        if let (Ok(partition), Some(last)) = (folder.parse(), last) {
+        if let (Some(partition), Some(last)) = (names::parse_log_folder(folder), last) {
             let mut ends = self.ends.lock();
             let end = ends.entry(partition).or_default();
             *end = last.next_offset().max(*end);

@@ -1,11 +1,7 @@
 //! What a start does with the `-future` folders that it finds, also with those of Kafka.
 use crate::{
-    Log, LogManager, TopicPartition,
-    directory::Directory,
-    fs,
-    log::is_folder_of,
-    manager::{DirectorySlot, unopened::read_topic_id},
-    names,
+    Log, LogManager, TopicPartition, directory::Directory, fs, log::is_folder_of,
+    manager::unopened::read_topic_id, names,
 };
 use std::{
     path::{Path, PathBuf},
@@ -22,17 +18,14 @@ impl LogManager {
         for directory in self.places.iter().map(|place| &*place.directory) {
             for folder in future_folders(directory) {
                 let Some(partition) = complete_copy_of(directory, &folder) else { continue };
-                let name = partition.to_string();
-                let has_log = |place: &DirectorySlot| {
-                    fs::exists(&*place.directory.fs, &place.directory.path.join(&name))
-                };
-                if self.places.iter().any(has_log) {
+                if self.places.iter().any(|place| may_have_log(&place.directory, &partition)) {
                     continue;
                 }
                 let fs = &*directory.fs;
                 // The copy was never closed, even if the directory was.
                 let promoted = fs::remove_if_exists(fs, &directory.path.join(names::CLEAN_SHUTDOWN))
-                    .and_then(|()| fs.rename(&folder, &directory.path.join(&name)))
+                    .and_then(|()| directory.folder_for(&partition).map_err(std::io::Error::other))
+                    .and_then(|to| fs.rename(&folder, &to))
                     .and_then(|()| fs.sync_folder(&directory.path));
                 match promoted {
                     Ok(()) => {
@@ -77,6 +70,12 @@ impl LogManager {
         let is_named = |log: &Arc<Log>| names::future_folder_name(log.partition(), unique) == name;
         self.get(&named).or_else(|| self.logs().into_iter().find(is_named))
     }
+}
+
+/// Whether the directory has a folder of the partition, also if that cannot be found out.
+fn may_have_log(directory: &Directory, partition: &TopicPartition) -> bool {
+    let Ok(entries) = directory.fs.list(&directory.path) else { return true };
+    entries.iter().any(|entry| names::parse_log_folder(&entry.name).as_ref() == Some(partition))
 }
 
 fn future_folders(directory: &Directory) -> Vec<PathBuf> {
