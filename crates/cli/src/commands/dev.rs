@@ -12,14 +12,14 @@ use client::{
     admin::{FeatureUpdate, UpgradeType},
 };
 use config::{Properties, ServerConfig};
+use host::machine::{UserFolder, tilde_folder};
 use metadata::feature::OF_COORDINATORS;
 use node::{Listener, broker, connect, console, registry, sql};
 use overrides::Overrides;
 use serde_json::json;
 use std::{
-    env, fs,
+    fs,
     net::{Ipv4Addr, SocketAddr, TcpListener},
-    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -200,11 +200,10 @@ impl DataDir {
         }
         let path = match &arguments.data_dir {
             Some(path) => path.clone(),
-            None => default_data_dir(env::var_os("XDG_DATA_HOME").map(PathBuf::from), env::home_dir())
-                .ok_or_else(|| {
-                    Failure::new(Exit::Usage, "this user has no home directory for the data")
-                        .next_step("choose a directory with --data-dir")
-                })?,
+            None => UserFolder::Data.path().map(|data| data.join("mainstem/dev")).ok_or_else(|| {
+                Failure::new(Exit::Usage, "this user has no home directory for the data")
+                    .next_step("choose a directory with --data-dir")
+            })?,
         };
         Self::kept(&path).map_err(|failure| {
             failure.next_step("choose another directory with --data-dir, or use --ephemeral")
@@ -220,8 +219,8 @@ impl DataDir {
 
     /// Creates the directory if it does not exist.
     pub(super) fn kept(path: &Path) -> Result<Self, Failure> {
-        let directory = fs::DirBuilder::new().recursive(true).mode(0o750).create(path);
-        let made = directory.and_then(|()| path.canonicalize());
+        let directory = host::fs::create_folder(path, 0o750);
+        let made = directory.and_then(|()| host::fs::canonical(path));
         made.map(Self::Kept).map_err(|error| {
             Failure::new(Exit::Other, format!("cannot create the data directory {}: {error}", path.display()))
         })
@@ -233,14 +232,6 @@ impl DataDir {
             Self::Temporary(directory) => directory.path(),
         }
     }
-}
-
-/// Ignores a relative path in the variable, as the XDG specification asks.
-fn default_data_dir(xdg_data_home: Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
-    let data = xdg_data_home.filter(|path| path.is_absolute());
-    let data =
-        data.or_else(|| home.filter(|path| path.is_absolute()).map(|home| home.join(".local/share")))?;
-    Some(data.join("mainstem/dev"))
 }
 
 /// Starts a new log file for this run.
@@ -353,10 +344,10 @@ impl Banner<'_> {
         lines.push(format!("  Connect  http://{}", self.connect));
         lines.push(format!("  SQL      http://{}", self.sql));
         let fate = if self.is_kept { "" } else { "  (deleted at the end)" };
-        lines.push(format!("  Data     {}{fate}", in_home(self.data_dir, env::home_dir().as_deref())));
+        lines.push(format!("  Data     {}{fate}", in_home(self.data_dir, tilde_folder().as_deref())));
         if self.has_log_file {
             let log = self.data_dir.join(LOG_FILE);
-            lines.push(format!("  Log      {}", in_home(&log, env::home_dir().as_deref())));
+            lines.push(format!("  Log      {}", in_home(&log, tilde_folder().as_deref())));
         }
         let at = match self.kafka.port() {
             KAFKA_PORT => String::new(),
@@ -385,20 +376,6 @@ fn in_home(path: &Path, home: Option<&Path>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn data_goes_to_the_users_directory() {
-        for (xdg, home, expected) in [
-            (Some("/x"), Some("/h"), Some("/x/mainstem/dev")),
-            (None, Some("/h"), Some("/h/.local/share/mainstem/dev")),
-            (Some("relative"), Some("/h"), Some("/h/.local/share/mainstem/dev")),
-            (Some(""), None, None),
-            (None, None, None),
-        ] {
-            let found = default_data_dir(xdg.map(PathBuf::from), home.map(PathBuf::from));
-            assert_eq!(found, expected.map(PathBuf::from), "{xdg:?} {home:?}");
-        }
-    }
 
     fn banner(port: u16) -> Banner<'static> {
         Banner {

@@ -8,7 +8,6 @@ use crate::{
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use jiff::Zoned;
-use rustix::process::{Signal, getpid, kill_process};
 use std::{io, net::SocketAddr, path::PathBuf, thread};
 
 /// Run a server with Kafka's settings.
@@ -37,7 +36,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.stop_with_stdin {
         thread::spawn(|| {
             let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-            let _ = kill_process(getpid(), Signal::TERM);
+            let _ = host::process::terminate(std::process::id());
         });
     }
     let file = arguments.properties.as_deref().map(roles::read_settings).transpose()?;
