@@ -1,5 +1,7 @@
 //! Reads `.properties` files as people save them, and the environment of a container.
 
+mod windows_path;
+
 use crate::{Error, Properties};
 use std::borrow::Cow;
 
@@ -25,6 +27,7 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
 /// - A line is `key=value`, `key: value` or `key value`. Lines that begin with `#` or `!` are comments.
 /// - A backslash at the end continues the line in the next one.
 /// - The escapes are `\t`, `\n`, `\r`, `\f` and `\uXXXX`. A backslash before any other character is removed.
+/// - On Windows, a value such as `C:\kafka\temp` has no escapes.
 /// - If a key appears more than once, its last value counts.
 pub fn parse_properties(text: &str) -> Result<Properties, Error> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -32,6 +35,12 @@ pub fn parse_properties(text: &str) -> Result<Properties, Error> {
     let mut lines = (1..).zip(lines(text).map(|line| line.trim_start_matches(BLANKS)));
     while let Some((number, first)) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
+            continue;
+        }
+        if let (key, path) = split(first)
+            && windows_path::is_literal(path)
+        {
+            properties.insert(key.to_owned(), path.to_owned());
             continue;
         }
         let mut line = first.to_owned();
