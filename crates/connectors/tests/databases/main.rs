@@ -2,7 +2,7 @@
 //!
 //! `cargo xtask interop databases` installs PostgreSQL and MariaDB and runs all of these. The tests of SQLite need no
 //! server and run with the others of this crate.
-#![cfg(feature = "databases")]
+#![cfg(all(unix, feature = "databases"))]
 #![allow(clippy::unwrap_used, reason = "a panic says where a test failed")]
 
 mod arrays;
