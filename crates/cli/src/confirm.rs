@@ -1,5 +1,4 @@
 //! Asks before something that cannot be undone. Only people are asked, never scripts.
-use rustix::process;
 use std::io::{self, IsTerminal, Write as _};
 use terminal::visible;
 
@@ -11,7 +10,7 @@ pub(crate) fn can_ask() -> bool {
 /// Whether a person typed this very command and can be asked. An interactive shell gives each command a process group
 /// of its own; what a script runs stays in the script's group, and must not stop at a question.
 pub(crate) fn is_typed() -> bool {
-    can_ask() && process::getpgrp() == process::getpid()
+    can_ask() && host::process::leads_group()
 }
 
 /// Asks the question. Any answer except `y` and `yes` means no.

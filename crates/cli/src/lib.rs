@@ -39,6 +39,10 @@ use std::{ffi::OsString, process::ExitCode};
 
 /// Runs the command of this process's arguments.
 pub fn main() -> ExitCode {
+    host::process::run_main(dispatch)
+}
+
+fn dispatch() -> ExitCode {
     if std::env::var_os("RUST_BACKTRACE").is_none() {
         std::panic::set_hook(Box::new(|panic| note!("{}", failure::bug(&panic.to_string()))));
     }

@@ -7,19 +7,13 @@ mod yaml;
 use crate::failure::Failure;
 use clap::{Args, ValueEnum};
 use comfy_table::{Cell, CellAlignment, Table, presets};
-use rustix::{
-    event::{PollFd, PollFlags, poll},
-    fs::FileType,
-    io::Errno,
-};
+use host::console;
 use serde::Serialize;
 use std::{
     env,
     fmt::Write as _,
     fs::File,
     io::{self, BufWriter, IsTerminal, Write},
-    os::fd::{AsFd, OwnedFd},
-    thread,
 };
 use terminal::{json, visible};
 use tokio::sync::watch;
@@ -286,18 +280,16 @@ pub(crate) fn is_colour_unwanted() -> bool {
     is_set("NO_COLOR") || env::var_os("TERM").is_some_and(|term| term == "dumb")
 }
 
-/// Returns the width in columns if the stream is a terminal.
-pub(crate) fn width(stream: &(impl IsTerminal + AsFd)) -> Option<usize> {
-    let size = rustix::termios::tcgetwinsize(stream).ok().filter(|_| stream.is_terminal())?;
-    Some(usize::from(size.ws_col)).filter(|columns| *columns > 0)
+/// Returns the width in columns if standard output is a terminal.
+pub(crate) fn width() -> Option<usize> {
+    console::size().map(|(columns, _)| columns).filter(|columns| *columns > 0)
 }
 
 const BUFFER: usize = 256 << 10;
 
 /// Returns standard output with a large buffer, instead of Rust's line buffering. The caller must flush it.
 pub(crate) fn stdout() -> io::Result<BufWriter<File>> {
-    let own = io::stdout().as_fd().try_clone_to_owned()?;
-    Ok(BufWriter::with_capacity(BUFFER, File::from(own)))
+    Ok(BufWriter::with_capacity(BUFFER, console::stdout()?))
 }
 
 /// The program that reads standard output at the other end of a pipe or a socket.
@@ -308,19 +300,7 @@ impl Reader {
     /// Starts a thread that waits until the reader is gone. The thread ends with the process.
     pub(crate) fn watch() -> Self {
         let (gone, receiver) = watch::channel(false);
-        let own = io::stdout().as_fd().try_clone_to_owned();
-        let is_pipe = |own: &OwnedFd| {
-            let kind = rustix::fs::fstat(own).map(|stat| FileType::from_raw_mode(stat.st_mode));
-            matches!(kind, Ok(FileType::Fifo | FileType::Socket))
-        };
-        if let Some(own) = own.ok().filter(is_pipe) {
-            thread::spawn(move || {
-                // Without events to wait for, `poll` returns only for errors. A closed other end is one.
-                let mut wanted = [PollFd::new(&own, PollFlags::empty())];
-                while poll(&mut wanted, None) == Err(Errno::INTR) {}
-                let _ = gone.send(true);
-            });
-        }
+        console::on_stdout_closed(Box::new(move || _ = gone.send(true)));
         Self(receiver)
     }
 

@@ -4,10 +4,10 @@
 //! name of the default profile. Only their owner can read the files, because they may contain passwords.
 use crate::failure::{Exit, Failure};
 use config::Properties;
+use host::machine::UserFolder;
 use std::{
-    env, fs,
+    fs,
     io::{self, Write as _},
-    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
@@ -18,8 +18,7 @@ pub(crate) struct Profiles(PathBuf);
 impl Profiles {
     /// Returns the profiles of this user, or `None` if there is neither a configuration directory nor a home.
     pub(crate) fn of_user() -> Option<Self> {
-        let directory = config_dir(env::var_os("XDG_CONFIG_HOME").map(PathBuf::from), env::home_dir());
-        directory.map(|directory| Self(directory.join("mainstem/profiles")))
+        UserFolder::Config.path().map(|directory| Self(directory.join("mainstem").join("profiles")))
     }
 
     #[cfg(test)]
@@ -103,13 +102,13 @@ impl Profiles {
     fn write(&self, path: &Path, text: &str) -> Result<(), Failure> {
         let temporary = path.with_extension("new");
         let written = || {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
+            host::fs::create_folder(&self.0, 0o700)?;
             match fs::remove_file(&temporary) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
             let mut file =
-                fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
+                host::fs::options_with_mode(0o600).write(true).create_new(true).open(&temporary)?;
             file.write_all(text.as_bytes())?;
             fs::rename(&temporary, path)
         };
@@ -138,12 +137,6 @@ fn unreadable(path: &Path, error: &io::Error) -> Failure {
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {
     Failure::new(Exit::Other, format!("cannot write {}: {error}", path.display()))
-}
-
-/// Ignores a relative path in the variable, as the XDG specification asks.
-fn config_dir(xdg_config_home: Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
-    let named = xdg_config_home.filter(|path| path.is_absolute());
-    named.or_else(|| home.filter(|path| path.is_absolute()).map(|home| home.join(".config")))
 }
 
 /// Returns the text of a properties file, which `config::parse_properties` and Java read back.
@@ -180,7 +173,6 @@ fn escaped(text: &str, is_key: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
 
     fn properties(pairs: &[(&str, &str)]) -> Properties {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
@@ -200,8 +192,8 @@ mod tests {
         profiles.choose("staging").unwrap();
         assert_eq!(profiles.current().unwrap().as_deref(), Some("staging"));
         for path in ["staging.properties", "current"] {
-            let mode = fs::metadata(profiles.0.join(path)).unwrap().permissions().mode();
-            assert_eq!(mode & 0o777, 0o600, "{path}");
+            let mode = host::fs::mode(&fs::metadata(profiles.0.join(path)).unwrap());
+            assert_eq!(mode, cfg!(unix).then_some(0o600), "{path}");
         }
         profiles.delete("staging").unwrap();
         assert_eq!(profiles.current().unwrap(), None);
@@ -242,19 +234,6 @@ mod tests {
         ] {
             let one = properties(&[(key, value)]);
             assert_eq!(config::parse_properties(&to_text(&one)).unwrap(), one, "{key} {value}");
-        }
-    }
-
-    #[test]
-    fn profiles_are_in_the_users_folder() {
-        for (xdg, home, expected) in [
-            (Some("/x"), Some("/h"), Some("/x")),
-            (None, Some("/h"), Some("/h/.config")),
-            (Some("relative"), Some("/h"), Some("/h/.config")),
-            (None, None, None),
-        ] {
-            let found = config_dir(xdg.map(PathBuf::from), home.map(PathBuf::from));
-            assert_eq!(found, expected.map(PathBuf::from));
         }
     }
 }

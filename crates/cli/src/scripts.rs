@@ -7,7 +7,6 @@ use std::{
     env,
     ffi::{OsStr, OsString},
     fs::OpenOptions,
-    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -115,7 +114,8 @@ pub(crate) fn run_in_background(words: &[OsString], log: &str) -> Result<(), Fai
     let program = env::current_exe()
         .map_err(|error| failed("cannot find the path of this program".to_owned(), error))?;
     let mut command = Command::new(program);
-    command.args(&words[1..]).stdin(Stdio::null()).stdout(out).stderr(errors).process_group(0);
+    command.args(&words[1..]).stdin(Stdio::null()).stdout(out).stderr(errors);
+    host::process::in_own_group(&mut command);
     let child = command.spawn().map_err(|error| failed("cannot start the server".to_owned(), error))?;
     note!("the server runs as process {}, and writes its output to {}", child.id(), log.display());
     Ok(())

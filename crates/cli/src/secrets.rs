@@ -7,9 +7,7 @@ use crate::{
 use client::admin::ScramMechanism;
 use config::Properties;
 use std::{
-    fs,
     io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt,
     path::Path,
 };
 
@@ -22,7 +20,7 @@ pub(crate) fn new_password() -> String {
 
 /// Creates a file that only its owner can read. Never replaces one.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), Failure> {
-    let file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+    let file = host::fs::options_with_mode(0o600).write(true).create_new(true).open(path);
     let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
     written.map_err(|error| unwritable(path, &error))
 }

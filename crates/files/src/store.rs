@@ -145,10 +145,13 @@ impl Location {
                 at(&format!("{scheme}://{host}"), path)
             }
             Some((scheme, _)) => Err(format!("has the scheme {scheme}; use file, hdfs, viewfs or s3a")),
-            None => match std::path::absolute(text.strip_prefix("file:").unwrap_or(text)) {
-                Ok(path) => at("file:", &path.to_string_lossy()),
-                Err(error) => Err(format!("is no path: {error}")),
-            },
+            None => {
+                match std::path::absolute(host::fs::from_uri_path(text.strip_prefix("file:").unwrap_or(text)))
+                {
+                    Ok(path) => at("file:", &host::fs::to_uri_path(path.to_string_lossy().into_owned())),
+                    Err(error) => Err(format!("is no path: {error}")),
+                }
+            }
         }
     }
 

@@ -61,7 +61,6 @@ pub use requested as asked;
 use std::{
     ffi::OsString,
     fmt, fs, io,
-    os::unix,
     path::{Path, PathBuf},
     pin::Pin,
     process::ExitCode,
@@ -284,20 +283,12 @@ impl Tool {
 }
 
 /// Makes a link to this program for every tool and for these scripts, under the name with `.sh` too. What is there already and is not such
-/// a link stays, and fails the call.
+/// a link stays, and fails the call. On Windows they are `.bat` files.
 pub fn link(program: &Path, folder: &Path, scripts: &[&str]) -> io::Result<Vec<PathBuf>> {
     fs::create_dir_all(folder)?;
     let mut links = Vec::new();
     for tool in TOOLS.iter().map(|tool| tool.name).chain(scripts.iter().copied()) {
-        for name in [tool.to_owned(), format!("{tool}.sh")] {
-            let link = folder.join(name);
-            if fs::symlink_metadata(&link).is_ok_and(|found| found.is_symlink()) {
-                fs::remove_file(&link)?;
-            }
-            unix::fs::symlink(program, &link)
-                .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", link.display())))?;
-            links.push(link);
-        }
+        links.extend(host::process::create_aliases(program, folder, tool)?);
     }
     Ok(links)
 }
@@ -347,6 +338,7 @@ mod tests {
         assert!(crate::asked([OsString::from("kafka-topics")]).is_some());
     }
 
+    #[cfg(unix)]
     #[test]
     fn links_are_made_again_and_files_are_kept() {
         let folder = tempfile::tempdir().unwrap();

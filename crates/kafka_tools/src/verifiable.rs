@@ -1,11 +1,11 @@
 //! What the verifiable tools share: events as lines of JSON, and shutdown on a signal.
+use host::signals::Signal;
 use serde_json::{Map, Value};
 use std::{
     io::{self, Write},
     time::{SystemTime, UNIX_EPOCH},
 };
 use terminal::ForPeople;
-use tokio::signal::unix::{SignalKind, signal};
 
 pub(super) fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -27,7 +27,7 @@ pub(super) fn print_event(name: &str, fields: Value) -> io::Result<()> {
 
 /// Waits for a signal that ends the process, and returns the matching exit code.
 pub(super) async fn wait_for_signal() -> io::Result<u8> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let (mut interrupt, mut terminate) = (Signal::Interrupt.listen()?, Signal::Terminate.listen()?);
     Ok(tokio::select! {
         _ = interrupt.recv() => 130,
         _ = terminate.recv() => 143,

@@ -4,7 +4,6 @@ use config::{Properties, policy::Notice};
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr, TcpListener},
-    os::fd::OwnedFd,
 };
 
 /// An open port. Clients can connect, and wait until a role serves it.
@@ -32,9 +31,7 @@ impl Listener {
 
     /// Waits until a client connects, without accepting the connection.
     pub(crate) async fn wait_for_client(&self) -> io::Result<()> {
-        // A listening socket is readable while a connection is pending. Tokio offers that test only for streams.
-        let socket = std::net::TcpStream::from(OwnedFd::from(self.socket.try_clone()?));
-        tokio::net::TcpStream::from_std(socket)?.readable().await
+        host::network::wait_for_client(&self.socket).await
     }
 
     /// Registers the socket with the current runtime.

@@ -115,18 +115,8 @@ impl Dialer {
 ///
 /// Otherwise it goes on to send a request whose caller has given up. When the network works again, the request would
 /// arrive after those that were sent in its place, and an old commit would undo a new one.
-#[cfg(target_os = "linux")]
 fn forget_late_requests(stream: &Stream, request_timeout: Duration) -> std::io::Result<()> {
-    const LONGEST: Duration = Duration::from_millis(i32::MAX as u64);
-    let Stream::Tcp(stream) = stream else { return Ok(()) };
-    let limit = request_timeout.clamp(Duration::from_millis(1), LONGEST);
-    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(limit))
-}
-
-/// Other systems have no such limit.
-#[cfg(not(target_os = "linux"))]
-fn forget_late_requests(_: &Stream, _: Duration) -> std::io::Result<()> {
-    Ok(())
+    stream.set_delivery_timeout(request_timeout)
 }
 
 impl Tls {

@@ -85,7 +85,7 @@ impl fmt::Display for Listener {
 }
 
 pub(crate) fn machine_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
+    host::machine::name()
 }
 
 #[cfg(test)]

@@ -2,12 +2,10 @@
 
 mod client_memory;
 mod connections;
-mod machine_memory;
 mod rate;
 mod request_memory;
 
 pub(crate) use client_memory::{ClientMemory, MemoryReservation};
 pub(crate) use connections::{ActivityClock, ConnectionLimits, ConnectionPermit, Limits};
-pub(crate) use machine_memory::machine_memory;
 pub(crate) use rate::{Rate, Windows};
 pub(crate) use request_memory::{Lease, RequestMemory};

@@ -26,7 +26,7 @@ use crate::{
         access_control::AccessControl,
         config_view,
         error::{FatalError, StartError},
-        limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory, machine_memory},
+        limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory},
         security::Security,
     },
     coordinators::{
@@ -390,7 +390,7 @@ fn services(node: &Arc<NodeContext>, source: &MetadataSource, storage: Arc<LogMa
     let client_memory = config
         .network
         .mainstem_client_memory_bytes
-        .map_or_else(|| (machine_memory(&*host.files) / 4).max(MIN_CLIENT_MEMORY), |limit| limit.0);
+        .map_or_else(|| (host::machine::memory(&*host.files) / 4).max(MIN_CLIENT_MEMORY), |limit| limit.0);
     let slots = usize::try_from(config.network.max_incremental_fetch_session_cache_slots).unwrap_or(0);
     let session_partitions =
         usize::try_from(client_memory / MEMORY_PER_SESSION_PARTITION).unwrap_or(usize::MAX);

@@ -49,7 +49,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Format::Table => {
             let out = io::stdout();
             let checked = [state.broker_count(), state.topic_count(), state.group_count()];
-            output::print(&report(&findings, checked, output::width(&out), output::is_colourful(&out)))?;
+            output::print(&report(&findings, checked, output::width(), output::is_colourful(&out)))?;
         }
         format => output::list(format, &findings)?,
     }

@@ -275,7 +275,7 @@ impl Arguments {
             }
             None => {
                 if io::stdin().is_terminal() {
-                    note!("type one record per line, and press Ctrl-D to finish");
+                    note!("type one record per line, and press {} to finish", host::console::END_OF_INPUT);
                 }
                 stdin_file().map_err(|error| broken(&error))?
             }

@@ -18,7 +18,6 @@ use config::{Properties, ServerConfig};
 use nodes::{Node, Plan};
 use std::{
     fs, io,
-    os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{self, Path, PathBuf},
 };
 use terminal::word;
@@ -143,7 +142,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
     let credential = format!("{mechanism}=[name={admin},password={password}]");
     for (id, node) in (1..).zip(nodes) {
         let own = root.join(format!("node-{id}"));
-        fs::DirBuilder::new().mode(0o700).create(&own).map_err(|error| unwritable(&own, &error))?;
+        host::fs::create_folder(&own, 0o700).map_err(|error| unwritable(&own, &error))?;
         let certificate =
             authority.issue(std::slice::from_ref(&node.host), Purpose::Node, arguments.validity.days)?;
         write_private(&own.join(NODE_CERTIFICATE), &certificate)?;
@@ -173,8 +172,7 @@ fn create_root(folder: &Path) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Exists, format!("{} is not empty", folder.display()))
             .next_step("choose a new directory; `mainstem security issue` renews certificates"));
     }
-    let created = fs::create_dir_all(folder)
-        .and_then(|()| fs::set_permissions(folder, fs::Permissions::from_mode(0o700)));
+    let created = fs::create_dir_all(folder).and_then(|()| host::fs::set_mode(folder, 0o700));
     created.map_err(|error| unwritable(folder, &error))
 }
 

@@ -10,21 +10,17 @@ use crate::{
 };
 use clap::Args;
 use client::Cluster;
-use inspect::top::{Sample, open_transactions};
-use rustix::{
-    process::{self, Signal},
-    termios::{self, LocalModes, OptionalActions, Termios},
+use host::{
+    console::{self, RawMode},
+    signals::Signal,
 };
+use inspect::top::{Sample, open_transactions};
 use std::{
     io::{self, IsTerminal, Read, Write as _},
     thread,
     time::Duration,
 };
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    sync::mpsc,
-    task::JoinSet,
-};
+use tokio::{sync::mpsc, task::JoinSet};
 use view::View;
 
 /// Show a live view of brokers, topics and groups.
@@ -61,7 +57,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         match reason? {
             CloseReason::Quit => return Ok(()),
             // Ctrl-Z: the process stops here, and continues when the shell brings it to the foreground.
-            CloseReason::Suspend => process::kill_process(process::getpid(), Signal::STOP)
+            CloseReason::Suspend => host::process::suspend()
                 .map_err(|error| Failure::new(Exit::Other, format!("cannot stop: {error}")))?,
         }
     }
@@ -80,12 +76,14 @@ async fn watch(
     interval: Duration,
 ) -> Result<CloseReason, Failure> {
     let colour = output::is_colourful(&io::stdout());
-    let listen = |kind| {
-        signal(kind).map_err(|error| Failure::new(Exit::Other, format!("cannot listen for signals: {error}")))
+    let listen = |signal: Signal| {
+        signal
+            .listen()
+            .map_err(|error| Failure::new(Exit::Other, format!("cannot listen for signals: {error}")))
     };
-    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-    let (mut hang_up, mut resize) = (listen(SignalKind::hangup())?, listen(SignalKind::window_change())?);
-    let mut suspend = listen(SignalKind::from_raw(Signal::TSTP.as_raw()))?;
+    let (mut interrupt, mut terminate) = (listen(Signal::Interrupt)?, listen(Signal::Terminate)?);
+    let (mut hang_up, mut resize) = (listen(Signal::HangUp)?, listen(Signal::Resize)?);
+    let mut suspend = listen(Signal::Suspend)?;
     let mut next_sample = tokio::time::Instant::now() + interval;
     // At most one request for a sample, in a task of its own, so that keys work while it waits for a broker.
     let mut samples: JoinSet<(Result<Sample, client::Error>, Option<usize>)> = JoinSet::new();
@@ -137,8 +135,7 @@ fn keys() -> mpsc::Receiver<u8> {
 
 /// Returns the columns and lines of the terminal.
 fn size() -> (usize, usize) {
-    let size = termios::tcgetwinsize(io::stdout());
-    size.map_or((80, 24), |size| (usize::from(size.ws_col).max(20), usize::from(size.ws_row).max(5)))
+    console::size().map_or((80, 24), |(columns, lines)| (columns.max(20), lines.max(5)))
 }
 
 fn paint(lines: &[String]) -> Result<(), Failure> {
@@ -157,18 +154,14 @@ fn paint(lines: &[String]) -> Result<(), Failure> {
 
 /// The second screen of the terminal, where each key is read at once. When this is dropped, the terminal is as it was
 /// before.
-struct Screen(Termios);
+struct Screen {
+    _mode: RawMode,
+}
 
 impl Screen {
     fn enter() -> Result<Self, Failure> {
-        let failed = |error: rustix::io::Errno| {
-            Failure::new(Exit::Other, format!("cannot use this terminal: {}", io::Error::from(error)))
-        };
-        let before = termios::tcgetattr(io::stdin()).map_err(failed)?;
-        let mut raw = before.clone();
-        raw.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
-        termios::tcsetattr(io::stdin(), OptionalActions::Now, &raw).map_err(failed)?;
-        let screen = Self(before);
+        let failed = |error| Failure::new(Exit::Other, format!("cannot use this terminal: {error}"));
+        let screen = Self { _mode: RawMode::enter().map_err(failed)? };
         let mut out = io::stdout();
         out.write_all(b"\x1b[?1049h\x1b[?25l")?;
         out.flush()?;
@@ -180,6 +173,5 @@ impl Drop for Screen {
     fn drop(&mut self) {
         let mut out = io::stdout();
         let _ = out.write_all(b"\x1b[?25h\x1b[?1049l").and_then(|()| out.flush());
-        let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
     }
 }

@@ -12,7 +12,6 @@ use std::{
     collections::BTreeMap,
     fmt, fs,
     io::Write,
-    os::unix::fs::OpenOptionsExt,
     path::PathBuf,
     sync::atomic::{AtomicUsize, Ordering},
 };
@@ -173,7 +172,7 @@ impl OffsetStore for FileOffsets {
 pub(crate) fn replace(path: &std::path::Path, bytes: &[u8], mode: u32) -> std::io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
-    let mut file = fs::File::options().write(true).create(true).truncate(true).mode(mode).open(&name)?;
+    let mut file = host::fs::options_with_mode(mode).write(true).create(true).truncate(true).open(&name)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&name, path)

@@ -9,7 +9,6 @@ use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
 use std::{
     fs::{self, File},
     io::{self, ErrorKind},
-    os::unix::fs::{FileExt, MetadataExt},
     path::Path,
     sync::Arc,
     time::Duration,
@@ -91,8 +90,8 @@ impl Cursor {
         };
         let found = file.metadata()?;
         // A writer goes on with a renamed file until it opens the new one. So this is asked before the old one is read.
-        let is_superseded =
-            fs::metadata(name).is_ok_and(|named| named.ino() != found.ino() && named.len() > 0);
+        let is_superseded = matches!(host::fs::is_same_file(&file, name.as_ref()), Ok(false))
+            && fs::metadata(name).is_ok_and(|named| named.len() > 0);
         let quiet = found.modified().ok().and_then(|at| at.elapsed().ok()).unwrap_or_default();
         let is_finished = is_superseded || limits.last_line_delay.is_some_and(|delay| quiet >= delay);
         let (encoding, mark) = Encoding::detect(&read_at(&file, 0, 3)?);
@@ -188,15 +187,7 @@ fn fingerprint(file: &File, position: u64) -> io::Result<u64> {
 /// Reads up to `length` bytes, fewer only at the end of the file.
 fn read_at(file: &File, position: u64, length: usize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; length];
-    let mut filled = 0;
-    while filled < length {
-        match file.read_at(&mut bytes[filled..], position + filled as u64) {
-            Ok(0) => break,
-            Ok(count) => filled += count,
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
+    let filled = host::fs::read_at(file, &mut bytes, position)?;
     bytes.truncate(filled);
     Ok(bytes)
 }

@@ -5,7 +5,6 @@ use std::{
     fs::File,
     io::{self, Read, Seek, Write},
     ops::Range,
-    os::unix::fs::FileExt,
     sync::Arc,
 };
 
@@ -37,7 +36,7 @@ impl Content {
             Some(file) => file.clone(),
             None => file.insert(tempfile::tempfile()?.into()).clone(),
         };
-        let start = (&*file).stream_position()?;
+        let start = (&*file).seek(io::SeekFrom::End(0))?;
         (&*file).write_all(&self.tail)?;
         let range = start..start + std::mem::take(&mut self.tail).len() as u64;
         self.spilled.push(Extent { file, range });
@@ -60,7 +59,7 @@ impl Read for Spilled {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let Some(Extent { file, range }) = self.0.last_mut() else { return Ok(0) };
         let length = out.len().min((range.end - range.start) as usize);
-        file.read_exact_at(&mut out[..length], range.start)?;
+        host::fs::read_exact_at(file, &mut out[..length], range.start)?;
         range.start += length as u64;
         self.0.pop_if(|extent| extent.range.is_empty());
         Ok(length)

@@ -92,8 +92,8 @@ fn options([id, secret, token]: Keys) -> Option<Options> {
 }
 
 fn profile(variable: Environment<'_>) -> Option<Options> {
-    let path =
-        variable("AWS_SHARED_CREDENTIALS_FILE").or_else(|| Some(variable("HOME")? + "/.aws/credentials"))?;
+    let path = variable("AWS_SHARED_CREDENTIALS_FILE")
+        .or_else(|| Some(variable(host::machine::HOME_VARIABLE)? + "/.aws/credentials"))?;
     let file = fs::read_to_string(path).ok()?;
     let heading = format!("[{}]", variable("AWS_PROFILE").as_deref().unwrap_or("default"));
     let lines = file.trim_start_matches('\u{feff}').lines().map(str::trim);

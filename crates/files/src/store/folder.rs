@@ -2,12 +2,13 @@
 
 use super::{Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, temporary, warn_skipped};
 use bytes::Bytes;
+use host::fs::{from_uri_path as native, to_uri_path};
 use std::{
     fs::{self, File, Metadata},
     io::{self, Read},
     ops::Range,
-    os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
+    time::{Duration, UNIX_EPOCH},
 };
 
 pub(super) struct Folder;
@@ -15,13 +16,13 @@ pub(super) struct Folder;
 impl Store for Folder {
     fn list(&self, path: &str, is_recursive: bool, found: &mut dyn FnMut(Entry)) -> Result<()> {
         let path = if path.is_empty() { "/" } else { path };
-        let metadata = fs::metadata(path).map_err(failed("list", path))?;
+        let metadata = fs::metadata(native(path)).map_err(failed("list", path))?;
         if metadata.is_file() {
             found(entry(path.to_owned(), &metadata));
             return Ok(());
         }
         let mut folders = Vec::new();
-        list_one(Path::new(path), &mut folders, found).map_err(failed("list", path))?;
+        list_one(native(path), &mut folders, found).map_err(failed("list", path))?;
         while let Some(folder) = folders.pop().filter(|_| is_recursive) {
             match list_one(&folder, &mut folders, found) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -35,20 +36,20 @@ impl Store for Folder {
     }
 
     fn stat(&self, path: &str) -> Result<Entry> {
-        Ok(entry(path.to_owned(), &fs::metadata(path).map_err(failed("find", path))?))
+        Ok(entry(path.to_owned(), &fs::metadata(native(path)).map_err(failed("find", path))?))
     }
 
     fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
         let path = listed.path.clone();
-        let file = File::open(&path).map_err(failed("open", &path))?;
+        let file = File::open(native(&path)).map_err(failed("open", &path))?;
         *listed = entry(path.clone(), &file.metadata().map_err(failed("open", &path))?);
         Ok(Box::new(OpenFile { file, path }))
     }
 
     fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
         let mut write = || {
-            create_parent(Path::new(path))?;
-            let mut file = File::create(path)?;
+            create_parent(native(path))?;
+            let mut file = File::create(native(path))?;
             io::copy(&mut io::BufReader::with_capacity(1 << 18, &mut *content), &mut file)?;
             file.sync_all()
         };
@@ -58,28 +59,28 @@ impl Store for Folder {
     fn create(&self, path: &str, mut content: &[u8]) -> Result<()> {
         let draft = temporary(path);
         self.write(&draft, &mut content)?;
-        let linked = fs::hard_link(&draft, path).and_then(|()| sync_parent(Path::new(path)));
+        let linked = fs::hard_link(native(&draft), native(path)).and_then(|()| sync_parent(native(path)));
         self.delete(&draft)?;
         linked.map_err(failed("create", path))
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        create_parent(Path::new(to)).map_err(failed("create the folder of", to))?;
-        match fs::rename(from, to) {
+        create_parent(native(to)).map_err(failed("create the folder of", to))?;
+        match fs::rename(native(from), native(to)) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
                 let draft = temporary(to);
-                self.write(&draft, &mut File::open(from).map_err(failed("open", from))?)?;
+                self.write(&draft, &mut File::open(native(from)).map_err(failed("open", from))?)?;
                 self.rename(&draft, to)?;
                 self.delete(from)
             }
             renamed => renamed
-                .and_then(|()| sync_parent(Path::new(to)))
+                .and_then(|()| sync_parent(native(to)))
                 .map_err(failed("move", &format!("{from} to {to}"))),
         }
     }
 
     fn delete(&self, path: &str) -> Result<()> {
-        if_found(fs::remove_file(path).map_err(failed("delete", path))).map(drop)
+        if_found(fs::remove_file(native(path)).map_err(failed("delete", path))).map(drop)
     }
 }
 
@@ -95,7 +96,7 @@ fn list_one(folder: &Path, folders: &mut Vec<PathBuf>, found: &mut dyn FnMut(Ent
         // The file may be gone already, or be a link to nothing.
         let Some(metadata) = fs::metadata(&path).ok().filter(Metadata::is_file) else { continue };
         match path.into_os_string().into_string() {
-            Ok(path) => found(entry(path, &metadata)),
+            Ok(path) => found(entry(to_uri_path(path), &metadata)),
             Err(path) => warn_skipped(&format!("the name {path:?} is not UTF-8")),
         }
     }
@@ -103,7 +104,12 @@ fn list_one(folder: &Path, folders: &mut Vec<PathBuf>, found: &mut dyn FnMut(Ent
 }
 
 fn entry(path: String, metadata: &Metadata) -> Entry {
-    let modified_ms = metadata.mtime().saturating_mul(1000).saturating_add(metadata.mtime_nsec() / 1_000_000);
+    let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
+    let modified_ms = match metadata.modified().unwrap_or(UNIX_EPOCH).duration_since(UNIX_EPOCH) {
+        Ok(after) => millis(after),
+        // Rounded down, too.
+        Err(before) => -millis(before.duration() + Duration::from_nanos(999_999)),
+    };
     Entry { path, size: metadata.len(), modified_ms }
 }
 
@@ -120,7 +126,7 @@ fn create_parent(path: &Path) -> io::Result<()> {
 }
 
 fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
+    path.parent().map_or(Ok(()), host::fs::sync_folder)
 }
 
 fn failed<'a>(action: &'a str, path: &'a str) -> impl Fn(io::Error) -> Error + 'a {
@@ -146,7 +152,7 @@ struct OpenFile {
 impl RangeReader for OpenFile {
     fn read(&self, range: Range<u64>) -> Result<Bytes> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
-        self.file.read_exact_at(&mut bytes, range.start).map_err(failed("read", &self.path))?;
+        host::fs::read_exact_at(&self.file, &mut bytes, range.start).map_err(failed("read", &self.path))?;
         Ok(bytes.into())
     }
 }

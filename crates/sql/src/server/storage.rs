@@ -5,7 +5,6 @@ use super::blocking;
 use std::{
     collections::BTreeSet,
     env, fs, io,
-    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -187,9 +186,9 @@ fn default_directory() -> Result<PathBuf, String> {
     let user = env::var("USER").unwrap_or_default();
     let directory = env::temp_dir().join(format!("mainstem-sql-{user}").trim_end_matches('-'));
     let failed = |error: io::Error| format!("cannot use {}: {error}", directory.display());
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory).map_err(failed)?;
+    host::fs::create_folder(&directory, 0o700).map_err(failed)?;
     let found = fs::symlink_metadata(&directory).map_err(failed)?;
-    if !found.is_dir() || found.permissions().mode() & 0o077 != 0 {
+    if !found.is_dir() || host::fs::mode(&found).is_some_and(|mode| mode & 0o077 != 0) {
         return Err(format!("other users can reach {}", directory.display()));
     }
     Ok(directory)

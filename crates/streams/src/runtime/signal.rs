@@ -18,14 +18,7 @@ pub async fn shutdown_signal() {
     tracing::info!("received {received}");
 }
 
-#[cfg(unix)]
 async fn terminate() -> std::io::Result<()> {
-    use tokio::signal::unix::{SignalKind, signal};
-    signal(SignalKind::terminate())?.recv().await;
+    host::signals::Signal::Terminate.listen()?.recv().await;
     Ok(())
-}
-
-#[cfg(not(unix))]
-async fn terminate() -> std::io::Result<()> {
-    Err(std::io::ErrorKind::Unsupported.into())
 }

@@ -8,7 +8,6 @@
 //! - The last eighth of the memory is only for small bodies. Uploads lock out no ordinary request.
 
 use parking_lot::Mutex;
-use rustix::process::{Resource, getrlimit};
 use std::{
     collections::HashMap,
     fmt,
@@ -93,8 +92,7 @@ impl Capacity {
 
     pub(super) fn max_connections(&self) -> usize {
         let by_open_files = || {
-            let open_files =
-                getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok());
+            let open_files = host::process::open_file_limit().and_then(|limit| usize::try_from(limit).ok());
             open_files.map_or(MAX_CONNECTIONS, |limit| MAX_CONNECTIONS.min(limit / 4))
         };
         self.0.max_connections.unwrap_or_else(by_open_files).max(MIN_CONNECTIONS)

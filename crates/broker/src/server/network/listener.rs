@@ -128,7 +128,7 @@ impl BoundSocket {
     fn bind_address(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         // A restart must not wait for the last run's connections to leave TIME_WAIT.
-        socket.set_reuse_address(true)?;
+        host::network::allow_rebinding(&socket)?;
         // Connections inherit it, and only from before they are made can it widen their window.
         if let Some(bytes) = options.receive_buffer {
             socket.set_recv_buffer_size(bytes)?;

@@ -12,7 +12,6 @@ use std::{
     collections::VecDeque,
     future::{Future, poll_fn},
     io::{self, IoSlice},
-    os::fd::AsFd,
     pin::pin,
     task::Poll,
 };
@@ -133,7 +132,9 @@ impl Outbox {
         else {
             return Ok(None);
         };
-        let sent = socket.async_io(Interest::WRITABLE, || records.send(socket.as_fd())).await?;
+        let sent = socket
+            .async_io(Interest::WRITABLE, || records.send(host::network::borrow_socket(socket)))
+            .await?;
         if records.is_empty() {
             self.parts.pop_front();
             self.files -= 1;

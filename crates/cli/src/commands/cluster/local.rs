@@ -6,14 +6,13 @@ use crate::{
     output::{self, joined, or_dash},
 };
 use clap::Args;
-use rustix::process::{Pid, Signal, kill_process};
+use host::process;
 use serde_json::json;
 use std::{
     collections::BTreeMap,
     env,
     fs::{self, File},
     io::{self, BufRead, BufReader},
-    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
     thread,
@@ -76,7 +75,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     tokio::select! {
         () = cluster.stop() => result,
         () = roles::second_signal(&mut signals) => {
-            cluster.signal(Signal::KILL);
+            cluster.signal(process::kill);
             Err(Failure::new(Exit::Other, "a second signal stopped the nodes before all logs were closed")
                 .next_step("the next start recovers them"))
         }
@@ -87,7 +86,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 struct Cluster {
     nodes: Vec<Node>,
     /// By the id of the node. A node that somebody else started again is not here.
-    processes: BTreeMap<i32, Pid>,
+    processes: BTreeMap<i32, u32>,
     events: UnboundedReceiver<(i32, Event)>,
     sender: UnboundedSender<(i32, Event)>,
 }
@@ -150,7 +149,7 @@ impl Cluster {
 
     /// Stops all nodes, also those that somebody else started again, and returns when they have closed their logs.
     async fn stop(&mut self) {
-        self.signal(Signal::TERM);
+        self.signal(process::terminate);
         while !self.processes.is_empty() {
             self.next().await;
         }
@@ -159,16 +158,16 @@ impl Cluster {
         }
     }
 
-    fn signal(&self, signal: Signal) {
+    fn signal(&self, send: fn(u32) -> io::Result<()>) {
         for node in &self.nodes {
             if let Some(pid) = self.process(node) {
                 // It may have ended meanwhile.
-                let _ = kill_process(pid, signal);
+                let _ = send(pid);
             }
         }
     }
 
-    fn process(&self, node: &Node) -> Option<Pid> {
+    fn process(&self, node: &Node) -> Option<u32> {
         self.processes.get(&node.id).copied().or_else(|| node.owner())
     }
 
@@ -176,7 +175,7 @@ impl Cluster {
         let node = |node: &Node| {
             json!({
                 "id": node.id,
-                "pid": self.process(node).map(Pid::as_raw_pid),
+                "pid": self.process(node),
                 "kafka": node.kafka,
                 "data_dir": node.directory.to_string_lossy(),
             })
@@ -205,7 +204,7 @@ impl Cluster {
             lines.extend([
                 String::new(),
                 format!("Kill node {}, and start it again:", node.id),
-                format!("  kill -9 {}", or_dash(self.process(node))),
+                format!("  {} {}", process::KILL_COMMAND, or_dash(self.process(node))),
                 format!("  {}", node.start_command()),
             ]);
         }
@@ -215,7 +214,7 @@ impl Cluster {
 }
 
 /// Starts a node. A thread sends when it is ready and when it has ended.
-fn start(node: &Node, events: UnboundedSender<(i32, Event)>) -> io::Result<Pid> {
+fn start(node: &Node, events: UnboundedSender<(i32, Event)>) -> io::Result<u32> {
     let mut command = Command::new(env::current_exe()?);
     command.arg("server").arg(node.settings()).arg("--stop-with-stdin");
     // A server prefers these to its file.
@@ -225,8 +224,8 @@ fn start(node: &Node, events: UnboundedSender<(i32, Event)>) -> io::Result<Pid> 
     let log = File::create(node.directory.join(LOG_FILE))?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
     // A terminal sends Ctrl-C to a whole process group. This command tells the nodes itself.
-    let mut child = command.process_group(0).spawn()?;
-    let pid = Pid::from_child(&child);
+    let mut child = process::in_own_group(&mut command).spawn()?;
+    let pid = child.id();
     let (stdin, stdout) = (child.stdin.take(), child.stdout.take());
     let id = node.id;
     thread::spawn(move || {

@@ -10,9 +10,9 @@ use crate::{
 };
 use base::{NodeId, TopicId};
 use config::{Properties, ServerConfig};
-use rustix::process::{Flock, FlockType, Pid, fcntl_getlk};
+use host::process::STOP_COMMAND;
 use std::{
-    fs::{self, File},
+    fs,
     net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
 };
@@ -46,9 +46,8 @@ impl Node {
     }
 
     /// Returns the process that uses the data directory, whoever started it.
-    pub(super) fn owner(&self) -> Option<Pid> {
-        let lock = File::open(self.directory.join(".lock")).ok()?;
-        fcntl_getlk(&lock, &Flock::from(FlockType::WriteLock)).ok()??.pid
+    pub(super) fn owner(&self) -> Option<u32> {
+        host::fs::lock_owner(&self.directory.join(".lock"))
     }
 
     fn read(id: i32, directory: PathBuf) -> Result<Self, Failure> {
@@ -102,8 +101,9 @@ pub(super) fn open(directory: &Path, count: Option<i32>) -> Result<Vec<Node>, Fa
             .next_step("leave -n out, or choose another directory with --data-dir"));
     }
     if let Some((id, pid)) = nodes.iter().find_map(|node| Some((node.id, node.owner()?))) {
-        return Err(wrong(&format!("is in use: node {id} runs as process {pid}"))
-            .next_step(format!("stop it with `kill {pid}`, or choose another directory with --data-dir")));
+        return Err(wrong(&format!("is in use: node {id} runs as process {pid}")).next_step(format!(
+            "stop it with `{STOP_COMMAND} {pid}`, or choose another directory with --data-dir"
+        )));
     }
     Ok(nodes)
 }

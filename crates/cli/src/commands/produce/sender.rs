@@ -21,7 +21,6 @@ use std::{
     fs::{self, File},
     io::Read,
     mem,
-    os::unix::ffi::OsStrExt,
     time::{SystemTime, UNIX_EPOCH},
 };
 use terminal::{Splitter, Step, counted, ready, run_blocking};
@@ -94,7 +93,7 @@ impl<'a> RecordSender<'a> {
             limits,
             headers: arguments.headers.iter().map(|(key, value)| header(key, value)).collect(),
             key_delimiter: arguments.key_delimiter.as_deref().map(memchr::memmem::Finder::new),
-            key: arguments.key.as_deref().map(OsStr::as_bytes),
+            key: arguments.key.as_deref().map(OsStr::as_encoded_bytes),
             line: 0,
             partitions: 0,
             producer,
@@ -109,7 +108,7 @@ impl<'a> RecordSender<'a> {
             return self.files().await;
         }
         if !self.arguments.values.is_empty() {
-            let values = self.arguments.values.iter().map(|value| value.as_bytes());
+            let values = self.arguments.values.iter().map(|value| value.as_encoded_bytes());
             self.records(values).await?;
             return self.handed_over(0).await;
         }

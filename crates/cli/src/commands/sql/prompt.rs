@@ -9,6 +9,7 @@ use crate::{
     failure::{Exit, Failure},
     output,
 };
+use host::machine::UserFolder;
 use rustyline::{
     Config, Editor, Helper,
     completion::Completer,
@@ -22,7 +23,7 @@ use serde_json::{Value, json, value::RawValue};
 use sql::text::{self, Nameable, Parsed, Statement};
 use std::{
     collections::BTreeMap,
-    env, fs, io,
+    fs, io,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -113,7 +114,7 @@ impl Session {
             for message in warnings.filter_map(|warning| warning["message"].as_str()) {
                 note!("warning: {message}");
             }
-            output::print(&terminal::visible_lines(&entity(response, output::width(&io::stdout()))))?;
+            output::print(&terminal::visible_lines(&entity(response, output::width())))?;
         }
         Ok(())
     }
@@ -154,7 +155,7 @@ impl Session {
             return Ok(());
         };
         let headings: Vec<String> = names.iter().map(cell).collect();
-        let width = output::width(&io::stdout());
+        let width = output::width();
         let (mut rows, mut ended) = (Vec::new(), false);
         // A person wants to see at once that the query runs.
         let mut deadline = (is_push_query && width.is_some()).then(|| Instant::now() + SAMPLING_TIME);
@@ -305,10 +306,9 @@ impl Session {
     }
 }
 
-/// Returns the file in the user's state directory, as the XDG specification names it.
+/// Returns the file in the user's state directory.
 fn history_file() -> Option<PathBuf> {
-    let state = env::var_os("XDG_STATE_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let directory = state.or_else(|| Some(env::home_dir()?.join(".local/state")))?.join("mainstem");
+    let directory = UserFolder::State.path()?.join("mainstem");
     fs::create_dir_all(&directory).ok()?;
     Some(directory.join("sql-history"))
 }

@@ -8,10 +8,11 @@ use super::super::{
     dial,
     tls::{Stream, Tls},
 };
-use std::{io, path::PathBuf};
+use host::network::{PrivateListener, PrivateStream};
+use std::io;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional},
-    net::{TcpStream, UnixListener, UnixStream},
+    net::TcpStream,
 };
 
 /// The flag `CLIENT_SSL` in the second byte of the capabilities.
@@ -22,20 +23,13 @@ const OK: u8 = 0x00;
 const ERROR: u8 = 0xff;
 /// `caching_sha2_password` knows the password. The server goes on without a response.
 const FAST_AUTHENTICATION: &[u8] = &[0x01, 0x03];
+const UNSUPPORTED: &str = "TLS to MySQL and MariaDB is not supported on Windows; run the worker on Linux or macOS, or set the SSL mode to disabled";
 
 /// A connection to a server that offers TLS, or that has refused it at once.
 pub(super) struct Tunnel {
     server: TcpStream,
     greeting: Vec<u8>,
-    listener: Listener,
-}
-
-struct Listener(UnixListener, PathBuf);
-
-impl Drop for Listener {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.1);
-    }
+    listener: PrivateListener,
 }
 
 impl Tunnel {
@@ -49,24 +43,22 @@ impl Tunnel {
             return Ok(None);
         }
         let name = format!("mainstem-{:016x}", rand::random::<u64>());
-        // Linux has sockets without a file, so that no folder must be writable.
-        let path = if cfg!(target_os = "linux") {
-            format!("\0{name}").into()
-        } else {
-            std::env::temp_dir().join(name)
-        };
-        Ok(Some(Self { server, greeting, listener: Listener(UnixListener::bind(&path)?, path) }))
+        let listener = PrivateListener::bind(&name).map_err(|error| match error.kind() {
+            io::ErrorKind::Unsupported => io::Error::other(UNSUPPORTED),
+            _ => error,
+        })?;
+        Ok(Some(Self { server, greeting, listener }))
     }
 
     /// Returns the socket for the client.
     pub(super) fn socket(&self) -> String {
-        self.listener.1.to_string_lossy().into_owned()
+        self.listener.path().to_string_lossy().into_owned()
     }
 
     /// Returns when the client has logged in or was refused. The rest of the connection is copied in the background.
     pub(super) async fn run(self, host: &str, tls: &Tls) -> io::Result<()> {
         let Self { mut server, greeting, listener } = self;
-        let mut client = listener.accept_own().await?;
+        let mut client = listener.accept().await?;
         drop(listener);
         write(&mut client, 0, &greeting).await?;
         if greeting.first() == Some(&ERROR) {
@@ -84,19 +76,8 @@ impl Tunnel {
     }
 }
 
-impl Listener {
-    async fn accept_own(&self) -> io::Result<UnixStream> {
-        loop {
-            let (client, _) = self.0.accept().await?;
-            if client.peer_cred()?.pid() == Some(std::process::id().cast_signed()) {
-                return Ok(client);
-            }
-        }
-    }
-}
-
 /// The server has seen one packet more than the client has sent.
-async fn authenticate(client: &mut UnixStream, server: &mut Stream) -> io::Result<()> {
+async fn authenticate(client: &mut PrivateStream, server: &mut Stream) -> io::Result<()> {
     loop {
         let (number, packet) = read(server).await?;
         write(client, number.wrapping_sub(1), &packet).await?;
