@@ -18,6 +18,7 @@ const RUST: [&str; 5] = [
     "rust-std-aarch64-apple-darwin",
     "rust-std-x86_64-pc-windows-msvc",
 ];
+const BUILD_STD: &str = "-Zbuild-std=std,panic_unwind";
 const ZIG: [&str; 2] = ["ziglang==0.15.2", "cargo-zigbuild==0.24.0"];
 
 /// A system and a processor to compile for.
@@ -67,14 +68,37 @@ pub fn provision(target: Target) -> Result<()> {
 /// Compiles `mainstem` with a profile of `Cargo.toml`, and returns its path.
 pub fn build(target: Target, profile: &str) -> Result<PathBuf> {
     provision(target)?;
-    let mut cargo = cargo(if target == Target::Windows { "build" } else { "zigbuild" })?;
+    let mut cargo =
+        cargo(if target == Target::Windows { "build" } else { "zigbuild" }, &["--package", "mainstem"])?;
     cargo.args(["--target", target.triple(), "--profile", profile]);
     if target != Target::MacOs {
-        cargo.arg("-Zbuild-std=std,panic_unwind");
+        cargo.arg(BUILD_STD);
     }
     steps::run(&mut cargo).with_context(|| format!("cannot build for {}", target.triple()))?;
     let folder = if profile == "dev" { "debug" } else { profile };
     Ok(output().join(target.triple()).join(folder).join(target.binary_name()))
+}
+
+/// Type-checks the product for macOS, and for Windows with Microsoft's tool chain, which most users there have.
+pub fn check() -> Result<()> {
+    provision_rust()?;
+    let mut cargo = cargo("check", &["--package", "mainstem"])?;
+    let skip = workspace::root().join("interop/systems/skip-c.sh");
+    for triple in [Target::MacOs.triple(), "x86_64-pc-windows-msvc"] {
+        cargo
+            .args(["--target", triple])
+            .env(format!("CC_{triple}"), &skip)
+            .env(format!("AR_{triple}"), &skip);
+    }
+    steps::run(&mut cargo)
+}
+
+/// Returns a command that runs the tests of these packages for Windows, under Wine.
+pub(crate) fn windows_tests(selection: &[&str]) -> Result<Command> {
+    let mut cargo = cargo("test", selection)?;
+    cargo.args(["--target", Target::Windows.triple(), BUILD_STD]);
+    cargo.env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", "wine");
+    Ok(cargo)
 }
 
 /// Returns the text of `bin\windows\TOOL.bat`, which runs `bin\mainstem.exe` as one of Kafka's tools.
@@ -95,12 +119,12 @@ fn provision_rust() -> Result<()> {
     installed.context("Rust for other systems is missing; it comes from conda-forge, through micromamba")
 }
 
-/// Returns a command of the installed cargo for the package `mainstem`.
-fn cargo(subcommand: &str) -> Result<Command> {
+/// Returns a command of the installed cargo for a selection of packages.
+fn cargo(subcommand: &str, selection: &[&str]) -> Result<Command> {
     let path = env::var_os("PATH").unwrap_or_default();
     let path = [tool("rust/bin"), tool("zig/bin")].into_iter().chain(env::split_paths(&path));
     let mut cargo = Command::new(tool("rust/bin/cargo"));
-    cargo.args([subcommand, "--quiet", "--locked", "--package", "mainstem"]).current_dir(workspace::root());
+    cargo.args([subcommand, "--quiet", "--locked"]).args(selection).current_dir(workspace::root());
     cargo
         .env("PATH", env::join_paths(path)?)
         .env("PYTHONPATH", tool("zig"))
