@@ -47,6 +47,7 @@ mod shells;
 mod sql;
 pub(crate) mod sql_peers;
 mod streams;
+mod systems;
 mod tools;
 
 use crate::workspace;
@@ -83,6 +84,15 @@ const SUITES: &[Suite] = &[
         minutes: 8,
         waits: true,
         run: client::run,
+    },
+    Suite {
+        name: "systems",
+        about: "links for macOS and Windows, and runs the Windows binary under Wine",
+        always: false,
+        needs: &[Need::Kcat],
+        minutes: 30,
+        waits: false,
+        run: systems::run,
     },
     Suite {
         name: "acls",

@@ -19,6 +19,7 @@ const USAGE: &str = "\
 cargo xtask COMMAND
 
   verify                 format, tidy, generated code, licences, lints and documentation: run it before every push
+  check-systems          type-check the product for macOS and Windows
   codegen [--check]      write the Rust made from the schema files, or prove that it is fresh
   unify [--check]        write the list of features that all test builds share, or prove that it is complete
   tidy                   the rules of the workspace that no other tool knows
@@ -104,6 +105,7 @@ fn run(arguments: &[String]) -> Result<()> {
         "tidy" => tidy::run(),
         "unify" => unify::run(check_flag(rest)?),
         "dist" => dist::run(rest),
+        "check-systems" => harness::cross::check(),
         "shared-tests" => interop::shared_tests(),
         "docs" => docs::run(),
         "interop" => interop::run(rest),

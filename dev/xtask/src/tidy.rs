@@ -10,6 +10,7 @@ mod layers;
 mod links;
 mod modules;
 mod sources;
+mod systems;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +38,7 @@ pub(crate) fn run() -> Result<()> {
         files.push((path, text));
     }
     problems.extend(files.iter().flat_map(|(path, text)| sources::problems(path, text, &pure)));
+    problems.extend(files.iter().flat_map(|(path, text)| systems::problems(path, text)));
     problems.extend(modules::problems(&files));
     problems.extend(sources::unsafe_problems(&workspace));
     problems.extend(documents::problems(&workspace));

@@ -5,7 +5,7 @@ use crate::workspace::Workspace;
 use std::fs;
 
 /// Crates with one module of `unsafe`, and that module. All others forbid it in their root.
-const UNSAFE_MODULES: &[(&str, &str)] = &[("host", "src/linux.rs"), ("simulation", "src/system.rs")];
+const UNSAFE_MODULES: &[(&str, &str)] = &[("host", "src/system.rs"), ("simulation", "src/system.rs")];
 
 /// Words that a pure core does not say outside its tests.
 const IMPURE: &[&str] = &[
@@ -88,7 +88,7 @@ impl PureModules {
     }
 }
 
-fn is_test_source(path: &str) -> bool {
+pub(super) fn is_test_source(path: &str) -> bool {
     path.ends_with("/tests.rs") || path.contains("/tests/")
 }
 
@@ -128,7 +128,7 @@ fn is_pure_source(path: &str) -> bool {
 }
 
 /// Tests inside a file come last, so the file is read up to the first of them.
-fn forbidden_words(path: &str, text: &str, words: &[&str], rule: &str) -> Vec<String> {
+pub(super) fn forbidden_words(path: &str, text: &str, words: &[&str], rule: &str) -> Vec<String> {
     let lines = text.lines().take_while(|line| line.trim() != "#[cfg(test)]").enumerate();
     let mut problems = Vec::new();
     for (index, line) in lines {
