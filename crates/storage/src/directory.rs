@@ -381,10 +381,15 @@ impl Directory {
         }
     }
 
+    /// Reads a whole file, if there is one.
+    pub(crate) fn read_if_exists(&self, path: &Path) -> Result<Option<Vec<u8>>, Error> {
+        fs::read_if_exists(&*self.fs, path).map_err(|error| self.failed(path, &error))
+    }
+
     /// Nothing, if there is no such file; of a damaged one what can be read.
     pub(crate) fn read_checkpoint(&self, name: &str) -> Result<Offsets, Error> {
         let path = self.path.join(name);
-        let content = fs::read_if_exists(&*self.fs, &path).map_err(|error| self.failed(&path, &error))?;
+        let content = self.read_if_exists(&path)?;
         let text = String::from_utf8_lossy(content.as_deref().unwrap_or_default()).into_owned();
         let (offsets, damage) = checkpoint::decode_offsets(&text);
         if let Some(damage) = damage {

@@ -21,6 +21,7 @@
 //! - Bytes that no longer match their CRC are not served. An index is a hint that the log confirms.
 //! - After a failed flush or write the directory is offline. A shortage, of disk space, file descriptors or threads, only
 //!   refuses the request at hand or makes it slower. See [`Error`].
+//! - No two logs share a folder. Where the file system ignores case, a name that is taken gets a `+` before it.
 //! - An idle partition holds no open file and no buffer.
 //!
 //! Not here: what a topic accepts from a producer (`records::validate`), who may append (`broker`), replication

@@ -103,11 +103,11 @@ pub struct LogDescription {
 pub struct LogManager {
     options: StorageOptions,
     /// For logs of partitions.
-    places: Vec<DirectorySlot>,
+    slots: Vec<DirectorySlot>,
     /// The same, as logs know them.
     directories: Directories,
     /// For the metadata log, where that is apart.
-    metadata_place: Option<DirectorySlot>,
+    metadata_slot: Option<DirectorySlot>,
     logs: RwLock<HashMap<TopicPartition, Arc<Log>>>,
     /// Logs that could not be opened, though their directory is fine.
     broken: Mutex<BTreeMap<TopicPartition, BrokenLog>>,
@@ -143,22 +143,22 @@ impl LogManager {
         let file_system =
             ReclaimingFileSystem::new(Arc::clone(&options.file_system), Arc::clone(&open_files));
         let open = |(i, path): (usize, &PathBuf)| {
-            let place = DirectorySlot::new(path, file_system.clone(), i, &options)?;
-            match place.claim() {
-                Ok(()) | Err(Error::DirectoryOffline { .. } | Error::NoSpace(_)) => Ok(place),
+            let slot = DirectorySlot::new(path, file_system.clone(), i, &options)?;
+            match slot.claim() {
+                Ok(()) | Err(Error::DirectoryOffline { .. } | Error::NoSpace(_)) => Ok(slot),
                 Err(error) => Err(error),
             }
         };
-        let places = options.directories.iter().enumerate().map(open).collect::<Result<Vec<_>, Error>>()?;
+        let slots = options.directories.iter().enumerate().map(open).collect::<Result<Vec<_>, Error>>()?;
         let apart = options.metadata_directory.as_ref().filter(|path| !options.directories.contains(path));
-        let metadata_place = apart.map(|path| open((places.len(), path))).transpose()?;
+        let metadata_slot = apart.map(|path| open((slots.len(), path))).transpose()?;
         let manager = Self {
-            directories: places
+            directories: slots
                 .iter()
-                .map(|place| (Arc::clone(&place.directory), Arc::clone(&place.flusher)))
+                .map(|slot| (Arc::clone(&slot.directory), Arc::clone(&slot.flusher)))
                 .collect(),
-            places,
-            metadata_place,
+            slots,
+            metadata_slot,
             logs: RwLock::default(),
             broken: Mutex::default(),
             strays: Mutex::default(),
@@ -190,28 +190,28 @@ impl LogManager {
     }
 
     pub(crate) fn help_flushers(&self) {
-        self.all_places().for_each(|place| place.flusher.help());
+        self.all_slots().for_each(|slot| slot.flusher.help());
     }
 
     fn online(&self) -> impl Iterator<Item = &DirectorySlot> {
-        self.places.iter().filter(|place| !place.directory.is_offline())
+        self.slots.iter().filter(|slot| !slot.directory.is_offline())
     }
 
     fn all_online(&self) -> impl Iterator<Item = &DirectorySlot> {
-        self.all_places().filter(|place| !place.directory.is_offline())
+        self.all_slots().filter(|slot| !slot.directory.is_offline())
     }
 
     /// Those for partitions, and that of the metadata log.
-    fn all_places(&self) -> impl Iterator<Item = &DirectorySlot> {
-        self.places.iter().chain(&self.metadata_place)
+    fn all_slots(&self) -> impl Iterator<Item = &DirectorySlot> {
+        self.slots.iter().chain(&self.metadata_slot)
     }
 
     fn check_same_owner(&self) -> Result<(), Error> {
         let mut owner: Option<(String, NodeId)> = None;
-        for place in self.all_online() {
-            let Some(meta) = place.meta.lock().clone() else { continue };
+        for slot in self.all_online() {
+            let Some(meta) = slot.meta.lock().clone() else { continue };
             match &owner {
-                Some(owner) if *owner != meta => return Err(place.foreign(&meta, &owner.0, owner.1)),
+                Some(owner) if *owner != meta => return Err(slot.foreign(&meta, &owner.0, owner.1)),
                 _ => owner = Some(meta),
             }
         }
@@ -221,35 +221,35 @@ impl LogManager {
     /// What the directories say about themselves; `None` before [`format`](Self::format). With several, the first's
     /// directory id.
     pub fn meta_properties(&self) -> Option<MetaProperties> {
-        self.all_online().find_map(|place| {
-            let (cluster_id, node_id) = place.meta.lock().clone()?;
-            Some(MetaProperties { cluster_id, node_id, directory_id: place.directory.id() })
+        self.all_online().find_map(|slot| {
+            let (cluster_id, node_id) = slot.meta.lock().clone()?;
+            Some(MetaProperties { cluster_id, node_id, directory_id: slot.directory.id() })
         })
     }
 
     /// The id of the directory at this path; `None` if this server has none there.
     pub fn directory_id_of(&self, path: &Path) -> Option<DirectoryId> {
-        let mut places = self.all_places();
-        places.find(|place| place.directory.path == path).map(|place| place.directory.id())
+        let mut slots = self.all_slots();
+        slots.find(|slot| slot.directory.path == path).map(|slot| slot.directory.id())
     }
 
     /// The id that a directory which has none yet gets when it is [formatted](Self::format), instead of a random one.
     pub fn name_directory(&self, path: &Path, id: DirectoryId) {
-        for place in self.all_online().filter(|place| place.directory.path == path) {
-            place.directory.set_id(id);
+        for slot in self.all_online().filter(|slot| slot.directory.path == path) {
+            slot.directory.set_id(id);
         }
     }
 
     /// Writes `meta.properties` where it is missing. A directory of another cluster or node is an error.
     pub fn format(&self, cluster_id: &str, node_id: NodeId) -> Result<(), Error> {
         let owner = (cluster_id.to_owned(), node_id);
-        for place in self.all_online() {
-            let mut meta = place.meta.lock();
+        for slot in self.all_online() {
+            let mut meta = slot.meta.lock();
             match &*meta {
-                Some(other) if *other != owner => return Err(place.foreign(other, cluster_id, node_id)),
-                Some(_) if place.directory.has_id() => {}
+                Some(other) if *other != owner => return Err(slot.foreign(other, cluster_id, node_id)),
+                Some(_) if slot.directory.has_id() => {}
                 _ => {
-                    place.write_meta(&owner)?;
+                    slot.write_meta(&owner)?;
                     *meta = Some(owner.clone());
                 }
             }
@@ -260,7 +260,7 @@ impl LogManager {
     /// Opens a log that was there before.
     fn open_log(
         &self,
-        place: &DirectorySlot,
+        slot: &DirectorySlot,
         marks: CheckpointedOffsets,
         partition: TopicPartition,
         folder: PathBuf,
@@ -275,7 +275,7 @@ impl LogManager {
             clean: marks.clean,
             killed: marks.killed,
             is_new: false,
-            ..self.open_new(place, partition, folder, config, now_ms)
+            ..self.open_new(slot, partition, folder, config, now_ms)
         })?;
         // A snapshot may know producers that have long been silent.
         log.expire_producers(now_ms, self.producer_id_expiration_ms.load(Relaxed));
@@ -284,7 +284,7 @@ impl LogManager {
 
     fn open_new(
         &self,
-        place: &DirectorySlot,
+        slot: &DirectorySlot,
         partition: TopicPartition,
         folder: PathBuf,
         config: LogConfig,
@@ -295,7 +295,7 @@ impl LogManager {
             partition,
             folder,
             is_new: true,
-            directory: Home::new(Arc::clone(&self.directories), &place.directory),
+            directory: Home::new(Arc::clone(&self.directories), &slot.directory),
             open_files: Arc::clone(&self.open_files),
             tail_cache: Arc::clone(&self.tail_cache),
             settings: Settings {
@@ -313,7 +313,7 @@ impl LogManager {
         }
     }
 
-    fn add(&self, place: &DirectorySlot, log: Arc<Log>) -> Result<(), Error> {
+    fn add(&self, slot: &DirectorySlot, log: Arc<Log>) -> Result<(), Error> {
         let mut logs = self.logs.write();
         if let Some(other) = logs.get(log.partition()) {
             let paths = [other, &log].map(|log| log.directory().path.clone());
@@ -321,7 +321,7 @@ impl LogManager {
             return Err(Error::Duplicate { partition: log.partition().clone(), first, second });
         }
         logs.insert(log.partition().clone(), log);
-        place.log_count.fetch_add(1, Relaxed);
+        slot.log_count.fetch_add(1, Relaxed);
         Ok(())
     }
 
@@ -329,17 +329,17 @@ impl LogManager {
     /// Must not block.
     pub fn on_offline(&self, listener: impl Fn(DirectoryId, &Error) + Send + Sync + 'static) {
         let listener = Arc::new(listener);
-        for place in &self.places {
+        for slot in &self.slots {
             let listener = Arc::clone(&listener);
-            place.directory.set_listener(Box::new(move |id, error| listener(id, error)));
+            slot.directory.set_listener(Box::new(move |id, error| listener(id, error)));
         }
     }
 
     /// `listener` is told how long each flush of a log's records took, on the thread that flushed. Set once.
     pub fn on_flush(&self, listener: impl Fn(Duration) + Send + Sync + 'static) {
         let listener: FlushListener = Arc::new(listener);
-        for place in &self.places {
-            place.directory.set_flush_listener(Arc::clone(&listener));
+        for slot in &self.slots {
+            slot.directory.set_flush_listener(Arc::clone(&listener));
         }
     }
 
@@ -347,32 +347,32 @@ impl LogManager {
     /// process was killed. To be asked between [`load`](Self::load) and [`begin_run`](Self::begin_run).
     pub fn previous_broker_epoch(&self) -> Option<BrokerEpoch> {
         let clean = self.clean_epochs.lock();
-        if clean.len() != self.places.len() {
+        if clean.len() != self.slots.len() {
             return None;
         }
-        let places = clean.iter().zip(&self.places);
-        common_epoch(places.map(|(clean, place)| clean.or_else(|| place.directory.last_run.epoch())))
+        let slots = clean.iter().zip(&self.slots);
+        common_epoch(slots.map(|(clean, slot)| clean.or_else(|| slot.directory.last_run.epoch())))
     }
 
     /// The same for each process since the one of [`previous_broker_epoch`](Self::previous_broker_epoch), if that was killed: none of them has
     /// written anything. So if the controller has registered one of them, it can take the next one for it. A copy of the directories gives
     /// no such number.
     pub fn unfinished_run(&self) -> Option<uuid::Uuid> {
-        let epochs = self.places.iter().map(|place| place.directory.last_run.epoch());
+        let epochs = self.slots.iter().map(|slot| slot.directory.last_run.epoch());
         let BrokerEpoch(epoch) = common_epoch(epochs)?;
-        let DirectoryId(directory) = self.places.first()?.directory.id();
+        let DirectoryId(directory) = self.slots.first()?.directory.id();
         Some(uuid::Uuid::from_u128(directory.as_u128() ^ u128::from(epoch.unsigned_abs())))
     }
 
     /// Notes that the broker has registered, and writes in this epoch from now on.
     pub fn begin_run(&self, epoch: BrokerEpoch) {
-        self.online().for_each(|place| place.directory.begin_run(epoch));
+        self.online().for_each(|slot| slot.directory.begin_run(epoch));
     }
 
     /// Whether small flushes of several logs share one sync, through a write-ahead log in each directory. At first they do not. What a crash
     /// has left in one is [loaded](Self::load) either way.
     pub fn set_write_ahead_log(&self, is_enabled: bool) {
-        self.places.iter().for_each(|place| place.directory.wal.set_enabled(is_enabled));
+        self.slots.iter().for_each(|slot| slot.directory.wal.set_enabled(is_enabled));
     }
 
     /// Another `producer.id.expiration.ms` from now on.
@@ -413,12 +413,12 @@ impl LogManager {
         }
         let unopened = self.find_unopened(&partition, topic_id)?;
         let was_aside = unopened.as_ref().is_some_and(|log| log.marks.log_start_offset.is_none());
-        let (place, log) = match unopened {
+        let (slot, log) = match unopened {
             Some(unopened) => self.open_again(unopened, &partition, topic_id, config, now_ms)?,
             None => self.make(&partition, directory, config, now_ms)?,
         };
         // Whatever fails from here on, the log is known and can be taken out.
-        self.add(place, Arc::clone(&log))?;
+        self.add(slot, Arc::clone(&log))?;
         self.broken.lock().remove(&partition);
         topic_id.map_or(Ok(()), |topic_id| log.assign_topic_id(topic_id))?;
         if was_aside && log.log_start_offset() > log.first_segment() {
@@ -434,43 +434,43 @@ impl LogManager {
         config: LogConfig,
         now_ms: i64,
     ) -> Result<(&DirectorySlot, Arc<Log>), Error> {
-        let preferred = self.moves.take_preferred(partition).and_then(|id| self.place_for_new(Some(id)).ok());
-        let place = match preferred.filter(|_| directory.is_none()) {
-            Some(place) => place,
-            None => self.place_for_new(directory)?,
+        let preferred = self.moves.take_preferred(partition).and_then(|id| self.slot_for_new(Some(id)).ok());
+        let slot = match preferred.filter(|_| directory.is_none()) {
+            Some(slot) => slot,
+            None => self.slot_for_new(directory)?,
         };
-        let folder = place.directory.folder_for(partition)?;
-        let failed = |error: std::io::Error| place.directory.failed(&folder, &error);
-        place.directory.fs.create_folder(&folder).map_err(failed)?;
-        let open = self.open_new(place, partition.clone(), folder.clone(), config, now_ms);
-        place.directory.note_new_folder(open.number);
-        Ok((place, Log::open(open)?))
+        let folder = slot.directory.folder_for(partition)?;
+        let failed = |error: std::io::Error| slot.directory.failed(&folder, &error);
+        slot.directory.fs.create_folder(&folder).map_err(failed)?;
+        let open = self.open_new(slot, partition.clone(), folder.clone(), config, now_ms);
+        slot.directory.note_new_folder(open.number);
+        Ok((slot, Log::open(open)?))
     }
 
-    fn place_of(&self, directory: DirectoryId) -> Option<&DirectorySlot> {
-        self.places.iter().find(|place| place.directory.id() == directory)
+    fn slot_of(&self, directory: DirectoryId) -> Option<&DirectorySlot> {
+        self.slots.iter().find(|slot| slot.directory.id() == directory)
     }
 
-    fn place_for_new(&self, asked: Option<DirectoryId>) -> Result<&DirectorySlot, Error> {
+    fn slot_for_new(&self, asked: Option<DirectoryId>) -> Result<&DirectorySlot, Error> {
         match asked {
             Some(asked) => {
-                let place = self.place_of(asked).ok_or(Error::NoDirectory)?;
-                place.directory.check().map(|()| place)
+                let slot = self.slot_of(asked).ok_or(Error::NoDirectory)?;
+                slot.directory.check().map(|()| slot)
             }
-            None => self.online().min_by_key(|place| place.log_count.load(Relaxed)).ok_or(Error::NoDirectory),
+            None => self.online().min_by_key(|slot| slot.log_count.load(Relaxed)).ok_or(Error::NoDirectory),
         }
     }
 
     /// Returns the ids of the log directories.
     pub fn directories(&self) -> Vec<DirectoryId> {
-        self.places.iter().map(|place| place.directory.id()).collect()
+        self.slots.iter().map(|slot| slot.directory.id()).collect()
     }
 
     /// Describes each log directory with its logs.
     pub fn describe(&self) -> Vec<DirectoryDescription> {
         let logs = self.logs();
-        let describe = |place: &DirectorySlot| {
-            let directory = &place.directory;
+        let describe = |slot: &DirectorySlot| {
+            let directory = &slot.directory;
             let space = directory.fs.space(&directory.path).unwrap_or_default();
             let here = logs.iter().filter(|log| log.directory_id() == directory.id());
             let describe_log = |log: &Arc<Log>| LogDescription {
@@ -487,7 +487,7 @@ impl LogManager {
                 logs: here.map(describe_log).collect(),
             }
         };
-        self.places.iter().map(describe).collect()
+        self.slots.iter().map(describe).collect()
     }
 
     /// Closes files that are only kept open for the next use, if `error` says that there is no file descriptor left. Returns
@@ -503,7 +503,7 @@ impl LogManager {
 
     /// Writes down how far each log is flushed, so that a recovery can begin there.
     pub fn checkpoint_recovery_points(&self) -> Result<(), Error> {
-        self.on_each(|place| place.directory.write_recovery_points())
+        self.on_each(|slot| slot.directory.write_recovery_points())
     }
 
     /// Writes down the high watermark of each log.
@@ -532,6 +532,6 @@ impl LogManager {
 
 impl Drop for LogManager {
     fn drop(&mut self) {
-        self.all_places().for_each(|place| place.flusher.stop());
+        self.all_slots().for_each(|slot| slot.flusher.stop());
     }
 }

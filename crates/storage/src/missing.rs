@@ -80,8 +80,7 @@ impl Files {
     /// Takes over what the file says, as far as the log still reaches.
     pub(crate) fn read_missing(&self) -> Result<(), Error> {
         let path = self.named(names::MISSING_OFFSETS);
-        let content = fs::read_if_exists(&*self.directory.fs, &path)
-            .map_err(|error| self.directory.failed(&path, &error))?;
+        let content = self.directory.read_if_exists(&path)?;
         for line in String::from_utf8_lossy(&content.unwrap_or_default()).lines() {
             // Damage of this file costs what it says.
             let Some((from, to)) = line.split_once(' ') else { continue };

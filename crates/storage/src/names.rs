@@ -90,6 +90,8 @@ pub(crate) mod suffix {
     pub(crate) const INDEX: &str = ".index";
     pub(crate) const TIME_INDEX: &str = ".timeindex";
     pub(crate) const TXN_INDEX: &str = ".txnindex";
+    /// All files of a segment, with the log last.
+    pub(crate) const OF_SEGMENT: [&str; 4] = [INDEX, TIME_INDEX, TXN_INDEX, LOG];
     pub(crate) const SNAPSHOT: &str = ".snapshot";
     /// Taken out of the log, to be removed after `file.delete.delay.ms`.
     pub(crate) const DELETED: &str = ".deleted";

@@ -70,6 +70,11 @@ impl Files {
         self.open.get(key, || self.directory.fs.open(&self.path(base, kind.suffix()), access))
     }
 
+    /// Reads a whole file of a segment. One that is missing counts as empty.
+    pub(crate) fn read_or_empty(&self, base: Offset, suffix: &str) -> Result<Vec<u8>, Error> {
+        Ok(self.directory.read_if_exists(&self.path(base, suffix))?.unwrap_or_default())
+    }
+
     pub(crate) fn create_log_file(&self, base: Offset) -> Result<(), Error> {
         let file = self
             .directory
@@ -107,8 +112,7 @@ impl Files {
 
     /// Whether another program keeps a segment from being [discarded](Self::discard).
     pub(crate) fn is_pinned(&self, base: Offset) -> bool {
-        let paths = [suffix::INDEX, suffix::TIME_INDEX, suffix::TXN_INDEX, suffix::LOG]
-            .map(|kind| self.path(base, kind));
+        let paths = suffix::OF_SEGMENT.map(|kind| self.path(base, kind));
         let Some(path) = paths.iter().find(|path| self.directory.fs.is_pinned(path)) else { return false };
         tracing::warn!(path = %path.display(), "the segment stays until another program closes this file");
         true
@@ -117,7 +121,7 @@ impl Files {
     /// Renames a segment's files out of the way, to be removed later.
     pub(crate) fn discard(&self, base: Offset, due_ms: i64) -> Result<(), Error> {
         // The log last: until it goes, a restart finds the segment whole enough.
-        for kind in [suffix::INDEX, suffix::TIME_INDEX, suffix::TXN_INDEX, suffix::LOG] {
+        for kind in suffix::OF_SEGMENT {
             let from = self.path(base, kind);
             let to = self.path(base, &format!("{kind}{}", suffix::DELETED));
             match self.directory.fs.rename(&from, &to) {

@@ -180,6 +180,7 @@ impl Log {
         }
     }
 
+    /// Makes sure that segments which were removed or replaced do not come back after a crash.
     pub(super) fn sync_names_of_segments(&self) -> Result<(), Error> {
         let folder = self.files.folder.read().clone();
         self.directory().fs.sync_folder(&folder).map_err(|error| self.directory().fatal(&folder, &error))

@@ -308,8 +308,7 @@ impl Log {
 
     fn file_has_epochs(&self, epochs: &LeaderEpochs) -> Result<bool, Error> {
         let path = self.files.named(names::LEADER_EPOCHS);
-        let present = fs::read_if_exists(&*self.directory().fs, &path)
-            .map_err(|error| self.directory().failed(&path, &error))?;
+        let present = self.directory().read_if_exists(&path)?;
         Ok(match present {
             Some(present) => present == epochs.encode().as_bytes(),
             None => *epochs == LeaderEpochs::default(),

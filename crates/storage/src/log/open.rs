@@ -60,8 +60,6 @@ pub(crate) struct OpenLog {
     pub(crate) now_ms: i64,
 }
 
-const SEGMENT_FILES: [&str; 4] = [suffix::LOG, suffix::INDEX, suffix::TIME_INDEX, suffix::TXN_INDEX];
-
 impl Log {
     pub(crate) fn open(open: OpenLog) -> Result<Arc<Self>, Error> {
         let OpenLog { directory, folder, .. } = open;
@@ -228,8 +226,7 @@ fn report_log_start(files: &Files, partition: &TopicPartition, start: Offset, en
 /// `None` if the folder does not say it: the cluster's metadata does.
 fn read_topic_id(files: &Files, stop: &LastStop) -> Result<Option<base::TopicId>, Error> {
     let path = files.named(names::PARTITION_METADATA);
-    let content = fs::read_if_exists(&*files.directory.fs, &path)
-        .map_err(|error| files.directory.failed(&path, &error))?;
+    let content = files.directory.read_if_exists(&path)?;
     let text = String::from_utf8_lossy(content.as_deref().unwrap_or_default()).into_owned();
     let found = properties::decode_topic_id(&text);
     match &found {
@@ -244,9 +241,7 @@ fn read_topic_id(files: &Files, stop: &LastStop) -> Result<Option<base::TopicId>
 /// The epochs, and whether the file does not have them.
 fn read_epochs(files: &Files, stop: &LastStop, has_records: bool) -> Result<(LeaderEpochs, bool), Error> {
     let path = files.named(names::LEADER_EPOCHS);
-    let content = fs::read_if_exists(&*files.directory.fs, &path)
-        .map_err(|error| files.directory.failed(&path, &error))?
-        .unwrap_or_default();
+    let content = files.directory.read_if_exists(&path)?.unwrap_or_default();
     if content.is_empty() {
         let is_damaged = has_records && stop.cause(Offset::ZERO, true) == Cause::Damage;
         // A crash leaves the file like this in the ordinary way.
@@ -314,7 +309,7 @@ fn list(files: &Files) -> Result<Listing, Error> {
                 );
             }
             suffix::SNAPSHOT => drop(snapshots.insert(offset)),
-            _ if SEGMENT_FILES.contains(&kind) => others.push((offset, kind, listed)),
+            _ if suffix::OF_SEGMENT.contains(&kind) => others.push((offset, kind, listed)),
             _ => {}
         }
     }
@@ -358,11 +353,7 @@ fn remove_orphans(files: &Files, stop: &LastStop, orphans: &[Offset]) -> Result<
             Cause::Damage => report(&path, 0, "the file is missing, though its indexes are there"),
             Cause::Torn | Cause::Hole => tracing::debug!(path = %path.display(), "an index without its log"),
         }
-        let read = |suffix| {
-            let path = files.path(base, suffix);
-            let content = fs::read_if_exists(&*files.directory.fs, &path);
-            content.map(Option::unwrap_or_default).map_err(|error| files.directory.failed(&path, &error))
-        };
+        let read = |suffix| files.read_or_empty(base, suffix);
         let offsets: Vec<OffsetEntry> = index::decode(&read(suffix::INDEX)?, u32::MAX);
         let times: Vec<TimeEntry> = index::decode(&read(suffix::TIME_INDEX)?, u32::MAX);
         let last = offsets.last().map(|entry| entry.relative_offset);
@@ -402,7 +393,7 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
     let replaced_range = swap_range(directory, folder, &finished)?;
     for entry in entries {
         let Some((offset, kind)) = names::parse_file_name(&entry.name) else { continue };
-        if SEGMENT_FILES.contains(&kind) && replaced_range.contains(&offset) {
+        if suffix::OF_SEGMENT.contains(&kind) && replaced_range.contains(&offset) {
             remove(directory, &folder.join(&entry.name))?;
             changed = true;
         }

@@ -132,13 +132,7 @@ impl Log {
         }
         self.files.missing.remove(Offset::ZERO, Offset::MAX);
         self.files.write_missing()?;
-        self.sync_removal()
-    }
-
-    /// What was removed must not come back after a crash, beyond what is appended now.
-    fn sync_removal(&self) -> Result<(), Error> {
-        let folder = self.files.folder.read().clone();
-        self.directory().fs.sync_folder(&folder).map_err(|error| self.directory().fatal(&folder, &error))
+        self.sync_names_of_segments()
     }
 
     /// Shortens a segment's files, and returns it as the active one.
@@ -195,7 +189,7 @@ impl Log {
             self.remove_snapshot(Offset(snapshot));
         }
         writer.reserved_end = 0;
-        self.sync_removal()
+        self.sync_names_of_segments()
     }
 
     /// Makes `active` the last segment and the log end at `end`.
@@ -325,12 +319,7 @@ impl Drop for Truncation<'_> {
 /// A closed segment as an active one, with its indexes in memory.
 fn load_closed(files: &Files, closed: &Closed) -> Result<Active, Error> {
     let base = closed.base;
-    let read = |kind: FileKind| {
-        let path = files.path(base, kind.suffix());
-        crate::fs::read_if_exists(&*files.directory.fs, &path)
-            .map(Option::unwrap_or_default)
-            .map_err(|error| files.directory.failed(&path, &error))
-    };
+    let read = |kind: FileKind| files.read_or_empty(base, kind.suffix());
     let offsets: Vec<OffsetEntry> = index::decode(&read(FileKind::Index)?, closed.size);
     let times: Vec<TimeEntry> = index::decode(&read(FileKind::TimeIndex)?, closed.size);
     let written = WrittenEntries { offsets: offsets.len(), times: times.len() };

@@ -51,7 +51,7 @@ impl LogManager {
     ) -> Vec<(TopicPartition, Error)> {
         let _changing = self.changing.lock();
         let mut failed = Vec::new();
-        let mut touched = vec![false; self.places.len()];
+        let mut touched = vec![false; self.slots.len()];
         for partition in partitions {
             let taken = match self.closed.load(Acquire) {
                 true => Err(Error::Closed(partition.clone())),
@@ -64,16 +64,16 @@ impl LogManager {
                 Ok(directory) => {
                     let was_open = self.logs.write().remove(partition).is_some();
                     self.former_names.insert(partition.clone());
-                    let place = self.places.iter().position(|place| place.directory.id() == directory);
-                    let place = place.expect("a log lies in one of the directories");
-                    self.places[place].log_count.fetch_sub(usize::from(was_open), Relaxed);
-                    touched[place] = true;
+                    let slot = self.slots.iter().position(|slot| slot.directory.id() == directory);
+                    let slot = slot.expect("a log lies in one of the directories");
+                    self.slots[slot].log_count.fetch_sub(usize::from(was_open), Relaxed);
+                    touched[slot] = true;
                 }
                 Err(error) => failed.push((partition.clone(), error)),
             }
         }
-        for (place, _) in self.places.iter().zip(touched).filter(|(_, touched)| *touched) {
-            if let Err(error) = place.directory.sync_names() {
+        for (slot, _) in self.slots.iter().zip(touched).filter(|(_, touched)| *touched) {
+            if let Err(error) = slot.directory.sync_names() {
                 // The names are durable with the next that are made so; if the power fails before, the logs go at the next start.
                 tracing::warn!(%error, "deletions may have to be done again after a loss of power");
             }

@@ -22,11 +22,11 @@ impl LogManager {
     ) -> Result<(), Error> {
         let _changing = self.changing.lock();
         self.promote_complete_copies();
-        for place in self.online() {
-            match self.load_place(place, now_ms, config) {
+        for slot in self.online() {
+            match self.load_slot(slot, now_ms, config) {
                 Ok(()) | Err(Error::DirectoryOffline { .. }) => {}
                 // A disk too full to open the logs of is of no use.
-                Err(error @ Error::NoSpace(_)) => drop(place.directory.take_offline(error.to_string())),
+                Err(error @ Error::NoSpace(_)) => drop(slot.directory.take_offline(error.to_string())),
                 Err(error) => return Err(error),
             }
         }
@@ -34,21 +34,21 @@ impl LogManager {
         if self.online().next().is_none() { Err(Error::NoDirectory) } else { Ok(()) }
     }
 
-    fn load_place(
+    fn load_slot(
         &self,
-        place: &DirectorySlot,
+        slot: &DirectorySlot,
         now_ms: i64,
         config: &(dyn Fn(&TopicPartition) -> LogConfig + Sync),
     ) -> Result<(), Error> {
-        let directory = &place.directory;
-        let mut checkpoints = self.read_checkpoints(place)?;
+        let directory = &slot.directory;
+        let mut checkpoints = self.read_checkpoints(slot)?;
         directory.set_recovery_points(checkpoints.recovery_points.clone());
         let entries =
             directory.fs.list(&directory.path).map_err(|error| directory.failed(&directory.path, &error))?;
         checkpoints.flushed = wal::replay(directory, &entries, checkpoints.clean)?;
         checkpoints.check_log_starts(directory, &entries);
         if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
-            place.scrubber.load(directory);
+            slot.scrubber.load(directory);
         }
         let folders = self.sort_folders(directory, entries, now_ms);
         for partition in self.former_names.insert_missing(checkpoints.all(), &folders) {
@@ -62,8 +62,8 @@ impl LogManager {
             }
             let marks = checkpoints.of(&partition);
             let opened =
-                self.open_log(place, marks, partition.clone(), folder.clone(), config(&partition), now_ms);
-            match opened.and_then(|log| self.add(place, log)) {
+                self.open_log(slot, marks, partition.clone(), folder.clone(), config(&partition), now_ms);
+            match opened.and_then(|log| self.add(slot, log)) {
                 Ok(()) => {}
                 // The others open, and this one when it is asked for and there is room again.
                 Err(error @ (Error::Malformed { .. } | Error::Corrupt { .. } | Error::NoSpace(_))) => {
@@ -81,8 +81,8 @@ impl LogManager {
     }
 
     /// Also takes away the sign of a clean shutdown, before anything is changed.
-    fn read_checkpoints(&self, place: &DirectorySlot) -> Result<Checkpoints, Error> {
-        let directory = &place.directory;
+    fn read_checkpoints(&self, slot: &DirectorySlot) -> Result<Checkpoints, Error> {
+        let directory = &slot.directory;
         let path = directory.path.join(names::CLEAN_SHUTDOWN);
         let fs = &*directory.fs;
         directory.last_run.open(fs, &directory.path);

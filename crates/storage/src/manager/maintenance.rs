@@ -34,13 +34,13 @@ impl LogManager {
     /// What is due by time: `flush.ms`, the removal of deleted files, recovery points, silent producers, idle files. To be
     /// called every second or so.
     pub fn maintain(&self, now_ms: i64) {
-        for place in self.online() {
-            place.directory.remove_due(now_ms);
-            place.directory.look_for_room();
-            if place.directory.wal.maintain(&place.directory, now_ms) {
-                place.flusher.drain();
+        for slot in self.online() {
+            slot.directory.remove_due(now_ms);
+            slot.directory.look_for_room();
+            if slot.directory.wal.maintain(&slot.directory, now_ms) {
+                slot.flusher.drain();
             }
-            match place.directory.write_recovery_points() {
+            match slot.directory.write_recovery_points() {
                 // The directory says once what is short.
                 Ok(()) | Err(Error::NoSpace(_)) => {}
                 Err(error) => tracing::warn!(%error, "recovery points were not written"),
@@ -93,18 +93,18 @@ impl LogManager {
         let _changing = self.changing.lock();
         self.closed.store(true, Release);
         self.moves.stop();
-        self.online().for_each(|place| place.scrubber.stop(&place.directory));
-        self.all_places().for_each(|place| place.flusher.stop());
-        self.online().for_each(|place| place.directory.wal.prepare_discard(&place.directory));
-        if let Some(place) = &self.metadata_place {
-            *place.lock.lock() = None;
+        self.online().for_each(|slot| slot.scrubber.stop(&slot.directory));
+        self.all_slots().for_each(|slot| slot.flusher.stop());
+        self.online().for_each(|slot| slot.directory.wal.prepare_discard(&slot.directory));
+        if let Some(slot) = &self.metadata_slot {
+            *slot.lock.lock() = None;
         }
         let logs = self.logs();
-        self.on_each(|place| {
-            let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == place.directory.id()).collect();
-            let closed = self.close_logs(place, &here).and_then(|()| self.leave_in_order(place, broker_epoch));
-            place.directory.close();
-            *place.lock.lock() = None;
+        self.on_each(|slot| {
+            let here: Vec<_> = logs.iter().filter(|log| log.directory_id() == slot.directory.id()).collect();
+            let closed = self.close_logs(slot, &here).and_then(|()| self.leave_in_order(slot, broker_epoch));
+            slot.directory.close();
+            *slot.lock.lock() = None;
             match closed {
                 Err(error @ Error::NoSpace(_)) => {
                     tracing::warn!(%error, "the next start checks the logs, because not all could be written");
@@ -116,8 +116,8 @@ impl LogManager {
     }
 
     /// Leaves no write-ahead log, also on a full disk, because Apache Kafka would not read it.
-    fn close_logs(&self, place: &DirectorySlot, logs: &[&Arc<Log>]) -> Result<(), Error> {
-        let directory = &*place.directory;
+    fn close_logs(&self, slot: &DirectorySlot, logs: &[&Arc<Log>]) -> Result<(), Error> {
+        let directory = &*slot.directory;
         match close_all(directory, logs, self.at_once(PARALLEL_CLOSES)) {
             Ok(()) => directory.wal.discard(directory),
             Err(error) => directory.wal.drain(directory).and(Err(error)),
@@ -125,11 +125,11 @@ impl LogManager {
     }
 
     /// Writes down that the logs, which are closed, need not be checked.
-    fn leave_in_order(&self, place: &DirectorySlot, broker_epoch: BrokerEpoch) -> Result<(), Error> {
-        let directory = &place.directory;
+    fn leave_in_order(&self, slot: &DirectorySlot, broker_epoch: BrokerEpoch) -> Result<(), Error> {
+        let directory = &slot.directory;
         directory.write_recovery_points()?;
-        self.write_checkpoint(place, &HIGH_WATERMARKS)?;
-        self.write_checkpoint(place, &LOG_START_OFFSETS)?;
+        self.write_checkpoint(slot, &HIGH_WATERMARKS)?;
+        self.write_checkpoint(slot, &LOG_START_OFFSETS)?;
         if let Some(partition) = self.unchecked_log(directory.id()) {
             tracing::warn!(%partition, "the next start checks all logs, because this one could not be opened");
             return Ok(());

@@ -105,31 +105,31 @@ pub(super) const LOG_START_OFFSETS: Checkpoint = Checkpoint {
 
 impl LogManager {
     pub(super) fn write_checkpoints(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
-        self.on_each(|place| self.write_checkpoint(place, checkpoint))
+        self.on_each(|slot| self.write_checkpoint(slot, checkpoint))
     }
 
     pub(super) fn write_checkpoint(
         &self,
-        place: &DirectorySlot,
+        slot: &DirectorySlot,
         checkpoint: &Checkpoint,
     ) -> Result<(), Error> {
         let _shared = self.checkpointing.read();
-        self.write_checkpoint_with(place, checkpoint, None)
+        self.write_checkpoint_with(slot, checkpoint, None)
     }
 
     /// `coming` is a log that is about to move here.
     pub(super) fn write_checkpoint_with(
         &self,
-        place: &DirectorySlot,
+        slot: &DirectorySlot,
         checkpoint: &Checkpoint,
         coming: Option<&Arc<Log>>,
     ) -> Result<(), Error> {
-        let directory = place.directory.id();
+        let directory = slot.directory.id();
         // In this order, because a log that is opened meanwhile goes from the first to the second.
         let mut offsets = self.marks_of_broken(directory, checkpoint.of_marks);
         let logs = self.logs();
         let here = logs.iter().filter(|log| log.directory_id() == directory).chain(coming);
         offsets.extend(here.filter_map(|log| Some((log.partition().clone(), (checkpoint.of_log)(log)?))));
-        place.directory.write_checkpoint(checkpoint.name, &offsets)
+        slot.directory.write_checkpoint(checkpoint.name, &offsets)
     }
 }

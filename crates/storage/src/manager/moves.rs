@@ -131,7 +131,7 @@ impl LogManager {
         if self.closed.load(Acquire) {
             return Err(Error::Closed(partition.clone()));
         }
-        let place = self.place_for_new(Some(target))?;
+        let slot = self.slot_for_new(Some(target))?;
         let Some(log) = self.get(partition) else {
             let mut preferred = self.moves.preferred.lock();
             if preferred.len() >= MAX_PREFERRED {
@@ -145,11 +145,11 @@ impl LogManager {
             return Ok(());
         }
         let stays = log.directory_id() == target;
-        if !stays && !has_room(&place.directory, log.size_in_bytes()) {
-            return Err(Error::NoSpace(place.directory.path.clone()));
+        if !stays && !has_room(&slot.directory, log.size_in_bytes()) {
+            return Err(Error::NoSpace(slot.directory.path.clone()));
         }
         self.moves.cancel(partition);
-        if stays { Ok(()) } else { self.begin_move(log, place) }
+        if stays { Ok(()) } else { self.begin_move(log, slot) }
     }
 
     fn begin_move(&self, log: Arc<Log>, target: &DirectorySlot) -> Result<(), Error> {
@@ -224,8 +224,8 @@ impl LogManager {
         let mut present = running.copy.lock();
         let Some(GrowingCopy { folder, .. }) = &mut *present else { return Ok(MoveProgress::Ended) };
         let (log, partition) = (&running.log, running.log.partition());
-        let source = self.place_of(log.directory_id()).ok_or(Error::NoDirectory)?;
-        let target = self.place_for_new(Some(running.target))?;
+        let source = self.slot_of(log.directory_id()).ok_or(Error::NoDirectory)?;
+        let target = self.slot_for_new(Some(running.target))?;
         let switched = {
             // Nobody writes the checkpoints of the target without the log before it is there.
             let _alone = self.checkpointing.write();

@@ -135,9 +135,9 @@ impl LogManager {
     /// disk.
     pub fn scrub(&self, max_bytes: u32, interval: Duration, now_ms: i64) -> Option<ScrubCounts> {
         let mut all = None;
-        for place in self.online() {
-            if let Some(step) = self.scrub_directory(place, max_bytes, interval, now_ms) {
-                place.scrubber.totals.lock().add(step);
+        for slot in self.online() {
+            if let Some(step) = self.scrub_directory(slot, max_bytes, interval, now_ms) {
+                slot.scrubber.totals.lock().add(step);
                 all.get_or_insert_with(ScrubCounts::default).add(step);
             }
         }
@@ -147,26 +147,25 @@ impl LogManager {
     /// Returns what the scrubber has done since the server started.
     pub fn scrub_totals(&self) -> ScrubCounts {
         let mut all = ScrubCounts::default();
-        self.places.iter().for_each(|place| all.add(*place.scrubber.totals.lock()));
+        self.slots.iter().for_each(|slot| all.add(*slot.scrubber.totals.lock()));
         all
     }
 
     /// Returns the directories that the scrubber has ever finished, each with the last such time in milliseconds since 1970.
     pub fn last_scrubs(&self) -> Vec<(PathBuf, i64)> {
-        let last = |place: &DirectorySlot| {
-            Some((place.directory.path.clone(), (*place.scrubber.finished_ms.lock())?))
-        };
-        self.places.iter().filter_map(last).collect()
+        let last =
+            |slot: &DirectorySlot| Some((slot.directory.path.clone(), (*slot.scrubber.finished_ms.lock())?));
+        self.slots.iter().filter_map(last).collect()
     }
 
     fn scrub_directory(
         &self,
-        place: &DirectorySlot,
+        slot: &DirectorySlot,
         max_bytes: u32,
         interval: Duration,
         now_ms: i64,
     ) -> Option<ScrubCounts> {
-        let (directory, scrubber) = (&*place.directory, &place.scrubber);
+        let (directory, scrubber) = (&*slot.directory, &slot.scrubber);
         let work = &mut *scrubber.work.lock();
         if self.closed.load(Acquire) {
             return None;
@@ -229,7 +228,7 @@ fn scrub_piece(log: &Log, work: &mut Work, max_bytes: u32) -> ScrubCounts {
     };
     if piece.damaged_places > 0 {
         let (partition, from, to) = (log.partition(), work.from.offset, piece.next.offset);
-        tracing::warn!(%partition, %from, %to, places = piece.damaged_places, "the scrubber has found damage between these offsets");
+        tracing::warn!(%partition, %from, %to, slots = piece.damaged_places, "the scrubber has found damage between these offsets");
     }
     // A truncation may have taken the piece away.
     work.from = if piece.next.offset > work.from.offset {

@@ -54,7 +54,7 @@ impl LogManager {
             return log.topic_id();
         }
         let log = self.broken.lock().get(partition)?.log.clone();
-        read_topic_id(&self.place_of(log.directory)?.directory, &log.folder)
+        read_topic_id(&self.slot_of(log.directory)?.directory, &log.folder)
     }
 
     /// Whether the partition has a log, and it is one of this topic. Also if the log could not be opened.
@@ -105,7 +105,7 @@ impl LogManager {
         let mut strays = self.strays.lock();
         let key = (topic_id, partition.partition);
         let Some(stray) = strays.get(&key) else { return Ok(None) };
-        let directory = &self.place_of(stray.directory).ok_or(Error::NoDirectory)?.directory;
+        let directory = &self.slot_of(stray.directory).ok_or(Error::NoDirectory)?.directory;
         directory.check()?;
         let folder = directory.folder_for(partition)?;
         tracing::info!(%partition, from = %stray.folder.display(), "the log's topic is there again, and so is the log");
@@ -129,9 +129,9 @@ impl LogManager {
         config: LogConfig,
         now_ms: i64,
     ) -> Result<(&DirectorySlot, Arc<Log>), Error> {
-        let place = self.place_of(log.directory).ok_or(Error::NoDirectory)?;
-        let opened = self.open_log(place, log.marks, partition.clone(), log.folder.clone(), config, now_ms);
-        opened.map(|log| (place, log)).map_err(|error| {
+        let slot = self.slot_of(log.directory).ok_or(Error::NoDirectory)?;
+        let opened = self.open_log(slot, log.marks, partition.clone(), log.folder.clone(), config, now_ms);
+        opened.map(|log| (slot, log)).map_err(|error| {
             self.broken.lock().insert(partition.clone(), BrokenLog { log, error: error.clone() });
             match (self.topic_id(partition), topic_id) {
                 // Who asks need not wait for a log that is not his.
@@ -153,7 +153,7 @@ impl LogManager {
         let broken = all.get(partition).ok_or_else(|| Error::NoLog(partition.clone()))?;
         let UnopenedLog { directory: id, folder, .. } = &broken.log;
         let id = *id;
-        let directory = &self.place_of(id).ok_or(Error::NoDirectory)?.directory;
+        let directory = &self.slot_of(id).ok_or(Error::NoDirectory)?.directory;
         directory.check()?;
         let deleted = folder.with_file_name(names::deleted_folder_name(partition, uuid::Uuid::new_v4()));
         directory.fs.rename(folder, &deleted).map_err(|error| directory.failed(folder, &error))?;

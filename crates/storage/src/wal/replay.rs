@@ -138,8 +138,7 @@ fn write_copies(directory: &Directory, copies: Copies, segments: &BTreeSet<PathB
 /// Also returns whether an entry could not be read.
 fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> {
     let path = name.path_in(&directory.path);
-    let content =
-        fs::read_if_exists(&*directory.fs, &path).map_err(|error| directory.failed(&path, &error))?;
+    let content = directory.read_if_exists(&path)?;
     let (mut copies, mut is_damaged) = (Copies::new(), false);
     for item in entry::read(name.marker, &content.unwrap_or_default().into()) {
         let entry = match item {

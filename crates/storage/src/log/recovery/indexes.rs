@@ -3,7 +3,6 @@ use super::{RecoveredLog, Recovery, SegmentFiles};
 use crate::{
     Error,
     damaged_places::report,
-    fs,
     index::{self, Indexes, OffsetEntry, TimeEntry},
     names::suffix,
     open_files::FileKind,
@@ -76,9 +75,7 @@ impl Recovery<'_> {
     /// The front part of an index file that can be one. Kafka fills the rest with zeros.
     fn decode<E: index::Entry>(&self, base: Offset, kind: FileKind) -> Result<Vec<E>, Error> {
         let path = self.files.path(base, kind.suffix());
-        let content = fs::read_if_exists(&*self.files.directory.fs, &path)
-            .map_err(|error| self.files.directory.failed(&path, &error))?
-            .unwrap_or_default();
+        let content = self.files.directory.read_if_exists(&path)?.unwrap_or_default();
         let entries = index::decode(&content, u32::MAX);
         let used = entries.len() * E::SIZE;
         // What a crash leaves of an index may be torn.
@@ -147,9 +144,7 @@ impl RecoveredLog {
 /// The length of the trusted entries, and whether they are whole.
 fn trusted_txn_bytes(files: &Files, base: Offset, trusted: Offset) -> Result<(u32, bool), Error> {
     let path = files.path(base, suffix::TXN_INDEX);
-    let Some(bytes) = fs::read_if_exists(&*files.directory.fs, &path)
-        .map_err(|error| files.directory.failed(&path, &error))?
-    else {
+    let Some(bytes) = files.directory.read_if_exists(&path)? else {
         return Ok((0, true));
     };
     let entries = txn_index::decode(&bytes, base);

@@ -12,13 +12,13 @@ impl LogManager {
     /// Finishes the moves that a crash has interrupted after their logs were renamed. To be called before the logs are opened.
     pub(in crate::manager) fn promote_complete_copies(&self) {
         // The log may be in a directory that is offline.
-        if self.online().count() < self.places.len() {
+        if self.online().count() < self.slots.len() {
             return;
         }
-        for directory in self.places.iter().map(|place| &*place.directory) {
+        for directory in self.slots.iter().map(|slot| &*slot.directory) {
             for folder in future_folders(directory) {
                 let Some(partition) = complete_copy_of(directory, &folder) else { continue };
-                if self.places.iter().any(|place| may_have_log(&place.directory, &partition)) {
+                if self.slots.iter().any(|slot| may_have_log(&slot.directory, &partition)) {
                     continue;
                 }
                 let fs = &*directory.fs;
@@ -40,8 +40,8 @@ impl LogManager {
 
     /// Begins the moves anew that the last run has not finished. To be called when the logs are open.
     pub(in crate::manager) fn resume_moves(&self) {
-        for place in self.online() {
-            let directory = &*place.directory;
+        for slot in self.online() {
+            let directory = &*slot.directory;
             for folder in future_folders(directory) {
                 let Some(log) = self.log_of_future(&folder) else {
                     tracing::warn!(
@@ -55,7 +55,7 @@ impl LogManager {
                     log.topic_id().is_none_or(|id| is_folder_of(read_topic_id(directory, &folder), id))
                         && log.directory_id() != directory.id()
                         && !self.moves.running.lock().contains_key(&partition);
-                if is_wanted && let Err(error) = self.begin_move(log, place) {
+                if is_wanted && let Err(error) = self.begin_move(log, slot) {
                     tracing::error!(%partition, %error, "the log stays in its log directory, because its move has failed");
                 }
                 directory.discard_folder(&folder, &partition);
