@@ -22,6 +22,7 @@ cargo xtask COMMAND
   verify                 format, tidy, generated code, licences, lints and documentation: run it before every push
   budget                 build a release from nothing; compare its CPU time, its size and the manual with their budgets
           --baseline-seconds N      the CPU time of the baseline on this machine, so that it is not built again
+  check-systems          type-check the product for macOS and Windows
   codegen [--check]      write the Rust made from the schema files, or prove that it is fresh
   unify [--check]        write the list of features that all test builds share, or prove that it is complete
   tidy                   the rules of the workspace that no other tool knows
@@ -108,6 +109,7 @@ fn run(arguments: &[String]) -> Result<()> {
         "tidy" => tidy::run(),
         "unify" => unify::run(check_flag(rest)?),
         "dist" => dist::run(rest),
+        "check-systems" => harness::cross::check(),
         "shared-tests" => interop::shared_tests(),
         "docs" => docs::run(),
         "interop" => interop::run(rest),

@@ -138,8 +138,7 @@ fn write_copies(directory: &Directory, copies: Copies, segments: &BTreeSet<PathB
 /// Also returns whether an entry could not be read.
 fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> {
     let path = name.path_in(&directory.path);
-    let content =
-        fs::read_if_exists(&*directory.fs, &path).map_err(|error| directory.failed(&path, &error))?;
+    let content = directory.read_if_exists(&path)?;
     let (mut copies, mut is_damaged) = (Copies::new(), false);
     for item in entry::read(name.marker, &content.unwrap_or_default().into()) {
         let entry = match item {
@@ -191,7 +190,7 @@ impl Replay<'_> {
 
     fn note_end(&self, folder: &str, copy: &SegmentCopy) {
         let last = copy.ranges.last().and_then(|range| BatchHeader::read(&range.batches).ok());
-        if let (Ok(partition), Some(last)) = (folder.parse(), last) {
+        if let (Some(partition), Some(last)) = (names::parse_log_folder(folder), last) {
             let mut ends = self.ends.lock();
             let end = ends.entry(partition).or_default();
             *end = last.next_offset().max(*end);

@@ -1,12 +1,14 @@
 //! How much memory this process may use: the machine's, or less where a control group says so.
-use host::files::FileSystem;
+use crate::{files::FileSystem, system};
 use std::path::{Path, PathBuf};
 
 /// Where nothing can be found out.
 const ASSUMED: u64 = 4 << 30;
 
-pub(crate) fn machine_memory(files: &dyn FileSystem) -> u64 {
-    find(|path| String::from_utf8(files.read(path).ok()?).ok())
+/// Returns how many bytes of memory this process may use.
+pub fn memory(files: &dyn FileSystem) -> u64 {
+    system::process::machine_memory()
+        .unwrap_or_else(|| find(|path| String::from_utf8(files.read(path).ok()?).ok()))
 }
 
 fn find(read: impl Fn(&Path) -> Option<String>) -> u64 {
