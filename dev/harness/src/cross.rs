@@ -3,6 +3,8 @@
 //! Rust comes from conda-forge, with the source of its standard library for the targets that have no compiled one there. MinGW
 //! compiles the C code and links for Windows, and Zig for all others. The tools land in `target/tools`, their output in `target/cross`.
 
+mod frameworks;
+
 use crate::{
     interop::provision::{debian_packages, piece, python_packages},
     steps, workspace,
@@ -71,7 +73,13 @@ pub fn build(target: Target, profile: &str) -> Result<PathBuf> {
     let mut cargo =
         cargo(if target == Target::Windows { "build" } else { "zigbuild" }, &["--package", "mainstem"])?;
     cargo.args(["--target", target.triple(), "--profile", profile]);
-    if target != Target::MacOs {
+    if target == Target::MacOs {
+        let stubs = tool("frameworks");
+        frameworks::write_stubs(&stubs)?;
+        cargo.env("CARGO_ENCODED_RUSTFLAGS", format!("-Lframework={}", stubs.display()));
+        let headers = workspace::root().join("interop/systems");
+        cargo.env(format!("CFLAGS_{}", target.triple()), format!("-I{}", headers.display()));
+    } else {
         cargo.arg(BUILD_STD);
     }
     steps::run(&mut cargo).with_context(|| format!("cannot build for {}", target.triple()))?;

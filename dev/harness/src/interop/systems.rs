@@ -125,7 +125,7 @@ impl<'a> Server<'a> {
     }
 
     fn start(&self, name: &str) -> Result<Process> {
-        self.wine.start(name, START, "Kafka Server started")
+        self.wine.start(name, START, "Listening on")
     }
 
     fn tool(&self, line: &str) -> Result<String> {

@@ -1,0 +1,2 @@
+/* What mimalloc needs of a header of macOS that Zig lacks. */
+enum { kCCSuccess = 0 };

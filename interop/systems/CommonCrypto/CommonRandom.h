@@ -1,0 +1,4 @@
+/* What mimalloc needs of a header of macOS that Zig lacks. */
+#include <stddef.h>
+
+int CCRandomGenerateBytes(void *bytes, size_t count);
