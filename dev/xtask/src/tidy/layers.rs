@@ -106,8 +106,8 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
             used.filter_map(|dependency| workspace.members.iter().find(|m| m.package == dependency.package));
         problems.extend(used.filter_map(|used| wrong_arrow(place, used)));
         let has_reqwest = member.dependencies.iter().any(|dependency| dependency.package == "reqwest");
-        if has_reqwest && !["web", unify::NAME].contains(&place.name) {
-            problems.push(format!("crate `{}`: only `web` depends on `reqwest`", member.name));
+        if has_reqwest && !["transport", unify::NAME].contains(&place.name) {
+            problems.push(format!("crate `{}`: only `transport` depends on `reqwest`", member.name));
         }
         if place.kind == Kind::PureCore {
             problems

@@ -57,12 +57,13 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
     }
     // An example stands for a program of a user, who has no `web`.
     let is_product = !is_test_source(path) && !path.contains("/examples/");
-    if path.ends_with(".rs") && !path.starts_with("crates/web/") && is_product {
+    let is_http = path.starts_with("crates/web/") || path.starts_with("crates/transport/src/http");
+    if path.ends_with(".rs") && !is_http && is_product {
         problems.extend(forbidden_words(
             path,
             text,
             HTTP,
-            "HTTP goes through the crate `web`, and only it says",
+            "HTTP goes through `web` and `transport::http`, and only they say",
         ));
     }
     problems

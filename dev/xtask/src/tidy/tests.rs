@@ -74,7 +74,7 @@ fn only_web_speaks_http() {
     check_source("crates/sql/src/rest.rs", "axum::serve(listener, router)", 1);
     check_source("crates/cli/src/sql.rs", "use reqwest::Client;", 1);
     check_source("crates/sql/src/rest.rs", "web::serve(listener, router) // not reqwest", 0);
-    check_source("crates/web/src/client.rs", "use reqwest::Client;", 0);
+    check_source("crates/transport/src/http.rs", "use reqwest::Client;", 0);
     check_source("crates/streams/examples/service.rs", "axum::serve(listener, router)", 0);
 }
 
