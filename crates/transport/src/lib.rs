@@ -27,6 +27,7 @@ mod error;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 mod frames;
+pub mod http;
 mod identity;
 mod login;
 mod peers;

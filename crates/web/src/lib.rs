@@ -1,4 +1,4 @@
-//! One HTTP client, and one function that serves every HTTP port.
+//! One function that serves every HTTP port.
 //!
 //! A part gives [`serve_routes`] its [`Routes`] and the shape of its errors. It gets timeouts, limits on connections and bodies, the
 //! checks of `Host` and `Origin`, and a graceful shutdown. [`Listener`] parses the setting `listeners`.
@@ -6,27 +6,26 @@
 //! [`SecuritySettings`] turn TLS and a [`Login`] on. Each route then has its [`Need`] checked, and handlers see their
 //! [`Caller`].
 //!
-//! A [`Client`] sends requests to a [`Url`], from asynchronous or blocking code.
+//! A [`Client`] sends requests to a [`Url`], from asynchronous or blocking code. It is that of [`transport::http`].
 //!
 //! Not here: cookies and single sign-on. A part that has them gives its login the [`Sessions`].
 #![forbid(unsafe_code)]
 #![warn(missing_docs, unnameable_types)]
 
 mod access;
-mod client;
 mod listener;
 mod page;
 mod routes;
 mod security;
 mod server;
-mod url;
+
+use transport::http::url;
 
 pub use access::{
     Account, Authenticator, Caller, ClusterUsers, Credentials, Denial, Login, LoginError, LoginFuture,
     Operation, Operations, Resource, Right, Session, Sessions, UserFile, UserFileError,
 };
 pub use axum::http::{HeaderMap, Method, StatusCode, header};
-pub use client::{Client, Error, ErrorKind, Request, Response, StreamingResponse};
 pub use listener::{Listener, ListenerError};
 pub use page::{page_file, wants_document};
 pub use routes::{Need, Route, Routes};
@@ -34,5 +33,6 @@ pub use security::{Dialect, Security, SecuritySettings};
 pub use server::{
     BodyError, BodyLines, Capacity, ErrorFormat, ServerOptions, ServerTls, serve, serve_routes,
 };
+pub use transport::http::{Client, Error, ErrorKind, Request, Response, StreamingResponse};
 pub use transport::tls::{Algorithms, ClientAuth};
 pub use url::{Url, UrlError, percent_decode, percent_encode, without_credentials};

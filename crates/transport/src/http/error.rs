@@ -1,6 +1,6 @@
-use crate::Url;
+use super::Url;
+use crate::{Chain, tls};
 use std::{error::Error as StdError, io, iter};
-use transport::{Chain, tls};
 
 /// Why a request has no usable response. It names the server's URL without the credentials.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,7 +25,7 @@ pub enum ErrorKind {
     NoResponse,
     /// The response was not complete in time. The server may have carried out the request.
     Timeout,
-    /// The response is larger than [`Client::max_response_bytes`](crate::Client::max_response_bytes).
+    /// The response is larger than [`Client::max_response_bytes`](super::Client::max_response_bytes).
     TooLarge,
     /// The server redirects to another URL, which the message names.
     Redirect,

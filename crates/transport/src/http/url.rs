@@ -113,14 +113,15 @@ impl fmt::Debug for Url {
 }
 
 /// Splits `HOST[:PORT]`. An IPv6 address keeps its brackets.
-pub(crate) fn split_port(authority: &str) -> (&str, Option<&str>) {
+pub fn split_port(authority: &str) -> (&str, Option<&str>) {
     match authority.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (authority, None),
     }
 }
 
-pub(crate) fn without_brackets(host: &str) -> &str {
+/// Removes the brackets around an IPv6 address.
+pub fn without_brackets(host: &str) -> &str {
     host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
 }
 

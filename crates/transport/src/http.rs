@@ -12,15 +12,18 @@
 
 mod error;
 mod response;
+pub mod url;
 
 pub use error::{Error, ErrorKind};
+pub use reqwest::{Method, StatusCode};
 pub use response::{Response, StreamingResponse};
+pub use url::Url;
 
-use crate::{Url, percent_decode, without_credentials};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use crate::Tls;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use std::{
     fmt,
     pin::Pin,
@@ -28,7 +31,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-use transport::Tls;
+use url::{percent_decode, without_credentials};
 
 /// The timeouts, limits and certificates for HTTP requests.
 #[derive(Clone, Debug)]
@@ -262,7 +265,7 @@ impl Parts {
         };
         reqwest::Client::builder()
             .tls_backend_preconfigured(tls)
-            .connect_timeout(self.client.connect_timeout.min(transport::FOREVER))
+            .connect_timeout(self.client.connect_timeout.min(crate::FOREVER))
             .http1_title_case_headers()
             .pool_max_idle_per_host(max_idle)
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)

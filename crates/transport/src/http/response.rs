@@ -1,7 +1,6 @@
-use super::{Error, ErrorKind};
-use crate::Url;
-use axum::http::{HeaderMap, StatusCode};
+use super::{Error, ErrorKind, Url};
 use bytes::{Bytes, BytesMut};
+use reqwest::{StatusCode, header::HeaderMap};
 use std::{fmt, mem};
 
 /// A complete response.
