@@ -31,7 +31,7 @@ use crate::{
 use ::config::policy::{Notice, Policy};
 pub use policy::{admin_policy, consumer_policy, producer_policy, share_consumer_policy};
 use std::{collections::BTreeMap, fmt};
-pub use transport::settings::Error;
+pub use transport::settings::{Error, oauth_locations};
 
 /// Settings as text, by the names that Kafka's Java clients and librdkafka use.
 #[derive(Clone, Default, PartialEq, Eq)]

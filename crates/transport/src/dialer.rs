@@ -51,6 +51,9 @@ impl Dialer {
     ) -> Pin<Box<dyn Future<Output = Result<Connection, Error>> + Send + 'a>> {
         Box::pin(async move {
             let name: Arc<str> = address.to_string().into();
+            if let (_, Some(sasl)) = self.credentials.current() {
+                sasl.prefetch_token(&name).await?;
+            }
             let limit = self.config.connect_timeout;
             let deadline = Instant::now() + limit.min(FOREVER);
             let late = || Error::ConnectTimeout { address: name.clone(), after: limit };

@@ -5,12 +5,13 @@
 //! - Each request has its own HTTP/1.1 connection. A client therefore belongs to no runtime, and a request never fails
 //!   because a pooled connection was closed. [`Client::with_pool`] is for those who send many.
 //! - Certificates are read for each `https` request, so renewed files take effect. Plain HTTP reads none.
-//! - Proxy variables such as `http_proxy` are ignored, as in Kafka's Java programs. They would send the requests between
-//!   the nodes of a cluster, with their credentials, to a proxy that is meant for the internet.
+//! - Only a client [with a proxy](Client::with_proxy) reads `HTTPS_PROXY`. Requests between the nodes of a cluster must not go to
+//!   a proxy that is meant for the internet.
 //! - A redirect is an error that names the new URL. Credentials and bodies go only to the configured server.
 //! - Nothing is retried. [`ErrorKind`] tells the caller whether a retry is safe.
 
 mod error;
+mod proxy;
 mod response;
 pub mod url;
 
@@ -23,6 +24,7 @@ use crate::Tls;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proxy::Proxies;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use std::{
     fmt,
@@ -31,7 +33,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-use url::{percent_decode, without_credentials};
+use url::{form_encode, percent_decode, without_credentials};
 
 /// The timeouts, limits and certificates for HTTP requests.
 #[derive(Clone, Debug)]
@@ -46,6 +48,7 @@ pub struct Client {
     /// The certificates for `https`. Default: the issuers that the operating system trusts.
     pub tls: Tls,
     pool: Option<Arc<Mutex<Option<Pool>>>>,
+    proxies: Option<Arc<Proxies>>,
 }
 
 /// Open connections, with the certificates that were read at `created`.
@@ -53,6 +56,7 @@ pub struct Client {
 struct Pool {
     connector: reqwest::Client,
     is_https: bool,
+    has_proxy: bool,
     created: Instant,
 }
 
@@ -69,6 +73,7 @@ impl Default for Client {
             max_response_bytes: 64 << 20,
             tls: Tls::default(),
             pool: None,
+            proxies: None,
         }
     }
 }
@@ -87,6 +92,15 @@ impl Client {
         Self { pool: Some(Arc::default()), ..self }
     }
 
+    /// Sends `https` requests through the proxy in `HTTPS_PROXY`, except those to loopback and to the hosts in `NO_PROXY`. This is
+    /// for services outside the cluster.
+    ///
+    /// If the proxy gives no connection to a server, the server is tried directly, and a warning is logged.
+    #[must_use]
+    pub fn with_proxy(self) -> Self {
+        Self { proxies: Proxies::of_environment(), ..self }
+    }
+
     /// Begins a request. `path_and_query` is percent-encoded, begins with a slash, and follows the path of `url`.
     ///
     /// Credentials in `url` are sent with Basic authentication, unless the header `Authorization` is set.
@@ -101,12 +115,15 @@ impl Client {
             body: Bytes::new(),
         }));
         match url.credentials() {
-            Some(credentials) => {
-                request.header("Authorization", &format!("Basic {}", BASE64.encode(credentials)))
-            }
+            Some(credentials) => request.header("Authorization", &basic_authorization(credentials)),
             None => request,
         }
     }
+}
+
+/// Returns the value of the header `Authorization` for `USER:PASSWORD`.
+pub(crate) fn basic_authorization(credentials: &str) -> String {
+    format!("Basic {}", BASE64.encode(credentials))
 }
 
 /// A request that has not been sent yet.
@@ -135,6 +152,10 @@ impl fmt::Debug for Request {
 type Exchange<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
 impl Request {
+    pub(crate) fn server(&self) -> &Url {
+        &self.0.url
+    }
+
     /// Sets a header, and replaces an earlier value. If the name or the value is invalid, sending fails.
     pub fn header(mut self, name: &str, value: &str) -> Self {
         match (HeaderName::try_from(name), HeaderValue::try_from(value)) {
@@ -153,6 +174,11 @@ impl Request {
     /// Sets the body, and `Content-Type: application/json`.
     pub fn json(self, text: impl Into<Bytes>) -> Self {
         self.header("Content-Type", "application/json").body(text)
+    }
+
+    /// Sets the body to the fields of a form, and its `Content-Type`.
+    pub fn form(self, fields: &[(&str, &str)]) -> Self {
+        self.header("Content-Type", "application/x-www-form-urlencoded").body(form_encode(fields))
     }
 
     /// Sends the request and reads the whole response. Every status except a redirect is `Ok`.
@@ -204,6 +230,22 @@ impl Parts {
     }
 
     async fn start(&self) -> Result<StreamingResponse, Error> {
+        let Some(proxies) = &self.client.proxies else { return self.start_via(None).await };
+        let Some(proxy) = proxies.select(&self.url) else { return self.start_via(None).await };
+        let proxy_error = match self.start_via(Some(proxy)).await {
+            Err(error) if error.is_unsent() => error,
+            result => return result,
+        };
+        match self.start_via(None).await {
+            Err(error) if error.is_unsent() => Err(error.after_proxy(&proxy_error)),
+            result => {
+                proxies.bypass(&self.url, &proxy_error);
+                result
+            }
+        }
+    }
+
+    async fn start_via(&self, proxy: Option<reqwest::Proxy>) -> Result<StreamingResponse, Error> {
         let target = self.target()?;
         if let Some(name) = &self.invalid_header {
             return Err(self.invalid(&format!("the header `{name}` has an invalid character")));
@@ -215,7 +257,7 @@ impl Parts {
             request.headers_mut().insert(header::CONTENT_LENGTH, self.body.len().into());
             *request.body_mut() = Some(self.body.clone().into());
         }
-        let response = self.connector()?.execute(request);
+        let response = self.connector(proxy)?.execute(request);
         let response = response.await.map_err(|error| Error::from_reqwest(&self.url, &error))?;
         let location =
             response.headers().get(header::LOCATION).filter(|_| response.status().is_redirection());
@@ -243,33 +285,44 @@ impl Parts {
         reqwest::Url::parse(&text).map_err(|error| self.invalid(&error.to_string()))
     }
 
-    fn connector(&self) -> Result<reqwest::Client, Error> {
-        let Some(pool) = &self.client.pool else { return self.new_connector(0) };
-        let (mut pool, is_https) = (pool.lock(), self.url.is_https());
+    fn connector(&self, proxy: Option<reqwest::Proxy>) -> Result<reqwest::Client, Error> {
+        let Some(pool) = &self.client.pool else { return self.new_connector(0, proxy) };
+        let (mut pool, is_https, has_proxy) = (pool.lock(), self.url.is_https(), proxy.is_some());
         if let Some(pool) = pool.as_ref()
             && pool.is_https == is_https
+            && pool.has_proxy == has_proxy
             && pool.created.elapsed() < POOL_LIFETIME
         {
             return Ok(pool.connector.clone());
         }
-        let connector = self.new_connector(usize::MAX)?;
-        *pool = Some(Pool { connector: connector.clone(), is_https, created: Instant::now() });
+        let connector = self.new_connector(usize::MAX, proxy)?;
+        *pool = Some(Pool { connector: connector.clone(), is_https, has_proxy, created: Instant::now() });
         Ok(connector)
     }
 
-    fn new_connector(&self, max_idle: usize) -> Result<reqwest::Client, Error> {
+    fn new_connector(
+        &self,
+        max_idle: usize,
+        proxy: Option<reqwest::Proxy>,
+    ) -> Result<reqwest::Client, Error> {
         let tls = if self.url.is_https() {
             self.client.tls.client_config().map_err(|error| Error::from_tls(&self.url, &error))?
         } else {
             trusting_nobody()
         };
-        reqwest::Client::builder()
+        let mut builder = reqwest::Client::builder().no_proxy();
+        let mut connect_timeout = self.client.connect_timeout.min(crate::FOREVER);
+        if let Some(proxy) = proxy {
+            builder = builder.proxy(proxy);
+            // A silent proxy must leave time for the direct attempt.
+            connect_timeout = connect_timeout.min(self.client.timeout.unwrap_or(Duration::MAX) / 2);
+        }
+        builder
             .tls_backend_preconfigured(tls)
-            .connect_timeout(self.client.connect_timeout.min(crate::FOREVER))
+            .connect_timeout(connect_timeout)
             .http1_title_case_headers()
             .pool_max_idle_per_host(max_idle)
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
-            .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .retry(reqwest::retry::never())
             .user_agent(concat!("mainstem/", env!("CARGO_PKG_VERSION")))

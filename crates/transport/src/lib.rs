@@ -5,6 +5,9 @@
 //!
 //! [`settings`] reads the settings of TLS and SASL from text.
 //!
+//! [`oauth`] gets the tokens for OAUTHBEARER from an identity provider, with the client in [`http`]. [`jwt`] reads, verifies and
+//! signs tokens.
+//!
 //! [`Peers`] has the connections of a node to the others of its cluster.
 //!
 //! This crate knows addresses and ids, but no metadata. The crate `client` adds that, retries, and everything else that
@@ -29,7 +32,9 @@ pub mod fake;
 mod frames;
 pub mod http;
 mod identity;
+pub mod jwt;
 mod login;
+pub mod oauth;
 mod peers;
 pub mod sasl;
 pub mod settings;

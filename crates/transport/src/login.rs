@@ -25,8 +25,7 @@ async fn renew(connection: WeakConnection, sasl: Sasl, mut lifetime: Duration) {
     loop {
         tokio::time::sleep(renew_after(lifetime, rand::random())).await;
         let Some(connection) = connection.upgrade() else { return };
-        connection.hold().await;
-        match authenticate(&connection, &sasl).await {
+        match reauthenticate(&connection, &sasl).await {
             Ok(next) => {
                 tracing::debug!(address = %connection.address(), "reauthenticated");
                 connection.release();
@@ -43,6 +42,13 @@ async fn renew(connection: WeakConnection, sasl: Sasl, mut lifetime: Duration) {
             }
         }
     }
+}
+
+/// Holds other requests back, but not while a token is fetched.
+async fn reauthenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Duration>, Error> {
+    sasl.prefetch_token(connection.address()).await?;
+    connection.hold().await;
+    authenticate(connection, sasl).await
 }
 
 /// Returns when to authenticate again: shortly before the end, but not for all connections at the same time.
@@ -118,7 +124,7 @@ fn check(address: &Arc<str>, sasl: &Sasl, response: &SaslAuthenticateResponse) -
 }
 
 /// Shortens a text of an unknown server, so that it fits on a line.
-fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(500).collect()
 }
 

@@ -2,7 +2,7 @@
 mod jaas;
 mod java_options;
 
-use crate::chain::Chain;
+use crate::{Chain, oauth};
 pub use jaas::Jaas;
 pub use java_options::JavaOptions;
 use protocol::ErrorCode;
@@ -54,6 +54,12 @@ pub struct Scram {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(String);
 
+impl Password {
+    pub(crate) fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
 impl<T: Into<String>> From<T> for Password {
     fn from(text: T) -> Self {
         Self(text.into())
@@ -93,6 +99,12 @@ pub type TokenFuture<'a> =
 pub trait TokenProvider: fmt::Debug + Send + Sync {
     /// Returns a token that is valid now.
     fn token(&self) -> TokenFuture<'_>;
+
+    /// Whether the provider keeps its tokens, and limits the time of a fetch itself. It is then also called before a connection
+    /// is opened, so that a fetch does not count towards the timeout for connecting.
+    fn has_own_timeout(&self) -> bool {
+        false
+    }
 }
 
 /// Always provides this token.
@@ -215,8 +227,18 @@ impl Sasl {
         }
     }
 
+    /// Lets a provider [with its own timeout](TokenProvider::has_own_timeout) fill its cache.
+    pub(crate) async fn prefetch_token(&self, address: &Arc<str>) -> Result<(), crate::Error> {
+        match self {
+            Self::OauthBearer(provider) if provider.has_own_timeout() => {
+                fetch_token(provider.as_ref(), address).await.map(drop)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the first message for the broker, and what answers the messages of the broker.
-    pub(crate) async fn start(&self, address: &Arc<str>) -> Result<(Vec<u8>, Client), Error> {
+    pub(crate) async fn start(&self, address: &Arc<str>) -> Result<(Vec<u8>, Client), crate::Error> {
         let scram = |hash, scram: &Scram| {
             let nonce = format!("{:032x}", rand::random::<u128>());
             Client::scram(hash, &scram.username, &scram.password.0, nonce, scram.is_delegation_token)
@@ -226,17 +248,35 @@ impl Sasl {
             Self::ScramSha256(given) => scram(Hash::Sha256, given),
             Self::ScramSha512(given) => scram(Hash::Sha512, given),
             Self::OauthBearer(provider) => {
-                let token = provider.token().await.map_err(|error| Error::Token {
-                    address: address.clone(),
-                    reason: Chain(error.as_ref()).to_string(),
-                })?;
+                let token = fetch_token(provider.as_ref(), address).await?;
                 Client::oauthbearer(&token.value.0, &token.extensions)
             }
         };
-        started.map_err(|source| self.failed(address, source))
+        started.map_err(|source| self.failed(address, source).into())
     }
 
     pub(crate) fn failed(&self, address: &Arc<str>, source: security::Error) -> Error {
         Error::Exchange { address: address.clone(), mechanism: self.mechanism(), source }
     }
+}
+
+/// Reports an outage of the identity provider like one of the broker, so that callers wait for its end. A refusal is reported like a
+/// wrong password, so that they do not.
+async fn fetch_token(provider: &dyn TokenProvider, address: &Arc<str>) -> Result<Token, crate::Error> {
+    provider.token().await.map_err(|error| {
+        let (address, reason) = (address.clone(), Chain(error.as_ref()).to_string());
+        match error.downcast_ref::<oauth::Error>() {
+            Some(error) if error.is_outage() => {
+                let source = std::io::Error::other(format!("the identity provider gives no token: {reason}"));
+                crate::Error::Connect { address, source: Arc::new(source) }
+            }
+            Some(error) if error.is_refusal() => Error::Refused {
+                address: "the identity provider".into(),
+                mechanism: Mechanism::OauthBearer,
+                message: reason,
+            }
+            .into(),
+            _ => Error::Token { address, reason }.into(),
+        }
+    })
 }

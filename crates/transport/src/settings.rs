@@ -4,11 +4,14 @@
 //! only `ssl.*`, for other servers. [`policy`] says which of these settings are obeyed, have no effect, or are refused.
 //!
 //! [`table`] has what other settings of a client are declared with.
+mod oauth;
 mod security;
 pub mod table;
 
-use crate::{Sasl, Tls};
+use crate::{Sasl, Tls, oauth::ENDPOINT_URL};
 use ::config::policy::{Notice, Policy, Refusals, nearest};
+use oauth::OAUTH_SETTINGS;
+pub use oauth::oauth_locations;
 use security::{Draft, SASL_SETTINGS, TLS_SETTINGS};
 use std::{collections::BTreeMap, sync::LazyLock};
 use table::{fill, keys};
@@ -73,7 +76,24 @@ pub enum Error {
 const JAVA_CLASS: &str = "Java classes cannot be loaded; remove it";
 const TLS_LIBRARY: &str =
     "the TLS library is built in, and offers a fixed set of ciphers, curves and signatures; remove it";
-const FETCHED_TOKEN: &str = "tokens are not fetched over HTTP; your program must provide them";
+const ONLY_CLIENT_GRANT: &str = "tokens are fetched only with a client id and a secret, or read from a file";
+const OTHER_LOGIN: &str = "Java classes cannot be loaded; remove it, and set `sasl.oauthbearer.token.endpoint.url` with a client \
+                           id and a secret, or with a `file:` URL";
+
+// Kafka's classes whose work is built in.
+const LOGIN_HANDLERS: &[&str] = &[
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
+    "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
+];
+const RETRIEVERS: &[&str] = &[
+    "org.apache.kafka.common.security.oauthbearer.ClientCredentialsJwtRetriever",
+    "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
+    "org.apache.kafka.common.security.oauthbearer.FileJwtRetriever",
+];
+const VALIDATORS: &[&str] = &[
+    "org.apache.kafka.common.security.oauthbearer.ClientJwtValidator",
+    "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
+];
 
 /// Returns the policy for all `ssl.*` settings.
 pub fn tls_policy() -> &'static Policy {
@@ -113,42 +133,23 @@ pub fn policy() -> &'static Policy {
         tls_policy()
             .clone()
             .obey(keys(SASL_SETTINGS))
+            .obey(keys(OAUTH_SETTINGS))
             .refuse(
-                [
-                    "sasl.client.callback.handler.class",
-                    "sasl.login.callback.handler.class",
-                    "sasl.login.class",
-                    "sasl.oauthbearer.jwt.retriever.class",
-                    "sasl.oauthbearer.jwt.validator.class",
-                    "security.providers",
-                ],
+                ["sasl.client.callback.handler.class", "sasl.login.class", "security.providers"],
                 JAVA_CLASS,
             )
-            .refuse(
-                ["sasl.oauthbearer.token.endpoint.url"],
-                "tokens are not fetched over HTTP; remove it, and provide tokens in your program",
-            )
-            // These count only beside a mechanism or an endpoint that is refused.
+            .refuse_unless("sasl.login.callback.handler.class", LOGIN_HANDLERS, OTHER_LOGIN)
+            .refuse_unless("sasl.oauthbearer.jwt.retriever.class", RETRIEVERS, OTHER_LOGIN)
+            .refuse_unless("sasl.oauthbearer.jwt.validator.class", VALIDATORS, JAVA_CLASS)
+            // These count only beside a mechanism or a grant that is refused.
             .without_effect(["sasl.kerberos.*"], "GSSAPI is not supported")
             .without_effect(
-                [
-                    "https.ca.location",
-                    "https.ca.pem",
-                    "sasl.login.connect.timeout.ms",
-                    "sasl.login.read.timeout.ms",
-                    "sasl.login.retry.*",
-                    "sasl.oauthbearer.assertion.*",
-                    "sasl.oauthbearer.client.*",
-                    "sasl.oauthbearer.grant.type",
-                    "sasl.oauthbearer.header.urlencode",
-                    "sasl.oauthbearer.metadata.authentication.type",
-                    "sasl.oauthbearer.scope",
-                ],
-                FETCHED_TOKEN,
+                ["sasl.oauthbearer.assertion.*", "sasl.oauthbearer.metadata.authentication.type"],
+                ONLY_CLIENT_GRANT,
             )
             .without_effect(
-                ["sasl.login.refresh.*"],
-                "the client requests a token whenever a connection needs one",
+                ["sasl.login.refresh.*", "sasl.login.retry.*", "sasl.oauthbearer.client.*"],
+                "no client of Kafka has this setting",
             )
             .without_effect(
                 [
@@ -169,7 +170,8 @@ pub fn policy() -> &'static Policy {
 
 /// Returns the keys that [`apply`] reads. Of several names for a setting, it has only the first.
 pub fn known_keys() -> impl Iterator<Item = &'static str> {
-    SASL_SETTINGS.iter().chain(TLS_SETTINGS).map(|setting| setting.key)
+    let of_oauth = OAUTH_SETTINGS.iter().map(|setting| setting.key);
+    SASL_SETTINGS.iter().chain(TLS_SETTINGS).map(|setting| setting.key).chain(of_oauth)
 }
 
 /// Judges settings by a policy, and returns those without effect.
@@ -201,17 +203,25 @@ pub fn apply(
     let mut draft = Draft::default();
     fill(SASL_SETTINGS, settings, &mut draft)?;
     fill(TLS_SETTINGS, settings, &mut draft)?;
+    if settings.get(ENDPOINT_URL).is_some_and(|url| !url.trim().is_empty()) {
+        fill(OAUTH_SETTINGS, settings, draft.token_endpoint.insert(<_>::default()))?;
+    }
     draft.finish(tls, sasl)?;
     let mut notices = if tls.is_some() { draft.tls_notices() } else { Vec::new() };
-    let mut name_unused = |table, reason: &str| {
-        let unused = keys(table).filter(|key| *key != "security.protocol" && settings.contains_key(*key));
+    let mut name_unused = |keys: &mut dyn Iterator<Item = &str>, reason: &str| {
+        let unused = keys.filter(|key| *key != "security.protocol" && settings.contains_key(*key));
         notices.extend(unused.map(|key| Notice::new(key, reason)));
     };
     if tls.is_none() {
-        name_unused(TLS_SETTINGS, "`security.protocol` is neither SSL nor SASL_SSL");
+        name_unused(&mut keys(TLS_SETTINGS), "`security.protocol` is neither SSL nor SASL_SSL");
     }
     if sasl.is_none() {
-        name_unused(SASL_SETTINGS, "`security.protocol` is neither SASL_SSL nor SASL_PLAINTEXT");
+        name_unused(&mut keys(SASL_SETTINGS), "`security.protocol` is neither SASL_SSL nor SASL_PLAINTEXT");
+    }
+    if !matches!(sasl, Some(Sasl::OauthBearer(_))) {
+        name_unused(&mut keys(OAUTH_SETTINGS), "the client does not authenticate with OAUTHBEARER");
+    } else if draft.token_endpoint.is_none() {
+        name_unused(&mut keys(OAUTH_SETTINGS), "`sasl.oauthbearer.token.endpoint.url` is not set");
     }
     Ok(notices)
 }

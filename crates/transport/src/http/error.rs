@@ -9,6 +9,7 @@ pub struct Error {
     kind: ErrorKind,
     url: String,
     reason: String,
+    is_unsent: bool,
 }
 
 /// How far a failed request got.
@@ -48,7 +49,17 @@ impl Error {
     }
 
     pub(super) fn new(kind: ErrorKind, url: &Url, reason: String) -> Self {
-        Self { kind, url: url.to_string(), reason }
+        Self { kind, url: url.to_string(), reason, is_unsent: kind == ErrorKind::Connect }
+    }
+
+    /// Whether it happened while connecting, so that the server has not seen the request.
+    pub(super) fn is_unsent(&self) -> bool {
+        self.is_unsent
+    }
+
+    /// Adds why the attempt through a proxy had failed before.
+    pub(super) fn after_proxy(self, earlier: &Self) -> Self {
+        Self { reason: format!("{}; through `HTTPS_PROXY` it {}", self.reason, earlier.reason), ..self }
     }
 
     pub(super) fn from_tls(url: &Url, error: &tls::Error) -> Self {
@@ -58,8 +69,8 @@ impl Error {
     pub(super) fn from_reqwest(url: &Url, error: &reqwest::Error) -> Self {
         let authority = url.authority().into();
         let mut io_errors = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>());
-        if let Some(error) = io_errors.find_map(|error| tls::Error::of(&authority, url.host(), error)) {
-            return Self::from_tls(url, &error);
+        if let Some(cause) = io_errors.find_map(|error| tls::Error::of(&authority, url.host(), error)) {
+            return Self { is_unsent: error.is_connect(), ..Self::from_tls(url, &cause) };
         }
         let cause = causes(error).last().unwrap_or(error);
         let is_not_http = cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse);

@@ -46,6 +46,15 @@ impl Url {
         Self::from_parts(scheme, rest, port)
     }
 
+    /// Parses the URL of a resource. Returns its server, and its path and query as they were written.
+    pub fn parse_resource(text: &str) -> Result<(Self, String), UrlError> {
+        let authority = text.find("://").ok_or(WRONG_SCHEME)? + "://".len();
+        let end = text[authority..].find(['/', '?']).map_or(text.len(), |end| authority + end);
+        let (server, path) = text.split_at(end);
+        let slash = if path.starts_with('/') { "" } else { "/" };
+        Ok((Self::parse(server)?, format!("{slash}{path}")))
+    }
+
     fn from_parts(scheme: &str, rest: &str, http_port: u16) -> Result<Self, UrlError> {
         let is_https = match scheme.to_ascii_lowercase().as_str() {
             "http" => false,
@@ -137,6 +146,13 @@ pub fn without_credentials(text: &str) -> String {
 /// Encodes a path segment or a query value: every byte except `A-Z a-z 0-9 - . _ ~`.
 pub fn percent_encode(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
+}
+
+/// Encodes the fields of a form or of a query.
+pub fn form_encode(fields: &[(&str, &str)]) -> String {
+    let fields =
+        fields.iter().map(|(name, value)| format!("{}={}", percent_encode(name), percent_encode(value)));
+    fields.collect::<Vec<_>>().join("&")
 }
 
 /// Decodes `%XX` sequences. A `+` stays as it is, and invalid UTF-8 becomes U+FFFD.

@@ -4,7 +4,8 @@ use super::{
     table::{Setting, Value, secret, setting},
 };
 use crate::{
-    sasl::{Claim, Extensions, Jaas, Sasl, Scram, UnsecuredTokens},
+    oauth::{self, TokenSource},
+    sasl::{Claim, Extensions, Jaas, Sasl, Scram, TokenProvider, UnsecuredTokens},
     tls::{Form, Identity, Pem, Roots, StoreOptions, Tls},
 };
 use ::config::policy::Notice;
@@ -20,6 +21,7 @@ pub(super) struct Draft {
     password: Option<String>,
     jaas: Option<Jaas>,
     oauth: Option<BTreeMap<String, String>>,
+    pub(super) token_endpoint: Option<oauth::Settings>,
     is_unsecured: bool,
     extensions: Extensions,
     roots: Option<Pem>,
@@ -69,11 +71,8 @@ pub(super) const SASL_SETTINGS: &[Setting<Draft>] = &[
         Ok(())
     }),
     setting("enable.sasl.oauthbearer.unsecure.jwt", &[], |d, v| v.flag(&mut d.is_unsecured)),
-    setting("sasl.oauthbearer.method", &[], |_, v| {
-        v.choice(&mut (), &[("default", ())]).map_err(|_| {
-            "`default`; tokens are not fetched over HTTP, so your program must provide them".to_owned()
-        })
-    }),
+    // As in Java, the token endpoint decides.
+    setting("sasl.oauthbearer.method", &[], |_, v| v.choice(&mut (), &[("default", ()), ("oidc", ())])),
 ];
 
 pub(super) const TLS_SETTINGS: &[Setting<Draft>] = &[
@@ -126,7 +125,7 @@ pub(super) const TLS_SETTINGS: &[Setting<Draft>] = &[
     }),
 ];
 
-fn file(field: &mut Option<Pem>, value: Value<'_>) -> Result<(), String> {
+pub(super) fn file(field: &mut Option<Pem>, value: Value<'_>) -> Result<(), String> {
     // In librdkafka, `probe` means the certificates of the operating system. They are the default here.
     if !matches!(value.as_str(), "" | "probe") {
         *field = Some(Pem::File(PathBuf::from(value.as_str())));
@@ -134,7 +133,7 @@ fn file(field: &mut Option<Pem>, value: Value<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn text(field: &mut Option<Pem>, value: Value<'_>) -> Result<(), String> {
+pub(super) fn text(field: &mut Option<Pem>, value: Value<'_>) -> Result<(), String> {
     if !value.as_str().is_empty() {
         *field = Some(Pem::Text(value.as_str().to_owned()));
     }
@@ -186,6 +185,7 @@ impl Draft {
             ("sasl.mechanism", !has_sasl && self.mechanism.is_some()),
             ("sasl.jaas.config", !has_sasl && self.jaas.is_some()),
             ("sasl.username", !has_sasl && self.username.is_some()),
+            (oauth::ENDPOINT_URL, !has_sasl && self.token_endpoint.is_some()),
             ("ssl.ca.location", !is_encrypted && self.roots.is_some()),
             (
                 "ssl.keystore.location",
@@ -247,15 +247,13 @@ impl Draft {
         };
         let in_code = in_code.filter(|sasl| sasl.mechanism() == mechanism);
         match mechanism {
-            Mechanism::OauthBearer => match self.unsecured_tokens()? {
-                Some(tokens) => Ok(Sasl::OauthBearer(Arc::new(tokens))),
-                None => in_code.ok_or_else(|| Error::Missing {
-                    key: "sasl.jaas.config",
-                    because: " with `unsecuredLoginStringClaim_sub`, for an unsigned token; your program must provide \
-                              signed tokens itself"
-                        .to_owned(),
-                }),
-            },
+            Mechanism::OauthBearer => {
+                self.token_provider()?.map(Sasl::OauthBearer).or(in_code).ok_or_else(|| {
+                    let because =
+                        " for OAUTHBEARER, or your program must provide signed tokens itself".to_owned();
+                    Error::Missing { key: oauth::ENDPOINT_URL, because }
+                })
+            }
             Mechanism::Plain => {
                 let Some((username, password, _)) = self.user("PlainLoginModule", in_code.is_some())? else {
                     return Ok(in_code.expect("the user can be missing only if the program has set one"));
@@ -263,7 +261,9 @@ impl Draft {
                 Ok(Sasl::Plain { username, password: password.into() })
             }
             Mechanism::Scram(hash) => {
-                let Some((username, password, is_token)) = self.user("ScramLoginModule", in_code.is_some())? else {
+                let Some((username, password, is_token)) =
+                    self.user("ScramLoginModule", in_code.is_some())?
+                else {
                     return Ok(in_code.expect("the user can be missing only if the program has set one"));
                 };
                 let scram = Scram { username, password: password.into(), is_delegation_token: is_token };
@@ -304,8 +304,12 @@ impl Draft {
         }
     }
 
-    fn unsecured_tokens(&self) -> Result<Option<UnsecuredTokens>, Error> {
+    fn token_provider(&self) -> Result<Option<Arc<dyn TokenProvider>>, Error> {
         let jaas = self.jaas_of("OAuthBearerLoginModule")?;
+        if let Some(settings) = self.token_endpoint.clone() {
+            let settings = oauth::Settings { extensions: self.extensions.clone(), ..settings };
+            return Ok(Some(Arc::new(TokenSource::new(settings, jaas.map(|jaas| &jaas.options))?)));
+        }
         let mut tokens = match (&self.oauth, jaas) {
             (Some(pairs), _) if self.is_unsecured => of_librdkafka(pairs)?,
             (Some(_), _) => {
@@ -322,7 +326,7 @@ impl Draft {
             (None, None) => return Ok(None),
         };
         tokens.extensions.extend(self.extensions.clone());
-        Ok(Some(tokens))
+        Ok(Some(Arc::new(tokens)))
     }
 }
 
@@ -427,7 +431,7 @@ mod tests {
             ("ssl.trustmanager.algorithm=PKIX", Ok(0)),
             ("ssl.trustmanager.algorithm=Spiffe", Err(())),
             ("sasl.login.callback.handler.class=a.Handler", Err(())),
-            ("sasl.oauthbearer.token.endpoint.url=https://a", Err(())),
+            ("sasl.oauthbearer.token.endpoint.url=https://a", Ok(1)),
             ("sasl.kerberos.service.name=kafka", Ok(1)),
             ("sasl.username=u", Ok(1)),
         ] {
