@@ -5,9 +5,7 @@
 //! connections are never touched.
 //!
 //! Not here: sockets (`server::network`), and ACLs.
-mod endpoint;
 pub(crate) mod exchange;
-mod jwt;
 mod key_source;
 mod listener;
 mod login_modules;
@@ -16,7 +14,6 @@ mod outbound;
 mod principal_mapping;
 pub(crate) mod providers;
 pub(crate) mod tls;
-mod token_source;
 
 use config::{Properties, SecurityProtocol, ServerConfig};
 use host::threads::Threads;

@@ -2,7 +2,6 @@
 //!
 //! An unknown user gets the same responses as one with a wrong password. Only the broker's own log tells them apart.
 use super::{
-    jwt::{Expectations, Token},
     key_source::KeySource,
     mechanisms::{EnabledMechanism, ITERATIONS, ScramVerifier, Verifier},
 };
@@ -16,6 +15,7 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, LazyLock},
 };
+use transport::jwt::{Expectations, Token};
 
 /// Makes the salts of unknown users.
 static DECOY_SECRET: LazyLock<[u8; 32]> = LazyLock::new(rand::random);

@@ -2,12 +2,11 @@
 //!
 //! They are fetched at intervals, and when a token names an unknown key. After a failure the old keys stay. A node starts while
 //! the provider is down, and refuses all tokens until it has keys.
-use super::{
-    endpoint::{self, Endpoint},
-    jwt::{self, Key, Token},
-    login_modules::Options,
-};
+//!
+//! These settings cannot change at run time, so only the broker's file decides what is fetched or read.
+use super::login_modules::Options;
 use arc_swap::ArcSwap;
+use bytes::Bytes;
 use config::OAuthBearerConfig;
 use std::{
     sync::{
@@ -20,8 +19,11 @@ use tokio::{
     sync::Mutex,
     time::{Instant, sleep, sleep_until},
 };
-use transport::Backoff;
-use web::Method;
+use transport::{
+    Backoff,
+    jwt::{self, Expectations, Key, Token},
+    oauth::{self, Endpoint},
+};
 
 const KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// Shortest time between two fetches, however many tokens name unknown keys.
@@ -44,10 +46,10 @@ impl KeySource {
         let url = url.ok_or_else(|| {
             format!("OAUTHBEARER needs the keys of the identity provider, because unsigned tokens are refused; set `{KEY}`")
         })?;
-        let endpoint = Endpoint::parse(KEY, url, options)?;
-        let (keys, interval) = match &endpoint {
-            Endpoint::File(path) => (parse(&endpoint, &endpoint::read(path)?)?, FILE_INTERVAL),
-            Endpoint::Http { .. } => (Vec::new(), settings.sasl_oauthbearer_jwks_endpoint_refresh_ms),
+        let endpoint = Endpoint::parse(KEY, url, options).map_err(|error| error.to_string())?;
+        let (keys, interval) = match endpoint.read_file() {
+            Some(content) => (parse(&endpoint, content)?, FILE_INTERVAL),
+            None => (Vec::new(), settings.sasl_oauthbearer_jwks_endpoint_refresh_ms),
         };
         Ok(Self {
             endpoint,
@@ -100,8 +102,7 @@ impl KeySource {
         let (began, earlier) = (Instant::now(), last.take().and_then(|(_, failure)| failure));
         // The caller may be dropped during the fetch.
         *last = Some((began, Some(String::new())));
-        let fetched = self.endpoint.fetch(Method::GET, |request| request).await;
-        let keys = fetched.and_then(|json| parse(&self.endpoint, &json));
+        let keys = parse(&self.endpoint, self.endpoint.get().await);
         let failure = keys.map(|keys| self.keys.store(Arc::new(keys))).err();
         if let Some(reason) = failure.as_ref().filter(|_| failure != earlier) {
             let known_keys = self.keys().len();
@@ -115,6 +116,29 @@ impl KeySource {
     }
 }
 
-fn parse(endpoint: &Endpoint, json: &[u8]) -> Result<Vec<Key>, String> {
-    jwt::read_keys(json).map_err(|reason| format!("{endpoint} is not a JWK set: {reason}"))
+fn parse(endpoint: &Endpoint, fetched: Result<Bytes, oauth::Error>) -> Result<Vec<Key>, String> {
+    let json = fetched.map_err(|error| error.to_string())?;
+    jwt::read_keys(&json).map_err(|reason| format!("{endpoint} is not a JWK set: {reason}"))
+}
+
+/// Fails if a token that was issued for another service would be accepted, unless the settings allow that.
+pub(super) fn expectations(settings: &OAuthBearerConfig) -> Result<Expectations, String> {
+    let issuer = settings.sasl_oauthbearer_expected_issuer.clone().filter(|issuer| !issuer.is_empty());
+    let audiences = settings.sasl_oauthbearer_expected_audience.clone();
+    for (claim, is_checked) in [
+        ("issuer", issuer.is_some() || settings.sasl_oauthbearer_allow_unverified_issuer),
+        ("audience", !audiences.is_empty() || settings.sasl_oauthbearer_allow_unverified_audience),
+    ] {
+        if !is_checked {
+            return Err(format!(
+                "OAUTHBEARER needs the {claim} of tokens; set `sasl.oauthbearer.expected.{claim}`"
+            ));
+        }
+    }
+    Ok(Expectations {
+        issuer,
+        audiences,
+        subject_claim: settings.sasl_oauthbearer_sub_claim_name.clone(),
+        clock_skew_ms: i64::from(settings.sasl_oauthbearer_clock_skew_seconds.max(0)) * 1000,
+    })
 }

@@ -1,7 +1,6 @@
 //! The SASL mechanisms of one listener, each with what it checks credentials against.
 use super::{
-    jwt::Expectations,
-    key_source::KeySource,
+    key_source::{self, KeySource},
     login_modules::{self, LoginModules},
 };
 use config::ServerConfig;
@@ -10,6 +9,7 @@ use security::{
     scram::{Credential, Hash, MIN_ITERATIONS},
 };
 use std::{collections::BTreeMap, fmt, num::NonZeroU32, sync::Arc, time::Duration};
+use transport::jwt::Expectations;
 
 pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(MIN_ITERATIONS).expect("it is not zero");
 
@@ -91,7 +91,7 @@ impl SaslMechanisms {
                     let keys =
                         key_source.map_or_else(|| KeySource::open(&oauth, options).map(Arc::new), Ok)?;
                     key_source = Some(keys.clone());
-                    Verifier::OauthBearer(keys, Expectations::of(&oauth)?)
+                    Verifier::OauthBearer(keys, key_source::expectations(&oauth)?)
                 }
             };
             let max_session = u64::try_from(settings.sasl(listener, Some(name)).connections_max_reauth_ms);

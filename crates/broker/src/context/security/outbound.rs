@@ -1,13 +1,16 @@
 //! The SASL credentials with which this node authenticates to other nodes.
 use super::{
-    login_modules::{self, LoginModules},
+    login_modules::{self, LoginModules, Options},
     mechanisms::SaslMechanisms,
-    token_source::TokenSource,
 };
-use config::ServerConfig;
+use config::{OAuthBearerConfig, ServerConfig};
 use security::{Mechanism, scram::Hash};
-use std::sync::Arc;
-use transport::{Sasl, sasl::Scram};
+use std::{sync::Arc, time::Duration};
+use transport::{
+    Sasl,
+    oauth::{self, TokenSource},
+    sasl::Scram,
+};
 
 /// The nodes that are reached at a listener.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +61,20 @@ pub(super) fn sasl(
         Mechanism::Scram(Hash::Sha256) => scram().map(Sasl::ScramSha256),
         Mechanism::Scram(Hash::Sha512) => scram().map(Sasl::ScramSha512),
         Mechanism::OauthBearer => {
-            Ok(Sasl::OauthBearer(Arc::new(TokenSource::new(&settings.oauthbearer(listener), options)?)))
+            Ok(Sasl::OauthBearer(Arc::new(token_source(settings.oauthbearer(listener), options)?)))
         }
     }
+}
+
+fn token_source(config: OAuthBearerConfig, options: Option<&Options>) -> Result<TokenSource, String> {
+    let url = config.sasl_oauthbearer_token_endpoint_url.filter(|url| !url.is_empty());
+    let mut settings = oauth::Settings::default();
+    settings.url =
+        url.ok_or("this node has no token for other nodes; set `sasl.oauthbearer.token.endpoint.url`")?;
+    settings.client_id = config.sasl_oauthbearer_client_credentials_client_id;
+    settings.client_secret = config.sasl_oauthbearer_client_credentials_client_secret;
+    settings.scope = config.sasl_oauthbearer_scope;
+    // A node connects again by itself, and must not wait long for one attempt.
+    (settings.retry.max, settings.timeout) = (Duration::ZERO, Duration::from_secs(5));
+    TokenSource::new(settings, options).map_err(|error| error.to_string())
 }
