@@ -3,7 +3,6 @@
 pub(crate) mod choice;
 pub(crate) mod endpoint;
 pub(crate) mod json;
-pub(crate) mod jwt;
 
 use connect_api::{Error, Result, connector::Finding};
 use std::time::{Duration, Instant};
@@ -11,6 +10,8 @@ use web::{ErrorKind, Request, Response, StatusCode};
 
 /// Maximum number of characters of a response that an error shows.
 const MAX_SHOWN: usize = 500;
+/// How long a signed token is valid. Google and Snowflake allow one hour, by their own clocks.
+pub(crate) const JWT_LIFETIME: Duration = Duration::from_secs(55 * 60);
 
 /// Sends a request to `service`. An outage is a retriable error, and every other status is returned.
 pub(crate) async fn send(service: &str, request: Request) -> Result<Response> {
@@ -46,9 +47,7 @@ pub(crate) fn body(response: &Response) -> serde_json::Value {
 
 /// Makes a request for an access token (RFC 7523), with one more parameter.
 pub(crate) fn jwt_bearer_grant(request: Request, name: &str, value: &str) -> Request {
-    let grant_type = web::percent_encode("urn:ietf:params:oauth:grant-type:jwt-bearer");
-    let form = format!("grant_type={grant_type}&{name}={}", web::percent_encode(value));
-    request.header("Content-Type", "application/x-www-form-urlencoded").body(form)
+    request.form(&[("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer"), (name, value)])
 }
 
 /// Returns an error about a setting. `message` is the rest of a sentence that begins with its key.
@@ -67,7 +66,7 @@ impl CachedToken {
 
     /// Keeps a token for half of its lifetime, and returns it.
     pub(crate) fn set(&mut self, token: String, lifetime: Duration) -> String {
-        self.0 = Some((token.clone(), Instant::now() + lifetime.min(jwt::LIFETIME) / 2));
+        self.0 = Some((token.clone(), Instant::now() + lifetime.min(JWT_LIFETIME) / 2));
         token
     }
 

@@ -2,10 +2,11 @@
 //!
 //! Not here: Google's default credentials. No metadata service is ever asked.
 
-use crate::service::{self, CachedToken, jwt::SigningKey, refusal};
+use crate::service::{self, CachedToken, JWT_LIFETIME, refusal};
 use connect_api::{Result, config_def::Config};
 use serde_json::{Value, json};
 use std::{fs::File, io::Read, time::Duration};
+use transport::jwt::SigningKey;
 use web::{Client, Method, Request, Response, StatusCode, Url};
 
 const PATH: &str = "gcp.firebase.credentials.path";
@@ -47,7 +48,7 @@ impl Session {
         Ok(Self {
             service,
             url,
-            client: Client::new().with_pool(),
+            client: Client::new().with_pool().with_proxy(),
             scopes,
             account,
             token: CachedToken::default(),
@@ -135,16 +136,13 @@ impl ServiceAccount {
     }
 
     fn token_request(&self, client: &Client, scopes: &str) -> Result<Request> {
-        let invalid =
-            |reason: &str| refusal(self.setting, format!("has a `token_uri` that is no URL: {reason}"));
-        let (base, last) = self.token_uri.rsplit_once('/').ok_or_else(|| invalid("it has no path"))?;
-        let url = Url::parse(base).map_err(|error| invalid(error.reason()))?;
+        let (server, path) = Url::parse_resource(&self.token_uri)
+            .map_err(|error| refusal(self.setting, format!("has a `token_uri` that is no URL: {error}")))?;
         let claims = json!({"iss": self.email, "scope": scopes, "aud": self.token_uri});
-        let assertion = self.key.sign(claims, jiff::Timestamp::now().as_second())?;
-        Ok(service::jwt_bearer_grant(
-            client.request(Method::POST, &url, &format!("/{last}")),
-            "assertion",
-            &assertion,
-        ))
+        let assertion = self
+            .key
+            .sign(claims, JWT_LIFETIME)
+            .map_err(|error| refusal(self.setting, format!("has a `private_key` that {error}")))?;
+        Ok(service::jwt_bearer_grant(client.request(Method::POST, &server, &path), "assertion", &assertion))
     }
 }

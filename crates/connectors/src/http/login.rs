@@ -1,13 +1,10 @@
 //! The header `Authorization` of the HTTP sink.
 
 use super::target::Target;
-use crate::service::{self, CachedToken, choice, endpoint, refusal};
+use crate::service::{choice, endpoint, refusal};
 use connect_api::{Error, Result, config_def::Config};
-use std::time::Duration;
-use web::{Method, percent_encode};
-
-/// The lifetime of a token whose issuer names none.
-const DEFAULT_LIFETIME: u64 = 600;
+use transport::oauth::{self, AccessToken, Authentication, TokenCache};
+use web::Method;
 
 pub(super) enum Login {
     None,
@@ -18,10 +15,10 @@ pub(super) enum Login {
 /// The grant `client_credentials` of OAuth 2 (RFC 6749, section 4.4).
 pub(super) struct ClientCredentials {
     issuer: Target,
-    authorization: Option<String>,
-    form: String,
+    client: oauth::Client,
+    scope: Option<String>,
     property: String,
-    token: CachedToken,
+    token: TokenCache,
 }
 
 impl Login {
@@ -48,19 +45,13 @@ impl Login {
         }
         let (id, secret) = (required("oauth2.client.id")?, endpoint::secret(config, "oauth2.client.secret"));
         let is_in_header = choice::is(config, "oauth2.client.auth.mode", "header");
-        let mut form = "grant_type=client_credentials".to_owned();
-        if let Some(scope) = endpoint::text(config, "oauth2.client.scope") {
-            form += &format!("&scope={}", percent_encode(scope));
-        }
-        if !is_in_header {
-            form += &format!("&client_id={}&client_secret={}", percent_encode(id), percent_encode(secret));
-        }
+        let authentication = if is_in_header { Authentication::Basic } else { Authentication::Form };
         Ok(Self::OAuth(Box::new(ClientCredentials {
             issuer: Target::parse("oauth2.token.url", required("oauth2.token.url")?)?,
-            authorization: is_in_header.then(|| endpoint::basic(id, secret)),
-            form,
+            client: oauth::Client { id: id.to_owned(), secret: Some(secret.into()), authentication },
+            scope: endpoint::text(config, "oauth2.client.scope").map(str::to_owned),
             property: config.string("oauth2.token.property").to_owned(),
-            token: CachedToken::default(),
+            token: TokenCache::default(),
         })))
     }
 
@@ -81,30 +72,23 @@ impl Login {
 }
 
 impl ClientCredentials {
-    async fn token(&mut self, client: &web::Client) -> Result<String> {
-        if let Some(token) = self.token.get() {
-            return Ok(token);
-        }
-        let mut request = client.request(Method::POST, &self.issuer.server, self.issuer.template());
-        if let Some(authorization) = &self.authorization {
-            request = request.header("Authorization", authorization);
-        }
-        let request =
-            request.header("Content-Type", "application/x-www-form-urlencoded").body(self.form.clone());
-        let response = service::send("the issuer of tokens", request).await?;
-        if !response.status.is_success() {
-            let error = Error::new(format!("the issuer refuses the login: {}", service::describe(&response)));
-            return Err(error.for_setting("oauth2.client.secret"));
-        }
-        let body = service::body(&response);
-        let missing = || {
-            refusal(
-                "oauth2.token.property",
-                format!("is `{}`, which the issuer does not send", self.property),
-            )
-        };
-        let token = body[&self.property].as_str().ok_or_else(missing)?;
-        let lifetime = Duration::from_secs(body["expires_in"].as_u64().unwrap_or(DEFAULT_LIFETIME));
-        Ok(self.token.set(token.to_owned(), lifetime))
+    async fn token(&self, http: &web::Client) -> Result<String> {
+        let fetch = Box::pin(async {
+            let request = http.request(Method::POST, &self.issuer.server, self.issuer.template());
+            let response =
+                self.client.request_tokens(request, &oauth::client_grant(self.scope.as_deref())).await?;
+            AccessToken::read(&response, &self.property, oauth::now_ms())
+        });
+        self.token.get(fetch).await.map_err(|error| match error {
+            oauth::Error::NoToken(name) => {
+                refusal("oauth2.token.property", format!("is `{name}`, which the issuer does not send"))
+            }
+            _ if error.is_outage() => {
+                Error::retriable(format!("the issuer of tokens is unavailable: {error}"))
+            }
+            _ if error.is_refusal() => Error::new(format!("the issuer refuses the login: {error}"))
+                .for_setting("oauth2.client.secret"),
+            _ => refusal("oauth2.token.url", format!("gives no token: {error}")),
+        })
     }
 }

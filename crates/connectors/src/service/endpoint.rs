@@ -9,7 +9,7 @@ use connect_api::{
 
 /// Returns a client that keeps its connections, with Kafka's `ssl.*` settings behind `tls_prefix`.
 pub(crate) fn client(config: &Config, tls_prefix: &str) -> Result<web::Client> {
-    let mut client = web::Client::new().with_pool();
+    let mut client = web::Client::new().with_pool().with_proxy();
     let tls = client::Tls::from_settings(config.with_prefix(tls_prefix));
     (client.tls, _) =
         tls.map_err(|error| refusal(&format!("{tls_prefix}ssl"), format!("is wrong: {error}")))?;

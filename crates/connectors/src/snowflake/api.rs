@@ -1,14 +1,11 @@
 //! The requests to Snowflake: login with a key pair, the SQL API for tables, and the channels of Snowpipe Streaming.
 
 use super::{channel::Rows, names};
-use crate::service::{
-    self, CachedToken, choice,
-    jwt::{self, SigningKey},
-    refusal,
-};
+use crate::service::{self, CachedToken, JWT_LIFETIME, choice, refusal};
 use connect_api::{Error, Result, config_def::Config};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use transport::jwt::SigningKey;
 use web::{Client, Method, Request, Response, StatusCode, Url, percent_encode};
 
 const URL: &str = "snowflake.url.name";
@@ -56,7 +53,7 @@ impl Api {
         let key =
             SigningKey::parse(secret(KEY).unwrap_or_default(), secret("snowflake.private.key.passphrase"));
         Ok(Self {
-            client: Client::new().with_pool(),
+            client: Client::new().with_pool().with_proxy(),
             account,
             user: format!("{name}.{}", config.string("snowflake.user.name")).to_uppercase(),
             key: key.map_err(|error| refusal(KEY, error.to_string()))?,
@@ -244,7 +241,7 @@ impl Api {
         let request = service::jwt_bearer_grant(self.signed(Method::POST, "/oauth/token")?, "scope", &scope);
         let token = self.ask(request, "token").await?;
         self.ingest_host = Some(url.clone());
-        Ok((url, self.token.set(token, jwt::LIFETIME)))
+        Ok((url, self.token.set(token, JWT_LIFETIME)))
     }
 
     /// Returns the text of a response. The manual shows it as a member of an object, and Snowflake sends it bare.
@@ -260,7 +257,7 @@ impl Api {
     fn signed(&self, method: Method, path: &str) -> Result<Request> {
         let claims =
             json!({"iss": format!("{}.SHA256:{}", self.user, self.key.fingerprint()), "sub": self.user});
-        let token = self.key.sign(claims, jiff::Timestamp::now().as_second())?;
+        let token = self.key.sign(claims, JWT_LIFETIME).map_err(|error| refusal(KEY, error.to_string()))?;
         let request = self.client.request(method, &self.account, path).header("User-Agent", USER_AGENT);
         Ok(request.header("Authorization", &format!("Bearer {token}")).header(TOKEN_TYPE, "KEYPAIR_JWT"))
     }
