@@ -27,6 +27,8 @@ const SQL: &str = "mainstem.console.sql.url";
 const CONNECT_PREFIX: &str = "mainstem.console.connect.url.";
 /// `ssl.*` follows them: for all HTTP servers that the console calls, and for the registry alone.
 const TLS_PREFIXES: [&str; 2] = ["mainstem.console.", "schema.registry."];
+/// Without it, the provider of single sign-on gives the console its own token.
+const OWN_TOKEN_ENDPOINT: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The scope of the console's own token.
 const OWN_SCOPE: &str = "sasl.oauthbearer.scope";
 /// Somebody is waiting for each response.
@@ -151,9 +153,9 @@ fn client_config(
         ..client::Config::new(Vec::<Address>::new())
     };
     let mechanism = properties.get("sasl.mechanism").or(properties.get("sasl.mechanisms"));
-    if let Some(provider) =
-        provider.filter(|_| mechanism.is_some_and(|it| it.trim().eq_ignore_ascii_case("OAUTHBEARER")))
-    {
+    let needs_tokens = mechanism.is_some_and(|it| it.trim().eq_ignore_ascii_case("OAUTHBEARER"))
+        && properties.get(OWN_TOKEN_ENDPOINT).is_none_or(|url| url.trim().is_empty());
+    if let Some(provider) = provider.filter(|_| needs_tokens) {
         if !provider.has_secret() {
             let reason = "with OAUTHBEARER, the console needs it to fetch a token for its charts";
             return Err(Refusal::new(oidc::CLIENT_SECRET, "", reason));

@@ -14,6 +14,7 @@ use client::{
     Tls,
     sasl::{Token, TokenFuture, TokenProvider},
 };
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 use std::{
@@ -21,8 +22,11 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::sync::Mutex;
-use web::{Credentials, Url, percent_encode};
+use transport::{
+    http::url::form_encode,
+    oauth::{self, AccessToken, Authentication, TokenCache},
+};
+use web::Url;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -45,7 +49,7 @@ pub(crate) struct ProviderSettings {
 pub(crate) struct Provider {
     settings: ProviderSettings,
     http: web::Client,
-    metadata: parking_lot::Mutex<Option<(Instant, Arc<Metadata>)>>,
+    metadata: Mutex<Option<(Instant, Arc<Metadata>)>>,
 }
 
 #[derive(Deserialize)]
@@ -66,10 +70,10 @@ impl fmt::Debug for Provider {
 impl Provider {
     /// It connects to nothing, so a console starts while its provider is down.
     pub(crate) fn new(settings: ProviderSettings) -> Self {
-        let mut http = web::Client::new();
+        let mut http = web::Client::new().with_proxy();
         (http.timeout, http.max_response_bytes) = (Some(TIMEOUT), MAX_RESPONSE_BYTES);
         http.tls = settings.tls.clone();
-        Self { settings, http, metadata: parking_lot::Mutex::default() }
+        Self { settings, http, metadata: Mutex::default() }
     }
 
     pub(crate) fn has_secret(&self) -> bool {
@@ -150,36 +154,36 @@ impl Provider {
     }
 
     async fn request_tokens(&self, grant: &[(&str, &str)]) -> Result<Tokens> {
+        let (endpoint, sent_ms) = (self.token_endpoint().await?, now_ms());
+        let response = self.send_grant(endpoint, grant).await;
+        response.and_then(|response| Tokens::parse(&response, sent_ms)).map_err(|error| match &error {
+            oauth::Error::Status { reason: Some(reason), .. } if error.is_refusal() => {
+                Error::new(StatusCode::FORBIDDEN, format!("the identity provider refused with {reason}"))
+            }
+            _ => unusable(error),
+        })
+    }
+
+    /// Begins a request for tokens, and returns also how the provider wants the console's secret.
+    async fn token_endpoint(&self) -> Result<(web::Request, Authentication)> {
         let metadata = self.metadata().await?;
+        let methods = metadata.token_endpoint_auth_methods_supported.as_ref();
+        let has_basic = methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic"));
+        let authentication = if has_basic { Authentication::EncodedBasic } else { Authentication::Form };
+        Ok((self.request(Method::POST, &metadata.token_endpoint)?, authentication))
+    }
+
+    async fn send_grant(
+        &self,
+        (request, authentication): (web::Request, Authentication),
+        grant: &[(&str, &str)],
+    ) -> std::result::Result<Value, oauth::Error> {
         let ProviderSettings { client_id, client_secret, parameters, .. } = &self.settings;
         let mut form = grant.to_vec();
         let further = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         form.extend(further.filter(|(name, _)| TOKEN_PARAMETERS.contains(name)));
-        let mut request = self.request(Method::POST, &metadata.token_endpoint)?;
-        let methods = metadata.token_endpoint_auth_methods_supported.as_ref();
-        match client_secret {
-            Some(secret) if methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic")) => {
-                let login = Credentials::Password {
-                    user: percent_encode(client_id),
-                    password: percent_encode(secret),
-                };
-                request = request.header("Authorization", &login.to_header());
-            }
-            Some(secret) => form.extend([("client_id", client_id.as_str()), ("client_secret", secret)]),
-            None => form.push(("client_id", client_id)),
-        }
-        let request = request.header("Content-Type", "application/x-www-form-urlencoded").body(encode(&form));
-        let (sent_ms, response) = (now_ms(), request.send().await.map_err(unusable)?);
-        let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        match (response.status.as_u16(), body["error"].as_str()) {
-            (200, _) => Tokens::parse(&body, sent_ms).map_err(unusable),
-            (400 | 401 | 403, Some(code)) => {
-                let reason = body["error_description"].as_str().unwrap_or("no reason is given");
-                let message = format!("the identity provider refused with `{code}`: {reason}");
-                Err(Error::new(StatusCode::FORBIDDEN, message))
-            }
-            (status, _) => Err(unusable(format!("its token endpoint responds with the status {status}"))),
-        }
+        let secret = client_secret.as_ref().map(Into::into);
+        oauth::Client { id: client_id.clone(), secret, authentication }.request_tokens(request, &form).await
     }
 
     /// Old metadata stays while the provider cannot be asked.
@@ -219,10 +223,9 @@ impl Provider {
     }
 
     fn request(&self, method: Method, url: &str) -> Result<web::Request> {
-        let authority = url.find("://").map_or(0, |at| at + "://".len());
-        let (origin, path) = url.split_at(url[authority..].find('/').map_or(url.len(), |at| authority + at));
-        let origin = Url::parse(origin).map_err(|error| unusable(format!("`{url}` is no URL: {error}")))?;
-        Ok(self.http.request(method, &origin, path).header("Accept", "application/json"))
+        let (origin, path) =
+            Url::parse_resource(url).map_err(|error| unusable(format!("`{url}` is no URL: {error}")))?;
+        Ok(self.http.request(method, &origin, &path).header("Accept", "application/json"))
     }
 }
 
@@ -230,46 +233,34 @@ fn unusable(reason: impl fmt::Display) -> Error {
     Error::unavailable(format!("the identity provider cannot be used: {reason}"))
 }
 
-fn encode(pairs: &[(&str, &str)]) -> String {
-    let pairs =
-        pairs.iter().map(|(name, value)| format!("{}={}", percent_encode(name), percent_encode(value)));
-    pairs.collect::<Vec<_>>().join("&")
-}
-
 fn with_query(url: &str, pairs: &[(&str, &str)]) -> String {
-    format!("{url}{}{}", if url.contains('?') { '&' } else { '?' }, encode(pairs))
+    format!("{url}{}{}", if url.contains('?') { '&' } else { '?' }, form_encode(pairs))
 }
 
 /// Fetches the tokens of the console's own Kafka client, for a listener that has only OAUTHBEARER.
+#[derive(Debug)]
 pub(crate) struct ClientCredentials {
     provider: Arc<Provider>,
     scope: Option<String>,
-    tokens: Mutex<Option<Tokens>>,
+    token: TokenCache,
 }
 
 impl ClientCredentials {
     pub(crate) fn new(provider: Arc<Provider>, scope: Option<String>) -> Self {
-        Self { provider, scope, tokens: Mutex::default() }
-    }
-}
-
-impl fmt::Debug for ClientCredentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.provider.fmt(f)
+        Self { provider, scope, token: TokenCache::default() }
     }
 }
 
 impl TokenProvider for ClientCredentials {
     fn token(&self) -> TokenFuture<'_> {
         Box::pin(async {
-            let mut known = self.tokens.lock().await;
-            if let Some(tokens) = known.as_ref().filter(|tokens| now_ms() < tokens.renew_at_ms) {
-                return Ok(Token::new(&tokens.access));
-            }
-            let mut form = vec![("grant_type", "client_credentials")];
-            form.extend(self.scope.as_deref().map(|scope| ("scope", scope)));
-            let tokens = self.provider.request_tokens(&form).await.map_err(|error| error.message)?;
-            Ok(Token::new(&known.insert(tokens).access))
+            let endpoint = self.provider.token_endpoint().await.map_err(|error| error.message)?;
+            let fetch = Box::pin(async {
+                let response =
+                    self.provider.send_grant(endpoint, &oauth::client_grant(self.scope.as_deref())).await?;
+                AccessToken::read(&response, "access_token", now_ms())
+            });
+            Ok(Token::new(self.token.get(fetch).await?))
         })
     }
 }

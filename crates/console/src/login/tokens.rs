@@ -4,9 +4,11 @@
 //! Connect Core 3.1.3.7). It only gives the name on the screen. The brokers check the access token, which gives all rights.
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD_INDIFFERENT as BASE64URL};
 use serde_json::Value;
+use transport::{
+    jwt,
+    oauth::{self, AccessToken},
+};
 
-/// For an access token whose lifetime nobody tells.
-const DEFAULT_LIFETIME_MS: i64 = 300_000;
 /// A token is renewed after half its lifetime, or this long before its end if that is later.
 const MAX_MARGIN_MS: i64 = 60_000;
 const CLOCK_SKEW_MS: i64 = 60_000;
@@ -35,15 +37,11 @@ pub(super) struct Expected<'a> {
 
 impl Tokens {
     /// `now_ms` is when the request was sent.
-    pub(super) fn parse(response: &Value, now_ms: i64) -> Result<Self, &'static str> {
+    pub(super) fn parse(response: &Value, now_ms: i64) -> Result<Self, oauth::Error> {
         let text = |name: &str| response[name].as_str().filter(|it| !it.is_empty()).map(str::to_owned);
-        let access = text("access_token").ok_or("its response has no access token")?;
-        // Some providers write the number as a string.
-        let seconds = response["expires_in"].as_f64().or_else(|| text("expires_in")?.parse().ok());
-        let told = seconds.map(|seconds| (seconds * 1000.0) as i64);
-        let lifetime = told.or_else(|| Some(expiry_ms(&claims(&access)?)?.saturating_sub(now_ms)));
-        let lifetime = lifetime.unwrap_or(DEFAULT_LIFETIME_MS).max(0);
-        let expires_at_ms = now_ms.saturating_add(lifetime);
+        let AccessToken { value: access, expires_ms: expires_at_ms, .. } =
+            AccessToken::read(response, "access_token", now_ms)?;
+        let lifetime = expires_at_ms - now_ms;
         let renew_at_ms = expires_at_ms - (lifetime / 2).min(MAX_MARGIN_MS);
         Ok(Self { access, refresh: text("refresh_token"), id: text("id_token"), renew_at_ms, expires_at_ms })
     }
@@ -54,34 +52,25 @@ impl Tokens {
     }
 
     pub(super) fn identity(&self, expected: &Expected<'_>, now_ms: i64) -> Result<Identity, &'static str> {
-        let claims = self.id.as_deref().and_then(claims).ok_or("its response has no ID token")?;
-        let is_client = |value: &Value| value == expected.client_id;
-        let is_audience =
-            claims["aud"].as_array().map_or(is_client(&claims["aud"]), |all| all.iter().any(is_client));
+        let claims =
+            self.id.as_deref().and_then(jwt::unverified_claims).ok_or("its response has no ID token")?;
+        let is_audience = jwt::has_audience(&claims, expected.client_id);
         if claims["iss"] != expected.issuer {
             return Err("its ID token names another issuer");
         }
-        if !is_audience || claims.get("azp").is_some_and(|party| !is_client(party)) {
+        if !is_audience || claims.get("azp").is_some_and(|party| party != expected.client_id) {
             return Err("its ID token is for another client");
         }
         if claims["nonce"] != expected.nonce {
             return Err("its ID token belongs to another sign-in");
         }
-        if expiry_ms(&claims).is_none_or(|expiry| expiry < now_ms - CLOCK_SKEW_MS) {
+        if jwt::time_ms(&claims["exp"]).is_none_or(|expiry| expiry < now_ms - CLOCK_SKEW_MS) {
             return Err("its ID token has expired; compare the clocks");
         }
         let subject = claims["sub"].as_str().ok_or("its ID token has no subject")?;
         let name = ["preferred_username", "email", "name"].iter().find_map(|name| claims[name].as_str());
         Ok(Identity { subject: subject.to_owned(), name: name.unwrap_or(subject).to_owned() })
     }
-}
-
-fn claims(jwt: &str) -> Option<Value> {
-    serde_json::from_slice(&BASE64URL.decode(jwt.split('.').nth(1)?).ok()?).ok()
-}
-
-fn expiry_ms(claims: &Value) -> Option<i64> {
-    Some((claims["exp"].as_f64()? * 1000.0) as i64)
 }
 
 pub(super) fn base64url(bytes: &[u8]) -> String {
