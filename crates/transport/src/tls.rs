@@ -15,7 +15,7 @@ mod trust;
 
 pub use crate::settings::tls_policy as policy;
 pub use algorithms::{Algorithms, NoAlgorithm};
-pub use certificate::Certificate;
+pub use certificate::{Certificate, CertificateFields};
 use host::network::Stream;
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, RootCertStore,
@@ -434,8 +434,7 @@ impl Identity {
         let key = key.map_err(|error| unusable(&error))?;
         // The comparison of rustls fails for a certificate of version 1.
         let damaged = || unusable(&"the certificate is damaged");
-        let fields =
-            chain.first().and_then(|own| certificate::Fields::parse(own).ok()).ok_or_else(damaged)?;
+        let fields = chain.first().and_then(|own| CertificateFields::parse(own)).ok_or_else(damaged)?;
         if key.public_key().is_some_and(|public| *public != *fields.public_key_info) {
             return Err(unusable(&"the key is not that of the certificate"));
         }

@@ -1,18 +1,21 @@
-//! Reads names and validity from an X.509 certificate (RFC 5280). It judges nothing.
+//! Reads an X.509 certificate (RFC 5280), and checks its signatures. Whom to trust is for the caller to decide.
 use super::{
-    der::{Der, EXPLICIT_0, INTEGER, OCTETS, OID, SEQUENCE, SET},
+    der::{Der, EXPLICIT_0, INTEGER, OCTETS, OID, SEQUENCE, SET, oid},
     store::Error,
+};
+use rustls::{
+    CertificateError, DigitallySignedStruct,
+    client::danger::HandshakeSignatureValid,
+    crypto::WebPkiSupportedAlgorithms,
+    pki_types::{SignatureVerificationAlgorithm, TrustAnchor, UnixTime},
 };
 use std::{fmt::Write as _, net::IpAddr};
 
 const BOOLEAN: u8 = 0x01;
-const BITS: u8 = 0x03;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
 const EXTENSIONS: u8 = 0xa3;
 const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
-const SUBJECT_ALTERNATIVE_NAME: &[u8] = &[0x55, 0x1d, 0x11];
+const SUBJECT_ALTERNATIVE_NAME: &[u8] = oid!("2.5.29.17");
 
 /// The attributes that have a name in RFC 2253.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -48,40 +51,104 @@ pub struct Certificate {
 impl Certificate {
     /// Reads a certificate in DER. `None` if it is damaged.
     pub fn parse(der: &[u8]) -> Option<Self> {
-        Fields::parse(der).and_then(|fields| fields.describe()).ok()
+        CertificateFields::parse(der)?.describe().ok()
     }
 }
 
-/// The parts of a certificate, still encoded.
-pub(super) struct Fields<'a> {
+/// The parts of a certificate, still encoded. It is for verifiers that accept more than rustls does, such as X.509 version 1.
+#[derive(Debug)]
+pub struct CertificateFields<'a> {
+    /// Whether it is of version 1, which has no extensions.
     pub is_version_1: bool,
     /// What the issuer has signed.
-    pub signed: &'a [u8],
-    pub signature_algorithm: &'a [u8],
-    pub signature: &'a [u8],
-    pub issuer: &'a [u8],
-    pub not_before: i64,
-    pub not_after: i64,
+    signed: &'a [u8],
+    /// The algorithm as the signed part names it.
+    signed_algorithm: &'a [u8],
+    signature_algorithm: &'a [u8],
+    signature: &'a [u8],
+    pub(super) issuer: &'a [u8],
+    not_before: i64,
+    not_after: i64,
     /// With its tag and length.
-    pub public_key_info: &'a [u8],
-    subject: &'a [u8],
+    pub(super) public_key_info: &'a [u8],
+    pub(super) subject: &'a [u8],
     extensions: &'a [u8],
 }
 
-impl<'a> Fields<'a> {
-    pub(super) fn parse(der: &'a [u8]) -> Result<Self, Error> {
+impl<'a> CertificateFields<'a> {
+    /// Reads a certificate in DER. `None` if it is damaged.
+    pub fn parse(der: &'a [u8]) -> Option<Self> {
+        Self::read(der).ok()
+    }
+
+    /// Fails before and after its period of validity.
+    pub fn check_validity(&self, now: UnixTime) -> Result<(), CertificateError> {
+        match i64::try_from(now.as_secs()).unwrap_or(i64::MAX) {
+            now if now < self.not_before => Err(CertificateError::NotValidYet),
+            now if now > self.not_after => Err(CertificateError::Expired),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether it has the name and the signature of this issuer. The issuer's name constraints are not looked at.
+    pub fn is_issued_by(&self, issuer: &TrustAnchor<'_>, algorithms: &WebPkiSupportedAlgorithms) -> bool {
+        let Some(key) = PublicKey::parse(Der(&issuer.subject_public_key_info)) else { return false };
+        let mut named = algorithms
+            .all
+            .iter()
+            .filter(|algorithm| *algorithm.signature_alg_id() == *self.signature_algorithm);
+        self.signed_algorithm == self.signature_algorithm
+            && *issuer.subject == *self.issuer
+            && named.any(|algorithm| key.has_signed(*algorithm, self.signed, self.signature))
+    }
+
+    /// Returns its subject and its key, as an issuer of others.
+    pub fn as_issuer(&self) -> Option<TrustAnchor<'a>> {
+        let key = Der(self.public_key_info).take(SEQUENCE).ok()?;
+        Some(TrustAnchor {
+            subject: self.subject.into(),
+            subject_public_key_info: key.into(),
+            name_constraints: None,
+        })
+    }
+
+    /// Checks that its owner has signed a message of a TLS handshake.
+    pub fn verify_handshake(
+        &self,
+        message: &[u8],
+        signed: &DigitallySignedStruct,
+        algorithms: &WebPkiSupportedAlgorithms,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let key = self.public_key().ok_or(CertificateError::BadEncoding)?;
+        let schemes = algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let mut fitting = schemes.flat_map(|(_, algorithms)| *algorithms);
+        match fitting.any(|algorithm| key.has_signed(*algorithm, message, signed.signature())) {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(CertificateError::BadSignature.into()),
+        }
+    }
+
+    /// Returns the most specific `CN`, if the subject has no alternative name of any type.
+    pub fn only_name(&self) -> Option<String> {
+        let (_, common_name) = distinguished_name(self.subject).ok()?;
+        common_name.filter(|_| self.alternative_names().is_ok_and(Der::is_empty))
+    }
+
+    pub(super) fn public_key(&self) -> Option<PublicKey<'a>> {
+        PublicKey::parse(Der(self.public_key_info).enter(SEQUENCE).ok()?)
+    }
+
+    fn read(der: &'a [u8]) -> Result<Self, Error> {
         let mut outer = Der(der).enter(SEQUENCE)?;
         let signed = outer.whole()?;
-        let (signature_algorithm, signature) = (outer.take(SEQUENCE)?, bits(&mut outer)?);
+        let (signature_algorithm, signature) = (outer.take(SEQUENCE)?, outer.bits()?);
         let mut fields = Der(signed).enter(SEQUENCE)?;
         let has_version = fields.optional(EXPLICIT_0)?.is_some();
         fields.take(INTEGER)?;
-        if fields.take(SEQUENCE)? != signature_algorithm {
-            return Err(Error::Damaged("it names two signature algorithms"));
-        }
+        let signed_algorithm = fields.take(SEQUENCE)?;
         let issuer = fields.take(SEQUENCE)?;
         let mut validity = fields.enter(SEQUENCE)?;
-        let (not_before, not_after) = (time(&mut validity)?, time(&mut validity)?);
+        let (not_before, not_after) = (validity.time()?, validity.time()?);
         let (subject, public_key_info) = (fields.take(SEQUENCE)?, fields.whole()?);
         let is_version_1 = !has_version && fields.is_empty();
         let mut extensions = &[][..];
@@ -93,6 +160,7 @@ impl<'a> Fields<'a> {
         Ok(Self {
             is_version_1,
             signed,
+            signed_algorithm,
             signature_algorithm,
             signature,
             issuer,
@@ -105,6 +173,9 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn describe(&self) -> Result<Certificate, Error> {
+        if self.signed_algorithm != self.signature_algorithm {
+            return Err(Error::Damaged("it names two signature algorithms"));
+        }
         let (subject, common_name) = distinguished_name(self.subject)?;
         let mut certificate = Certificate {
             subject,
@@ -141,9 +212,27 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Reads a bit string of whole bytes.
-pub(super) fn bits<'a>(der: &mut Der<'a>) -> Result<&'a [u8], Error> {
-    der.take(BITS)?.strip_prefix(&[0]).ok_or(Error::Damaged("a bit string has unused bits"))
+/// A public key, with the identifier of its algorithm.
+pub(super) struct PublicKey<'a> {
+    algorithm: &'a [u8],
+    pub bits: &'a [u8],
+}
+
+impl<'a> PublicKey<'a> {
+    /// Reads the content of a `SubjectPublicKeyInfo`.
+    fn parse(mut info: Der<'a>) -> Option<Self> {
+        Some(Self { algorithm: info.take(SEQUENCE).ok()?, bits: info.bits().ok()? })
+    }
+
+    fn has_signed(
+        &self,
+        algorithm: &dyn SignatureVerificationAlgorithm,
+        message: &[u8],
+        signature: &[u8],
+    ) -> bool {
+        *algorithm.public_key_alg_id() == *self.algorithm
+            && algorithm.verify_signature(self.bits, message, signature).is_ok()
+    }
 }
 
 /// Returns a name in the form of RFC 2253, and its most specific `CN`.
@@ -225,25 +314,6 @@ fn dotted(oid: &[u8]) -> Result<String, Error> {
     Ok(arcs.join("."))
 }
 
-/// Reads `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ` as seconds since 1970.
-fn time(der: &mut Der<'_>) -> Result<i64, Error> {
-    const BAD: Error = Error::Damaged("a time has the wrong form");
-    let (tag, text) = der.any()?;
-    let digits = text.strip_suffix(b"Z").filter(|digits| digits.iter().all(u8::is_ascii_digit)).ok_or(BAD)?;
-    let number = |digits: &[u8]| digits.iter().fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0'));
-    let year = match (tag, digits.len()) {
-        (UTC_TIME, 12) => (number(&digits[..2]) + 50) % 100 + 1950,
-        (GENERALIZED_TIME, 14) => number(&digits[..4]),
-        _ => return Err(BAD),
-    };
-    let [month, day, hour, minute, second] =
-        [10, 8, 6, 4, 2].map(|from_end| number(&digits[digits.len() - from_end..][..2]));
-    // Years begin in March here, so that the leap day is the last one.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 719_469;
-    Ok(((days * 24 + hour) * 60 + minute) * 60 + second)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -276,6 +346,30 @@ mod tests {
             });
             assert_eq!(Certificate::parse(&der).unwrap().subject, expected);
         }
+    }
+
+    #[test]
+    fn no_changed_certificate_has_the_signature_of_its_issuer() {
+        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let der = issue(|_| ());
+        let issuer = CertificateFields::parse(&der).unwrap().as_issuer().unwrap();
+        let is_issued = |der: &[u8]| {
+            CertificateFields::parse(der).is_some_and(|it| it.is_issued_by(&issuer, &algorithms))
+        };
+        assert!(is_issued(&der));
+        for index in 0..der.len() {
+            let mut changed = der.clone();
+            changed[index] ^= 0x41;
+            assert!(!is_issued(&changed), "{index}");
+        }
+    }
+
+    #[test]
+    fn a_padded_length_and_dates_outside_unix_time_are_read() {
+        let (begin, end) = (date_time_ymd(1950, 3, 1), date_time_ymd(9999, 12, 31));
+        let der = issue(|params| (params.not_before, params.not_after) = (begin, end));
+        let read = Certificate::parse(&[&[SEQUENCE, der[1] + 1, 0], &der[2..]].concat()).unwrap();
+        assert_eq!((read.not_before, read.not_after), (begin.unix_timestamp(), end.unix_timestamp()));
     }
 
     #[test]

@@ -6,11 +6,7 @@
 //! - a certificate that is in the trust store itself
 //! - a certificate of X.509 version 1 that a trusted issuer has signed directly, as `openssl x509 -req` made them before OpenSSL 3.2
 //! - a host name in the `CN` of a certificate without DNS names
-use super::{
-    ClientAuth,
-    certificate::{Fields, bits},
-    der::{Der, SEQUENCE},
-};
+use super::{CertificateFields, ClientAuth};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
     client::{
@@ -21,7 +17,7 @@ use rustls::{
         CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
         verify_tls13_signature_with_raw_key,
     },
-    pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime},
+    pki_types::{CertificateDer, ServerName, UnixTime},
     server::{
         ParsedCertificate, WebPkiClientVerifier,
         danger::{ClientCertVerified, ClientCertVerifier},
@@ -47,39 +43,17 @@ impl TrustAnchors {
         now: UnixTime,
         refusal: Error,
     ) -> Result<(), Error> {
-        let Ok(fields) = Fields::parse(certificate) else { return Err(refusal) };
+        let Some(fields) = CertificateFields::parse(certificate) else { return Err(refusal) };
         if !self.certificates.contains(certificate) {
             if !self.is_private || !fields.is_version_1 {
                 return Err(refusal);
             }
-            if !self.has_signed(&fields) {
+            let mut issuers = self.issuers.roots.iter().filter(|root| root.name_constraints.is_none());
+            if !issuers.any(|issuer| fields.is_issued_by(issuer, &self.algorithms)) {
                 return Err(CertificateError::UnknownIssuer.into());
             }
         }
-        match i64::try_from(now.as_secs()).unwrap_or(i64::MAX) {
-            now if now < fields.not_before => Err(CertificateError::NotValidYet.into()),
-            now if now > fields.not_after => Err(CertificateError::Expired.into()),
-            _ => Ok(()),
-        }
-    }
-
-    fn has_signed(&self, fields: &Fields<'_>) -> bool {
-        let issuers = self.issuers.roots.iter();
-        let mut issuers =
-            issuers.filter(|root| *root.subject == *fields.issuer && root.name_constraints.is_none());
-        issuers.any(|issuer| {
-            let algorithms = self.algorithms.all.iter();
-            algorithms.filter(|algorithm| *algorithm.signature_alg_id() == *fields.signature_algorithm).any(
-                |algorithm| {
-                    is_signed(
-                        *algorithm,
-                        Der(&issuer.subject_public_key_info),
-                        fields.signed,
-                        fields.signature,
-                    )
-                },
-            )
-        })
+        Ok(fields.check_validity(now)?)
     }
 
     fn verify_tls12(
@@ -88,15 +62,9 @@ impl TrustAnchors {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(fields) = version_1(certificate) else {
-            return verify_tls12_signature(message, certificate, signed, &self.algorithms);
-        };
-        let key = Der(fields.public_key_info).enter(SEQUENCE).map_err(|_| CertificateError::BadEncoding)?;
-        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        let mut algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
-        match algorithms.any(|algorithm| is_signed(*algorithm, key, message, signed.signature())) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        match version_1(certificate) {
+            None => verify_tls12_signature(message, certificate, signed, &self.algorithms),
+            Some(fields) => fields.verify_handshake(message, signed, &self.algorithms),
         }
     }
 
@@ -116,19 +84,8 @@ impl TrustAnchors {
     }
 }
 
-fn version_1(certificate: &[u8]) -> Option<Fields<'_>> {
-    Fields::parse(certificate).ok().filter(|fields| fields.is_version_1)
-}
-
-/// `key` is the content of a `SubjectPublicKeyInfo`.
-fn is_signed(
-    algorithm: &dyn SignatureVerificationAlgorithm,
-    mut key: Der<'_>,
-    message: &[u8],
-    signature: &[u8],
-) -> bool {
-    key.take(SEQUENCE).is_ok_and(|kind| *kind == *algorithm.public_key_alg_id())
-        && bits(&mut key).is_ok_and(|key| algorithm.verify_signature(key, message, signature).is_ok())
+fn version_1(certificate: &[u8]) -> Option<CertificateFields<'_>> {
+    CertificateFields::parse(certificate).filter(|fields| fields.is_version_1)
 }
 
 /// Judges servers. The check of the host name can be turned off.

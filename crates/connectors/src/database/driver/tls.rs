@@ -1,8 +1,9 @@
 //! TLS for databases, which trusts the certificates that their JDBC drivers trust.
-mod certificate;
+//!
+//! The manuals of databases show how to make certificates of version 1, self-signed ones with `CA:TRUE`, and such with the host in the
+//! common name only. Their drivers take all three, and `webpki` takes none.
 
 use super::Error;
-use certificate::Certificate;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::{
@@ -20,6 +21,7 @@ use tokio::{
     net::TcpStream,
 };
 use tokio_rustls::TlsConnector;
+use transport::tls::CertificateFields;
 
 /// A connection with or without TLS.
 pub(super) type Stream = Box<dyn Transport>;
@@ -84,7 +86,7 @@ fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
         Error::refused(format!("certificates in `{path}` cannot be read: {reason}"))
     };
     let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
-    if Certificate::parse(&bytes).is_some() {
+    if CertificateFields::parse(&bytes).is_some() {
         return Ok(vec![bytes.into()]);
     }
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
@@ -116,11 +118,11 @@ struct Verifier {
 
 impl Verifier {
     /// Whether the certificate is one of the named ones, or is of version 1 and signed by one.
-    fn is_named(&self, der: &CertificateDer<'_>, certificate: &Certificate<'_>) -> bool {
-        let mut issuers = self.named.iter().filter_map(|named| Certificate::parse(named));
+    fn is_named(&self, der: &CertificateDer<'_>, certificate: &CertificateFields<'_>) -> bool {
+        let mut issuers = self.named.iter().filter_map(|named| CertificateFields::parse(named)?.as_issuer());
         self.named.iter().any(|named| named == der)
             || certificate.is_version_1
-                && issuers.any(|issuer| certificate.is_issued_by(&issuer, self.algorithms.all))
+                && issuers.any(|issuer| certificate.is_issued_by(&issuer, &self.algorithms))
     }
 
     fn verify_signature(
@@ -129,13 +131,8 @@ impl Verifier {
         der: &[u8],
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
-        let mut algorithms = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        if algorithms.any(|(_, algorithms)| certificate.has_signed(message, signed.signature(), algorithms)) {
-            Ok(HandshakeSignatureValid::assertion())
-        } else {
-            Err(CertificateError::BadSignature.into())
-        }
+        let certificate = CertificateFields::parse(der).ok_or(CertificateError::BadEncoding)?;
+        certificate.verify_handshake(message, signed, &self.algorithms)
     }
 }
 
@@ -151,16 +148,10 @@ impl ServerCertVerifier for Verifier {
         if self.verification == Verification::None {
             return Ok(ServerCertVerified::assertion());
         }
-        let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
+        let certificate = CertificateFields::parse(der).ok_or(CertificateError::BadEncoding)?;
         let parsed = ParsedCertificate::try_from(der);
         if self.is_named(der, &certificate) {
-            let now = now.as_secs().cast_signed();
-            if !certificate.validity.contains(&now) {
-                let is_early = now < *certificate.validity.start();
-                return Err(
-                    if is_early { CertificateError::NotValidYet } else { CertificateError::Expired }.into()
-                );
-            }
+            certificate.check_validity(now)?;
         } else {
             let parsed = parsed.as_ref().map_err(|_| CertificateError::UnknownIssuer)?;
             verify_server_cert_signed_by_trust_anchor(
@@ -171,7 +162,7 @@ impl ServerCertVerifier for Verifier {
                 self.algorithms.all,
             )?;
         }
-        if self.verification == Verification::Host && !certificate.has_common_name(&name.to_str()) {
+        if self.verification == Verification::Host && !has_common_name(&certificate, &name.to_str()) {
             verify_server_name(&parsed.map_err(|_| CertificateError::NotValidForName)?, name)?;
         }
         Ok(ServerCertVerified::assertion())
@@ -201,5 +192,48 @@ impl ServerCertVerifier for Verifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
+    }
+}
+
+/// Whether the common name is that of a host. It counts only if there are no alternative names.
+fn has_common_name(certificate: &CertificateFields<'_>, host: &str) -> bool {
+    certificate.only_name().is_some_and(|name| match (name.strip_prefix("*."), host.split_once('.')) {
+        // No wildcard stands for a part of an IP address.
+        (Some(domain), Some((_, own))) => {
+            !host.ends_with(|last: char| last.is_ascii_digit()) && domain.eq_ignore_ascii_case(own)
+        }
+        _ => name.eq_ignore_ascii_case(host),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rcgen::{CertificateParams, DnType, KeyPair};
+
+    fn self_signed(common_name: &str, alternatives: &[&str]) -> Vec<u8> {
+        let mut params =
+            CertificateParams::new(alternatives.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>())
+                .unwrap();
+        params.distinguished_name.push(DnType::CommonName, common_name);
+        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+    }
+
+    #[test]
+    fn the_common_name_counts_without_alternative_names() {
+        for (name, alternatives, host, expected) in [
+            ("DB.example", &[][..], "db.example", true),
+            ("*.example", &[], "db.example", true),
+            ("*.example", &[], "a.db.example", false),
+            ("*.0.0.1", &[], "127.0.0.1", false),
+            ("db.example", &["other.example"], "db.example", false),
+        ] {
+            let der = self_signed(name, alternatives);
+            assert_eq!(
+                has_common_name(&CertificateFields::parse(&der).unwrap(), host),
+                expected,
+                "{name} {host}"
+            );
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Decryption with a password: PBES2 (RFC 8018), the two older schemes of PKCS#12 that Java used, and that of JKS.
 use super::{
     Error,
-    der::{Der, INTEGER, OCTETS, OID, SEQUENCE},
+    der::{Der, INTEGER, OCTETS, OID, SEQUENCE, oid},
     jks,
 };
 use aes::{Aes128, Aes192, Aes256};
@@ -14,23 +14,23 @@ use std::num::NonZeroU32;
 /// Limit for all key derivations of a store together. Java has the same limit for one. keytool writes 10 000.
 pub(super) const MAX_ITERATIONS: u32 = 5_000_000;
 
-const JKS_KEY: &[u8] = b"\x2b\x06\x01\x04\x01\x2a\x02\x11\x01\x01";
-const SHA1_AND_TRIPLE_DES: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x01\x03";
-const SHA1_AND_RC2_40: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x01\x06";
-const PBES2: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x05\x0d";
-const PBKDF2: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x05\x0c";
-const HMAC_SHA1: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x02\x07";
-const HMAC_SHA256: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x02\x09";
-const HMAC_SHA384: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x02\x0a";
-const HMAC_SHA512: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x02\x0b";
-const AES_128: &[u8] = b"\x60\x86\x48\x01\x65\x03\x04\x01\x02";
-const AES_192: &[u8] = b"\x60\x86\x48\x01\x65\x03\x04\x01\x16";
-const AES_256: &[u8] = b"\x60\x86\x48\x01\x65\x03\x04\x01\x2a";
-const TRIPLE_DES: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x03\x07";
-const SHA1: &[u8] = b"\x2b\x0e\x03\x02\x1a";
-const SHA256: &[u8] = b"\x60\x86\x48\x01\x65\x03\x04\x02\x01";
-const SHA384: &[u8] = b"\x60\x86\x48\x01\x65\x03\x04\x02\x02";
-const SHA512: &[u8] = b"\x60\x86\x48\x01\x65\x03\x04\x02\x03";
+const JKS_KEY: &[u8] = oid!("1.3.6.1.4.1.42.2.17.1.1");
+const SHA1_AND_TRIPLE_DES: &[u8] = oid!("1.2.840.113549.1.12.1.3");
+const SHA1_AND_RC2_40: &[u8] = oid!("1.2.840.113549.1.12.1.6");
+const PBES2: &[u8] = oid!("1.2.840.113549.1.5.13");
+const PBKDF2: &[u8] = oid!("1.2.840.113549.1.5.12");
+const HMAC_SHA1: &[u8] = oid!("1.2.840.113549.2.7");
+const HMAC_SHA256: &[u8] = oid!("1.2.840.113549.2.9");
+const HMAC_SHA384: &[u8] = oid!("1.2.840.113549.2.10");
+const HMAC_SHA512: &[u8] = oid!("1.2.840.113549.2.11");
+const AES_128: &[u8] = oid!("2.16.840.1.101.3.4.1.2");
+const AES_192: &[u8] = oid!("2.16.840.1.101.3.4.1.22");
+const AES_256: &[u8] = oid!("2.16.840.1.101.3.4.1.42");
+const TRIPLE_DES: &[u8] = oid!("1.2.840.113549.3.7");
+const SHA1: &[u8] = oid!("1.3.14.3.2.26");
+const SHA256: &[u8] = oid!("2.16.840.1.101.3.4.2.1");
+const SHA384: &[u8] = oid!("2.16.840.1.101.3.4.2.2");
+const SHA512: &[u8] = oid!("2.16.840.1.101.3.4.2.3");
 
 pub(in super::super) struct Decryptor<'a> {
     password: Option<&'a str>,

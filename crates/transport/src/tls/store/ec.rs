@@ -1,9 +1,9 @@
 //! Adds the public half to keys on elliptic curves. Java leaves it out, but `ring` needs it. It is in the
 //! certificate.
-use super::der::{self, Der, EXPLICIT_0, INTEGER, OCTETS, OID, SEQUENCE};
+use super::der::{self, BITS, Der, EXPLICIT_0, INTEGER, OCTETS, OID, SEQUENCE, oid};
+use crate::tls::CertificateFields;
 
-const EC_PUBLIC_KEY: &[u8] = b"\x2a\x86\x48\xce\x3d\x02\x01";
-const BITS: u8 = 0x03;
+const EC_PUBLIC_KEY: &[u8] = oid!("1.2.840.10045.2.1");
 /// Context-specific, constructed, number 1.
 const EXPLICIT_1: u8 = 0xa1;
 
@@ -27,22 +27,12 @@ fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     if !inner.is_empty() {
         return None;
     }
-    let public = der::wrap(EXPLICIT_1, &[&der::wrap(BITS, &[public_half(certificate)?])]);
+    let public = der::wrap(
+        EXPLICIT_1,
+        &[&der::wrap(BITS, &[&[0], CertificateFields::parse(certificate)?.public_key()?.bits])],
+    );
     let inner = [der::wrap(INTEGER, &[inner_version]), der::wrap(OCTETS, &[secret]), public].concat();
     let inner = der::wrap(OCTETS, &[&der::wrap(SEQUENCE, &[&inner])]);
     let parts = [der::wrap(INTEGER, &[version]), der::wrap(SEQUENCE, &[algorithm]), inner].concat();
     Some(der::wrap(SEQUENCE, &[&parts]))
-}
-
-/// Returns the bits of the certificate's `subjectPublicKey`, after a byte with the number of unused bits.
-fn public_half(certificate: &[u8]) -> Option<&[u8]> {
-    let mut inner = Der(certificate).enter(SEQUENCE).ok()?.enter(SEQUENCE).ok()?;
-    inner.optional(EXPLICIT_0).ok()?;
-    // Skip serial number, algorithm, issuer, validity and subject.
-    for _ in 0..5 {
-        inner.any().ok()?;
-    }
-    let mut key = inner.enter(SEQUENCE).ok()?;
-    key.take(SEQUENCE).ok()?;
-    key.take(BITS).ok()
 }

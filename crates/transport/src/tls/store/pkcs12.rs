@@ -1,19 +1,20 @@
 //! Reads PKCS#12 stores (RFC 7292). They have several parts, which can be encrypted, and a MAC over all of them.
 use super::{
     Certificate, Decryptor, Error, Key, KeyEntry, Store,
-    der::{Der, EXPLICIT_0, OCTETS, OID, SEQUENCE, SET},
+    der::{Der, EXPLICIT_0, OCTETS, OID, SEQUENCE, SET, oid},
 };
+use crate::tls::CertificateFields;
 
-const DATA: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
-const ENCRYPTED_DATA: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x07\x06";
-const KEY_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x01";
-const ENCRYPTED_KEY_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x02";
-const CERTIFICATE_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x03";
-const X509: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x09\x16\x01";
+const DATA: &[u8] = oid!("1.2.840.113549.1.7.1");
+const ENCRYPTED_DATA: &[u8] = oid!("1.2.840.113549.1.7.6");
+const KEY_BAG: &[u8] = oid!("1.2.840.113549.1.12.10.1.1");
+const ENCRYPTED_KEY_BAG: &[u8] = oid!("1.2.840.113549.1.12.10.1.2");
+const CERTIFICATE_BAG: &[u8] = oid!("1.2.840.113549.1.12.10.1.3");
+const X509: &[u8] = oid!("1.2.840.113549.1.9.22.1");
 /// The attribute that connects a key with its certificate.
-const LOCAL_KEY_ID: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x09\x15";
-/// Java's attribute for a trusted certificate, 2.16.840.1.113894.746875.1.1.
-const TRUSTED: &[u8] = b"\x60\x86\x48\x01\x86\xf9\x66\xad\xca\x7b\x01\x01";
+const LOCAL_KEY_ID: &[u8] = oid!("1.2.840.113549.1.9.21");
+/// Java's attribute for a trusted certificate.
+const TRUSTED: &[u8] = oid!("2.16.840.1.113894.746875.1.1");
 
 #[derive(Default)]
 struct Bags {
@@ -130,10 +131,5 @@ fn chain(own: &Certificate, bags: &[CertificateBag]) -> Vec<Certificate> {
 
 /// Returns the issuer and the subject, in their encoded form.
 fn names(certificate: &[u8]) -> Option<(&[u8], &[u8])> {
-    let mut inner = Der(certificate).enter(SEQUENCE).ok()?.enter(SEQUENCE).ok()?;
-    let _version = inner.optional(EXPLICIT_0).ok()?;
-    let (_serial, _algorithm) = (inner.any().ok()?, inner.any().ok()?);
-    let issuer = inner.take(SEQUENCE).ok()?;
-    let _validity = inner.any().ok()?;
-    Some((issuer, inner.take(SEQUENCE).ok()?))
+    CertificateFields::parse(certificate).map(|fields| (fields.issuer, fields.subject))
 }
