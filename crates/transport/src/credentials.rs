@@ -1,6 +1,7 @@
 //! TLS and SASL that several dialers share, and that can be replaced while they run.
 use crate::{Sasl, tls::Connector};
-use std::sync::{Arc, PoisonError, RwLock};
+use parking_lot::RwLock;
+use std::sync::Arc;
 
 /// How a node encrypts and authenticates its connections to others. The default does neither. Clones are the same.
 #[derive(Clone, Debug, Default)]
@@ -9,10 +10,10 @@ pub struct Credentials(Arc<RwLock<(Option<Connector>, Option<Sasl>)>>);
 impl Credentials {
     /// Applies to connections that are opened from now on.
     pub fn replace(&self, tls: Option<rustls::ClientConfig>, sasl: Option<Sasl>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = (tls.map(Connector::of), sasl);
+        *self.0.write() = (tls.map(Connector::of), sasl);
     }
 
     pub(crate) fn current(&self) -> (Option<Connector>, Option<Sasl>) {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 }

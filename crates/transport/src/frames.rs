@@ -30,7 +30,7 @@ pub(crate) fn next_frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<B
     let missing = (LENGTH_PREFIX + length).saturating_sub(buffer.len());
     if missing > 0 {
         let step = missing.min(MAX_STEP.max(buffer.len()));
-        buffer.reserve(step.max(READ_BUFFER.min(missing)));
+        buffer.reserve(step);
         return Ok(None);
     }
     buffer.advance(LENGTH_PREFIX);

@@ -44,7 +44,7 @@ pub struct Peers {
 #[derive(Debug, Default)]
 struct Nodes {
     addresses: BTreeMap<NodeId, Address>,
-    lines: HashMap<(NodeId, Purpose), Arc<ConnectionSlot>>,
+    slots: HashMap<(NodeId, Purpose), Arc<ConnectionSlot>>,
 }
 
 /// A connection, or why there is none. The lock is held while it is opened.
@@ -73,15 +73,15 @@ impl Peers {
     /// Opens a new connection for the next request; requests that were sent still get their responses. Use it after a response that
     /// may have come from another node, because Apache Kafka before 4.4 does not check whom a connection is for.
     pub fn reconnect(&self, to: NodeId, purpose: Purpose) {
-        self.nodes().lines.remove(&(to, purpose));
+        self.nodes().slots.remove(&(to, purpose));
     }
 
     /// Replaces the addresses of all nodes. Later requests to a node that has moved or left do not use its old connections;
     /// requests that were sent are still answered.
     pub fn set_addresses(&self, addresses: BTreeMap<NodeId, Address>) {
         let mut nodes = self.nodes();
-        let Nodes { addresses: before, lines } = &mut *nodes;
-        lines.retain(|(id, _), _| addresses.get(id) == before.get(id));
+        let Nodes { addresses: before, slots } = &mut *nodes;
+        slots.retain(|(id, _), _| addresses.get(id) == before.get(id));
         *before = addresses;
     }
 
@@ -110,8 +110,8 @@ impl Peers {
     /// Returns the connection, and opens it if needed. With it, a caller can choose versions, or send several requests
     /// before the first is answered.
     pub async fn connection(&self, to: NodeId, purpose: Purpose) -> Result<Connection, Error> {
-        let (address, line) = self.line(to, purpose)?;
-        let mut state = line.lock().await;
+        let (address, slot) = self.slot(to, purpose)?;
+        let mut state = slot.lock().await;
         if let Some(connection) = state.connection.clone().filter(Connection::is_open) {
             return Ok(connection);
         }
@@ -135,10 +135,10 @@ impl Peers {
         }
     }
 
-    fn line(&self, to: NodeId, purpose: Purpose) -> Result<(Address, Arc<ConnectionSlot>), Error> {
+    fn slot(&self, to: NodeId, purpose: Purpose) -> Result<(Address, Arc<ConnectionSlot>), Error> {
         let mut nodes = self.nodes();
         let address = nodes.addresses.get(&to).cloned().ok_or(Error::UnknownNode(to))?;
-        Ok((address, nodes.lines.entry((to, purpose)).or_default().clone()))
+        Ok((address, nodes.slots.entry((to, purpose)).or_default().clone()))
     }
 
     fn nodes(&self) -> MutexGuard<'_, Nodes> {
