@@ -9,10 +9,7 @@ use axum::{
     extract::FromRequestParts,
     http::{HeaderMap, header, request::Parts},
 };
-use client::{
-    Admin, Cluster, Sasl,
-    sasl::{Scram, Token},
-};
+use client::{Admin, Cluster, Sasl};
 use parking_lot::Mutex;
 use schema::registry::{self, Registry};
 use std::{
@@ -57,10 +54,9 @@ impl Console {
     /// Returns the client with these credentials, or else the console's own.
     pub(crate) async fn cluster(&self, credentials: Option<&Credentials>) -> Result<Cluster> {
         let slot = self.clients.slot(credentials.map(Credentials::to_header));
-        Ok(slot
-            .get_or_try_init(|| Box::pin(connect(&self.settings.client, credentials.map(logins))))
-            .await?
-            .clone())
+        let preferred = self.settings.client.sasl.as_ref().map(Sasl::mechanism);
+        let logins = || credentials.map(|credentials| credentials.sasl_logins(preferred));
+        Ok(slot.get_or_try_init(|| Box::pin(connect(&self.settings.client, logins()))).await?.clone())
     }
 
     /// Returns the client of a session with tokens. It logs in with whichever token is valid, so it outlives each.
@@ -78,8 +74,7 @@ impl Console {
 }
 
 async fn connect(own: &client::Config, logins: Option<Vec<Sasl>>) -> Result<Cluster> {
-    let Some(mut logins) = logins else { return Ok(Cluster::connect(own.clone()).await?) };
-    logins.sort_by_key(|sasl| Some(sasl.mechanism()) != own.sasl.as_ref().map(Sasl::mechanism));
+    let Some(logins) = logins else { return Ok(Cluster::connect(own.clone()).await?) };
     let mut refusal = Error::bad_request("the console cannot log in with this kind of credentials");
     for sasl in logins {
         match Cluster::connect(client::Config { sasl: Some(sasl), ..own.clone() }).await {
@@ -88,23 +83,6 @@ async fn connect(own: &client::Config, logins: Option<Vec<Sasl>>) -> Result<Clus
         }
     }
     Err(refusal)
-}
-
-/// Returns each way to log in with the credentials. A user may have a password for only one mechanism.
-fn logins(credentials: &Credentials) -> Vec<Sasl> {
-    let scram = |username: &String, password: &String, is_delegation_token| {
-        let scram = Scram { username: username.clone(), password: password.into(), is_delegation_token };
-        vec![Sasl::ScramSha512(scram.clone()), Sasl::ScramSha256(scram)]
-    };
-    match credentials {
-        Credentials::Password { user, password } => {
-            let plain = Sasl::Plain { username: user.clone(), password: password.into() };
-            [scram(user, password, false), vec![plain]].concat()
-        }
-        Credentials::DelegationToken { id, hmac } => scram(id, hmac, true),
-        Credentials::BearerToken(token) => vec![Sasl::OauthBearer(Arc::new(Token::new(token)))],
-        _ => Vec::new(),
-    }
 }
 
 /// The cluster as the caller of a request may use it. It is the only way for a handler to get a client, and a read-only

@@ -130,7 +130,7 @@ pub(crate) async fn offsets(
 }
 
 /// What a caller may see of the cluster. Numbers of the sampler are given out only for this.
-struct Visible {
+struct VisibleCluster {
     topics: Vec<Arc<Topic>>,
     topic_names: HashSet<Arc<str>>,
     groups: Vec<GroupListing>,
@@ -140,7 +140,7 @@ struct Visible {
     sees_sizes: bool,
 }
 
-impl Visible {
+impl VisibleCluster {
     async fn fetch(access: &Access) -> Result<Self> {
         let filter = GroupFilter::default();
         let (topics, listed, ()) = tokio::join!(

@@ -31,12 +31,9 @@ mod settings;
 pub use settings::{DEFAULT_PORT, Settings};
 
 use axum::response::IntoResponse;
-use std::{
-    io,
-    sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::{io, sync::Arc};
 use tokio::{net::TcpListener, sync::watch};
+use transport::oauth::now_ms;
 use web::{Routes, ServerOptions};
 
 /// Room for a record of several MiB, written in hexadecimal digits.
@@ -90,10 +87,4 @@ pub async fn serve(
 
 fn routes() -> Routes<Shared> {
     files::add_routes(proxy::add_routes(login::add_routes(api::routes())))
-}
-
-/// Returns the milliseconds since 1970.
-fn now_ms() -> i64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
 }

@@ -20,7 +20,7 @@ mod filter;
 mod page;
 mod produce;
 mod scan;
-mod sieve;
+mod scanner;
 mod tail;
 
 pub(crate) use produce::produce;
@@ -45,9 +45,9 @@ use cursor::{Cursor, Direction};
 use decode::{Decoder, Format};
 use filter::Filter;
 use futures_util::stream;
+use scanner::Scanner;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sieve::Sieve;
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 use tokio::sync::mpsc;
 use web::Operation;
@@ -102,7 +102,7 @@ pub(crate) async fn read(
     }
     let filter = Filter::new(search.key.clone(), search.text.as_deref(), search.condition.as_deref())?;
     let decoder = Decoder::new(access.registry()?, search.key_format, search.value_format);
-    let sieve = Sieve::new(decoder, filter, search.header_format, search.whole);
+    let scanner = Scanner::new(decoder, filter, search.header_format, search.whole);
     let topic = access.cluster.fresh_topic(&topic, OnUnknownTopic::Fail).await?;
     let isolation =
         if search.uncommitted { IsolationLevel::ReadUncommitted } else { IsolationLevel::ReadCommitted };
@@ -116,8 +116,8 @@ pub(crate) async fn read(
             let direction =
                 if search.from == Origin::Newest { Direction::Backward } else { Direction::Forward };
             let end = match search.from {
-                Origin::Live => Box::pin(tail::follow(&reader, sieve, cursor, limit)).await,
-                _ => Box::pin(scan::search(&reader, sieve, cursor, direction, limit)).await,
+                Origin::Live => Box::pin(tail::follow(&reader, scanner, cursor, limit)).await,
+                _ => Box::pin(scan::search(&reader, scanner, cursor, direction, limit)).await,
             };
             let last =
                 end.map_or_else(|error| json!({ "error": error.message }), |end| json!({ "end": end }));

@@ -1,5 +1,5 @@
 //! Pure: the numbers and charts of the sampler, for the topics and groups that a caller may see.
-use super::Visible;
+use super::VisibleCluster;
 use crate::history::{GroupHistory, History, Progress};
 use client::admin::GroupListing;
 use serde::Serialize;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// How a group gets on with one topic, or with all of its topics.
 #[derive(Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Pace {
+pub(super) struct LagSummary {
     pub(super) lag: Option<i64>,
     pub(super) lag_ms: Option<i64>,
     /// Committed records per second.
@@ -20,7 +20,7 @@ pub(super) struct Pace {
     pub(super) catch_up_ms: Option<i64>,
 }
 
-impl Pace {
+impl LagSummary {
     pub(super) fn of(history: &History, topics: &[&Progress]) -> Self {
         if topics.is_empty() {
             return Self::default();
@@ -45,24 +45,24 @@ fn catch_up_ms(lag: Option<i64>, trend: Option<f64>) -> Option<i64> {
 }
 
 /// The topics of a group that the caller may see.
-pub(super) struct Reading<'a> {
+pub(super) struct GroupTopics<'a> {
     pub(super) group: &'a GroupListing,
     pub(super) members: Option<usize>,
     pub(super) topics: Vec<(&'a Arc<str>, &'a Progress)>,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> GroupTopics<'a> {
     pub(super) fn progress(&self) -> Vec<&'a Progress> {
         self.topics.iter().map(|(_, progress)| *progress).collect()
     }
 }
 
-impl Visible {
-    pub(super) fn readings<'a>(&'a self, history: &'a History) -> Vec<Reading<'a>> {
+impl VisibleCluster {
+    pub(super) fn group_topics<'a>(&'a self, history: &'a History) -> Vec<GroupTopics<'a>> {
         let reading = |group: &'a GroupListing| {
             let sampled: Option<&GroupHistory> = history.groups.get(&group.group_id);
             let topics = sampled.into_iter().flat_map(|sampled| &sampled.topics);
-            Reading {
+            GroupTopics {
                 group,
                 members: sampled.and_then(|sampled| sampled.members),
                 topics: topics.filter(|(topic, _)| self.topic_names.contains(*topic)).collect(),

@@ -1,7 +1,7 @@
 //! Lists, describes and deletes groups of every kind.
 use super::{
-    Reply, Visible,
-    charts::{Pace, chart},
+    Reply, VisibleCluster,
+    charts::{LagSummary, chart},
     done, exact, offsets, sampling,
 };
 use crate::{access::Access, error::Result};
@@ -32,18 +32,19 @@ pub(super) struct Group {
 }
 
 pub(super) async fn list(access: Access) -> Reply {
-    let visible = Visible::fetch(&access).await?;
+    let visible = VisibleCluster::fetch(&access).await?;
     let history = access.console.sampler.history();
-    let groups = visible.readings(&history).into_iter().map(|reading| {
+    let groups = visible.group_topics(&history).into_iter().map(|reading| {
         let topics = reading.topics.iter();
-        let topics = topics.map(|(name, it)| json!({ "name": &***name, "pace": Pace::of(&history, &[it]) }));
+        let topics =
+            topics.map(|(name, it)| json!({ "name": &***name, "pace": LagSummary::of(&history, &[it]) }));
         json!({
             "id": reading.group.group_id,
             "type": reading.group.group_type.map(GroupType::word),
             "protocol": reading.group.protocol_type,
             "state": reading.group.state.map(GroupState::word),
             "members": reading.members,
-            "pace": Pace::of(&history, &reading.progress()),
+            "pace": LagSummary::of(&history, &reading.progress()),
             "topics": topics.collect::<Value>(),
         })
     });
@@ -54,7 +55,7 @@ pub(super) async fn list(access: Access) -> Reply {
 pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) -> Reply {
     let group = Box::pin(groups::describe(&access.admin, &id)).await?.description;
     let positions = groups::positions(&access.admin, &id, Some(group.group_type)).await?;
-    let visible = Visible::fetch(&access).await?;
+    let visible = VisibleCluster::fetch(&access).await?;
     // In a share group, several members read one partition.
     let mut owners = BTreeMap::<&TopicPartition, Vec<&str>>::new();
     for member in &group.members {
@@ -84,7 +85,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         })
     });
     let history = access.console.sampler.history();
-    let reading = visible.readings(&history).into_iter().find(|reading| reading.group.group_id == id);
+    let reading = visible.group_topics(&history).into_iter().find(|reading| reading.group.group_id == id);
     let progress = reading.map(|reading| reading.progress()).unwrap_or_default();
     let read: Vec<_> = topics.iter().map(|topic| &topic.name).collect();
     Ok(Json(json!({
@@ -95,7 +96,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         "coordinator": group.coordinator.0,
         "members": group.members.iter().map(member).collect::<Value>(),
         "partitions": partitions.collect::<Value>(),
-        "pace": Pace::of(&history, &progress),
+        "pace": LagSummary::of(&history, &progress),
         "chart": chart(&history, &read, &progress, false),
         "sampling": sampling(&history),
     })))
@@ -120,12 +121,12 @@ pub(super) async fn delete(access: Access, Query(Group { id }): Query<Group>) ->
 
 /// Serves the lag in time, which brokers do not know, to Prometheus. Numbers of a sampler that fails are left out.
 pub(super) async fn metrics(access: Access) -> Result<Response> {
-    let visible = Visible::fetch(&access).await?;
+    let visible = VisibleCluster::fetch(&access).await?;
     let history = access.console.sampler.history();
     let mut encoder = Encoder::default();
     let help = "Age of the oldest record of the topic that the group has not processed.";
     let mut family = encoder.family("mainstem_consumergroup_lag_seconds", Kind::Gauge, help);
-    for reading in visible.readings(&history).iter().filter(|_| history.problem.is_none()) {
+    for reading in visible.group_topics(&history).iter().filter(|_| history.problem.is_none()) {
         for (topic, progress) in &reading.topics {
             if let Some(lag_ms) = progress.lag_ms {
                 let labels = [("consumergroup", reading.group.group_id.as_str()), ("topic", topic)];

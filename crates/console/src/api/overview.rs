@@ -1,7 +1,7 @@
 //! What the console is connected to, the cluster at a glance, and what is wrong with it.
 use super::{
-    Reply, Visible,
-    charts::{Pace, chart},
+    Reply, VisibleCluster,
+    charts::{LagSummary, chart},
     sampling,
 };
 use crate::{Shared, access::Access};
@@ -35,7 +35,7 @@ pub(super) async fn console(State(console): State<Shared>, caller: Caller, heade
 }
 
 pub(super) async fn overview(access: Access) -> Reply {
-    let visible = Visible::fetch(&access).await?;
+    let visible = VisibleCluster::fetch(&access).await?;
     let metadata = access.cluster.metadata();
     let history = access.console.sampler.history();
     let own = visible.topics.iter().filter(|topic| !super::topics::is_internal(topic));
@@ -48,12 +48,12 @@ pub(super) async fn overview(access: Access) -> Reply {
     busiest.sort_by(|a, b| b.1.unwrap_or(0.0).total_cmp(&a.1.unwrap_or(0.0)).then(b.2.cmp(&a.2)));
     let busiest = busiest.iter().take(TOP);
 
-    let readings = visible.readings(&history);
+    let group_topics = visible.group_topics(&history);
     let mut slowest: Vec<_> =
-        readings.iter().map(|it| (it.group, Pace::of(&history, &it.progress()))).collect();
+        group_topics.iter().map(|it| (it.group, LagSummary::of(&history, &it.progress()))).collect();
     slowest.sort_by_key(|(_, pace)| std::cmp::Reverse(pace.lag));
     let slowest = slowest.iter().take(TOP);
-    let progress: Vec<_> = readings.iter().flat_map(|reading| reading.progress()).collect();
+    let progress: Vec<_> = group_topics.iter().flat_map(|reading| reading.progress()).collect();
 
     Ok(Json(json!({
         "clusterId": metadata.cluster_id,

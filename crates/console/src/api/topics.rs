@@ -1,7 +1,7 @@
 //! Lists, describes and changes topics.
 use super::{
-    Reply, Visible, body,
-    charts::{Pace, chart},
+    Reply, VisibleCluster, body,
+    charts::{LagSummary, chart},
     done, exact, ids, integer, offsets, sampling,
 };
 use crate::{access::Access, error::Result};
@@ -55,10 +55,10 @@ struct List<'a> {
 }
 
 pub(super) async fn list(access: Access) -> Result<Response> {
-    let visible = Visible::fetch(&access).await?;
+    let visible = VisibleCluster::fetch(&access).await?;
     let history = access.console.sampler.history();
     let mut readers = HashMap::<&str, (usize, Option<i64>)>::new();
-    for (topic, progress) in visible.readings(&history).into_iter().flat_map(|reading| reading.topics) {
+    for (topic, progress) in visible.group_topics(&history).into_iter().flat_map(|reading| reading.topics) {
         let (count, lag) = readers.entry(topic).or_default();
         (*count, *lag) = (*count + 1, progress.current_lag.max(*lag));
     }
@@ -87,7 +87,7 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
     let (starts, ends, visible) = tokio::join!(
         Box::pin(offsets(&access.admin, slice::from_ref(&topic), OffsetSpec::Earliest)),
         Box::pin(offsets(&access.admin, slice::from_ref(&topic), OffsetSpec::Latest)),
-        Box::pin(Visible::fetch(&access)),
+        Box::pin(VisibleCluster::fetch(&access)),
     );
     let visible = visible?;
     let partitions = topic.partitions.iter().map(|partition| {
@@ -105,14 +105,14 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
     });
     let history = access.console.sampler.history();
     let (mut groups, mut progress) = (Vec::new(), Vec::new());
-    for reading in visible.readings(&history) {
+    for reading in visible.group_topics(&history) {
         let Some((_, found)) = reading.topics.iter().find(|(read, _)| **read == topic.name) else { continue };
         progress.push(*found);
         groups.push(json!({
             "id": reading.group.group_id,
             "state": reading.group.state.map(GroupState::word),
             "members": reading.members,
-            "pace": Pace::of(&history, &[found]),
+            "pace": LagSummary::of(&history, &[found]),
         }));
     }
     let sampled = history.topics.get(&topic.name);

@@ -177,7 +177,7 @@ impl Provider {
         &self,
         (request, authentication): (web::Request, Authentication),
         grant: &[(&str, &str)],
-    ) -> std::result::Result<Value, oauth::Error> {
+    ) -> Result<Value, oauth::Error> {
         let ProviderSettings { client_id, client_secret, parameters, .. } = &self.settings;
         let mut form = grant.to_vec();
         let further = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));

@@ -6,7 +6,7 @@ use super::{
     cursor::{Cursor, Direction},
     line,
     page::Page,
-    sieve::{self, Found, Sieve},
+    scanner::{self, MatchedRecord, Scanner},
 };
 use crate::error::{Error, Result};
 use client::consumer::End;
@@ -25,7 +25,7 @@ const MAX_WIDTH: i64 = 1 << 26;
 /// Returns why the search has ended.
 pub(super) async fn search(
     reader: &Reader,
-    mut sieve: Box<Sieve>,
+    mut scanner: Box<Scanner>,
     mut cursor: Cursor,
     direction: Direction,
     mut limit: usize,
@@ -35,25 +35,25 @@ pub(super) async fn search(
     let mut width = 2 * limit as i64;
     loop {
         let done = |cursor: &Cursor| Some(1.0 - cursor.len() as f64 / total as f64);
-        let (window, scanned) = (cursor.window(direction, width), sieve.scanned);
+        let (window, scanned) = (cursor.window(direction, width), scanner.scanned);
         let mut page = Page::new(window.clone(), direction, limit);
         if !window.is_empty() {
-            (sieve, page) = read_window(reader, sieve, page, &window, width, done(&cursor)).await?;
+            (scanner, page) = read_window(reader, scanner, page, &window, width, done(&cursor)).await?;
         }
         let (records, covered) = page.finish();
         limit -= records.len();
         cursor.advance(direction, &covered);
         let lines;
-        (sieve, lines) = sieve.render(records).await?;
+        (scanner, lines) = scanner.render(records).await?;
         let position = line(&json!({ "cursor": cursor.to_string() }));
-        reader.send(lines + &position + &sieve.progress(done(&cursor), 0)).await;
+        reader.send(lines + &position + &scanner.progress(done(&cursor), 0)).await;
         if cursor.is_empty() {
             return Ok("complete");
         } else if limit == 0 {
             return Ok("limit");
         } else if started.elapsed() > TIME_BUDGET {
             return Ok("time");
-        } else if covered == window && sieve.scanned - scanned < ROUND_RECORDS {
+        } else if covered == window && scanner.scanned - scanned < ROUND_RECORDS {
             width = MAX_WIDTH.min(width * 8);
         }
     }
@@ -61,17 +61,17 @@ pub(super) async fn search(
 
 async fn read_window(
     reader: &Reader,
-    mut sieve: Box<Sieve>,
-    mut page: Page<Found>,
+    mut scanner: Box<Scanner>,
+    mut page: Page<MatchedRecord>,
     window: &Cursor,
     width: i64,
     done: Option<f64>,
-) -> Result<(Box<Sieve>, Page<Found>)> {
+) -> Result<(Box<Scanner>, Page<MatchedRecord>)> {
     let fetch_bytes = (width * 512).clamp(64 << 10, 1 << 20) as i32;
     let mut consumer = reader.consumer(window, fetch_bytes, End::Latest).await?;
     let (mut last_batch, mut last_progress) = (Instant::now(), Instant::now());
     while !consumer.assignment().is_empty() && !consumer.is_finished() {
-        let batches = sieve::next_chunk(&mut consumer, PROGRESS_INTERVAL).await?;
+        let batches = scanner::next_chunk(&mut consumer, PROGRESS_INTERVAL).await?;
         if batches.is_empty() && last_batch.elapsed() > STALL_TIMEOUT {
             return Err(Error::unavailable(format!(
                 "the brokers have sent no records for {STALL_TIMEOUT:?}"
@@ -79,7 +79,7 @@ async fn read_window(
         }
         let positions: Vec<_> =
             batches.iter().map(|it| (it.at.clone(), it.position_behind().offset)).collect();
-        (sieve, page) = sieve.sift(page, batches).await?;
+        (scanner, page) = scanner.scan(page, batches).await?;
         for (at, offset) in positions {
             last_batch = Instant::now();
             if !page.wants_from(at.partition, offset) {
@@ -87,9 +87,9 @@ async fn read_window(
             }
         }
         if last_progress.elapsed() > PROGRESS_INTERVAL {
-            reader.send(sieve.progress(done, 0)).await;
+            reader.send(scanner.progress(done, 0)).await;
             last_progress = Instant::now();
         }
     }
-    Ok((sieve, page))
+    Ok((scanner, page))
 }

@@ -4,7 +4,7 @@ use super::{
     cursor::{Cursor, Direction},
     line,
     page::Page,
-    sieve::{self, Sieve},
+    scanner::{self, Scanner},
 };
 use crate::error::Result;
 use client::{OnUnknownTopic, consumer::End};
@@ -18,30 +18,30 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Sends at most `limit` records for each tick, the newest first. It returns only with an error.
 pub(super) async fn follow(
     reader: &Reader,
-    mut sieve: Box<Sieve>,
+    mut scanner: Box<Scanner>,
     mut cursor: Cursor,
     limit: usize,
 ) -> Result<&'static str> {
     let mut consumer = reader.consumer(&cursor, 1 << 20, End::Never).await?;
     let (mut sent, mut last_check) = (0, Instant::now());
     loop {
-        let (deadline, scanned) = (Instant::now() + TICK, sieve.scanned);
+        let (deadline, scanned) = (Instant::now() + TICK, scanner.scanned);
         let mut page = Page::new(cursor.clone(), Direction::Backward, limit);
         while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
-            let batches = sieve::next_chunk(&mut consumer, remaining).await?;
+            let batches = scanner::next_chunk(&mut consumer, remaining).await?;
             if batches.is_empty() {
                 tokio::time::sleep_until(deadline.into()).await;
                 break;
             }
             batches.iter().for_each(|it| cursor.set(it.at.partition, it.position_behind().offset..i64::MAX));
-            (sieve, page) = sieve.sift(page, batches).await?;
+            (scanner, page) = scanner.scan(page, batches).await?;
         }
-        let is_quiet = sieve.scanned == scanned;
+        let is_quiet = scanner.scanned == scanned;
         if last_check.elapsed() > CHECK_INTERVAL {
             if is_quiet {
                 reader.cluster.fresh_topic(&reader.topic, OnUnknownTopic::Fail).await?;
             }
-            sieve.decoder.forget_failures();
+            scanner.decoder.forget_failures();
             last_check = Instant::now();
         } else if is_quiet {
             continue;
@@ -49,8 +49,8 @@ pub(super) async fn follow(
         let (records, _) = page.finish();
         sent += records.len() as u64;
         let lines;
-        (sieve, lines) = sieve.render(records).await?;
+        (scanner, lines) = scanner.render(records).await?;
         let position = line(&json!({ "cursor": cursor.to_string() }));
-        reader.send(lines + &position + &sieve.progress(None, sieve.matched - sent)).await;
+        reader.send(lines + &position + &scanner.progress(None, scanner.matched - sent)).await;
     }
 }

@@ -20,7 +20,7 @@ use std::{
 };
 use transport::{
     Address, Chain, Connection, Dialer, Error, Sasl, Tls,
-    sasl::{self, Mechanism, Scram, Token},
+    sasl::{self, Mechanism},
 };
 use wire::Text;
 
@@ -65,24 +65,6 @@ impl ClusterUsers {
         Self { brokers, tls, preferred: sasl.mechanism() }
     }
 
-    /// Returns each way to log in with the credentials. A user may have a password for only one mechanism.
-    fn candidates(&self, credentials: &Credentials) -> Vec<Sasl> {
-        let scram = |username: &String, password: &String, is_delegation_token| {
-            let scram = Scram { username: username.clone(), password: password.into(), is_delegation_token };
-            vec![Sasl::ScramSha512(scram.clone()), Sasl::ScramSha256(scram)]
-        };
-        let mut candidates = match credentials {
-            Credentials::Password { user, password } => {
-                let plain = Sasl::Plain { username: user.clone(), password: password.into() };
-                [scram(user, password, false), vec![plain]].concat()
-            }
-            Credentials::DelegationToken { id, hmac } => scram(id, hmac, true),
-            Credentials::BearerToken(token) => vec![Sasl::OauthBearer(Arc::new(Token::new(token)))],
-        };
-        candidates.sort_by_key(|sasl| sasl.mechanism() != self.preferred);
-        candidates
-    }
-
     async fn try_log_in(&self, sasl: Sasl) -> Result<ClusterAccount, Error> {
         let config = transport::Config {
             client_id: "mainstem-http-login".to_owned(),
@@ -105,7 +87,7 @@ impl ClusterUsers {
 impl Authenticator for ClusterUsers {
     fn log_in<'a>(&'a self, credentials: &'a Credentials) -> LoginFuture<'a, Arc<dyn Account>> {
         Box::pin(async move {
-            for sasl in self.candidates(credentials) {
+            for sasl in credentials.sasl_logins(Some(self.preferred)) {
                 match self.try_log_in(sasl).await.map_err(|error| login_error(&error)) {
                     Ok(account) => return Ok(Arc::new(account) as Arc<dyn Account>),
                     Err(LoginError::Refused) => {}

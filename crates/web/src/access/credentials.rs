@@ -3,11 +3,12 @@
 //! Sources: RFC 7617 (Basic), RFC 6750 (Bearer), KIP-48 (delegation tokens).
 
 use super::rights::excerpt;
-use base64::{
-    Engine,
-    engine::general_purpose::{STANDARD_PAD_INDIFFERENT as BASE64, URL_SAFE_NO_PAD_INDIFFERENT},
+use base64::{Engine, engine::general_purpose::STANDARD_PAD_INDIFFERENT as BASE64};
+use std::{fmt, sync::Arc};
+use transport::{
+    Sasl, jwt,
+    sasl::{Mechanism, Scram, Token},
 };
-use std::fmt;
 
 /// What a request proves its user with. `Debug` and `Display` show no secret.
 #[derive(Clone, PartialEq, Eq)]
@@ -65,6 +66,24 @@ impl Credentials {
         }
     }
 
+    /// Returns each way to log in to a broker, the preferred one first. A user may have a password for only one mechanism.
+    pub fn sasl_logins(&self, preferred: Option<Mechanism>) -> Vec<Sasl> {
+        let scram = |username: &String, password: &String, is_delegation_token| {
+            let scram = Scram { username: username.clone(), password: password.into(), is_delegation_token };
+            vec![Sasl::ScramSha512(scram.clone()), Sasl::ScramSha256(scram)]
+        };
+        let mut candidates = match self {
+            Self::Password { user, password } => {
+                let plain = Sasl::Plain { username: user.clone(), password: password.into() };
+                [scram(user, password, false), vec![plain]].concat()
+            }
+            Self::DelegationToken { id, hmac } => scram(id, hmac, true),
+            Self::BearerToken(token) => vec![Sasl::OauthBearer(Arc::new(Token::new(token)))],
+        };
+        candidates.sort_by_key(|sasl| Some(sasl.mechanism()) != preferred);
+        candidates
+    }
+
     /// Returns the value of the header.
     pub fn to_header(&self) -> String {
         match self {
@@ -79,8 +98,7 @@ impl Credentials {
 
 /// Returns the claim `sub` of a JWT, without checking the token.
 fn subject(token: &str) -> Option<String> {
-    let claims = URL_SAFE_NO_PAD_INDIFFERENT.decode(token.split('.').nth(1)?).ok()?;
-    Some(serde_json::from_slice::<serde_json::Value>(&claims).ok()?.get("sub")?.as_str()?.to_owned())
+    Some(jwt::unverified_claims(token)?["sub"].as_str()?.to_owned())
 }
 
 impl fmt::Display for Credentials {

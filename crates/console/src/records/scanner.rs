@@ -22,7 +22,7 @@ const MAX_HEADERS: usize = 100;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// A copy of a record, so that it does not keep the whole response of a fetch in memory.
-pub(super) struct Found {
+pub(super) struct MatchedRecord {
     partition: i32,
     offset: i64,
     timestamp: i64,
@@ -32,7 +32,7 @@ pub(super) struct Found {
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-pub(super) struct Sieve {
+pub(super) struct Scanner {
     pub(super) decoder: Decoder,
     filter: Filter,
     header_format: Format,
@@ -58,25 +58,25 @@ fn compression(batch: &FetchedBatch) -> &'static str {
     batch.batch().header().compression().map_or("unknown", |compression| compression.name())
 }
 
-impl Sieve {
+impl Scanner {
     pub(super) fn new(decoder: Decoder, filter: Filter, header_format: Format, is_whole: bool) -> Box<Self> {
         Box::new(Self { decoder, filter, header_format, is_whole, scanned: 0, matched: 0 })
     }
 
     /// Adds the records that match to the page.
-    pub(super) async fn sift(
+    pub(super) async fn scan(
         mut self: Box<Self>,
-        mut page: Page<Found>,
+        mut page: Page<MatchedRecord>,
         batches: Vec<FetchedBatch>,
-    ) -> Result<(Box<Self>, Page<Found>)> {
-        let sift = move || {
-            batches.iter().try_for_each(|batch| self.sift_batch(&mut page, batch))?;
+    ) -> Result<(Box<Self>, Page<MatchedRecord>)> {
+        let scan = move || {
+            batches.iter().try_for_each(|batch| self.scan_batch(&mut page, batch))?;
             Ok((self, page))
         };
-        tokio::task::spawn_blocking(sift).await?
+        tokio::task::spawn_blocking(scan).await?
     }
 
-    fn sift_batch(&mut self, page: &mut Page<Found>, batch: &FetchedBatch) -> Result<()> {
+    fn scan_batch(&mut self, page: &mut Page<MatchedRecord>, batch: &FetchedBatch) -> Result<()> {
         let partition = batch.at.partition;
         for record in batch.records() {
             let record = record?;
@@ -86,7 +86,7 @@ impl Sieve {
             self.scanned += 1;
             if self.filter.matches(&mut self.decoder, partition, &record) {
                 self.matched += 1;
-                let found = Found::new(batch, &record);
+                let found = MatchedRecord::new(batch, &record);
                 let bytes = found.size();
                 page.add(
                     partition,
@@ -98,7 +98,10 @@ impl Sieve {
     }
 
     /// Returns a line for each record.
-    pub(super) async fn render(mut self: Box<Self>, records: Vec<Found>) -> Result<(Box<Self>, String)> {
+    pub(super) async fn render(
+        mut self: Box<Self>,
+        records: Vec<MatchedRecord>,
+    ) -> Result<(Box<Self>, String)> {
         let render = move || {
             let lines =
                 records.iter().map(|found| line(&json!({ "record": self.describe(found) }))).collect();
@@ -107,7 +110,7 @@ impl Sieve {
         Ok(tokio::task::spawn_blocking(render).await?)
     }
 
-    fn describe(&mut self, found: &Found) -> Value {
+    fn describe(&mut self, found: &MatchedRecord) -> Value {
         let (max_length, max_headers) =
             if self.is_whole { (usize::MAX, usize::MAX) } else { (MAX_TEXT_BYTES, MAX_HEADERS) };
         let decoder = &mut self.decoder;
@@ -142,7 +145,7 @@ impl Sieve {
     }
 }
 
-impl Found {
+impl MatchedRecord {
     fn new(batch: &FetchedBatch, record: &Record<'_>) -> Self {
         Self {
             partition: batch.at.partition,
