@@ -123,13 +123,14 @@ impl Login {
         if let Some(session) = earlier.clone().filter(is_current) {
             return Ok(session);
         }
-        let user = hmac::sign(key, credentials.to_string().as_bytes());
+        let (principal, scheme) = credentials.audit_names();
+        let user = hmac::sign(key, principal.as_bytes());
         let user = u64::from_le_bytes(*user.as_ref().first_chunk().expect("SHA-256 has 32 bytes"));
         // Credentials that were right before are no guess.
         if earlier.is_none() && failures.lock().is_exhausted(address, user, Instant::now()) {
             return Err(Denial::too_many_failures());
         }
-        let (started, (principal, scheme)) = (Instant::now(), credentials.audit_names());
+        let started = Instant::now();
         let actor = audit::Actor { principal: &principal, address, listener: port };
         let account = authenticator.log_in(credentials).await.inspect_err(|error| {
             if *error == LoginError::Refused {

@@ -139,6 +139,15 @@ async fn wrong_passwords_are_slowed_and_an_outage_allows_nothing() {
 }
 
 #[tokio::test]
+async fn a_refused_token_locks_out_no_other_subject() {
+    let (address, _server) = serve(with_login(Duration::ZERO).1).await;
+    let status = async |header| request(address, "GET /topics/t", header).send().await.unwrap().status;
+    // The claims are `{"sub":"a"}` and `{"sub":"b"}`.
+    soon(async { while status("Bearer e30.eyJzdWIiOiJhIn0.x").await != 429 {} }).await;
+    assert_eq!(status("Bearer e30.eyJzdWIiOiJiIn0.x").await, 401, "the authenticator is asked");
+}
+
+#[tokio::test]
 async fn open_streams_end_when_the_right_or_the_user_is_gone() {
     let (users, security) = with_login(Duration::from_millis(20));
     let (address, _server) = serve(security).await;
