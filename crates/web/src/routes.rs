@@ -1,13 +1,15 @@
 //! The routes of a port, each with what a caller needs to use it.
 
-use crate::{Operation, Right};
+use crate::{Operation, Right, server::BoxFuture};
 use axum::{
     Router,
+    extract::Request,
     handler::Handler,
     http::Method,
-    routing::{MethodFilter, MethodRouter, on},
+    response::Response,
+    routing::{MethodFilter, on},
 };
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 /// What a caller needs to use a route, if the port has a login.
 #[derive(Clone, Copy, Debug)]
@@ -55,11 +57,29 @@ impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
     }
 }
 
+/// A handler without its type, so that axum's services are compiled once for a port and not for each route.
+#[derive(Clone)]
+struct BoxedHandler<S>(Arc<dyn Fn(Request, S) -> BoxFuture<Response> + Send + Sync>);
+
+impl<S> BoxedHandler<S> {
+    fn new<T>(handler: impl Handler<T, S>) -> Self {
+        Self(Arc::new(move |request, state| Box::pin(handler.clone().call(request, state))))
+    }
+}
+
+impl<S: Clone + 'static> Handler<(), S> for BoxedHandler<S> {
+    type Future = BoxFuture<Response>;
+
+    fn call(self, request: Request, state: S) -> Self::Future {
+        (self.0)(request, state)
+    }
+}
+
 macro_rules! methods {
     ($($name:ident $method:ident),+) => {$(
         #[doc = concat!("Adds a route for `", stringify!($method), "`.")]
         pub fn $name<T: 'static>(self, path: &'static str, need: Need, handler: impl Handler<T, S>) -> Self {
-            self.add(Route { method: Method::$method, path, need }, on(MethodFilter::$method, handler))
+            self.add(Route { method: Method::$method, path, need }, MethodFilter::$method, BoxedHandler::new(handler))
         }
     )+};
 }
@@ -77,7 +97,8 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 
     methods!(get GET, post POST, put PUT, patch PATCH, delete DELETE);
 
-    fn add(mut self, route: Route, handler: MethodRouter<S>) -> Self {
+    fn add(mut self, route: Route, filter: MethodFilter, handler: BoxedHandler<S>) -> Self {
+        let handler = on(filter, handler);
         if self.has_trailing_slashes && !route.path.ends_with('/') {
             self.router = self.router.route(&format!("{}/", route.path), handler.clone());
         }

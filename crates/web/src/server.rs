@@ -40,7 +40,7 @@ use tokio::{net::TcpListener, select, sync::watch, task::JoinSet, time};
 /// Pause after `accept` has failed. The usual cause is that the process has no file descriptor left.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+pub(crate) type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// What all connections of a port share.
 struct Port {
