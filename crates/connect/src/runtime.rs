@@ -16,6 +16,7 @@ pub(crate) mod exactly_once;
 pub(crate) mod failures;
 pub mod herder;
 pub(crate) mod metrics;
+mod oauth_allowlist;
 pub(crate) mod offsets;
 pub mod preview;
 pub(crate) mod review;

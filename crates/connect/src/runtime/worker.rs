@@ -62,7 +62,9 @@ impl WorkerContext {
     pub(crate) async fn resolve(self: &Arc<Self>, settings: &Settings) -> Result<Settings> {
         let (shared, settings) = (self.clone(), settings.clone());
         let resolved = spawn_blocking(move || shared.providers.resolve(&settings)).await;
-        resolved.unwrap_or_else(|error| Err(Error::new(panic_message(error))))
+        let resolved = resolved.unwrap_or_else(|error| Err(Error::new(panic_message(error))))?;
+        super::oauth_allowlist::check(&self.config, &resolved)?;
+        Ok(resolved)
     }
 
     pub(crate) fn definition(&self, settings: &Settings) -> Result<ConfigDef> {

@@ -112,6 +112,12 @@ fn standalone() -> ConfigDef {
             "",
             "Client settings that a connector may override under the policy `Allowlist`.",
         ))
+        .define(key(
+            "mainstem.connector.oauth.allowlist",
+            Type::List,
+            "",
+            "OAuth token endpoints, and files with certificates for them, that a connector may name for its Kafka clients. `*` allows all.",
+        ))
         .with_policy(policy())
 }
 

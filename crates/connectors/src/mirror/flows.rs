@@ -106,6 +106,8 @@ fn flow(settings: &Settings, common: &Settings, source: &str, target: &str) -> R
         ("key.converter", BYTES.to_owned()),
         ("value.converter", BYTES.to_owned()),
         ("header.converter", BYTES.to_owned()),
+        // The connectors come from the same file, and there is no REST API.
+        ("mainstem.connector.oauth.allowlist", "*".to_owned()),
         // No other worker of the group is waited for.
         ("scheduled.rebalance.max.delay.ms", "0".to_owned()),
     ];
