@@ -55,7 +55,8 @@ pub struct Scram {
 pub struct Password(String);
 
 impl Password {
-    pub(crate) fn reveal(&self) -> &str {
+    /// Returns the text, which must not be logged.
+    pub fn reveal(&self) -> &str {
         &self.0
     }
 }

@@ -1,5 +1,7 @@
 //! What the commands that call a REST API share: the choice of its URL, the login, the certificates, and the exit
 //! codes of failed requests.
+mod token;
+
 use crate::failure::{Exit, Failure};
 use clap::Args;
 use client::{
@@ -8,6 +10,7 @@ use client::{
     tls::{Pem, Roots},
 };
 use std::{env, path::PathBuf};
+use token::Tokens;
 use web::{Client, Credentials, ErrorKind, Method, Request, Url};
 
 const PASSWORD_VARIABLE: &str = "MAINSTEM_HTTP_PASSWORD";
@@ -47,7 +50,8 @@ impl LoginArguments {
                 .insert("schema.registry.ssl.truststore.location".to_owned(), path.display().to_string());
         }
         let has_own_login = self.user.is_none() && properties.keys().any(|key| key.contains(".auth."));
-        if let Some(credentials) = self.credentials(&file, has_own_login)? {
+        let token = || if has_own_login { None } else { Tokens::of(&file)?.current() };
+        if let Some(credentials) = self.credentials(&file, has_own_login)?.or_else(token) {
             properties.retain(|key, _| !key.contains(".auth."));
             properties.insert(crate::schema_registry::AUTHORIZATION.to_owned(), credentials.to_header());
         }
@@ -85,6 +89,8 @@ pub(super) struct Server {
     pub(super) client: Client,
     pub(super) url: Url,
     credentials: Option<Credentials>,
+    /// For a server without other credentials.
+    tokens: Option<Tokens>,
 }
 
 impl Server {
@@ -98,12 +104,14 @@ impl Server {
         if let Some(path) = login.ca_file {
             (client.tls.roots, client.tls.roots_opening) = (Roots::Pem(Pem::File(path)), Default::default());
         }
-        Ok(Self { client, url, credentials })
+        let has_login = credentials.is_some() || url.credentials().is_some();
+        let tokens = if has_login { None } else { Tokens::of(&file) };
+        Ok(Self { client, url, credentials, tokens })
     }
 
     pub(super) fn request(&self, method: Method, path: &str) -> Request {
         let request = self.client.request(method, &self.url, path);
-        match &self.credentials {
+        match self.credentials.clone().or_else(|| self.tokens.as_ref()?.current()) {
             Some(credentials) => request.header("Authorization", &credentials.to_header()),
             None => request,
         }
