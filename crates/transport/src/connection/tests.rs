@@ -1,7 +1,11 @@
 use super::*;
 use crate::{Address, dialer::Dialer};
 use protocol::{ApiKey, ListGroupsRequest, api_versions::response::ApiVersion, encode_response};
-use tokio::net::TcpListener;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpListener,
+    time::timeout,
+};
 
 /// A broker that does as it is told: what it was asked (key, version, correlation id) to what it says.
 async fn broker(response: impl Fn(i16, i16, i32) -> Vec<u8> + Send + 'static) -> Address {
