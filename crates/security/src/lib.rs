@@ -8,6 +8,8 @@
 //! - A client trusts a SCRAM server only after its signature.
 //! - Messages are at most [`MAX_MESSAGE`] bytes long. An iteration count that would keep a processor busy is refused.
 //!
+//! [`acl`] decides what an authenticated principal may do.
+//!
 //! SASLprep is left out on purpose. Kafka's brokers, its tools and librdkafka hash the UTF-8 of a password as it was
 //! typed, so SASLprep would lock out every password that it changes. Kafka has no channel binding.
 //!

@@ -13,6 +13,9 @@
 //! This crate knows addresses and ids, but no metadata. The crate `client` adds that, retries, and everything else that
 //! programs need.
 //!
+//! Invariants: one caller's timeout closes no connection that others use. Until the other side is known to be a broker, only short
+//! responses are accepted from it. No request to a node is repeated here.
+//!
 //! Sources: KIP-35 and KIP-511 (ApiVersions), KIP-302 (several addresses of a host), KIP-368 (sessions that end), KIP-580
 //! (back-off).
 #![forbid(unsafe_code)]

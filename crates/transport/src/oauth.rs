@@ -103,7 +103,7 @@ impl Client {
         match (self.secret.as_ref().map(Password::reveal), self.authentication) {
             (None, _) => form.push(("client_id", &self.id)),
             (Some(secret), Authentication::Form) => {
-                form.extend([("client_id", &*self.id), ("client_secret", secret)])
+                form.extend([("client_id", &*self.id), ("client_secret", secret)]);
             }
             (Some(secret), basic) => {
                 let encode =

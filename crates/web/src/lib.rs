@@ -8,6 +8,9 @@
 //!
 //! A [`Client`] sends requests to a [`Url`], from asynchronous or blocking code. It is that of [`transport::http`].
 //!
+//! Invariants: all ports of a process share one [`Capacity`]. Only waiting for a client has a timeout, so a push query may be silent
+//! for hours. If the [`Authenticator`] cannot be asked, a request is refused.
+//!
 //! Not here: cookies and single sign-on. A part that has them gives its login the [`Sessions`].
 #![forbid(unsafe_code)]
 #![warn(missing_docs, unnameable_types)]
