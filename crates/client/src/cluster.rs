@@ -28,6 +28,7 @@ use protocol::{
     ApiKey, DescribeClusterRequest, ErrorCode, MetadataRequest, MetadataResponse,
     metadata::{request::MetadataRequestTopic, response::MetadataResponseBroker},
 };
+use rand::seq::SliceRandom;
 use std::{
     collections::{BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock},
@@ -650,7 +651,7 @@ pub(crate) fn no_known_brokers() -> Error {
 }
 
 fn shuffled(mut addresses: Vec<Address>) -> Vec<Address> {
-    addresses.sort_by_cached_key(|_| rand::random::<u64>());
+    addresses.shuffle(&mut rand::rng());
     addresses
 }
 

@@ -3,7 +3,7 @@
 //! [`Metadata`] never changes; each response makes a new one. A partition never goes back to a leader with an older
 //! epoch while the topic stays the same, because a broker with old metadata may have answered (KIP-320). Responses
 //! without epochs are always taken over.
-use crate::Address;
+use crate::{Address, maps::CollectMap};
 use base::{NodeId, TopicId};
 use protocol::{ErrorCode, MetadataResponse, metadata::response::MetadataResponseTopic};
 use std::{
@@ -156,7 +156,7 @@ impl Metadata {
             }
         }
         let mut brokers: BTreeMap<NodeId, Broker> =
-            response.brokers.iter().filter_map(read_broker).map(|broker| (broker.id, broker)).collect();
+            response.brokers.iter().filter_map(read_broker).map(|broker| (broker.id, broker)).collect_map();
         // A broker that has just started names no brokers. Keep those that are known.
         if brokers.is_empty() {
             brokers.clone_from(&self.brokers);

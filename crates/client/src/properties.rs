@@ -24,7 +24,9 @@
 mod policy;
 
 use crate::{
-    Config, config, consumer, producer,
+    Config, config, consumer,
+    maps::CollectMap,
+    producer,
     setting::{Setting, fill},
     share,
 };
@@ -273,7 +275,7 @@ impl fmt::Debug for Properties {
 
 impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Properties {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
-        Self(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+        Self(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect_map())
     }
 }
 

@@ -23,6 +23,7 @@ use crate::{
     Cluster, Error, FOREVER, OnUnknownTopic, Topic, TopicPartition,
     cluster::RefreshClock,
     future::{BoxFuture, boxed},
+    maps::CollectMap,
     member_thread,
     metadata::{LeaderHint, TopicAnswer},
     setting::{INT, POSITIVE, Setting, setting},
@@ -735,7 +736,7 @@ impl ShareConsumer {
         let metadata = self.cluster.metadata();
         let desired = self.desired_state.borrow();
         let known = desired.topics.iter().filter_map(|name| metadata.topics.get(name.as_str()));
-        known.map(|topic| (topic.id, topic.clone())).collect()
+        known.map(|topic| (topic.id, topic.clone())).collect_map()
     }
 
     /// Returns the assigned partitions by leader.

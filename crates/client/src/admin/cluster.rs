@@ -2,7 +2,7 @@ use super::{
     AclOperation, Admin, Each, acls::authorized_operations, check, fanout::Target, read_node, route::Call,
     words::codes,
 };
-use crate::{Address, Error, OnUnknownTopic, cluster::CONTROLLERS};
+use crate::{Address, Error, OnUnknownTopic, cluster::CONTROLLERS, future::boxed, maps::CollectMap};
 use base::NodeId;
 use protocol::{
     ApiKey, ApiVersionsRequest, DescribeClusterRequest, ErrorCode, UnregisterBrokerRequest,
@@ -95,31 +95,33 @@ const BROKERS: i8 = 1;
 
 impl Admin {
     /// Returns the brokers and the controller. It can be dropped at any time.
-    pub async fn describe_cluster(
+    pub fn describe_cluster(
         &self,
         options: DescribeClusterOptions,
-    ) -> Result<ClusterDescription, Error> {
-        if !self.cluster.has(ApiKey::DescribeCluster).await? {
-            return self.cluster_from_metadata().await;
-        }
-        self.one(
-            Target::Any,
-            "cluster",
-            |version| DescribeClusterRequest {
-                endpoint_type: if self.cluster.config().controllers && version > 0 {
-                    CONTROLLERS
-                } else {
-                    BROKERS
+    ) -> impl Future<Output = Result<ClusterDescription, Error>> + Send + '_ {
+        boxed(async move {
+            if !self.cluster.has(ApiKey::DescribeCluster).await? {
+                return self.cluster_from_metadata().await;
+            }
+            self.one(
+                Target::Any,
+                "cluster",
+                |version| DescribeClusterRequest {
+                    endpoint_type: if self.cluster.config().controllers && version > 0 {
+                        CONTROLLERS
+                    } else {
+                        BROKERS
+                    },
+                    include_cluster_authorized_operations: options.authorized_operations,
+                    include_fenced_brokers: options.fenced_brokers,
                 },
-                include_cluster_authorized_operations: options.authorized_operations,
-                include_fenced_brokers: options.fenced_brokers,
-            },
-            |response| {
-                check("cluster", response.error_code, response.error_message.as_deref())?;
-                Ok(read_cluster(&response))
-            },
-        )
-        .await
+                |response| {
+                    check("cluster", response.error_code, response.error_message.as_deref())?;
+                    Ok(read_cluster(&response))
+                },
+            )
+            .await
+        })
     }
 
     /// Brokers older than Kafka 2.8 have it only in their metadata.
@@ -187,8 +189,8 @@ impl Admin {
                     .map(|feature| (feature.name.to_string(), feature.max_version_level));
                 let epoch = response.finalized_features_epoch;
                 Ok(Features {
-                    supported: supported.collect(),
-                    finalized: finalized.collect(),
+                    supported: supported.collect_map(),
+                    finalized: finalized.collect_map(),
                     finalized_epoch: (epoch >= 0).then_some(epoch),
                 })
             },
@@ -202,7 +204,7 @@ impl Admin {
     /// change.
     pub async fn update_features(&self, updates: &[FeatureUpdate], validate_only: bool) -> Each<String, ()> {
         let by_name: BTreeMap<&str, &FeatureUpdate> =
-            updates.iter().map(|update| (update.feature.as_str(), update)).collect();
+            updates.iter().map(|update| (update.feature.as_str(), update)).collect_map();
         self.each(
             Call::new(updates.iter().map(|update| update.feature.clone()), |_| Target::Controller),
             |names, version| {
@@ -220,7 +222,7 @@ impl Admin {
                     .map(|result| {
                         (result.feature.to_string(), (result.error_code, result.error_message.as_deref()))
                     })
-                    .collect();
+                    .collect_map();
                 let whole = (response.error_code, response.error_message.as_deref());
                 let responses = requested.keys.iter().map(|name| {
                     let (code, message) = match whole {

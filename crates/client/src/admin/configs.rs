@@ -1,5 +1,5 @@
 use super::{Admin, Each, check, fanout::Target, route::Call, words::codes};
-use crate::Error;
+use crate::{Error, future::boxed};
 use base::NodeId;
 use protocol::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
@@ -206,67 +206,74 @@ impl fmt::Display for Resource {
 
 impl Admin {
     /// Returns the settings of resources, by name. It can be dropped at any time.
-    pub async fn describe_configs(
-        &self,
-        resources: &[Resource],
-        options: &DescribeConfigsOptions,
-    ) -> Each<Resource, Vec<ConfigEntry>> {
-        let names = |resource: &Resource| DescribeConfigsResource {
-            resource_type: resource.resource_type().code(),
-            resource_name: resource.name().into(),
-            configuration_keys: options.names.as_ref().map(|names| names.iter().map(Into::into).collect()),
-        };
-        self.each(
-            Call::new(resources.iter().cloned(), Resource::target),
-            |resources, version| DescribeConfigsRequest {
-                resources: resources.iter().map(names).collect(),
-                include_synonyms: options.synonyms,
-                // Brokers before Kafka 2.6 have no documentation.
-                include_documentation: options.documentation && version >= 3,
-            },
-            |_, response| Ok(response.results.iter().filter_map(read_resource).collect()),
-        )
-        .await
+    pub fn describe_configs<'a>(
+        &'a self,
+        resources: &'a [Resource],
+        options: &'a DescribeConfigsOptions,
+    ) -> impl Future<Output = Each<Resource, Vec<ConfigEntry>>> + Send + 'a {
+        boxed(async move {
+            let names = |resource: &Resource| DescribeConfigsResource {
+                resource_type: resource.resource_type().code(),
+                resource_name: resource.name().into(),
+                configuration_keys: options
+                    .names
+                    .as_ref()
+                    .map(|names| names.iter().map(Into::into).collect()),
+            };
+            self.each(
+                Call::new(resources.iter().cloned(), Resource::target),
+                |resources, version| DescribeConfigsRequest {
+                    resources: resources.iter().map(names).collect(),
+                    include_synonyms: options.synonyms,
+                    // Brokers before Kafka 2.6 have no documentation.
+                    include_documentation: options.documentation && version >= 3,
+                },
+                |_, response| Ok(response.results.iter().filter_map(read_resource).collect()),
+            )
+            .await
+        })
     }
 
     /// Changes settings. Others stay as they are (KIP-339). Changes of the same resource are applied in their order.
     ///
     /// `validate_only` only checks whether the changes are allowed. If this call is dropped, the changes may still be
     /// made.
-    pub async fn alter_configs(
-        &self,
-        changes: &[(Resource, Vec<ConfigChange>)],
+    pub fn alter_configs<'a>(
+        &'a self,
+        changes: &'a [(Resource, Vec<ConfigChange>)],
         validate_only: bool,
-    ) -> Each<Resource, ()> {
-        let mut by_resource: BTreeMap<&Resource, Vec<AlterableConfig>> = BTreeMap::new();
-        for (resource, changes) in changes {
-            by_resource.entry(resource).or_default().extend(changes.iter().map(write));
-        }
-        self.each(
-            Call::new(changes.iter().map(|(resource, _)| resource.clone()), Resource::target),
-            |resources, _| IncrementalAlterConfigsRequest {
-                resources: resources
-                    .iter()
-                    .map(|resource| AlterConfigsResource {
-                        resource_type: resource.resource_type().code(),
-                        resource_name: resource.name().into(),
-                        configs: by_resource.get(resource).cloned().unwrap_or_default(),
-                    })
-                    .collect(),
-                validate_only,
-            },
-            |_, response| {
-                let responses = response.responses.iter().filter_map(|result| {
-                    let resource =
-                        Resource::from_wire(result.resource_type, result.resource_name.to_string())?;
-                    let message = result.error_message.as_deref();
-                    let result = check(resource.to_string(), result.error_code, message);
-                    Some((resource, result))
-                });
-                Ok(responses.collect())
-            },
-        )
-        .await
+    ) -> impl Future<Output = Each<Resource, ()>> + Send + 'a {
+        boxed(async move {
+            let mut by_resource: BTreeMap<&Resource, Vec<AlterableConfig>> = BTreeMap::new();
+            for (resource, changes) in changes {
+                by_resource.entry(resource).or_default().extend(changes.iter().map(write));
+            }
+            self.each(
+                Call::new(changes.iter().map(|(resource, _)| resource.clone()), Resource::target),
+                |resources, _| IncrementalAlterConfigsRequest {
+                    resources: resources
+                        .iter()
+                        .map(|resource| AlterConfigsResource {
+                            resource_type: resource.resource_type().code(),
+                            resource_name: resource.name().into(),
+                            configs: by_resource.get(resource).cloned().unwrap_or_default(),
+                        })
+                        .collect(),
+                    validate_only,
+                },
+                |_, response| {
+                    let responses = response.responses.iter().filter_map(|result| {
+                        let resource =
+                            Resource::from_wire(result.resource_type, result.resource_name.to_string())?;
+                        let message = result.error_message.as_deref();
+                        let result = check(resource.to_string(), result.error_code, message);
+                        Some((resource, result))
+                    });
+                    Ok(responses.collect())
+                },
+            )
+            .await
+        })
     }
 
     /// Returns the resources that have settings, of these types or of all types (KIP-1142). Brokers before Kafka 4.1

@@ -9,7 +9,7 @@ use super::{
     route::Call,
     words::words,
 };
-use crate::Error;
+use crate::{Error, future::boxed};
 pub use describe::{DescribeGroupsOptions, GroupDescription, GroupMember};
 pub use offsets::{CommittedOffset, GroupOffsets, OffsetsOf, ShareGroupOffset, ShareGroupOffsets};
 use protocol::{
@@ -112,42 +112,53 @@ fn coordinator(group: &str) -> Target {
 impl Admin {
     /// Returns the groups of all brokers, by id. A group that moves to another coordinator can appear twice or not at
     /// all.
-    pub async fn list_groups(&self, filter: &GroupFilter) -> Result<BrokerResults<GroupListing>, Error> {
-        let mut gathered = self
-            .gather(
-                |_| ListGroupsRequest {
-                    states_filter: filter.states.iter().map(|state| state.word().into()).collect(),
-                    types_filter: filter.types.iter().map(|kind| kind.word().into()).collect(),
-                },
-                |broker, response| {
-                    check(format!("groups of broker {broker}"), response.error_code, None)?;
-                    Ok(response.groups.iter().map(read_listing).collect())
-                },
-            )
-            .await?;
-        if !filter.protocol_types.is_empty() {
-            gathered.found.retain(|group| filter.protocol_types.contains(&group.protocol_type));
-        }
-        gathered.found.sort();
-        gathered.found.dedup();
-        Ok(gathered)
+    pub fn list_groups<'a>(
+        &'a self,
+        filter: &'a GroupFilter,
+    ) -> impl Future<Output = Result<BrokerResults<GroupListing>, Error>> + Send + 'a {
+        boxed(async move {
+            let mut gathered = self
+                .gather(
+                    |_| ListGroupsRequest {
+                        states_filter: filter.states.iter().map(|state| state.word().into()).collect(),
+                        types_filter: filter.types.iter().map(|kind| kind.word().into()).collect(),
+                    },
+                    |broker, response| {
+                        check(format!("groups of broker {broker}"), response.error_code, None)?;
+                        Ok(response.groups.iter().map(read_listing).collect())
+                    },
+                )
+                .await?;
+            if !filter.protocol_types.is_empty() {
+                gathered.found.retain(|group| filter.protocol_types.contains(&group.protocol_type));
+            }
+            gathered.found.sort();
+            gathered.found.dedup();
+            Ok(gathered)
+        })
     }
 
     /// Deletes groups without members, and their offsets (KIP-229). They can be of any type.
-    pub async fn delete_groups(&self, groups: &[String]) -> Each<String, ()> {
-        self.each(
-            Call::new(groups.iter().cloned(), |group| coordinator(group)),
-            |groups, _| DeleteGroupsRequest { groups_names: groups.iter().map(Into::into).collect() },
-            |_, response| {
-                let responses = response.results.iter().map(|result| {
-                    let group = result.group_id.to_string();
-                    let outcome = check(subject(&group), result.error_code, result.error_message.as_deref());
-                    (group, outcome)
-                });
-                Ok(responses.collect())
-            },
-        )
-        .await
+    pub fn delete_groups<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> impl Future<Output = Each<String, ()>> + Send + 'a {
+        boxed(async move {
+            self.each(
+                Call::new(groups.iter().cloned(), |group| coordinator(group)),
+                |groups, _| DeleteGroupsRequest { groups_names: groups.iter().map(Into::into).collect() },
+                |_, response| {
+                    let responses = response.results.iter().map(|result| {
+                        let group = result.group_id.to_string();
+                        let outcome =
+                            check(subject(&group), result.error_code, result.error_message.as_deref());
+                        (group, outcome)
+                    });
+                    Ok(responses.collect())
+                },
+            )
+            .await
+        })
     }
 
     /// Deletes a group without members, and its offsets.

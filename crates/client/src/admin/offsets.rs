@@ -1,5 +1,5 @@
 use super::{Admin, Each, UnknownWord, check, fanout::Target, records::by_topic, route::Call};
-use crate::TopicPartition;
+use crate::{TopicPartition, future::boxed};
 use protocol::{
     ListOffsetsRequest,
     list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic},
@@ -111,21 +111,23 @@ impl FromStr for OffsetSpec {
 impl Admin {
     /// Looks up offsets of partitions. Fails with [`crate::Error::UnsupportedVersion`] if a leader is too old for
     /// this kind of offset. It can be dropped at any time.
-    pub async fn list_offsets(
-        &self,
-        requested: &BTreeMap<TopicPartition, OffsetSpec>,
+    pub fn list_offsets<'a>(
+        &'a self,
+        requested: &'a BTreeMap<TopicPartition, OffsetSpec>,
         isolation: IsolationLevel,
-    ) -> Each<TopicPartition, ListedOffset> {
-        // Send one request for each version, so that an old leader can answer the others.
-        let mut by_version: BTreeMap<i16, BTreeMap<TopicPartition, OffsetSpec>> = BTreeMap::new();
-        for (at, spec) in requested {
-            by_version.entry(spec.since_version()).or_default().insert(at.clone(), *spec);
-        }
-        let mut listed = BTreeMap::new();
-        for (version, requested) in by_version {
-            listed.extend(self.list_offsets_since(version, &requested, isolation).await);
-        }
-        Each(listed.into_iter().collect())
+    ) -> impl Future<Output = Each<TopicPartition, ListedOffset>> + Send + 'a {
+        boxed(async move {
+            // Send one request for each version, so that an old leader can answer the others.
+            let mut by_version: BTreeMap<i16, BTreeMap<TopicPartition, OffsetSpec>> = BTreeMap::new();
+            for (at, spec) in requested {
+                by_version.entry(spec.since_version()).or_default().insert(at.clone(), *spec);
+            }
+            let mut listed = BTreeMap::new();
+            for (version, requested) in by_version {
+                listed.extend(self.list_offsets_since(version, &requested, isolation).await);
+            }
+            Each(listed.into_iter().collect())
+        })
     }
 
     async fn list_offsets_since(

@@ -1,5 +1,5 @@
 use super::{Admin, check, fanout::Target, missing_result, read_node};
-use crate::{Address, Error};
+use crate::{Address, Error, maps::CollectMap};
 use base::NodeId;
 use protocol::{
     AddRaftVoterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
@@ -167,7 +167,7 @@ fn read_quorum(response: &DescribeQuorumResponse) -> Result<Quorum, Error> {
         high_watermark: partition.high_watermark,
         voters: partition.current_voters.iter().map(read_replica).collect(),
         observers: partition.observers.iter().map(read_replica).collect(),
-        endpoints: endpoints.collect(),
+        endpoints: endpoints.collect_map(),
     })
 }
 

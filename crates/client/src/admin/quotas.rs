@@ -5,7 +5,7 @@
 //! - `controller_mutation_rate`: changes of metadata per second
 //! - `connection_creation_rate`, for addresses: new connections per second
 use super::{Admin, Each, check, fanout::Target, route::Call, words::words};
-use crate::Error;
+use crate::{Error, maps::CollectMap};
 use protocol::{
     AlterClientQuotasRequest, DescribeClientQuotasRequest, alter_client_quotas,
     alter_client_quotas::request::OpData,
@@ -151,11 +151,13 @@ fn read_quotas(response: &DescribeClientQuotasResponse) -> BTreeMap<QuotaEntity,
             .iter()
             .map(|part| (part.entity_type.as_str(), part.entity_name.as_ref().map(String::from)));
         let values = entry.values.iter().map(|value| (value.key.to_string(), value.value));
-        (read_entity(parts), values.collect())
+        (read_entity(parts), values.collect_map())
     });
-    entries.collect()
+    entries.collect_map()
 }
 
 fn read_entity<'a>(parts: impl Iterator<Item = (&'a str, Option<String>)>) -> QuotaEntity {
-    QuotaEntity(parts.map(|(kind, name)| (kind.parse().unwrap_or(QuotaEntityType::Unknown), name)).collect())
+    QuotaEntity(
+        parts.map(|(kind, name)| (kind.parse().unwrap_or(QuotaEntityType::Unknown), name)).collect_map(),
+    )
 }

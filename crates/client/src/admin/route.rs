@@ -9,6 +9,7 @@ use crate::{
     Connection, Error, OnUnknownTopic, TopicPartition,
     cluster::no_known_brokers,
     future::BoxFuture,
+    maps::CollectMap,
     retry::{Retry, within},
 };
 use base::NodeId;
@@ -410,7 +411,7 @@ impl Admin {
         }
         let wanted: Vec<Arc<str>> = wanted.into_iter().collect();
         match self.cluster.refresh_within(retry.remaining(), &wanted, OnUnknownTopic::Fail).await {
-            Err(error) => wanted.into_iter().map(|topic| (topic, error.clone())).collect(),
+            Err(error) => wanted.into_iter().map(|topic| (topic, error.clone())).collect_map(),
             Ok(responses) => {
                 known.stale_topics.clear();
                 known.stale_brokers = false;
@@ -421,7 +422,7 @@ impl Admin {
                     };
                     Some((topic, error))
                 });
-                failed.collect()
+                failed.collect_map()
             }
         }
     }

@@ -2,7 +2,7 @@ use super::{
     AclOperation, Admin, Each, acls::authorized_operations, check, configs, configs::ConfigEntry,
     fanout::Target, missing_result, nodes, read_node, route::Call,
 };
-use crate::{Error, OnUnknownTopic, Topic};
+use crate::{Error, OnUnknownTopic, Topic, future::boxed, maps::CollectMap};
 use base::{NodeId, TopicId};
 use protocol::{
     ApiKey, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
@@ -163,14 +163,16 @@ impl From<TopicId> for TopicRef {
 
 impl Admin {
     /// Returns all topics by name, including internal ones. It can be dropped at any time.
-    pub async fn list_topics(&self) -> Result<Vec<Arc<Topic>>, Error> {
-        let mut retry = self.cluster.retry();
-        loop {
-            match self.cluster.all_topics_within(retry.remaining()).await {
-                Ok(topics) => return Ok(topics),
-                Err(error) => retry.after(error).await?,
+    pub fn list_topics(&self) -> impl Future<Output = Result<Vec<Arc<Topic>>, Error>> + Send + '_ {
+        boxed(async move {
+            let mut retry = self.cluster.retry();
+            loop {
+                match self.cluster.all_topics_within(retry.remaining()).await {
+                    Ok(topics) => return Ok(topics),
+                    Err(error) => retry.after(error).await?,
+                }
             }
-        }
+        })
     }
 
     /// Returns the present metadata of a topic. It can be dropped at any time.
@@ -180,27 +182,29 @@ impl Admin {
 
     /// Returns topics with their partitions. Newer brokers send them page by page (KIP-966). It can be dropped at any
     /// time.
-    pub async fn describe_topics(
-        &self,
-        topics: &[TopicRef],
+    pub fn describe_topics<'a>(
+        &'a self,
+        topics: &'a [TopicRef],
         options: DescribeTopicsOptions,
-    ) -> Each<TopicRef, TopicDescription> {
-        // A request has either names or ids, so that each response belongs to one of the topics.
-        let (named, by_id): (Vec<TopicRef>, Vec<TopicRef>) =
-            topics.iter().cloned().partition(|topic| matches!(topic, TopicRef::Name(_)));
-        let mut described: BTreeMap<TopicRef, _> =
-            match self.cluster.has(ApiKey::DescribeTopicPartitions).await {
-                Ok(true) if !named.is_empty() => {
-                    let names = named.iter().filter_map(TopicRef::name).collect();
-                    self.describe_by_page(names, options.page_size).await.into_iter().collect()
-                }
-                _ => self.describe_from_metadata(&named, options).await.into_iter().collect(),
-            };
-        described.extend(self.describe_from_metadata(&by_id, options).await);
-        let ordered = topics
-            .iter()
-            .filter_map(|topic| described.remove(topic).map(|response| (topic.clone(), response)));
-        Each(ordered.collect())
+    ) -> impl Future<Output = Each<TopicRef, TopicDescription>> + Send + 'a {
+        boxed(async move {
+            // A request has either names or ids, so that each response belongs to one of the topics.
+            let (named, by_id): (Vec<TopicRef>, Vec<TopicRef>) =
+                topics.iter().cloned().partition(|topic| matches!(topic, TopicRef::Name(_)));
+            let mut described: BTreeMap<TopicRef, _> =
+                match self.cluster.has(ApiKey::DescribeTopicPartitions).await {
+                    Ok(true) if !named.is_empty() => {
+                        let names = named.iter().filter_map(TopicRef::name).collect();
+                        self.describe_by_page(names, options.page_size).await.into_iter().collect_map()
+                    }
+                    _ => self.describe_from_metadata(&named, options).await.into_iter().collect_map(),
+                };
+            described.extend(self.describe_from_metadata(&by_id, options).await);
+            let ordered = topics
+                .iter()
+                .filter_map(|topic| described.remove(topic).map(|response| (topic.clone(), response)));
+            Each(ordered.collect())
+        })
     }
 
     async fn describe_from_metadata(
@@ -247,33 +251,35 @@ impl Admin {
     }
 
     /// Creates topics. If this call is dropped, the topics may still be created.
-    pub async fn create_topics(
-        &self,
-        topics: &[NewTopic],
+    pub fn create_topics<'a>(
+        &'a self,
+        topics: &'a [NewTopic],
         options: CreateOptions,
-    ) -> Each<String, CreatedTopic> {
-        let by_name: BTreeMap<&str, &NewTopic> =
-            topics.iter().map(|topic| (topic.name.as_str(), topic)).collect();
-        self.each(
-            Call::new(topics.iter().map(|topic| topic.name.clone()), |_| Target::Controller),
-            |names, _| CreateTopicsRequest {
-                topics: names
-                    .iter()
-                    .filter_map(|name| by_name.get(name.as_str()))
-                    .map(|t| creatable(t))
-                    .collect(),
-                timeout_ms: self.timeout_ms(),
-                validate_only: options.validate_only,
-            },
-            |_, response| {
-                Ok(response
-                    .topics
-                    .iter()
-                    .map(|topic| (topic.name.to_string(), read_created(topic)))
-                    .collect())
-            },
-        )
-        .await
+    ) -> impl Future<Output = Each<String, CreatedTopic>> + Send + 'a {
+        boxed(async move {
+            let by_name: BTreeMap<&str, &NewTopic> =
+                topics.iter().map(|topic| (topic.name.as_str(), topic)).collect_map();
+            self.each(
+                Call::new(topics.iter().map(|topic| topic.name.clone()), |_| Target::Controller),
+                |names, _| CreateTopicsRequest {
+                    topics: names
+                        .iter()
+                        .filter_map(|name| by_name.get(name.as_str()))
+                        .map(|t| creatable(t))
+                        .collect(),
+                    timeout_ms: self.timeout_ms(),
+                    validate_only: options.validate_only,
+                },
+                |_, response| {
+                    Ok(response
+                        .topics
+                        .iter()
+                        .map(|topic| (topic.name.to_string(), read_created(topic)))
+                        .collect())
+                },
+            )
+            .await
+        })
     }
 
     /// Creates a topic. If this call is dropped, the topic may still be created.
@@ -287,16 +293,21 @@ impl Admin {
 
     /// Deletes topics. Those by id need Kafka 2.8 (KIP-516). If this call is dropped, the topics may still be
     /// deleted.
-    pub async fn delete_topics(&self, topics: &[TopicRef]) -> Each<TopicRef, ()> {
-        self.each(
-            Call::new(topics.iter().cloned(), |_| Target::Controller),
-            |topics, version| self.delete_request(topics, version),
-            |requested, response| {
-                let ids = ids_of(requested.keys);
-                Ok(response.responses.iter().map(|result| read_deleted(&ids, result)).collect())
-            },
-        )
-        .await
+    pub fn delete_topics<'a>(
+        &'a self,
+        topics: &'a [TopicRef],
+    ) -> impl Future<Output = Each<TopicRef, ()>> + Send + 'a {
+        boxed(async move {
+            self.each(
+                Call::new(topics.iter().cloned(), |_| Target::Controller),
+                |topics, version| self.delete_request(topics, version),
+                |requested, response| {
+                    let ids = ids_of(requested.keys);
+                    Ok(response.responses.iter().map(|result| read_deleted(&ids, result)).collect())
+                },
+            )
+            .await
+        })
     }
 
     /// Deletes a topic. If this call is dropped, the topic may still be deleted.
@@ -322,7 +333,7 @@ impl Admin {
     /// partitions may still be added.
     pub async fn create_partitions(&self, topics: &[NewPartitions], validate_only: bool) -> Each<String, ()> {
         let by_name: BTreeMap<&str, &NewPartitions> =
-            topics.iter().map(|topic| (topic.topic.as_str(), topic)).collect();
+            topics.iter().map(|topic| (topic.topic.as_str(), topic)).collect_map();
         self.each(
             Call::new(topics.iter().map(|topic| topic.topic.clone()), |_| Target::Controller),
             |names, _| CreatePartitionsRequest {

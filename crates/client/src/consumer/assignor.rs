@@ -20,7 +20,7 @@ mod subscription;
 #[cfg(test)]
 mod tests;
 
-use crate::{Metadata, TopicPartition};
+use crate::{Metadata, TopicPartition, maps::CollectMap};
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -213,12 +213,12 @@ pub fn topics_of(metadata: &Metadata) -> Topics {
         .brokers
         .values()
         .filter_map(|broker| Some((broker.id, broker.rack.as_deref()?.into())))
-        .collect();
+        .collect_map();
     let racks = |partition: &crate::Partition| {
         partition.replicas.iter().filter_map(|node| rack_by_node.get(node).cloned()).collect()
     };
     let topics = metadata.topics.values();
-    topics.map(|topic| (topic.name.clone(), topic.partitions.iter().map(racks).collect())).collect()
+    topics.map(|topic| (topic.name.clone(), topic.partitions.iter().map(racks).collect())).collect_map()
 }
 
 /// The topics that have subscribers and partitions.
@@ -227,12 +227,15 @@ type SubscribedTopics<'a> = BTreeMap<&'a Arc<str>, &'a [Racks]>;
 fn subscribed<'a>(members: &[&'a Member], topics: &'a Topics) -> SubscribedTopics<'a> {
     let names: BTreeSet<&Arc<str>> = members.iter().flat_map(|member| &member.subscription.topics).collect();
     let known = names.into_iter().filter_map(|name| topics.get_key_value(name));
-    known.filter(|(_, partitions)| !partitions.is_empty()).map(|(name, all)| (name, all.as_slice())).collect()
+    known
+        .filter(|(_, partitions)| !partitions.is_empty())
+        .map(|(name, all)| (name, all.as_slice()))
+        .collect_map()
 }
 
 /// Returns a plan without partitions.
 fn nothing(members: &[&Member]) -> Plan {
-    members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect()
+    members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect_map()
 }
 
 /// Converts a number to Kafka's `int32`.

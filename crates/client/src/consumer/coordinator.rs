@@ -13,6 +13,7 @@ use crate::{
     Cluster, Error, TopicPartition,
     admin::{CommittedOffset, check},
     group::coordinator::{self as group, millis},
+    maps::CollectMap,
 };
 use base::TopicId;
 use bytes::Bytes;
@@ -165,7 +166,9 @@ impl Coordinator {
         self.group.check(response.error_code, response.error_message.as_deref())?;
         let assignment = response.assignment.map(|assignment| -> ById {
             let topics = assignment.topic_partitions.into_iter();
-            topics.map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect())).collect()
+            topics
+                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect()))
+                .collect_map()
         });
         let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
         Ok(HeartbeatReply {

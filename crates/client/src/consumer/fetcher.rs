@@ -16,7 +16,7 @@ use super::{
     old_messages::OldMessages,
     position::{EpochEnd, Position},
 };
-use crate::{Backoff, Error, Metadata, TopicPartition};
+use crate::{Backoff, Error, Metadata, TopicPartition, maps::CollectMap};
 use base::{NodeId, TopicId};
 use bytes::Bytes;
 use protocol::ErrorCode;
@@ -338,7 +338,7 @@ impl Fetcher {
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
     ) -> BTreeMap<Arc<str>, TopicId> {
         let id = |at: &TopicPartition| self.partitions.get(at)?.topic_id.filter(|id| !id.is_none());
-        partitions.into_iter().filter_map(|at| Some((at.topic.clone(), id(at)?))).collect()
+        partitions.into_iter().filter_map(|at| Some((at.topic.clone(), id(at)?))).collect_map()
     }
 
     pub(super) fn ends(&self, at: &TopicPartition) -> Option<Ends> {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Cluster, Error, ErrorCode, Metadata, OnUnknownTopic, TopicPattern, cluster::RefreshClock, future::boxed,
-    group::Leave, metadata::TopicAnswer,
+    group::Leave, maps::CollectMap, metadata::TopicAnswer,
 };
 use base::TopicId;
 use bytes::Bytes;
@@ -558,7 +558,7 @@ async fn assign(
     let mut topics = assignor::topics_of(&metadata);
     topics.retain(|topic, _| wanted.contains(topic));
     let watched: PartitionCounts =
-        wanted.iter().map(|topic| (topic.clone(), topics.get(topic).map_or(0, Vec::len))).collect();
+        wanted.iter().map(|topic| (topic.clone(), topics.get(topic).map_or(0, Vec::len))).collect_map();
     if round.keeps_assignment {
         return Ok(classic::MemberResponse::Assigned { assignments: Vec::new(), watched });
     }

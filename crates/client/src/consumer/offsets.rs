@@ -2,6 +2,7 @@
 use crate::{
     Admin, Error, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
+    maps::CollectMap,
 };
 use std::collections::BTreeMap;
 
@@ -89,12 +90,12 @@ async fn listed(
     spec: impl Fn(Start) -> Option<OffsetSpec>,
 ) -> ListedOffsets {
     let requested: BTreeMap<_, _> =
-        partitions.iter().filter_map(|(at, start)| Some((at.clone(), spec(*start)?))).collect();
+        partitions.iter().filter_map(|(at, start)| Some((at.clone(), spec(*start)?))).collect_map();
     if requested.is_empty() {
         return ListedOffsets::new();
     }
     let listed = admin.list_offsets(&requested, isolation).await;
-    listed.into_iter().map(|(at, listed)| (at, listed.map(|listed| listed.offset))).collect()
+    listed.into_iter().map(|(at, listed)| (at, listed.map(|listed| listed.offset))).collect_map()
 }
 
 fn offset_of(listed: &ListedOffsets, at: &TopicPartition) -> Result<Option<i64>, Error> {

@@ -16,6 +16,7 @@ use crate::{
     Admin, Cluster, Error, OnUnknownTopic, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
     future::BoxFuture,
+    maps::CollectMap,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -86,7 +87,7 @@ impl Replay {
             if let Some(record) = self.consumer.wait_for(IDLE_TIMEOUT, wanted).await? {
                 apply(record);
             } else if !self.has_reached(&mut ends) {
-                let present: BTreeMap<_, _> = self.ends().await?.into_iter().collect();
+                let present: BTreeMap<_, _> = self.ends().await?.into_iter().collect_map();
                 for (at, end) in &mut ends {
                     *end = present.get(at).map_or(*end, |present| (*end).min(*present));
                 }
@@ -136,7 +137,7 @@ impl Replay {
     fn ends(&self) -> BoxFuture<'_, Result<Ends, Error>> {
         Box::pin(async move {
             let requested =
-                self.consumer.assignment().into_iter().map(|at| (at, OffsetSpec::Latest)).collect();
+                self.consumer.assignment().into_iter().map(|at| (at, OffsetSpec::Latest)).collect_map();
             let listed = Admin::new(&self.consumer.cluster()).list_offsets(&requested, self.isolation).await;
             let ends = listed.into_iter().map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0))));
             ends.rev().collect()

@@ -19,6 +19,7 @@ use crate::{
     admin::{StreamsTasks, TopicInfo},
     future::boxed,
     group::{Identity, NextStep},
+    maps::CollectMap,
     member_thread,
 };
 use machine::{Assignment, Heartbeat, Machine, Reply};
@@ -504,7 +505,7 @@ fn read_task_ids(
         partitions.sort_unstable();
         partitions
     };
-    tasks.into_iter().map(|ids| (ids.subtopology_id.to_string(), sorted(ids.partitions))).collect()
+    tasks.into_iter().map(|ids| (ids.subtopology_id.to_string(), sorted(ids.partitions))).collect_map()
 }
 
 fn key_values(pairs: &BTreeMap<String, String>) -> Vec<request::KeyValue> {

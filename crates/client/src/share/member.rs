@@ -4,6 +4,7 @@ use crate::{
     Admin, Cluster, Error, OnUnknownTopic,
     admin::check,
     group::{NextStep, heartbeat::Phase},
+    maps::CollectMap,
 };
 use base::{NodeId, TopicId};
 use protocol::ShareGroupHeartbeatRequest;
@@ -134,7 +135,9 @@ impl Member {
         )?;
         let assignment = response.assignment.map(|assignment| {
             let topics = assignment.topic_partitions.into_iter();
-            topics.map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect())).collect()
+            topics
+                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect()))
+                .collect_map()
         });
         Ok(HeartbeatReply {
             epoch: response.member_epoch,

@@ -2,6 +2,7 @@ use super::{GroupState, GroupType, coordinator, subject};
 use crate::{
     Error, TopicPartition,
     admin::{AclOperation, Admin, Each, acls::authorized_operations, check, route::Call},
+    maps::CollectMap,
 };
 use base::NodeId;
 use bytes::Bytes;
@@ -103,7 +104,7 @@ impl Admin {
             return described;
         }
         let responses = self.describe_classic_groups(&classic, options).await;
-        let mut responses: BTreeMap<String, _> = responses.into_iter().collect();
+        let mut responses: BTreeMap<String, _> = responses.into_iter().collect_map();
         let merged = described.into_iter().map(|(group, result)| {
             let result = responses.remove(&group).unwrap_or(result);
             (group, result)

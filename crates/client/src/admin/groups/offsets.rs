@@ -2,6 +2,8 @@ use super::{coordinator, subject};
 use crate::{
     Error, GroupMetadata, TopicPartition,
     admin::{Admin, Each, check, fanout::ItemResults, records::by_topic, route::Call},
+    future::boxed,
+    maps::CollectMap,
 };
 use protocol::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
@@ -81,30 +83,32 @@ const LAST_WITH_NAMES: i16 = 9;
 impl Admin {
     /// Returns the committed offsets of classic, consumer and streams groups. With `require_stable`, it waits for
     /// transactions that are committing offsets (KIP-447).
-    pub async fn list_group_offsets(
-        &self,
-        groups: &[OffsetsOf],
+    pub fn list_group_offsets<'a>(
+        &'a self,
+        groups: &'a [OffsetsOf],
         require_stable: bool,
-    ) -> Each<String, GroupOffsets> {
-        let only: BTreeMap<&str, &Option<Vec<TopicPartition>>> =
-            groups.iter().map(|of| (of.group.as_str(), &of.partitions)).collect();
-        self.each(
-            Call::new(groups.iter().map(|of| of.group.clone()), |group| coordinator(group))
-                .max_version(LAST_WITH_NAMES)
-                .batch(groups_in_one),
-            |groups, version| {
-                let requested = groups.iter().map(|group| {
-                    let partitions = only.get(group.as_str()).and_then(|only| only.as_deref());
-                    (group.as_str(), partitions)
-                });
-                OffsetFetchRequest {
-                    require_stable: require_stable && version >= 7,
-                    ..fetch_request(requested, version)
-                }
-            },
-            |requested, response| Ok(read_fetched(requested.keys, &response)),
-        )
-        .await
+    ) -> impl Future<Output = Each<String, GroupOffsets>> + Send + 'a {
+        boxed(async move {
+            let only: BTreeMap<&str, &Option<Vec<TopicPartition>>> =
+                groups.iter().map(|of| (of.group.as_str(), &of.partitions)).collect_map();
+            self.each(
+                Call::new(groups.iter().map(|of| of.group.clone()), |group| coordinator(group))
+                    .max_version(LAST_WITH_NAMES)
+                    .batch(groups_in_one),
+                |groups, version| {
+                    let requested = groups.iter().map(|group| {
+                        let partitions = only.get(group.as_str()).and_then(|only| only.as_deref());
+                        (group.as_str(), partitions)
+                    });
+                    OffsetFetchRequest {
+                        require_stable: require_stable && version >= 7,
+                        ..fetch_request(requested, version)
+                    }
+                },
+                |requested, response| Ok(read_fetched(requested.keys, &response)),
+            )
+            .await
+        })
     }
 
     /// Returns all committed offsets of a group.
@@ -145,49 +149,55 @@ impl Admin {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn commit_as(
-        &self,
-        member: &GroupMetadata,
-        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-    ) -> Each<TopicPartition, ()> {
-        let group = member.group_id.as_str();
-        self.each(
-            Call::new(offsets.keys().cloned(), |_| coordinator(group)).max_version(LAST_WITH_NAMES),
-            |partitions, version| OffsetCommitRequest {
-                group_id: group.into(),
-                generation_id_or_member_epoch: member.generation,
-                member_id: member.member_id.as_str().into(),
-                group_instance_id: member.instance_id.as_deref().map(Into::into),
-                topics: by_topic(
-                    partitions.iter().filter_map(|at| {
-                        let committed = offsets.get(at)?;
-                        let partition = OffsetCommitRequestPartition {
-                            partition_index: at.partition,
-                            committed_offset: committed.offset,
-                            committed_leader_epoch: if version >= 6 { committed.leader_epoch } else { -1 },
-                            committed_metadata: Some(committed.metadata.as_str().into()),
-                        };
-                        Some((at.topic.as_ref(), partition))
-                    }),
-                    |name, partitions| OffsetCommitRequestTopic {
-                        name: name.into(),
-                        partitions,
-                        ..Default::default()
-                    },
-                ),
-                ..Default::default()
-            },
-            |_, response| {
-                let mut responses = Vec::new();
-                for topic in &response.topics {
-                    for p in &topic.partitions {
-                        responses.push(about(group, &topic.name, p.partition_index, p.error_code, None));
+    pub fn commit_as<'a>(
+        &'a self,
+        member: &'a GroupMetadata,
+        offsets: &'a BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> impl Future<Output = Each<TopicPartition, ()>> + Send + 'a {
+        boxed(async move {
+            let group = member.group_id.as_str();
+            self.each(
+                Call::new(offsets.keys().cloned(), |_| coordinator(group)).max_version(LAST_WITH_NAMES),
+                |partitions, version| OffsetCommitRequest {
+                    group_id: group.into(),
+                    generation_id_or_member_epoch: member.generation,
+                    member_id: member.member_id.as_str().into(),
+                    group_instance_id: member.instance_id.as_deref().map(Into::into),
+                    topics: by_topic(
+                        partitions.iter().filter_map(|at| {
+                            let committed = offsets.get(at)?;
+                            let partition = OffsetCommitRequestPartition {
+                                partition_index: at.partition,
+                                committed_offset: committed.offset,
+                                committed_leader_epoch: if version >= 6 {
+                                    committed.leader_epoch
+                                } else {
+                                    -1
+                                },
+                                committed_metadata: Some(committed.metadata.as_str().into()),
+                            };
+                            Some((at.topic.as_ref(), partition))
+                        }),
+                        |name, partitions| OffsetCommitRequestTopic {
+                            name: name.into(),
+                            partitions,
+                            ..Default::default()
+                        },
+                    ),
+                    ..Default::default()
+                },
+                |_, response| {
+                    let mut responses = Vec::new();
+                    for topic in &response.topics {
+                        for p in &topic.partitions {
+                            responses.push(about(group, &topic.name, p.partition_index, p.error_code, None));
+                        }
                     }
-                }
-                Ok(responses)
-            },
-        )
-        .await
+                    Ok(responses)
+                },
+            )
+            .await
+        })
     }
 
     /// Deletes committed offsets of a classic, consumer or streams group (KIP-496). It fails with
@@ -226,7 +236,7 @@ impl Admin {
     /// Returns the positions of share groups.
     pub async fn list_share_group_offsets(&self, groups: &[OffsetsOf]) -> Each<String, ShareGroupOffsets> {
         let only: BTreeMap<&str, &Option<Vec<TopicPartition>>> =
-            groups.iter().map(|of| (of.group.as_str(), &of.partitions)).collect();
+            groups.iter().map(|of| (of.group.as_str(), &of.partitions)).collect_map();
         let requested = |group: &String| DescribeShareGroupOffsetsRequestGroup {
             group_id: group.into(),
             topics: only.get(group.as_str()).and_then(|only| only.as_deref()).map(|partitions| {

@@ -5,6 +5,7 @@ use crate::{
         AclOperation, Admin, DescribeGroupsOptions, Each, acls::authorized_operations, check, route::Call,
     },
     group::heartbeat::LEAVE_EPOCH,
+    maps::CollectMap,
 };
 use base::NodeId;
 use protocol::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, streams_group_describe::response};
@@ -219,7 +220,7 @@ fn read_topic_info(topic: &response::TopicInfo) -> TopicInfo {
 }
 
 fn read_pairs(pairs: &[response::KeyValue]) -> BTreeMap<String, String> {
-    pairs.iter().map(|pair| (pair.key.to_string(), pair.value.to_string())).collect()
+    pairs.iter().map(|pair| (pair.key.to_string(), pair.value.to_string())).collect_map()
 }
 
 fn read_member(member: &response::Member) -> StreamsMember {
@@ -255,7 +256,7 @@ fn read_task_offset(task: &response::TaskOffset) -> TaskOffset {
 
 fn read_tasks(assignment: &response::Assignment) -> StreamsTasks {
     let tasks = |tasks: &[response::TaskIds]| {
-        tasks.iter().map(|task| (task.subtopology_id.to_string(), task.partitions.clone())).collect()
+        tasks.iter().map(|task| (task.subtopology_id.to_string(), task.partitions.clone())).collect_map()
     };
     StreamsTasks {
         active: tasks(&assignment.active_tasks),

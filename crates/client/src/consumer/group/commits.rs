@@ -12,6 +12,7 @@ use crate::{
         state::{JobResult, State},
     },
     future::boxed,
+    maps::CollectMap,
 };
 use protocol::ErrorCode;
 use std::{
@@ -161,7 +162,7 @@ impl State {
         let lacking = self.fetcher.without_position();
         let lacking = lacking.filter_map(|at| Some((at.clone(), self.fetcher.number(at)?)));
         let numbers: BTreeMap<TopicPartition, u64> =
-            lacking.filter(|(at, number)| group.requested.get(at) != Some(number)).collect();
+            lacking.filter(|(at, number)| group.requested.get(at) != Some(number)).collect_map();
         if numbers.is_empty() {
             return;
         }

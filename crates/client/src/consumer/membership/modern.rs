@@ -20,6 +20,7 @@ use super::{Change, Identity, Leave, NextStep, Ownership, Partitions, Polls, Sub
 use crate::{
     Backoff, Error, TopicPartition,
     group::heartbeat::{Heartbeats, LEAVE_EPOCH, Outcome, Phase, Response, STATIC_LEAVE_EPOCH},
+    maps::CollectMap,
 };
 use base::TopicId;
 use std::{
@@ -194,7 +195,8 @@ impl Modern {
     }
 
     fn owned_by_id(&self) -> ById {
-        let mut ids: BTreeMap<&Arc<str>, TopicId> = self.names.iter().map(|(id, name)| (name, *id)).collect();
+        let mut ids: BTreeMap<&Arc<str>, TopicId> =
+            self.names.iter().map(|(id, name)| (name, *id)).collect_map();
         // A topic that was deleted and created again has two ids for a while. Use the one that is assigned.
         let assigned = self.target.keys().filter_map(|id| Some((self.names.get(id)?, *id)));
         ids.extend(assigned);
