@@ -18,6 +18,7 @@ mod local;
 mod mirror;
 mod moves;
 mod node;
+mod oauth;
 mod offsets;
 mod operations;
 mod outage;
