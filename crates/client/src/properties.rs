@@ -24,14 +24,16 @@
 mod policy;
 
 use crate::{
-    Config, config, consumer, producer,
+    Config, config, consumer,
+    maps::CollectMap,
+    producer,
     setting::{Setting, fill},
     share,
 };
 use ::config::policy::{Notice, Policy};
 pub use policy::{admin_policy, consumer_policy, producer_policy, share_consumer_policy};
 use std::{collections::BTreeMap, fmt};
-pub use transport::settings::Error;
+pub use transport::settings::{Error, oauth_locations};
 
 /// Settings as text, by the names that Kafka's Java clients and librdkafka use.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -273,7 +275,7 @@ impl fmt::Debug for Properties {
 
 impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Properties {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
-        Self(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+        Self(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect_map())
     }
 }
 

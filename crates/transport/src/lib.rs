@@ -5,10 +5,16 @@
 //!
 //! [`settings`] reads the settings of TLS and SASL from text.
 //!
+//! [`oauth`] gets the tokens for OAUTHBEARER from an identity provider, with the client in [`http`]. [`jwt`] reads, verifies and
+//! signs tokens.
+//!
 //! [`Peers`] has the connections of a node to the others of its cluster.
 //!
 //! This crate knows addresses and ids, but no metadata. The crate `client` adds that, retries, and everything else that
 //! programs need.
+//!
+//! Invariants: one caller's timeout closes no connection that others use. Until the other side is known to be a broker, only short
+//! responses are accepted from it. No request to a node is repeated here.
 //!
 //! Sources: KIP-35 and KIP-511 (ApiVersions), KIP-302 (several addresses of a host), KIP-368 (sessions that end), KIP-580
 //! (back-off).
@@ -27,8 +33,11 @@ mod error;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 mod frames;
+pub mod http;
 mod identity;
+pub mod jwt;
 mod login;
+pub mod oauth;
 mod peers;
 pub mod sasl;
 pub mod settings;

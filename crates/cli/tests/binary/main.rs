@@ -19,6 +19,7 @@ mod local;
 mod mirror;
 mod moves;
 mod node;
+mod oauth;
 mod offsets;
 mod operations;
 mod outage;

@@ -4,8 +4,8 @@
 //! no claim is looked at before the signature. Keys and addresses in a token's header are ignored.
 //!
 //! Sources: RFC 7515 (JWS), RFC 7517 (JWK), RFC 7519 (JWT), KIP-768.
+use super::{has_audience, time_ms};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use config::OAuthBearerConfig;
 use ring::signature::{
     self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
@@ -14,66 +14,58 @@ use serde_json::Value;
 /// More keys than a provider has. A token without a key id is tried with each.
 const MAX_KEYS: usize = 100;
 
+/// Why a token is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Error {
+#[non_exhaustive]
+pub enum Error {
+    /// It cannot be parsed.
     #[error("the token is not a signed JWT")]
     Malformed,
+    /// It is unsigned, or its algorithm is not supported.
     #[error("the token must be signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA")]
     Algorithm,
+    /// No key has its id and algorithm.
     #[error("the broker has no key of the identity provider for this token")]
     UnknownKey,
+    /// The keys that it names have not signed it.
     #[error("the signature of the token is wrong")]
     Signature,
+    /// It has no claim `exp`.
     #[error("the token has no expiry (`exp`)")]
     NoExpiry,
+    /// The time in `exp` has passed.
     #[error("the token has expired")]
     Expired,
+    /// The time in `nbf` has not come.
     #[error("the token is not valid yet")]
     NotYetValid,
+    /// The claim `iss` is not the expected one.
     #[error("the issuer of the token is not `sasl.oauthbearer.expected.issuer`")]
     Issuer,
+    /// The claim `aud` has no expected value.
     #[error("the audience of the token is not in `sasl.oauthbearer.expected.audience`")]
     Audience,
+    /// It names no user.
     #[error("the token lacks the claim that `sasl.oauthbearer.sub.claim.name` names")]
     NoSubject,
 }
 
 /// What the claims of a token must say.
-pub(super) struct Expectations {
-    issuer: Option<String>,
-    /// Empty for any.
-    audiences: Vec<String>,
-    subject_claim: String,
-    clock_skew_ms: i64,
-}
-
-impl Expectations {
-    /// Fails if a token that was issued for another service would be accepted, unless the settings allow that.
-    pub(super) fn of(settings: &OAuthBearerConfig) -> Result<Self, String> {
-        let issuer = settings.sasl_oauthbearer_expected_issuer.clone().filter(|issuer| !issuer.is_empty());
-        let audiences = settings.sasl_oauthbearer_expected_audience.clone();
-        for (claim, is_checked) in [
-            ("issuer", issuer.is_some() || settings.sasl_oauthbearer_allow_unverified_issuer),
-            ("audience", !audiences.is_empty() || settings.sasl_oauthbearer_allow_unverified_audience),
-        ] {
-            if !is_checked {
-                return Err(format!(
-                    "OAUTHBEARER needs the {claim} of tokens; set `sasl.oauthbearer.expected.{claim}`"
-                ));
-            }
-        }
-        Ok(Self {
-            issuer,
-            audiences,
-            subject_claim: settings.sasl_oauthbearer_sub_claim_name.clone(),
-            clock_skew_ms: i64::from(settings.sasl_oauthbearer_clock_skew_seconds.max(0)) * 1000,
-        })
-    }
+#[derive(Debug)]
+pub struct Expectations {
+    /// The claim `iss`, or `None` for any.
+    pub issuer: Option<String>,
+    /// The claim `aud` must have one of these. Empty for any.
+    pub audiences: Vec<String>,
+    /// The name of the claim that has the user.
+    pub subject_claim: String,
+    /// How much the provider's clock can differ.
+    pub clock_skew_ms: i64,
 }
 
 /// A public key of an identity provider.
 #[derive(Debug, PartialEq)]
-pub(super) struct Key {
+pub struct Key {
     id: Option<String>,
     /// The one algorithm that it is for, if the provider says so.
     algorithm: Option<String>,
@@ -87,7 +79,7 @@ enum Material {
 }
 
 /// Reads a JWK set. Keys of other types or for other uses are left out.
-pub(super) fn read_keys(json: &[u8]) -> Result<Vec<Key>, &'static str> {
+pub fn read_keys(json: &[u8]) -> Result<Vec<Key>, &'static str> {
     let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
     let set: Value = serde_json::from_slice(json).map_err(|_| "it is not JSON")?;
     let keys = set["keys"].as_array().ok_or("it has no list `keys`")?;
@@ -142,7 +134,7 @@ impl Algorithm {
 }
 
 /// A token whose signature has not been checked.
-pub(super) struct Token<'a> {
+pub struct Token<'a> {
     header: Value,
     algorithm: Algorithm,
     /// Header and claims, as they were signed.
@@ -150,8 +142,16 @@ pub(super) struct Token<'a> {
     signature: Vec<u8>,
 }
 
+/// Shows only the header.
+impl std::fmt::Debug for Token<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Token({})", self.header)
+    }
+}
+
 impl<'a> Token<'a> {
-    pub(super) fn parse(text: &'a str) -> Result<Self, Error> {
+    /// Reads the header and the signature.
+    pub fn parse(text: &'a str) -> Result<Self, Error> {
         let (signed, signature) = text.rsplit_once('.').ok_or(Error::Malformed)?;
         let header = object(signed.split_once('.').ok_or(Error::Malformed)?.0)?;
         let algorithm = header["alg"].as_str().and_then(Algorithm::named).ok_or(Error::Algorithm)?;
@@ -164,22 +164,17 @@ impl<'a> Token<'a> {
     }
 
     /// Whether the token may have been signed with this key.
-    pub(super) fn names(&self, key: &Key) -> bool {
+    pub fn names(&self, key: &Key) -> bool {
         self.header["kid"].as_str().is_none_or(|id| key.id.as_deref() == Some(id))
             && key.algorithm.as_deref().is_none_or(|algorithm| self.header["alg"] == algorithm)
     }
 
     /// Returns the subject, and when its session must end, in milliseconds since 1970.
-    pub(super) fn verify(
-        &self,
-        keys: &[Key],
-        expected: &Expectations,
-        now_ms: i64,
-    ) -> Result<(String, i64), Error> {
+    pub fn verify(&self, keys: &[Key], expected: &Expectations, now_ms: i64) -> Result<(String, i64), Error> {
         let mut named = keys.iter().filter(|key| self.names(key)).peekable();
         named.peek().ok_or(Error::UnknownKey)?;
         named.find(|key| self.is_signed_by(key)).ok_or(Error::Signature)?;
-        let claims = claims(self.signed)?;
+        let claims = object(self.signed.split_once('.').ok_or(Error::Malformed)?.1)?;
         let expires_ms = time_ms(&claims["exp"]).ok_or(Error::NoExpiry)?;
         let tolerated_ms = expires_ms.saturating_add(expected.clock_skew_ms);
         if now_ms >= tolerated_ms {
@@ -192,8 +187,7 @@ impl<'a> Token<'a> {
         if expected.issuer.as_ref().is_some_and(|issuer| claims["iss"] != **issuer) {
             return Err(Error::Issuer);
         }
-        let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
-        let is_named = |expected: &String| audiences.iter().any(|audience| audience == expected);
+        let is_named = |audience: &String| has_audience(&claims, audience);
         if !expected.audiences.is_empty() && !expected.audiences.iter().any(is_named) {
             return Err(Error::Audience);
         }
@@ -220,22 +214,8 @@ impl<'a> Token<'a> {
     }
 }
 
-/// Returns when one of this node's own tokens says that it expires, in milliseconds since 1970.
-pub(super) fn claimed_expiry_ms(token: &str) -> Option<i64> {
-    time_ms(&claims(token.rsplit_once('.')?.0).ok()?["exp"])
-}
-
-fn claims(signed: &str) -> Result<Value, Error> {
-    object(signed.split_once('.').ok_or(Error::Malformed)?.1)
-}
-
 fn object(encoded: &str) -> Result<Value, Error> {
-    let json = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| Error::Malformed)?;
-    serde_json::from_slice(&json).ok().filter(Value::is_object).ok_or(Error::Malformed)
-}
-
-fn time_ms(seconds: &Value) -> Option<i64> {
-    seconds.as_f64().map(|seconds| (seconds * 1000.0) as i64)
+    super::decode(encoded).ok_or(Error::Malformed)
 }
 
 #[cfg(test)]
