@@ -40,6 +40,19 @@ impl Error {
         Self::Data(text.into())
     }
 
+    /// Names the field whose value or schema is wrong. Each level of a nested value adds its own.
+    #[cold]
+    pub(crate) fn in_field(mut self, name: &str) -> Self {
+        /// A type that contains itself can repeat a long name many times.
+        const MAX_MESSAGE_BYTES: usize = 2000;
+        if let Self::Data(text) | Self::Schema(text) = &mut self
+            && text.len() < MAX_MESSAGE_BYTES
+        {
+            text.insert_str(0, &format!("field `{name}`: "));
+        }
+        self
+    }
+
     /// Whether the same call may succeed later.
     pub fn is_retriable(&self) -> bool {
         matches!(self, Self::Unreachable { .. })

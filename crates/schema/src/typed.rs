@@ -62,10 +62,6 @@ fn names_member(variant: &str, member: &str) -> bool {
     letters(variant).eq(letters(member))
 }
 
-fn in_field(name: &str, error: &Error) -> Error {
-    Error::data(format!("field `{name}`: {error}"))
-}
-
 impl serde::ser::Error for Error {
     fn custom<T: Display>(message: T) -> Self {
         Self::data(message.to_string())

@@ -72,13 +72,7 @@ impl Converter<'_> {
         let mut nodes = Vec::with_capacity(fields.len());
         for field in fields {
             let usage = Usage { optional: false, default: field.default.as_ref() };
-            nodes.push(self.node(field.type_, usage).map_err(|error| match error {
-                // Only the innermost field is worth naming.
-                Error::Schema(text) if !text.starts_with("field ") => {
-                    Error::schema(format!("field `{}`: {text}", field.name))
-                }
-                other => other,
-            })?);
+            nodes.push(self.node(field.type_, usage).map_err(|error| error.in_field(&field.name))?);
         }
         record(type_, fields, &nodes, self.style)
     }

@@ -89,7 +89,10 @@ pub(super) fn record(
     bytes: &mut Vec<u8>,
 ) -> Result<()> {
     for (index, (field, value)) in fields.iter().zip(values).enumerate() {
-        write(field, value, defaults, bytes).map_err(|error| in_field(node, index, error))?;
+        write(field, value, defaults, bytes).map_err(|error| {
+            let named = node.schema.fields().and_then(|fields| fields.get(index));
+            error.in_field(named.map_or("", |field| &field.name))
+        })?;
     }
     Ok(())
 }
@@ -109,17 +112,6 @@ fn union(members: &[Node], value: &Value, defaults: Defaults, bytes: &mut Vec<u8
     let null = members.iter().position(is_null);
     count(bytes, null.ok_or_else(|| Error::data("no member of a union has a value"))?);
     Ok(())
-}
-
-/// Names the field in which a value does not fit.
-fn in_field(node: &Node, index: usize, error: Error) -> Error {
-    let name = node.schema.fields().and_then(|fields| fields.get(index)).map(|field| field.name.as_str());
-    match error {
-        Error::Data(text) if !text.starts_with("field ") => {
-            Error::Data(format!("field `{}`: {text}", name.unwrap_or_default()))
-        }
-        other => other,
-    }
 }
 
 fn digits(node: &Node, value: &Value) -> Result<Vec<u8>> {

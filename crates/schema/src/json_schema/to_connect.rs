@@ -167,12 +167,7 @@ impl<'a> Converter<'a> {
         for (name, (_, id)) in fields {
             let optional =
                 self.optional_for_nonrequired && !objects.iter().any(|it| it.required.contains(name));
-            let schema = self.schema(id, optional).map_err(|error| match error {
-                Error::Schema(text) if !text.starts_with("property ") => {
-                    Error::schema(format!("property `{name}`: {text}"))
-                }
-                other => other,
-            })?;
+            let schema = self.schema(id, optional).map_err(|error| error.in_field(name))?;
             structure = structure.field(name, schema);
         }
         Ok(structure.build()?)

@@ -27,12 +27,9 @@ pub(super) fn fields(message: &Message, row: &[Value], bytes: &mut Vec<u8>) -> R
         if value.is_null() {
             continue;
         }
-        one(field, value, bytes).map_err(|error| match error {
-            Error::Data(text) if !text.starts_with("field ") => {
-                let name = message.schema.fields().and_then(|fields| fields.get(field.index));
-                Error::Data(format!("field `{}`: {text}", name.map_or("", |field| &field.name)))
-            }
-            other => other,
+        one(field, value, bytes).map_err(|error| {
+            let named = message.schema.fields().and_then(|fields| fields.get(field.index));
+            error.in_field(named.map_or("", |field| &field.name))
         })?;
     }
     Ok(())

@@ -1,5 +1,5 @@
 //! Gives a value of [`ser`](super::ser) the types of a schema.
-use super::{field_name, in_field, is_union, names_member};
+use super::{field_name, is_union, names_member};
 use crate::{
     Error,
     data::{Decimal, Field, Fields, Kind, Logical, Schema, Value},
@@ -96,7 +96,7 @@ fn record(entries: &[(Value, Value)], fields: &Fields) -> Result<Value> {
         let name = name.as_str().ok_or_else(|| Error::data("the name of a field is not text"))?;
         match fields.named(name).or_else(|| fields.iter().find(|field| field_name(field) == name)) {
             Some(field) => {
-                let value = conform(value, &field.schema).map_err(|error| in_field(name, &error))?;
+                let value = conform(value, &field.schema).map_err(|error| error.in_field(name))?;
                 values[field.index] = Some(value);
             }
             None if value.is_null() => {}

@@ -1,5 +1,5 @@
 //! From a value with its schema to a Rust value.
-use super::{field_name, in_field, is_union, names_member};
+use super::{field_name, is_union, names_member};
 use crate::{
     Error,
     data::{Field, Fields, Kind, Schema, Value},
@@ -181,6 +181,6 @@ impl<'de, 'a, I: Iterator<Item = (&'a str, Deserializer<'a>)>> de::MapAccess<'de
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
         let (name, value) = self.next.take().ok_or_else(|| Error::data("a value was read before its key"))?;
-        seed.deserialize(value).map_err(|error| in_field(name, &error))
+        seed.deserialize(value).map_err(|error| error.in_field(name))
     }
 }

@@ -111,7 +111,7 @@ impl Encoder<'_> {
                 Some(value) => self.value(field.type_, value, depth),
                 None => self.absent(field, depth),
             };
-            result.map_err(|error| in_field(&field.name, &error))?;
+            result.map_err(|error| error.in_field(&field.name))?;
         }
         Ok(())
     }
@@ -233,13 +233,4 @@ fn check_names(fields: &[Field], values: &Members) -> Result<()> {
     }
     let unknown = values.iter().find(|(name, _)| fields.iter().all(|field| *field.name != **name));
     Err(Error::data(format!("the schema has no field `{}`", unknown.map_or("", |(name, _)| name))))
-}
-
-fn in_field(name: &str, error: &Error) -> Error {
-    let text = error.to_string();
-    Error::data(match text.strip_prefix("field `") {
-        Some(rest) if rest.len() < 500 => format!("field `{name}.{rest}"),
-        Some(_) => text,
-        None => format!("field `{name}`: {text}"),
-    })
 }

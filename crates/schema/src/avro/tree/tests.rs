@@ -162,7 +162,10 @@ fn json_is_validated_and_completed() {
         ),
         (r#"{"id":1,"note":7}"#, "field `note`: 7 is not a value of the type string[]"),
         (r#"{"id":1,"price":123.45}"#, "field `price`: 123.45 is not a value of the type decimal(4, 2)[]"),
-        (r#"{"id":1,"any":{"R":{"id":1.5}}}"#, "field `any.id`: 1.5 is not a value of the type long[]"),
+        (
+            r#"{"id":1,"any":{"R":{"id":1.5}}}"#,
+            "field `any`: field `id`: 1.5 is not a value of the type long[]",
+        ),
         (r#"{"id":1,"nte":"x"}"#, "the schema has no field `nte`[]"),
         ("{}", "field `id`: it is missing, and has no default[]"),
     ] {

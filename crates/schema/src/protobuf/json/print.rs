@@ -80,12 +80,7 @@ impl Printer<'_> {
             let own = values_of(values, field.number);
             if !own.is_empty() || !field.has_presence {
                 self.key(&field.json_name)?;
-                self.field(field, own).map_err(|error| match error {
-                    Error::Data(text) if !text.starts_with("field ") => {
-                        Error::Data(format!("field `{}`: {text}", field.name()))
-                    }
-                    other => other,
-                })?;
+                self.field(field, own).map_err(|error| error.in_field(field.name()))?;
             }
         }
         let groups = values.chunk_by(|left, right| left.0 == right.0);
