@@ -42,7 +42,7 @@ const FIELD_DOC: &str = "io.confluent.connect.avro.field.doc.";
 const ENUM_DOC: &str = "io.confluent.connect.avro.enum.doc.";
 const ENUM_DEFAULT: &str = "io.confluent.connect.avro.enum.default.";
 const FIXED_SIZE: &str = "connect.fixed.size";
-const PRECISION: &str = "connect.decimal.precision";
+pub(crate) const PRECISION: &str = "connect.decimal.precision";
 /// The precision of decimals that do not say theirs.
 const DEFAULT_PRECISION: i64 = 64;
 

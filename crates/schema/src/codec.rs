@@ -4,6 +4,7 @@
 //! What follows is in the format of that schema. Id and indexes may also be in a header.
 
 mod adoption;
+mod bare_bytes;
 mod earlier;
 mod fields;
 
@@ -22,7 +23,7 @@ use crate::{
 use bytes::Bytes;
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, Once, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
 };
 
 /// Under which subject the schema of a key or a value is registered.
@@ -82,8 +83,7 @@ pub struct Codec {
     parsed: Mutex<HashMap<CacheKey, Arc<Form>>>,
     /// The latest ones are at the end.
     writers: Mutex<Vec<Arc<Writer>>>,
-    /// Looks at the first record that could have a length in front.
-    length_check: Once,
+    bare_bytes: bare_bytes::Detector,
 }
 
 /// What a parsed schema depends on.
@@ -140,7 +140,7 @@ impl Codec {
             reader: None,
             parsed: Mutex::default(),
             writers: Mutex::default(),
-            length_check: Once::new(),
+            bare_bytes: bare_bytes::Detector::default(),
         }
     }
 
@@ -175,7 +175,7 @@ impl Codec {
         let (path, rest) = self.split_indexes(rest)?;
         let start = if id_header.is_some() { 0 } else { bytes.len() - rest.len() };
         let parsed = self.parsed_for_reading(id, path)?;
-        let start = start + self.length_to_skip(&parsed, id, &bytes[start..]);
+        let start = start + self.length_to_skip(&parsed, id, &bytes[start..])?;
         let value = parsed.read(&Arc::new(bytes.clone()), start)?;
         Ok(Data { schema: Some(Arc::clone(parsed.schema())), value })
     }

@@ -30,6 +30,9 @@ pub struct Mapping {
     /// Whether a whole Avro key or value of the type `bytes`, or a decimal, has its length in front, as the release with data
     /// format 2 wrote it (`mainstem.bytes.with.length`). A record without the right length is read as Confluent writes it.
     pub bytes_with_length: bool,
+    /// Whether such keys and values are known to have no length (`mainstem.bytes.with.length=false`). With neither of
+    /// the two, the records must show their form, and one that does not is an [`Error::Setting`].
+    pub bytes_without_length: bool,
     /// Whether an enum of Protobuf is read as its number, and not as its name (`int.for.enums`).
     pub int_for_enums: bool,
     /// Whether the schemas of Protobuf's types have full names, with their package (`enhanced.protobuf.schema.support`).
@@ -53,6 +56,7 @@ impl Default for Mapping {
             validate_json: false,
             wrapper_for_raw_primitives: false,
             bytes_with_length: false,
+            bytes_without_length: false,
             int_for_enums: false,
             full_protobuf_names: false,
             flatten_unions: false,

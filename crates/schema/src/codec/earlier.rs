@@ -1,10 +1,9 @@
-//! Continues the topics and subjects that the release with data format 2 has written.
+//! Continues the Protobuf subjects that the release with data format 2 has written.
 //!
-//! That release put a length in front of a whole Avro value of bytes, and generated other `.proto` files than Confluent's
-//! converter. A subject shows which files it has. A record does not show whether it has a length, so a setting must say it.
-use super::{Codec, Form, SchemaSource};
+//! That release generated other `.proto` files than Confluent's converter. A subject shows which files it has.
+use super::{Codec, SchemaSource};
 use crate::{
-    Error, ParsedSchema, SchemaId, avro,
+    Error, ParsedSchema,
     data::Schema,
     protobuf,
     registry::{Definition, Format},
@@ -14,25 +13,6 @@ use crate::{
 const INCOMPATIBLE: [i64; 2] = [409, 40901];
 
 impl Codec {
-    /// Returns how many bytes in front of a payload are no part of its value.
-    pub(super) fn length_to_skip(&self, form: &Form, id: SchemaId, payload: &[u8]) -> usize {
-        if !form.is_bare_bytes() {
-            return 0;
-        }
-        if self.mapping.bytes_with_length {
-            return avro::size_of_length(payload).unwrap_or_default();
-        }
-        self.length_check.call_once(|| {
-            if avro::size_of_length(payload).is_some() {
-                tracing::warn!(
-                    "the first record with the Avro schema {id} begins with its own length. If Mainstem with data format 2 \
-                     wrote it, it is read wrongly; see \"Records of earlier releases\" in the manual of the registry"
-                );
-            }
-        });
-        0
-    }
-
     /// Registers or looks up the definition that was generated for `schema`, or else the one of the earlier release.
     pub(super) fn id_in_subject(
         &self,
@@ -79,21 +59,11 @@ pub(super) fn is_unwelcome(error: &Error) -> bool {
         || matches!(error, Error::Refused { code, .. } if INCOMPATIBLE.contains(code))
 }
 
-impl Form {
-    pub(super) fn is_bare_bytes(&self) -> bool {
-        match self {
-            Self::Avro(avro) => avro.is_bare_bytes(),
-            Self::Resolved(_, resolver) => resolver.reads_bare_bytes(),
-            Self::Json(..) | Self::Protobuf(_) => false,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        Mapping, Options,
+        Options,
         data::Value,
         registry::{Memory, Registry},
     };
@@ -135,22 +105,5 @@ mod tests {
         let codec = Codec::new(registry, Format::Protobuf, false, options);
         assert_eq!(codec.register("old", &schema), Ok(id));
         assert!(matches!(codec.register("new", &schema), Err(Error::NotFound(_))));
-    }
-
-    #[test]
-    fn whole_avro_bytes_have_a_length_on_request() {
-        let (registry, schema) = (Arc::new(Memory::default()), Arc::new(Schema::bytes()));
-        let plain = Codec::new(registry.clone(), Format::Avro, true, Options::default());
-        let mapping = Mapping { bytes_with_length: true, ..Mapping::default() };
-        let earlier = Codec::new(registry, Format::Avro, true, Options::default()).with_mapping(mapping);
-        for (size, length) in [(0, &[0][..]), (3, &[6]), (64, &[0x80, 1])] {
-            let value = Value::from(vec![7_u8; size]);
-            let written = earlier.encode("t", &schema, &value).unwrap();
-            assert_eq!(written, [&[0, 0, 0, 0, 1][..], length, &vec![7; size]].concat());
-            assert_eq!(earlier.decode(&written.into()).unwrap().value, value);
-            let written = plain.encode("t", &schema, &value).unwrap();
-            assert_eq!(written.len(), 5 + size);
-            assert_eq!(earlier.decode(&written.into()).unwrap().value, value);
-        }
     }
 }

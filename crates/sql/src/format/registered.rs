@@ -117,6 +117,7 @@ pub(crate) fn schema_codec(
     let unwraps = info.properties.get("unwrapPrimitives").is_some_and(|value| value == "true");
     let mut mapping = Mapping::default();
     mapping.bytes_with_length = info.properties.contains_key(EARLIER_ENCODING);
+    mapping.bytes_without_length = !mapping.bytes_with_length;
     mapping.adopts_latest = info.properties.contains_key(ADOPTS_LATEST);
     Codec::new(Arc::clone(registry), format, is_key, options(info))
         .with_unwrapped_primitives(unwraps)

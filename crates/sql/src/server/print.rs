@@ -6,7 +6,7 @@ use super::{
 use crate::{eval::print_timestamp, format::json::Json, text::Print};
 use bytes::Bytes;
 use schema::{
-    Codec, Error, Options, SchemaId,
+    Codec, Error, Mapping, Options, SchemaId,
     json_schema::{Decimals, to_json},
     registry::{Format, Registry},
 };
@@ -125,7 +125,11 @@ impl PrintedFormats {
         };
         let known = self.codecs.iter().position(|(known, of_key, _)| (*known, *of_key) == (format, is_key));
         let known = known.unwrap_or_else(|| {
-            let codec = Codec::new(Arc::clone(registry), format, is_key, Options::default());
+            let mut mapping = Mapping::default();
+            // PRINT shows all bytes that a record has.
+            mapping.bytes_without_length = true;
+            let codec =
+                Codec::new(Arc::clone(registry), format, is_key, Options::default()).with_mapping(mapping);
             self.codecs.push((format, is_key, codec));
             self.codecs.len() - 1
         });
