@@ -51,7 +51,7 @@ const DEFAULT_URL: &str = "http://localhost:8081";
 pub struct SchemaRegistry {
     registry: Arc<dyn Registry>,
     timeout: Duration,
-    bytes_with_length: bool,
+    bytes_with_length: Option<bool>,
 }
 
 impl SchemaRegistry {
@@ -97,13 +97,13 @@ impl SchemaRegistry {
         Ok(Self {
             registry: Arc::new(Client::new(config)),
             timeout: DEFAULT_TIMEOUT,
-            bytes_with_length: false,
+            bytes_with_length: None,
         })
     }
 
     /// Keeps schemas in this process, for tests.
     pub fn in_memory() -> Self {
-        Self { registry: Arc::new(Memory::default()), timeout: DEFAULT_TIMEOUT, bytes_with_length: false }
+        Self { registry: Arc::new(Memory::default()), timeout: DEFAULT_TIMEOUT, bytes_with_length: None }
     }
 
     /// Sets how long a registry that is down is retried before the task begins again from its last commit. Default: 2 minutes.
@@ -116,7 +116,13 @@ impl SchemaRegistry {
     /// data format 2 wrote it. Confluent's serializers write none.
     #[must_use]
     pub fn bytes_with_length(self) -> Self {
-        Self { bytes_with_length: true, ..self }
+        Self { bytes_with_length: Some(true), ..self }
+    }
+
+    /// Makes serdes that know that such a key or value has no length. Others fail at a record that fits both forms.
+    #[must_use]
+    pub fn bytes_without_length(self) -> Self {
+        Self { bytes_with_length: Some(false), ..self }
     }
 
     /// Returns a serde that writes with this Avro schema. Records of other versions are resolved against it.
@@ -150,7 +156,8 @@ impl SchemaRegistry {
     fn codec(&self, format: Format) -> Codec {
         let mut mapping = Mapping::default();
         mapping.ignore_default_for_nullables = true;
-        mapping.bytes_with_length = self.bytes_with_length;
+        mapping.bytes_with_length = self.bytes_with_length == Some(true);
+        mapping.bytes_without_length = self.bytes_with_length == Some(false);
         Codec::new(Arc::clone(&self.registry), format, false, Options::default()).with_mapping(mapping)
     }
 

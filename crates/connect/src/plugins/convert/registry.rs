@@ -258,6 +258,8 @@ impl RegistryConverter {
                     optional_map_keys: config.boolean("allow.optional.map.keys"),
                 };
                 mapping.bytes_with_length = config.boolean("mainstem.bytes.with.length");
+                mapping.bytes_without_length = !mapping.bytes_with_length
+                    && config.settings().contains_key("mainstem.bytes.with.length");
             }
             Format::Json => {
                 if config.string("decimal.format").eq_ignore_ascii_case("NUMERIC") {
