@@ -8,16 +8,18 @@ pub(crate) struct ApiError {
     /// The HTTP status, or that status with two more digits.
     pub(crate) code: u32,
     pub(crate) message: String,
+    /// Whether a schema references one that this server does not know. The leader may know it.
+    pub(crate) is_missing_reference: bool,
 }
 
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 const INVALID_SCHEMA: u32 = 42201;
-const MISSING_REFERENCE: &str = "No schema reference found";
+pub(crate) const UNKNOWN_LEADER: u32 = 50004;
 
 impl ApiError {
     pub(crate) fn new(code: u32, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), is_missing_reference: false }
     }
 
     pub(crate) fn status(&self) -> u16 {
@@ -28,15 +30,11 @@ impl ApiError {
         self.code == INVALID_SCHEMA
     }
 
-    pub(crate) fn is_missing_reference(&self) -> bool {
-        self.is_invalid_schema() && self.message.contains(MISSING_REFERENCE)
-    }
-
     pub(crate) fn missing_reference(subject: &str, version: i32) -> Self {
         let advice = "register that schema first";
-        Self::invalid_schema(format!(
-            "{MISSING_REFERENCE} for subject \"{subject}\" and version {version}; {advice}"
-        ))
+        let details =
+            format!("No schema reference found for subject \"{subject}\" and version {version}; {advice}");
+        Self { is_missing_reference: true, ..Self::invalid_schema(details) }
     }
 
     pub(crate) fn subject_not_found(subject: &str) -> Self {
@@ -95,6 +93,6 @@ impl ApiError {
     }
 
     pub(crate) fn unknown_leader(details: impl Display) -> Self {
-        Self::new(50004, format!("Leader not known: {details}"))
+        Self::new(UNKNOWN_LEADER, format!("Leader not known: {details}"))
     }
 }

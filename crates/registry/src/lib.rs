@@ -11,7 +11,7 @@
 //! | `rest` | the routes, their rights, and forwarding to the leader |
 //!
 //! Invariants: a stored text is never printed anew, an id never stands for two schemas, and a change is confirmed only
-//! after this server has read it from the topic.
+//! after this server has read it from the topic, with no foreign record before it.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]

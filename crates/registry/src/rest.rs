@@ -160,7 +160,7 @@ async fn answer(mut call: Call, handler: Handler) -> Result<Response> {
     }
     match handler(&call).await {
         Err(error)
-            if (error.status() == 404 || error.is_missing_reference())
+            if (error.status() == 404 || error.is_missing_reference)
                 && call.is_read()
                 && !call.is_leader() =>
         {

@@ -15,6 +15,7 @@ use axum::{
 };
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::sync::Arc;
 use web::{Caller, percent_decode};
 
@@ -151,7 +152,8 @@ impl Call {
         match body.trim_ascii_start().first() {
             None => Err(ApiError::new(422, "The request has no body; send a JSON object")),
             Some(b'{') => serde_json::from_slice(body).map_err(|error| {
-                let is_nested = error.to_string().starts_with("invalid type: map, expected a string");
+                let is_nested =
+                    serde_json::from_slice(body).is_ok_and(|body: Value| body["schema"].is_object());
                 let hint =
                     if is_nested { "; a schema is sent as a string, with its quotes escaped" } else { "" };
                 ApiError::new(400, format!("The body is invalid: {error}{hint}"))

@@ -5,7 +5,7 @@
 use super::{Call, MEDIA_TYPE, reply};
 use crate::{
     decide::{Decider, Decision},
-    error::{ApiError, Result},
+    error::{ApiError, Result, UNKNOWN_LEADER},
     server::{Change, Decide, Leadership},
 };
 use axum::{http::header, response::Response};
@@ -20,7 +20,6 @@ use web::{ErrorKind, Url};
 /// Marks a forwarded request, which must not be forwarded again.
 const FORWARDED: &str = "x-forward";
 const BACKOFF: Duration = Duration::from_millis(200);
-const UNKNOWN_LEADER: &str = "\"error_code\":50004";
 
 pub(super) enum Outcome {
     Written(Change),
@@ -115,7 +114,8 @@ impl Call {
             Err(error) if error.kind() == ErrorKind::Connect => return Ok(Err(failed(&error))),
             Err(error) => return Err(failed(&error)),
         };
-        if response.status.is_server_error() && response.text().contains(UNKNOWN_LEADER) {
+        let body = || serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
+        if response.status.is_server_error() && body()["error_code"] == UNKNOWN_LEADER {
             return Ok(Err(ApiError::unknown_leader(format!("{leader} no longer leads"))));
         }
         if response.status.is_success() {

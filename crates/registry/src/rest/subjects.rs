@@ -137,7 +137,7 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
     let version = match known {
         Ok(Some(version)) => version,
         // The leader may know the reference already.
-        Err(error) if !error.is_missing_reference() => return Err(error),
+        Err(error) if !error.is_missing_reference => return Err(error),
         Ok(None) | Err(_) => {
             let subject = proposal.subject.clone();
             let decide: Decide =
