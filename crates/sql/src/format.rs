@@ -23,7 +23,7 @@ use json::{Dates, Json};
 use objects::Objects;
 use registered::RegistryCodec;
 use schema::data::{Decimal, Value};
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 /// Serializes and deserializes the key columns or the value columns of a record.
 #[derive(Clone, Debug)]
@@ -244,10 +244,7 @@ fn time_of_day(milliseconds: i32) -> Result<Value, RowError> {
 }
 
 /// Fields by name; if there is none, by name in any case.
-fn fields_from_json(
-    fields: &[(std::borrow::Cow<'_, str>, Json<'_>)],
-    columns: &[Field],
-) -> Result<Vec<Value>, RowError> {
+fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> Result<Vec<Value>, RowError> {
     let column = |column: &Field| {
         let exact = fields.iter().rev().find(|(name, _)| *name == column.name);
         let found =
@@ -317,14 +314,18 @@ pub(crate) fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowErr
         },
         SqlType::Map(key_kind, value_kind) => match json {
             Json::Object(fields) => {
-                let entry = |(name, json): &(std::borrow::Cow<'_, str>, Json<'_>)| {
-                    let key = match **key_kind {
-                        SqlType::String => Value::from(&**name),
-                        _ => from_json(&Json::String(name.clone()), key_kind)?,
-                    };
-                    Ok((key, from_json(json, value_kind)?))
+                let entry = |(name, json): &(Cow<'_, str>, Json<'_>)| {
+                    Ok((map_key(name, key_kind)?, from_json(json, value_kind)?))
                 };
                 Value::Map(fields.iter().map(entry).collect::<Result<_, RowError>>()?)
+            }
+            // JSON_SR has a list of entries, unless the keys are strings.
+            Json::Array(entries) if **key_kind != SqlType::String => {
+                let entry = |json: &Json<'_>| {
+                    let key = from_json(json.get("key").ok_or_else(wrong)?, key_kind)?;
+                    Ok((key, from_json(json.get("value").unwrap_or(&Json::Null), value_kind)?))
+                };
+                Value::Map(entries.iter().map(entry).collect::<Result<_, RowError>>()?)
             }
             _ => return Err(wrong()),
         },
@@ -334,6 +335,17 @@ pub(crate) fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowErr
         },
         SqlType::Named(_) => return Err(wrong()),
     })
+}
+
+/// Reads the name of an object's member as the key of a map.
+fn map_key(name: &str, kind: &SqlType) -> Result<Value, RowError> {
+    match kind {
+        SqlType::String => Ok(name.into()),
+        SqlType::Boolean | SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) => {
+            from_json(&Json::parse(name)?, kind)
+        }
+        _ => from_json(&Json::String(name.into()), kind),
+    }
 }
 
 fn name(json: &Json<'_>) -> &'static str {

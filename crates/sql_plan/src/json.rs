@@ -123,6 +123,16 @@ pub fn write(out: &mut String, value: &Value, kind: &SqlType, dates: Dates) -> R
     write_value(&mut Writer::new(out, &Dialect::SQL), value, kind, dates)
 }
 
+/// Returns the text for a map's key that is no string, in a form that can be read again.
+fn member_name(key: &Value, kind: &SqlType) -> Result<String, RowError> {
+    if !matches!(key, Value::Bytes(_) | Value::Array(_) | Value::Map(_) | Value::Struct(_)) {
+        return printed(key, kind);
+    }
+    let mut json = String::new();
+    write(&mut json, key, kind, Dates::Numbers)?;
+    Ok(json.trim_matches('"').to_owned())
+}
+
 fn write_value(
     out: &mut Writer<'_, String>,
     value: &Value,
@@ -140,7 +150,7 @@ fn write_value(
             out.object(entries, |out, (key, value)| {
                 match key.as_str() {
                     Some(key) => out.key(key),
-                    None => out.key(&printed(key, key_kind)?),
+                    None => out.key(&member_name(key, key_kind)?),
                 }
                 write_value(out, value, value_kind, dates)
             })?;

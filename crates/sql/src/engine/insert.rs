@@ -85,21 +85,34 @@ pub(super) fn insertions_with(
     };
     let writer = RecordWriter::new(source, registry).map_err(failed)?;
     let now_ms = scratch.now_ms;
-    let mut record = |expressions: &[Expression]| {
+    let mut new_row = |names: &[&str], expressions: &[Expression]| {
         let mut row = NewRow::new(source, now_ms);
         for (name, expression) in names.iter().zip(expressions) {
             let wanted = if *name == "ROWTIME" { &SqlType::Bigint } else { row.kind_of(name)? };
             row.set(name, constant(expression, (name, wanted), functions, &mut scratch)?);
         }
-        writer.record(&row, is_delete)
+        Ok(row)
     };
     let is_numbered = rows.len() > 1 && !is_delete;
-    let numbered = |(index, row): (usize, &[Expression])| {
-        record(row).map_err(|error| {
-            failed(error).hint(is_numbered.then(|| format!("This is row {}. No row was written.", index + 1)))
-        })
+    let failed_at = |index: usize, error| {
+        failed(error).hint(is_numbered.then(|| format!("This is row {}. No row was written.", index + 1)))
     };
-    rows.into_iter().enumerate().map(numbered).collect()
+    let mut new_rows = |names: &[&str]| -> Result<Vec<NewRow<'_>>> {
+        (0..)
+            .zip(&rows)
+            .map(|(index, row)| new_row(names, row).map_err(|error| failed_at(index, error)))
+            .collect()
+    };
+    let new_rows = match new_rows(&names) {
+        // Values that cannot begin with the keys may be in the order of CREATE, as the release with data format 2 took them.
+        Err(error) if insert.columns.is_empty() && !is_delete => {
+            let declared: Vec<&str> = source.schema.0.iter().map(|column| column.name.as_str()).collect();
+            new_rows(&declared).or(Err(error))?
+        }
+        new_rows => new_rows?,
+    };
+    let record = |(index, row)| writer.record(row, is_delete).map_err(|error| failed_at(index, error));
+    new_rows.iter().enumerate().map(record).collect()
 }
 
 /// Computes the value of the column with this name and type.

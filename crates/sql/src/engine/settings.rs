@@ -413,7 +413,8 @@ pub fn check_setting(name: &str, value: &str) -> Result<(), Error> {
     review_overrides(Origin::Session, &[(name.to_owned(), value.to_owned())].into(), "").map(drop)
 }
 
-/// Reviews what a client sets, and returns the settings without effect. Unknown settings are errors here.
+/// Reviews what a client sets, and returns the settings without effect. An unknown setting is an error, unless it has
+/// the prefix of SQL or of a client: scripts for other versions set those.
 pub(crate) fn review_overrides(
     origin: Origin,
     overrides: &Settings,
@@ -426,7 +427,8 @@ pub(crate) fn review_overrides(
     if overrides.len() > MAX_OVERRIDES {
         return Err(Error::new(format!("A session can have at most {MAX_OVERRIDES} settings.")));
     }
-    overrides.keys().try_for_each(|key| check_name(key))?;
+    let has_prefix = |key: &str| key.starts_with("ksql.") || base_name(key) != key;
+    overrides.keys().filter(|key| !has_prefix(key)).try_for_each(|key| check_name(key))?;
     let denied: Vec<&str> = overrides.keys().map(String::as_str).filter(is_denied).collect();
     if !denied.is_empty() {
         return Err(Error::new(format!(

@@ -416,7 +416,6 @@ fn properties_of_a_with_clause_are_obeyed_or_refused() {
     server.fails(&format!("{create}, cleanup_policy='never');"), "CLEANUP_POLICY must be");
     server.fails(&format!("{create}, partitions=2);"), "PARTITIONS has two different values");
     server.fails(&format!("{create}, wrap_single_value='yes');"), "must be true or false");
-    server.fails("INSERT INTO orders WITH (partitions=2) SELECT * FROM orders;", "takes only QUERY_ID");
     server.fails("ASSERT TOPIC orders WITH (retention_ms=1);", "and not RETENTION_MS");
 }
 
@@ -462,5 +461,25 @@ fn keys_of_data_format_2_keep_their_bytes() {
         old.ok("CREATE OR REPLACE STREAM b AS SELECT * FROM a;");
         old.ok(&format!("CREATE STREAM c WITH (key_format='{format}') AS SELECT * FROM a;"));
         assert_eq!([key(&old, "A"), key(&old, "B"), key(&old, "C")], [earlier, earlier, today]);
+    }
+}
+
+#[test]
+fn properties_without_effect_are_warnings() {
+    let server = server_with("ksql.persistence.default.format.value", "JSON");
+    let table = |more| {
+        format!("CREATE TABLE a (k INT PRIMARY KEY, b INT) WITH (kafka_topic='a', partitions=1, {more});")
+    };
+    for (statement, expected) in [
+        (table("retention_ms=1000"), &["RETENTION_MS"][..]),
+        (table("retention_ms=1000, cleanup_policy='compact,delete'"), &[]),
+        (table("value_format='JSON', value_delimiter=';'"), &["VALUE_DELIMITER"]),
+        ("INSERT INTO orders WITH (partitions=2) SELECT * FROM orders;".to_owned(), &["PARTITIONS"]),
+    ] {
+        let parsed = &parse(&statement).unwrap()[0];
+        let outcome = server.engine.prepare(parsed, &mut Session::default(), &topics(), 0).unwrap();
+        let Outcome::Write(write) = outcome else { panic!("{outcome:?}") };
+        let notices = with_clause_notices(&parsed.statement, &write);
+        assert_eq!(notices.iter().map(|notice| &*notice.key).collect::<Vec<_>>(), expected, "{statement}");
     }
 }

@@ -63,13 +63,6 @@ pub(super) fn needed(
     }
     let mut configs = BTreeMap::new();
     let retention = properties.retention_ms;
-    let is_only_compacted =
-        kind == SourceKind::Table && create.window_info.is_none() && cleanup_policy.is_none();
-    if is_only_compacted && retention.is_some_and(|retention| retention >= 0) {
-        let message = "Invalid config variable in the WITH clause: RETENTION_MS. Non-windowed tables do not support retention.";
-        return Err(Error::new(message)
-            .hint(Some("Add CLEANUP_POLICY='compact,delete' to let rows expire.".to_owned())));
-    }
     if kind == SourceKind::Table {
         // The server removes old windows from a topic that could delete and has no limit.
         let policy = match retention {
@@ -97,8 +90,14 @@ fn with_clause(statement: &Statement) -> &[Property] {
     }
 }
 
-/// Returns the properties of a CREATE statement that have no effect beside the others.
+/// Returns the properties of a WITH clause that have no effect beside the others.
 pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<Notice> {
+    if let Statement::InsertInto { properties, .. } = statement {
+        let others = properties.iter().filter(|property| property.name != "QUERY_ID");
+        return others
+            .map(|property| Notice::new(&property.name, "INSERT INTO takes only QUERY_ID"))
+            .collect();
+    }
     let command = write.command.plan.as_ref().and_then(|plan| plan.ddl_command.as_ref());
     let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = command else {
         return Vec::new();
@@ -116,6 +115,10 @@ pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<N
             "CLEANUP_POLICY" | "RETENTION_MS" if write.creates.is_none() => {
                 format!("the topic {} exists already, and keeps its settings", create.topic_name)
             }
+            "RETENTION_MS" if write.creates.as_ref().is_some_and(ignores_retention) => {
+                "the topic is only compacted; add CLEANUP_POLICY='compact,delete' to let rows expire"
+                    .to_owned()
+            }
             "SOURCED_BY_CONNECTOR" => "streams and tables are not linked to connectors".to_owned(),
             "TIMESTAMP_FORMAT" if !has("TIMESTAMP") => "there is no TIMESTAMP property".to_owned(),
             "WINDOW_SIZE" if !has("WINDOW_TYPE") => "there is no WINDOW_TYPE property".to_owned(),
@@ -127,6 +130,12 @@ pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<N
         Some(Notice::new(name, reason))
     };
     properties.iter().filter_map(notice).collect()
+}
+
+/// Whether a topic has a retention that its cleanup policy does not apply.
+fn ignores_retention(topic: &NewTopic) -> bool {
+    topic.configs.get("cleanup.policy").is_some_and(|policy| policy == "compact")
+        && topic.configs.get("retention.ms").is_some_and(|retention| !retention.starts_with('-'))
 }
 
 /// What ASSERT TOPIC says about a topic: `PARTITIONS` and `REPLICAS`.

@@ -1,3 +1,4 @@
+mod beyond_ksqldb;
 mod language;
 mod mutations;
 mod rules;

@@ -269,11 +269,11 @@ impl<T: 'static> Serde<T> for InEachSubject<T> {
     }
 }
 
-/// Whether a format can hold these columns.
+/// Whether ksqlDB can write these columns in a format.
 fn holds(format: Format, fields: &[Field]) -> bool {
     let mut schema = Schema::default();
     for field in fields {
-        if schema.column(&field.name).is_some() {
+        if schema.column(&field.name).is_some() || has_other_keys(&field.kind) {
             return false;
         }
         schema.push(&field.name, field.kind.clone(), ColumnRole::Value);
@@ -314,5 +314,15 @@ mod tests {
         for text in ["", "{\"MAINSTEM\""] {
             check(Format::Delimited, &[text.into(), small.clone()], b"");
         }
+    }
+}
+
+/// Whether a type has a map whose keys are not strings.
+fn has_other_keys(kind: &SqlType) -> bool {
+    match kind {
+        SqlType::Map(keys, values) => **keys != SqlType::String || has_other_keys(values),
+        SqlType::Array(item) => has_other_keys(item),
+        SqlType::Struct(fields) => fields.iter().any(|field| has_other_keys(&field.kind)),
+        _ => false,
     }
 }

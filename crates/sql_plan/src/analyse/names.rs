@@ -100,9 +100,11 @@ impl Names {
     ) -> Result<Expression> {
         let mut problem = None;
         let resolved = expression.rewrite(&mut |part| {
-            if let Expression::Lambda { parameters, .. } = part {
-                let is_column =
-                    |name: &&String| self.sources.iter().any(|it| it.source.schema.column(name).is_some());
+            if let Expression::Lambda { parameters, body } = part {
+                // A plan stores `A.X` as `X`, which would then mean the parameter.
+                let is_column = |parameter: &&String| {
+                    body.any(&|part| matches!(part, Expression::Column { name, .. } if name == *parameter))
+                };
                 if let Some(name) = parameters.iter().find(is_column) {
                     problem.get_or_insert(Error::new(format!(
                         "Lambda function argument can't be a column name: {name}"

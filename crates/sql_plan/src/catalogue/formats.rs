@@ -103,17 +103,6 @@ impl Format {
         for column in columns {
             let (base, name) = (column.kind.base_name(), crate::text::quoted(&column.name));
             match (self, &column.kind) {
-                (Self::Json | Self::JsonSr, kind) if has_other_keys(kind) => {
-                    return Err("JSON only supports MAP types with STRING keys".to_owned());
-                }
-                (Self::Avro, kind) if has_other_keys(kind) => {
-                    return Err("Avro only supports MAPs with STRING keys".to_owned());
-                }
-                (Self::Protobuf | Self::ProtobufNosr, kind) if has_other_keys(kind) => {
-                    return Err("PROTOBUF format only supports MAP types with STRING keys. See \
-                                https://github.com/confluentinc/ksql/issues/6177."
-                        .to_owned());
-                }
                 (Self::Delimited, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)) => {
                     return Err(format!(
                         "The 'DELIMITED' format does not support type '{base}', column: {name}"
@@ -174,27 +163,6 @@ impl FormatInfo {
         let mut format = self.clone();
         format.properties.retain(|name, _| !matches!(name.as_str(), "fullSchemaName" | "schemaId"));
         format
-    }
-
-    /// Refuses the properties of other formats. `part` is `KEY` or `VALUE`.
-    pub(super) fn check_properties(&self, part: &str) -> Result<(), Error> {
-        let format = self.format;
-        let is_protobuf = matches!(format, Format::Protobuf | Format::ProtobufNosr);
-        if !is_protobuf && self.properties.contains_key("nullableRepresentation") {
-            return Err(Error::new(format!(
-                "Property {part}_PROTOBUF_NULLABLE_REPRESENTATION can only be enabled with protobuf format"
-            )));
-        }
-        let is_foreign = |name: &&str| match *name {
-            "delimiter" => format != Format::Delimited,
-            "fullSchemaName" => !is_protobuf && !format.infers_schema(),
-            _ => false,
-        };
-        let foreign: Vec<&str> = self.properties.keys().map(String::as_str).filter(is_foreign).collect();
-        if foreign.is_empty() {
-            return Ok(());
-        }
-        Err(Error::new(format!("{format} does not support the following configs: [{}]", foreign.join(", "))))
     }
 
     /// Names the Avro schema of a source's keys, so that those of several sources can be used together.
@@ -315,16 +283,6 @@ pub(crate) fn has_map(kind: &SqlType) -> bool {
         SqlType::Map(..) => true,
         SqlType::Array(item) => has_map(item),
         SqlType::Struct(fields) => fields.iter().any(|field| has_map(&field.kind)),
-        _ => false,
-    }
-}
-
-/// Whether a type has a map whose keys are not strings.
-fn has_other_keys(kind: &SqlType) -> bool {
-    match kind {
-        SqlType::Map(keys, values) => **keys != SqlType::String || has_other_keys(values),
-        SqlType::Array(item) => has_other_keys(item),
-        SqlType::Struct(fields) => fields.iter().any(|field| has_other_keys(&field.kind)),
         _ => false,
     }
 }

@@ -138,10 +138,11 @@ impl SourceProperties {
                 return Err(Error::new(message));
             }
         }
-        if reader.value("VALUE_AVRO_SCHEMA_FULL_NAME").and(reader.value("VALUE_SCHEMA_FULL_NAME")).is_some() {
+        let full_names =
+            reader.text("VALUE_AVRO_SCHEMA_FULL_NAME").zip(reader.text("VALUE_SCHEMA_FULL_NAME"));
+        if full_names.is_some_and(|(old, new)| old != new) {
             return Err(Error::new(
-                "Cannot supply both 'VALUE_AVRO_SCHEMA_FULL_NAME' and 'VALUE_SCHEMA_FULL_NAME' properties. Please only \
-                 set 'VALUE_SCHEMA_FULL_NAME'.",
+                "VALUE_AVRO_SCHEMA_FULL_NAME and VALUE_SCHEMA_FULL_NAME differ. Keep only the second.",
             ));
         }
         read.key_format = reader.format("KEY", both.as_deref())?;
@@ -218,9 +219,7 @@ impl<'a> Reader<'a> {
     fn format(&self, part: &str, both: Option<&str>) -> Result<Option<FormatInfo>, Error> {
         let name = self.text(&format!("{part}_FORMAT"));
         let Some(name) = name.as_deref().or(both) else { return Ok(None) };
-        let info = self.with_options(part, FormatInfo::plain(Format::named(name)?))?;
-        info.check_properties(part)?;
-        Ok(Some(info))
+        self.with_options(part, FormatInfo::plain(Format::named(name)?)).map(Some)
     }
 
     fn with_options(&self, part: &str, mut info: FormatInfo) -> Result<FormatInfo, Error> {

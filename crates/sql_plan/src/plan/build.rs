@@ -286,19 +286,6 @@ impl Planner<'_> {
             if columns.iter().any(|known| known.name == column.name) {
                 return wrong(format!("Duplicate column names: {name}"));
             }
-            if let ColumnRole::Headers(key) = &column.role {
-                for known in &columns {
-                    match &known.role {
-                        ColumnRole::Headers(other) if key.is_none() || other.is_none() => {
-                            return wrong("Schema already contains a HEADERS column.".to_owned());
-                        }
-                        ColumnRole::Headers(Some(other)) if key.as_ref() == Some(other) => {
-                            return wrong(format!("Schema already contains a HEADER('{other}') column."));
-                        }
-                        _ => {}
-                    }
-                }
-            }
             let kind = self.catalogue.resolved(&column.kind).map_err(|error| error.at(column.at))?;
             match &column.role {
                 ColumnRole::Headers(Some(key)) if kind != SqlType::Bytes => {

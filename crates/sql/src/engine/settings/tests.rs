@@ -134,7 +134,14 @@ fn a_session_cannot_change_the_server() {
         let error = check_setting(name, "true").expect_err(name);
         assert!(error.message.contains("it is a setting of the server"), "{error}");
     }
-    assert!(check_setting("ksql.no.such.setting", "1").unwrap_err().message.starts_with("Not recognizable"));
+    assert!(check_setting("no.such.setting", "1").unwrap_err().message.starts_with("Not recognizable"));
+}
+
+#[test]
+fn an_unknown_setting_with_a_known_prefix_is_a_warning_unless_it_protects_data() {
+    let review = |line| review_overrides(Origin::Session, &settings(line), "");
+    assert_eq!(review("ksql.no.such.setting=1 producer.no.such.setting=1").unwrap().len(), 2);
+    assert!(review("ksql.no.such.ssl.setting=1").is_err());
 }
 
 #[test]

@@ -16,10 +16,8 @@ fn run(bench: &mut Bench, statements: &str) -> Result<(), String> {
 #[test]
 fn what_a_format_cannot_hold_is_refused() {
     for (columns, properties, message) in [
-        ("m MAP<BIGINT, INT>", "value_format='JSON'", "JSON only supports MAP types with STRING keys"),
-        ("m ARRAY<MAP<INT, INT>>", "value_format='AVRO'", "Avro only supports MAPs with STRING keys"),
-        ("n INT", "value_format='JSON', value_delimiter=';'", "the following configs: [delimiter]"),
-        ("n INT, a BYTES HEADER('h'), b BYTES HEADER('h')", "format='JSON'", "a HEADER('h') column"),
+        ("m MAP<BIGINT, INT>", "value_format='DELIMITED'", "does not support type 'MAP'"),
+        ("m MAP<INT, INT> KEY, n INT", "format='AVRO'", "Map keys"),
     ] {
         let statement = format!("CREATE STREAM a ({columns}) WITH (kafka_topic='a', {properties});");
         let error = run(&mut Bench::new(BTreeMap::new()), &statement).unwrap_err();

@@ -63,12 +63,6 @@ pub(super) fn grouped(
         }
         None => None,
     };
-    if aggregates.calls.is_empty() {
-        let message = "GROUP BY requires aggregate functions in either the SELECT or HAVING clause.";
-        return Err(
-            Error::new(message).hint(Some("For the distinct values, add HAVING COUNT(*) > 0.".to_owned()))
-        );
-    }
     check_covered(&selected, resolved_having.as_ref(), &group_by, names, functions)?;
     if group_by.is_empty() {
         let calls: Vec<String> =

@@ -133,10 +133,6 @@ pub(in crate::plan) fn insert_into(
             outcome.schema, sink.schema
         )));
     }
-    if let Some(other) = properties.iter().find(|property| property.name != "QUERY_ID") {
-        let message = format!("Invalid config variable(s) in the WITH clause: {}", other.name);
-        return Err(Error::new(message).hint(Some("INSERT INTO takes only QUERY_ID.".to_owned())));
-    }
     let id = properties.iter().find(|property| property.name == "QUERY_ID").map(|property| {
         match &property.value {
             Expression::String(id) => id.to_uppercase(),

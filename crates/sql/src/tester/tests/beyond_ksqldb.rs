@@ -1,0 +1,80 @@
+//! Statements that ksqlDB refuses, and that a release of this server has accepted.
+use crate::tester::script_tests;
+
+const FORMATS: [&str; 5] = ["JSON", "JSON_SR", "AVRO", "PROTOBUF", "PROTOBUF_NOSR"];
+
+#[track_caller]
+fn check(script: &str) {
+    assert_eq!(script_tests(script)[0].run(), Ok(()), "{script}");
+}
+
+#[test]
+fn group_by_needs_no_aggregate() {
+    for format in FORMATS {
+        for window in ["", "WINDOW TUMBLING (SIZE 1 HOUR)", "WINDOW SESSION (1 HOUR)"] {
+            check(&format!(
+                "CREATE STREAM a (city STRING) WITH (kafka_topic='a', value_format='{format}');
+                 CREATE TABLE t AS SELECT city, UCASE(city) AS name FROM a {window} GROUP BY city;
+                 INSERT INTO a VALUES ('Bern'), ('Chur'), ('Bern');
+                 ASSERT VALUES t (city, name) VALUES ('Bern', 'BERN');
+                 ASSERT VALUES t (city, name) VALUES ('Chur', 'CHUR');
+                 ASSERT VALUES t (city, name) VALUES ('Bern', 'BERN');"
+            ));
+        }
+    }
+}
+
+#[test]
+fn the_keys_of_a_map_have_any_type() {
+    let keys = [
+        ("INT", "-7"),
+        ("BIGINT", "9007199254740993"),
+        ("BOOLEAN", "true"),
+        ("DOUBLE", "CAST(1.5 AS DOUBLE)"),
+        ("DECIMAL(2, 1)", "1.5"),
+        ("DATE", "CAST('2026-01-31' AS DATE)"),
+        ("BYTES", "TO_BYTES('a', 'utf8')"),
+        ("STRUCT<n INT>", "STRUCT(n := 1)"),
+    ];
+    for format in FORMATS {
+        for (kind, key) in keys {
+            check(&format!(
+                "CREATE STREAM a (k INT KEY, m MAP<{kind}, STRING>) WITH (kafka_topic='a', value_format='{format}');
+                 CREATE TABLE t AS SELECT k, EARLIEST_BY_OFFSET(m)[{key}] AS found FROM a GROUP BY k;
+                 INSERT INTO a VALUES (1, MAP({key} := 'x')), (1, MAP({key} := 'y'));
+                 ASSERT VALUES t (found) VALUES ('x');
+                 ASSERT VALUES t (found) VALUES ('x');"
+            ));
+        }
+    }
+}
+
+#[test]
+fn values_that_cannot_begin_with_the_key_are_in_the_declared_order() {
+    check(
+        "CREATE STREAM a (name STRING, id INT KEY) WITH (kafka_topic='a', value_format='JSON');
+         INSERT INTO a VALUES (1, 'x');
+         INSERT INTO a VALUES ('y', 2);
+         ASSERT VALUES a (id, name) VALUES (1, 'x');
+         ASSERT VALUES a (id, name) VALUES (2, 'y');",
+    );
+}
+
+#[test]
+fn a_lambda_parameter_hides_a_column_that_the_lambda_does_not_use() {
+    check(
+        "--@expected.message: can't be a column name: X
+         CREATE STREAM a (x INT) WITH (kafka_topic='a', value_format='JSON');
+         CREATE STREAM b AS SELECT TRANSFORM(ARRAY[x, 5], x => x + 1) AS r FROM a;
+         INSERT INTO a VALUES (1);
+         ASSERT VALUES b (r) VALUES (ARRAY[2, 6]);
+         CREATE STREAM c AS SELECT TRANSFORM(ARRAY[5], x => x + a.x) AS r FROM a;",
+    );
+}
+
+#[test]
+fn two_columns_can_read_one_header() {
+    check(
+        "CREATE STREAM a (n INT, b BYTES HEADER('h'), c BYTES HEADER('h')) WITH (kafka_topic='a', format='JSON');",
+    );
+}
