@@ -43,6 +43,13 @@ impl Failure {
         self
     }
 
+    /// Puts before the message where in the input the failure is.
+    #[must_use]
+    pub(crate) fn at(mut self, place: &str) -> Self {
+        self.what = format!("{place}: {}", self.what);
+        self
+    }
+
     /// Adds the most similar name that exists, if the command named a topic or group that does not.
     pub(crate) async fn with_suggestion(mut self) -> Self {
         if let (Some(missing), Some(cluster)) = (&self.missing, cluster::connected())
