@@ -28,7 +28,7 @@ pub use complete::{SourceNames, complete};
 pub use lexer::Position;
 pub use masking::without_literals;
 pub use messages::{Error, nearest};
-pub use script::{Script, split, substitute};
+pub use script::{Script, line_of, split, substitute};
 pub use sql_type::{Field, SqlType};
 pub use tree::*;
 

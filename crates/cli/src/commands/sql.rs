@@ -87,15 +87,15 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
 
 fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
     let ClientArguments { execute, file, format, define, url, login } = arguments;
-    let statements = match file {
-        Some(path) => Some(read(&path)?),
+    let statements = match &file {
+        Some(path) => Some(read(path)?),
         None if !execute.is_empty() => Some(execute.join("\n")),
         None if !io::stdin().is_terminal() => Some(read_input()?),
         None => None,
     };
-    let session = Session::new(Api::new(url, login)?, format, define);
+    let mut session = Session::new(Api::new(url, login)?, format, define);
     match statements {
-        Some(statements) => super::block_on(session.run_all(&statements)),
+        Some(statements) => super::block_on(session.run_all(&statements, file.as_deref())),
         None => prompt::run(session),
     }
 }

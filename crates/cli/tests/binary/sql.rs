@@ -2,7 +2,7 @@
 use crate::node::{CommandOutput, Dev, binary, finish};
 use std::{
     fs,
-    io::{BufRead, BufReader},
+    io::{BufRead, BufReader, Write},
     net::TcpListener,
     process::{Child, Stdio},
     thread,
@@ -59,6 +59,14 @@ fn statements_are_answered_in_tables() {
     let push = "SET 'auto.offset.reset'='earliest'; SELECT id FROM orders EMIT CHANGES LIMIT 2;";
     assert_eq!(sql.run(push).text(), "ID\n1\n2\n");
     sql.run("SELECT * FROM order;").failed(2, &["Did you mean ORDERS?"]);
+
+    let script = "SHOW STREAMS;\n\n-- a comment\nDROP STREAM order;\nSHOW TABLES;\n";
+    sql.run(script).failed(2, &["statement 2 of 3, in line 4: Stream ORDER does not exist"]);
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("a.sql"), script).unwrap();
+    let mut command = binary();
+    command.args(["sql", "--url", &sql.url, "-f", "a.sql"]).current_dir(&folder);
+    finish(command, b"").failed(2, &["a.sql:4: statement 2 of 3: Stream ORDER does not exist"]);
 }
 
 #[test]
@@ -107,4 +115,21 @@ fn another_kind_of_server_is_named() {
     command.args(["sql", "--url", &url, "-e", "SHOW STREAMS;"]);
     finish(command, b"").failed(3, &[&format!("cannot reach an SQL server at {url}"), "mainstem sql server"]);
     accepting.join().unwrap();
+}
+
+#[test]
+fn a_query_that_fails_after_its_first_row_fails_the_command() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        BufReader::new(&stream).read_until(b';', &mut Vec::new()).unwrap();
+        let body = [r#"{"columnNames":["N"]}"#, "[1]", r#"{"error_code":50000,"message":"too slow"}"#, ""]
+            .join("\n");
+        write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+        std::io::copy(&mut stream, &mut std::io::sink())
+    });
+    let mut command = binary();
+    command.args(["sql", "--url", &url, "-o", "json", "-e", "SELECT n FROM a;"]);
+    finish(command, b"").failed(1, &["too slow"]);
 }

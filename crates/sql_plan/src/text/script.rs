@@ -40,6 +40,13 @@ pub fn split(text: &str) -> Script<'_> {
     Script { statements, unfinished: rest.then(|| text[start..].trim()) }
 }
 
+/// Returns the line of a statement's first word, from 1. The statement is a piece that [`split`] has cut from `text`.
+pub fn line_of(statement: &str, text: &str) -> usize {
+    let start = statement.as_ptr().addr().saturating_sub(text.as_ptr().addr());
+    let comments = tokens(statement).into_iter().next().map_or(0, |token| token.start);
+    1 + text.bytes().take(start + comments).filter(|byte| *byte == b'\n').count()
+}
+
 /// Puts values in the place of `${name}`. `$${name}` stands for the text `${name}`.
 ///
 /// A value is text in quotes, or one word, name or number. So it can never become a statement of its own. Variables that

@@ -59,15 +59,20 @@ impl Session {
         Self { api, format, properties: BTreeMap::new(), variables, is_prompt: false }
     }
 
-    /// Runs statements up to the first that fails.
-    pub(super) async fn run_all(mut self, statements: &str) -> Result<(), Failure> {
-        self.run_each(statements).await
-    }
-
-    async fn run_each(&mut self, statements: &str) -> Result<(), Failure> {
+    /// Runs statements up to the first that fails. The failure says which one that is.
+    pub(super) async fn run_all(&mut self, statements: &str, file: Option<&Path>) -> Result<(), Failure> {
         let script = text::split(statements);
-        for statement in script.statements.into_iter().chain(script.unfinished) {
-            self.run(statement).await?;
+        let all: Vec<&str> = script.statements.into_iter().chain(script.unfinished).collect();
+        for (number, statement) in (1..).zip(&all) {
+            let Err(failure) = self.run(statement).await else { continue };
+            // The text of a statement is not shown, because it can have a password.
+            let place = format!("statement {number} of {}", all.len());
+            let line = text::line_of(statement, statements);
+            return Err(match file {
+                Some(file) => failure.at(&format!("{}:{line}: {place}", file.display())),
+                None if all.len() > 1 => failure.at(&format!("{place}, in line {line}")),
+                None => failure,
+            });
         }
         Ok(())
     }
@@ -150,6 +155,10 @@ impl Session {
             output::print_line(&terminal::visible_lines(&first))?;
             while let Some(line) = response.line().await? {
                 output::print_line(&terminal::visible_lines(&line))?;
+                if names.is_some() && line.starts_with('{') {
+                    // An object in the place of a row is an error.
+                    row(&line)?;
+                }
             }
             return Ok(());
         };
@@ -296,10 +305,10 @@ impl Session {
             "output json" => self.format = Format::Json,
             _ if lower.starts_with("run script ") => {
                 let path = words[2..].join(" ");
-                let statements = super::read(Path::new(path.trim_matches('\'')))?;
-                self.run_each(&statements).await?;
+                let path = Path::new(path.trim_matches('\''));
+                self.run_all(&super::read(path)?, Some(path)).await?;
             }
-            _ => self.run_each(typed).await?,
+            _ => self.run_all(typed, None).await?,
         }
         Ok(true)
     }
