@@ -195,11 +195,19 @@ impl Failure {
     }
 }
 
+/// Whether an error has the text that a test expects. ksqlDB's messages have links to its site, which are not compared.
+pub fn has_message(error: &str, expected: &str) -> bool {
+    let link = ["See https://", "(see https://"].iter().find_map(|start| expected.split_once(start));
+    let Some((before, link)) = link else { return error.contains(expected) };
+    let next_lines = link.split_once('\n').map_or("", |(_, rest)| rest);
+    error.contains(before.trim_end()) && error.contains(next_lines)
+}
+
 /// Compares how a test has ended with the text that its error must have.
 fn judge_error(result: std::result::Result<(), Failure>, expected: &str) -> std::result::Result<(), String> {
     match result {
         Ok(()) => Err(format!("there was no error, and not `{expected}`")),
-        Err(Failure::Last(error)) if error.contains(expected) => Ok(()),
+        Err(Failure::Last(error)) if has_message(&error, expected) => Ok(()),
         Err(Failure::Last(error)) => Err(format!("the error was `{error}`, and not `{expected}`")),
         Err(Failure::Earlier(error)) => {
             Err(format!("only the last statement may fail, but an earlier one did: {error}"))

@@ -1,4 +1,4 @@
-//! Why the engine rejects a statement. The messages are ksqlDB's where it has one.
+//! Why the engine rejects a statement.
 use crate::{catalogue::Format, text::Error};
 
 /// Why the engine rejects a statement.
@@ -19,14 +19,12 @@ pub enum StatementError {
     Setting(Error),
     /// `ksql.insert.into.values.enabled` is false.
     #[error(
-        "The server has disabled INSERT INTO ... VALUES functionality. To enable it, restart your ksqlDB server with \
-         'ksql.insert.into.values.enabled'=true"
+        "The server has disabled INSERT INTO ... VALUES. Set ksql.insert.into.values.enabled=true in its file."
     )]
     InsertsDisabled,
     /// The statement would start more persistent queries than this limit.
     #[error(
-        "Not executing the statement as it would cause the number of active, persistent queries to exceed the configured \
-         limit of {0}. TERMINATE a query, or increase 'ksql.query.persistent.active.limit' in the server's file."
+        "The persistent queries have reached their limit of {0}. TERMINATE one, or increase 'ksql.query.persistent.active.limit' in the server's file."
     )]
     TooManyQueries(usize),
     /// A running query has this id.

@@ -165,7 +165,7 @@ fn topics_are_made_where_they_are_missing() {
     let missing = "CREATE STREAM a (b INT) WITH (kafka_topic='none', value_format='JSON');";
     server.fails(missing, "Topic 'none' does not exist.");
     let wrong = "CREATE STREAM a (b INT) WITH (kafka_topic='users', partitions=2, value_format='JSON');";
-    server.fails(wrong, "KSQL expects 2 partitions (topic has 4)");
+    server.fails(wrong, "with 4 partitions and 1 replicas, but the statement needs 2");
     let statement = parse("CREATE TABLE n AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;").unwrap();
     let reply = server.engine.ask(&statement[0], &mut Session::default(), &topics(), 0).unwrap();
     let Reply::Write(write) = reply else { panic!("{reply:?}") };

@@ -141,7 +141,7 @@ impl Server {
         self.ready().await?;
         let bad = |message: &str| Failure::new(FailureKind::BadRequest, message);
         let [piece] = complete(statement)?[..] else {
-            return Err(bad("Expected exactly one KSQL statement"));
+            return Err(bad("Expected exactly one statement"));
         };
         self.provide_log_stream(piece).await?;
         match read(&self.engine(), piece, session)?.statement {
@@ -162,7 +162,7 @@ impl Server {
             let near = text::nearest(&print.topic, topics.keys().map(String::as_str));
             let near = near.map_or_else(String::new, |near| format!("\nDid you mean {near}?"));
             let message = format!(
-                "Could not find topic '{}', or the KSQL user does not have permissions to list the topic. Topic names are case-sensitive.{near}",
+                "Could not find topic '{}'. Check its upper and lower case, and that the server's user may describe it.{near}",
                 print.topic
             );
             return Err(Failure {

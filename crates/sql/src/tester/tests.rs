@@ -4,7 +4,7 @@ mod mutations;
 mod rules;
 mod wrong_tests;
 
-use super::script_tests;
+use super::{has_message, script_tests};
 
 #[test]
 fn a_sum_that_is_too_large_is_null_and_never_a_part_of_the_total() {
@@ -21,4 +21,11 @@ ASSERT VALUES t (k, i, d, b) VALUES (1, 2147483647, 99.8, null);
     for test in script_tests(script) {
         assert_eq!(test.run(), Ok(()));
     }
+}
+
+#[test]
+fn only_the_link_of_an_expected_message_is_ignored() {
+    let expected = "No key. See https://example.com/1 for more.\nAdd one.";
+    assert!(has_message("No key. Add one.", expected));
+    assert!(!has_message("No key.", expected) && !has_message("No value. Add one.", expected));
 }

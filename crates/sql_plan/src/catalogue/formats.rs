@@ -272,8 +272,7 @@ impl Formats {
 pub(crate) fn map_key(name: &str, kind: &SqlType) -> Error {
     Error::new(format!(
         "Map keys, including types that contain maps, are not supported as they may lead to unexpected behavior due to \
-         inconsistent serialization. Key column name: {}. Column type: {kind}. See \
-         https://github.com/confluentinc/ksql/issues/6621 for more.",
+         inconsistent serialization. Key column name: {}. Column type: {kind}.",
         crate::text::quoted(name)
     ))
 }

@@ -234,7 +234,7 @@ fn check_bounds(expression: &Expression, query: &Query) -> Result<()> {
     let Some(name) = own_bounds(query).into_iter().find(is_used) else { return Ok(()) };
     Err(Error::new(format!(
         "Window bounds column {name} can only be used in the SELECT clause of windowed aggregations and can not be passed \
-         to aggregate functions.\nSee https://github.com/confluentinc/ksql/issues/4397"
+         to aggregate functions."
     )))
 }
 
@@ -331,7 +331,7 @@ fn filtered(stage: Stage, context: &str, filter_expression: Expression) -> Stage
 
 fn kind_of(expression: &Expression, columns: &[Field], functions: &Functions) -> Result<SqlType> {
     let kind = Scope::new(columns, functions).kind_of(expression)?;
-    kind.ok_or_else(|| Error::new("Can't infer a type of null. Please explicitly cast it to a required type, e.g. CAST(null AS VARCHAR)."))
+    kind.ok_or_else(|| Error::new("NULL alone has no type. Write it as CAST(NULL AS type)."))
 }
 
 /// The name that an expression has as a key, before the projection names it. Its columns have their names inside the

@@ -5,7 +5,7 @@ use std::fmt;
 /// Why a statement cannot be parsed or planned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct Error {
-    /// In ksqlDB's words.
+    /// What is wrong. It has ksqlDB's words where test cases compare them.
     pub message: String,
     /// Where the error is in the text; the default if that is unknown.
     pub at: Position,

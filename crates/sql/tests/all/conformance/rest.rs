@@ -206,7 +206,7 @@ fn judge_error(expected: Option<&Value>, status: u16, answer: &Value) -> Result<
         _ => answer["@type"].as_str().unwrap_or_default(),
     };
     let has_status = expected["status"].as_u64().is_none_or(|wanted| wanted == u64::from(status));
-    if has_status && message.contains(wanted) && answer["@type"] == kind {
+    if has_status && mainstem_sql::tester::has_message(message, wanted) && answer["@type"] == kind {
         return Ok(());
     }
     Err(format!("status {status}: {answer}\nand not {expected}").into())

@@ -85,18 +85,18 @@ fn elements(programs: Vec<Program>, what: &'static str) -> (bool, Vec<Run>) {
     (constant, programs.into_iter().map(lenient).collect())
 }
 
+fn all_null(container: &str, parts: &str) -> Error {
+    Error::new(format!(
+        "Cannot construct {container} with all NULL {parts}. Write one as CAST(NULL AS type)."
+    ))
+}
+
 pub(super) fn array(items: &[Expression], scope: &Scope<'_>) -> Result<Program> {
-    let see = "(see https://github.com/confluentinc/ksql/issues/4239).";
     if items.is_empty() {
-        let message = format!("Array constructor cannot be empty. Please supply at least one element {see}");
-        return Err(Error::new(message));
+        return Err(Error::new("Array constructor cannot be empty. Please supply at least one element."));
     }
     let Some((kind, items)) = alike(items.iter(), scope)? else {
-        let message = format!(
-            "Cannot construct an array with all NULL elements {see} As a workaround, you may cast a NULL value to the \
-             desired type."
-        );
-        return Err(Error::new(message));
+        return Err(all_null("an array", "elements"));
     };
     let (constant, items) = elements(items, "Error processing array item");
     let array = move |row: &[Value], scratch: &mut Scratch| {
@@ -107,22 +107,15 @@ pub(super) fn array(items: &[Expression], scope: &Scope<'_>) -> Result<Program> 
 }
 
 pub(super) fn map(entries: &[(Expression, Expression)], scope: &Scope<'_>) -> Result<Program> {
-    let see = "(see https://github.com/confluentinc/ksql/issues/4239).";
     if entries.is_empty() {
-        let message =
-            format!("Map constructor cannot be empty. Please supply at least one key value pair {see}");
-        return Err(Error::new(message));
+        return Err(Error::new(
+            "Map constructor cannot be empty. Please supply at least one key value pair.",
+        ));
     }
-    let all_null = |what: &str, one: &str| {
-        Error::new(format!(
-            "Cannot construct a map with all NULL {what} {see} As a workaround, you may cast a NULL {one} to the desired \
-             type."
-        ))
-    };
     let (key_kind, keys) =
-        alike(entries.iter().map(|(key, _)| key), scope)?.ok_or_else(|| all_null("keys", "key"))?;
+        alike(entries.iter().map(|(key, _)| key), scope)?.ok_or_else(|| all_null("a map", "keys"))?;
     let (value_kind, values) =
-        alike(entries.iter().map(|(_, value)| value), scope)?.ok_or_else(|| all_null("values", "value"))?;
+        alike(entries.iter().map(|(_, value)| value), scope)?.ok_or_else(|| all_null("a map", "values"))?;
     let ((constant_keys, keys), (constant_values, values)) =
         (runs(keys), elements(values, "Error processing map value"));
     let map = move |row: &[Value], scratch: &mut Scratch| {

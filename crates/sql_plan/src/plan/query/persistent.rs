@@ -21,10 +21,9 @@ pub(in crate::plan) fn create_as(
     }
     let outcome = result(planner, &create.query, Some(&create.name), 0)?;
     if outcome.stage.kind != kind {
-        let (produced, article) = (outcome.stage.kind, "a");
+        let produced = outcome.stage.kind;
         return Err(Error::new(format!(
-            "Invalid result type. Your SELECT query produces {article} {produced}. Please use CREATE {produced} AS SELECT \
-             statement instead."
+            "Invalid result type. The query makes a {produced}, so write CREATE {produced} ... AS SELECT."
         )));
     }
     let Outcome { stage, schema, .. } = outcome;

@@ -50,8 +50,7 @@ pub(super) fn projected(
             continue;
         };
         if found.len() > 1 {
-            let advice = "Each key column must only be in the projection once. If you intended to copy the key into the \
-                          value, then consider using the AS_VALUE function to indicate which key reference should be copied.";
+            let advice = "Select it once, and use AS_VALUE(column) for a copy in the value.";
             let mut aliases: Vec<String> = found.iter().map(|index| selected[*index].name.clone()).collect();
             return Err(Error::new(if key.origin == KeyOrigin::GroupBy {
                 let aliases: Vec<String> = aliases.iter().map(|alias| quoted(alias)).collect();
@@ -227,17 +226,16 @@ pub(super) fn missing_key(
         true => ("", listed(&wanted, "or"), wanted[0].clone()),
         false => (plural, listed(&wanted, "and"), wanted.join(", ")),
     };
-    let (see, synthetic) = if join && matches!(missing[0][0], Expression::Column { source: None, .. }) {
-        let synthetic = format!(
+    let synthetic = if join && matches!(missing[0][0], Expression::Column { source: None, .. }) {
+        format!(
             "\n{example} was added as a synthetic key column because the join criteria did not match any source column. \
              This expression must be included in the projection and may be aliased. "
-        );
-        ("See https://cnfl.io/2LV7ouS.", synthetic)
+        )
     } else {
-        ("", String::new())
+        String::new()
     };
     Error::new(format!(
-        "Key{keys} missing from projection (ie, SELECT). {see}\nThe query used to build {} must include the \
+        "Key{keys} missing from projection (ie, SELECT).\nThe query used to build {} must include the \
          {what}{plural} {all} in its projection (eg, SELECT {example}...).{synthetic}",
         quoted(sink)
     ))

@@ -19,10 +19,7 @@ pub(super) fn partitioned(
     }
     check_distinct(partition_by, "PARTITION BY")?;
     if stage.window.is_some() {
-        let see = "See https://github.com/confluentinc/ksql/issues/4385.";
-        return Err(Error::new(format!(
-            "Implicit repartitioning of windowed sources is not supported. {see}"
-        )));
+        return Err(Error::new("Implicit repartitioning of windowed sources is not supported."));
     }
     if stage.kind == SourceKind::Table {
         let message = "Cannot repartition a TABLE source. PARTITION BY is not supported on tables.";
