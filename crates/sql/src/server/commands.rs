@@ -1,7 +1,9 @@
 //! Starts a server, follows the command topic, and starts and stops the queries that its commands name.
 use super::{
     ClusterError, Failure, FailureKind, Parts, QueryChange, Read, Reader, Server, StartAt, TopicRecord,
-    applications, log,
+    applications,
+    kafka::await_brokers,
+    log,
     read_only::check_writable,
     review_settings, service_id,
     statements::{complete, read},
@@ -15,25 +17,12 @@ use crate::{
 };
 use config::policy::Notice;
 use std::{sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 /// How long a request waits for its command to be applied.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a start waits for enough brokers. A cluster that starts at the same time answers before all of them have registered.
 const BROKERS_TIMEOUT: Duration = Duration::from_secs(60);
-
-async fn create_command_topic(parts: &Parts, topic: &NewTopic) -> Result<(), ClusterError> {
-    let deadline = Instant::now() + BROKERS_TIMEOUT;
-    loop {
-        match parts.cluster.create_topic(topic).await {
-            Err(error) if error.0.contains("INVALID_REPLICATION_FACTOR") && Instant::now() < deadline => {
-                tracing::warn!(%error, "waiting for more brokers");
-                sleep(Duration::from_secs(1)).await;
-            }
-            created => return created,
-        }
-    }
-}
 
 impl Server {
     /// Starts a server. It serves requests as soon as it has read all commands.
@@ -80,7 +69,8 @@ impl Server {
         let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let replicas = setting("ksql.internal.topic.replicas").and_then(|replicas| replicas.parse().ok());
         let new = NewTopic { name: topic.clone(), partitions: 1, replicas, configs };
-        create_command_topic(&parts, &new).await?;
+        await_brokers(&*parts.cluster, &new, Instant::now() + BROKERS_TIMEOUT).await;
+        parts.cluster.create_topic(&new).await?;
         let server = Self::new(parts, Some(topic.clone())).await;
         let reader = server.0.parts.cluster.read(vec![topic], StartAt::Beginning);
         tokio::spawn(server.clone().follow_commands(reader));
@@ -93,6 +83,7 @@ impl Server {
 
     async fn start_headless(parts: Parts, statements: &str) -> Result<Self, Failure> {
         let server = Self::new(parts, None).await;
+        let (cluster, deadline) = (&*server.0.parts.cluster, Instant::now() + BROKERS_TIMEOUT);
         Box::pin(server.set_up_processing_log()).await;
         let mut session = Session::default();
         let mut offset = 0;
@@ -115,7 +106,7 @@ impl Server {
                     "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, SET, UNSET and DEFINE.",
                 )));
             }
-            let topics = server.0.parts.cluster.topics().await?;
+            let topics = cluster.topics().await?;
             let statement = parsed.statement.clone();
             let outcome = server.prepare(parsed, &mut session, topics.clone()).await?;
             match outcome.map_err(|error| failed(&error.into()))? {
@@ -123,10 +114,11 @@ impl Server {
                     check_writable(&Outcome::Write(write.clone()), &server.engine())
                         .map_err(|error| failed(&error))?;
                     with_clause_notices(&statement, &write).iter().for_each(log);
-                    server.choose_headless_guarantee(&mut write, &session, &topics).await?;
                     if let Some(topic) = &write.creates {
-                        server.0.parts.cluster.create_topic(topic).await?;
+                        await_brokers(cluster, topic, deadline).await;
+                        cluster.create_topic(topic).await?;
                     }
+                    server.choose_headless_guarantee(&mut write, &session, &topics, deadline).await?;
                     server.apply(offset, &write);
                     offset += 1;
                 }

@@ -2,9 +2,10 @@
 //!
 //! A query with state is exactly-once by default, if the cluster has transactions. The choice is stored, so all servers run the query
 //! alike, and it stays when servers or brokers are upgraded. `processing.guarantee` in the session or on the server always wins.
-use super::{ClusterError, Server, applications};
+use super::{ClusterError, Server, applications, kafka::await_brokers};
 use crate::engine::{NewTopic, Session, Topics, Write, find_setting};
 use std::collections::BTreeMap;
+use tokio::time::Instant;
 
 const KEY: &str = "processing.guarantee";
 const EXACTLY_ONCE: &str = "exactly_once_v2";
@@ -39,18 +40,24 @@ impl Server {
         write: &mut Write,
         session: &Session,
         topics: &Topics,
+        deadline: Instant,
     ) -> Result<(), ClusterError> {
         let Some((id, true, settings)) = self.without_guarantee(write, session) else { return Ok(()) };
         let prefix = format!("{}-", self.application_id(&id));
         let name = format!("{prefix}exactly-once");
         if !topics.contains_key(&name) {
-            let has_run = topics.keys().any(|topic| topic.starts_with(&prefix));
-            let replicas =
-                find_setting(&settings, "ksql.internal.topic.replicas").and_then(|it| it.parse().ok());
-            if has_run || !self.can_be_exactly_once(&id, settings).await? {
+            if topics.keys().any(|topic| topic.starts_with(&prefix)) {
+                // The query has run before, at least once.
                 return Ok(());
             }
+            let replicas =
+                find_setting(&settings, "ksql.internal.topic.replicas").and_then(|it| it.parse().ok());
             let marker = NewTopic { name, partitions: 1, replicas, configs: BTreeMap::new() };
+            // A cluster that lacks brokers also seems to have no transactions.
+            await_brokers(&*self.0.parts.cluster, &marker, deadline).await;
+            if !self.can_be_exactly_once(&id, settings).await? {
+                return Ok(());
+            }
             self.0.parts.cluster.create_topic(&marker).await?;
         }
         write.command.streams_properties.insert(KEY.to_owned(), EXACTLY_ONCE.into());

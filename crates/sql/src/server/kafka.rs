@@ -13,9 +13,12 @@ use client::{
     consumer::{Config as ConsumerConfig, ConsumedRecord, End, Start},
     producer::{Config as ProducerConfig, Record},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{Headers, InputRecord};
-use tokio::sync::mpsc;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 
 /// Kafka, or Mainstem's own broker. All of the server shares its connections.
 #[derive(Clone, Debug)]
@@ -32,6 +35,28 @@ impl KafkaCluster {
         // Idempotent, so that a repeated request writes a command once.
         let producer = Arc::new(Producer::new(&cluster, ProducerConfig::default()));
         Self { cluster, admin, producer }
+    }
+}
+
+fn for_admin(topic: &NewTopic) -> client::admin::NewTopic {
+    client::admin::NewTopic {
+        name: topic.name.clone(),
+        partitions: Some(topic.partitions),
+        replication_factor: topic.replicas,
+        assignment: Vec::new(),
+        configs: topic.configs.clone().into_iter().collect(),
+    }
+}
+
+/// Waits until there are enough brokers to create a topic. Its creation reports all errors, also after the deadline.
+pub(super) async fn await_brokers(cluster: &dyn Cluster, topic: &NewTopic, deadline: Instant) {
+    let Some(admin) = cluster.client().map(Admin::new) else { return };
+    while let Err(error) = admin.create_topic(&for_admin(topic), CreateOptions { validate_only: true }).await
+        && error.code() == Some(ErrorCode::INVALID_REPLICATION_FACTOR)
+        && Instant::now() < deadline
+    {
+        tracing::warn!(%error, "waiting for more brokers");
+        sleep(Duration::from_secs(1)).await;
     }
 }
 
@@ -102,14 +127,7 @@ impl Cluster for KafkaCluster {
 
     fn create_topic<'a>(&'a self, topic: &'a NewTopic) -> BoxFuture<'a, Result<(), ClusterError>> {
         Box::pin(async move {
-            let new = client::admin::NewTopic {
-                name: topic.name.clone(),
-                partitions: Some(topic.partitions),
-                replication_factor: topic.replicas,
-                assignment: Vec::new(),
-                configs: topic.configs.iter().map(|(name, value)| (name.clone(), value.clone())).collect(),
-            };
-            match self.admin.create_topic(&new, CreateOptions::default()).await {
+            match self.admin.create_topic(&for_admin(topic), CreateOptions::default()).await {
                 Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error.into()),
                 Err(_) => {
                     warn_about_missing_replicas(&self.admin, topic).await;

@@ -1,6 +1,7 @@
 //! Servers of a real broker.
 use super::*;
-use testkit::TestBroker;
+use std::sync::mpsc;
+use testkit::{Fate, Proxy, TestBroker};
 use tokio::runtime::Runtime;
 
 /// A server on a runtime of its own. Dropping it is like `kill -9`.
@@ -206,4 +207,48 @@ fn a_query_that_starts_at_the_latest_offset_joins_old_rows_and_loses_nothing_in_
     });
     node.must("PAUSE ALL; INSERT INTO visits VALUES (1, 'paused'); RESUME ALL;");
     node.await_rows("SELECT page, name FROM named;", &[row(["paused".into(), "Ada".into()])]);
+}
+
+#[test]
+fn servers_wait_for_the_brokers_that_their_topics_need() {
+    let quorum = format!("127.0.0.1:{}", testkit::free_port());
+    let start = |id, role, listeners| {
+        TestBroker::with(&[
+            ("node.id", id),
+            ("process.roles", role),
+            ("listeners", listeners),
+            ("controller.listener.names", "CONTROLLER"),
+            ("controller.quorum.bootstrap.servers", &quorum),
+            ("broker.heartbeat.interval.ms", "200"),
+            ("transaction.state.log.num.partitions", "1"),
+        ])
+    };
+    let listener = format!("CONTROLLER://{quorum}");
+    let _controller = start("9", "controller", &listener);
+    let first = start("1", "broker", "PLAINTEXT://127.0.0.1:0");
+    let replicated =
+        "CREATE STREAM a (n INT) WITH (kafka_topic='a', partitions=1, replicas=2, format='JSON');";
+    let with_state = format!("{ORDERS} CREATE TABLE t AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;");
+    // Each server with the number of requests after which it has been refused at least once.
+    let servers =
+        [(None, 2), (Some(replicated.to_owned()), 2), (Some(with_state), 6)].map(|(statements, requests)| {
+            let (proxy, (sender, attempts)) = (Proxy::start(first.address()), mpsc::channel());
+            proxy.set_rule(move |exchange| {
+                if exchange.key == client::protocol::ApiKey::CreateTopics {
+                    let _ = sender.send(());
+                }
+                Fate::Pass
+            });
+            let address = proxy.address();
+            let server = std::thread::spawn(move || {
+                Node::with(address, &["ksql.internal.topic.replicas=2"], statements.as_deref())
+            });
+            (0..requests).for_each(|_| attempts.recv_timeout(testkit::TIMEOUT).unwrap());
+            assert!(!server.is_finished());
+            (server, proxy)
+        });
+    let _second = start("2", "broker", "PLAINTEXT://127.0.0.1:0");
+    for (server, _proxy) in servers {
+        server.join().unwrap().must("SHOW STREAMS;");
+    }
 }
