@@ -14,7 +14,7 @@ pub use sql_plan::json;
 
 use crate::{
     catalogue::{Feature, Format, FormatInfo},
-    eval::{RowError, parse_date, parse_time, parse_timestamp},
+    eval::{Rounding, RowError, parse_date, parse_time, parse_timestamp},
     text::{Error, Field, SqlType},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -364,8 +364,14 @@ fn whole(text: &str) -> Option<i64> {
     let text = text.trim();
     text.parse().ok().or_else(|| {
         let number: f64 = text.parse().ok()?;
-        let fits = number.abs() < i64::MAX as f64;
-        (fits && text.starts_with(|c: char| c.is_ascii_digit() || c == '-')).then_some(number as i64)
+        if !text.starts_with(|c: char| c.is_ascii_digit() || c == '-') || number.abs() > i64::MAX as f64 {
+            return None;
+        }
+        if number.abs() < 0.5 {
+            return Some(0);
+        }
+        // The double has only bounded the exponent. It lacks the last digits of a large number.
+        text.parse::<Decimal>().ok()?.round(0, Rounding::Down)?.unscaled_i128()?.try_into().ok()
     })
 }
 

@@ -187,11 +187,7 @@ pub(super) fn lookup_key(filter: &Expression, source: &Source) -> Option<LookupK
     let value = fitted(value, program.kind.as_ref()?, &key.kind).ok()??;
     let field = Field { name: key.name.clone(), kind: key.kind.clone() };
     let codec = Codec::new(info, &source.formats.key_features, vec![field]).ok()?;
-    let window = match source.window.map(|window| window.kind) {
-        None => 0,
-        Some(WindowKind::Session) => 16,
-        Some(_) => 8,
-    };
+    let window = source.window.map_or(0, |window| window.key_bytes());
     Some(LookupKey { bytes: codec.write(Some(&[value])).ok()??, window })
 }
 

@@ -511,3 +511,26 @@ async fn variables_stay_as_they_are_if_substitution_is_off() {
     server.must(&statements).await;
     assert_eq!(server.rows("SELECT city FROM orders;").await, [row(["b".into()]), row(["${a}".into()])]);
 }
+
+#[tokio::test]
+async fn a_pull_query_on_a_table_has_its_headers() {
+    let (server, cluster) = server().await;
+    let columns = "k INT PRIMARY KEY, n INT, h BYTES HEADER('h')";
+    server
+        .must(&format!("CREATE TABLE t ({columns}) WITH (kafka_topic='t', partitions=1, format='JSON');"))
+        .await;
+    let headers = [("h".to_owned(), Some("x".into()))].into_iter().collect();
+    let record =
+        InputRecord { key: Some("1".into()), value: Some("{}".into()), headers, ..InputRecord::default() };
+    cluster.append("t", record).unwrap();
+    assert_eq!(server.rows("SELECT h FROM t WHERE k = 1;").await, [row([b"x".to_vec().into()])]);
+}
+
+#[tokio::test]
+async fn a_window_ends_after_its_whole_size() {
+    let (server, _) = server().await;
+    server.must(ORDERS).await;
+    server.must("CREATE TABLE t AS SELECT id, COUNT(*) AS n FROM orders WINDOW TUMBLING (SIZE 1001 MILLISECONDS) GROUP BY id;
+            INSERT INTO orders (rowtime, id) VALUES (5, 1);").await;
+    assert_eq!(server.rows("SELECT windowend FROM t;").await, [row([1001_i64.into()])]);
+}

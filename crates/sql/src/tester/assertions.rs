@@ -217,7 +217,7 @@ impl Bounds {
             return [end.to_be_bytes(), start.to_be_bytes()].concat();
         }
         // The key has only the start. If the assertion names both bounds, the wrong one shows.
-        let (found, size) = (number(8), (window.size.unwrap_or_default() * 1000.0).round() as i64);
+        let (found, size) = (number(8), window.size_ms());
         let by_start = self.start.unwrap_or(found);
         let by_end = self.end.map_or(found, |end| end - size);
         let start = if by_start == found { by_end } else { by_start };

@@ -16,11 +16,7 @@ type Result<T> = std::result::Result<T, String>;
 
 /// How many bytes at the end of a key are its window.
 pub(super) fn window_bytes(source: Option<&Source>) -> usize {
-    match source.and_then(|source| source.window) {
-        None => 0,
-        Some(WindowInfo { kind: WindowKind::Session, .. }) => 16,
-        Some(_) => 8,
-    }
+    source.and_then(|source| source.window).map_or(0, WindowInfo::key_bytes)
 }
 
 fn keys(schema: &Schema) -> Vec<Field> {

@@ -82,11 +82,7 @@ impl KeySerde {
     }
 
     fn suffix(&self) -> usize {
-        match self.window {
-            None => 0,
-            Some(WindowInfo { kind: WindowKind::Session, .. }) => 16,
-            Some(_) => 8,
-        }
+        self.window.map_or(0, WindowInfo::key_bytes)
     }
 }
 
@@ -110,8 +106,7 @@ impl Serde<Key> for KeySerde {
         let mut times = suffix.as_chunks::<8>().0.iter().rev().map(|time| i64::from_be_bytes(*time));
         let window = self.window.map(|info| {
             let start = times.next().unwrap_or_default();
-            let size = (info.size.unwrap_or_default() * 1000.0) as i64;
-            Window { start, end: times.next().unwrap_or_else(|| start.saturating_add(size)) }
+            Window { start, end: times.next().unwrap_or_else(|| start.saturating_add(info.size_ms())) }
         });
         let columns = self.codec.read_key(key)?.unwrap_or_else(|| vec![Value::Null; self.width].into());
         Ok(Key { columns, window })

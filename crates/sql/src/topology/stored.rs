@@ -170,7 +170,10 @@ impl SourceReader {
         let unreadable = |error: BoxError| RecordError::Unreadable(Target::Key, error.to_string().into());
         let key =
             record.key.as_ref().map(|key| self.keys.deserialize("", key)).transpose().map_err(unreadable)?;
-        Ok(StreamRecord::new(key, record.value.map(|value| self.reader.decode(&value)), record.timestamp))
+        let value = record.value.map(|value| self.reader.decode(&value));
+        let mut decoded = StreamRecord::new(key, value, record.timestamp);
+        decoded.headers = record.headers;
+        Ok(decoded)
     }
 
     /// Returns the row of a record with its pseudocolumns. `None` for a tombstone.

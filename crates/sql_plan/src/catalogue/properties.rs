@@ -27,6 +27,20 @@ pub struct WindowInfo {
     pub size: Option<f64>,
 }
 
+impl WindowInfo {
+    /// The size in milliseconds; 0 for a session.
+    #[inline]
+    pub fn size_ms(self) -> i64 {
+        (self.size.unwrap_or_default() * 1000.0).round() as i64
+    }
+
+    /// How many bytes the window takes at the end of a key: its start, and before that the end of a session.
+    #[inline]
+    pub fn key_bytes(self) -> usize {
+        if self.kind == WindowKind::Session { 16 } else { 8 }
+    }
+}
+
 const COMMON_PROPERTIES: [&str; 21] = [
     "CLEANUP_POLICY",
     "FORMAT",

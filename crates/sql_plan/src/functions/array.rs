@@ -154,7 +154,9 @@ fn sorted(call: &mut Call<'_>) -> Result {
     let (mut items, nulls): (Vec<Value>, Vec<Value>) =
         call.items(0)?.iter().cloned().partition(|item| !item.is_null());
     items.sort_by(|left, right| {
-        let order = left.compare(right).unwrap_or(Ordering::Equal);
+        // NaN is the largest number, as in Java.
+        let is_nan = |value: &Value| value.as_f64().is_some_and(f64::is_nan);
+        let order = left.compare(right).unwrap_or_else(|| is_nan(left).cmp(&is_nan(right)));
         if descending { order.reverse() } else { order }
     });
     Ok(Value::array(items.into_iter().chain(nulls)))

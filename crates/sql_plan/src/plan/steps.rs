@@ -46,7 +46,11 @@ impl<'de> Deserialize<'de> for SelectExpression {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let invalid = || de::Error::custom(format!("{text} is not of the form `expression AS name`"));
-        let (expression, name) = text.rsplit_once(" AS ").ok_or_else(invalid)?;
+        // A quoted name can have the word, too. Only the whole name has its backticks in pairs.
+        let mut splits =
+            text.rmatch_indices(" AS ").map(|(at, word)| (&text[..at], &text[at + word.len()..]));
+        let (expression, name) =
+            splits.find(|(_, name)| name.matches('`').count() % 2 == 0).ok_or_else(invalid)?;
         let expression =
             parse_expression(expression).map_err(|error: Error| de::Error::custom(error.message))?;
         let name = match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {

@@ -252,3 +252,15 @@ fn servers_wait_for_the_brokers_that_their_topics_need() {
         server.join().unwrap().must("SHOW STREAMS;");
     }
 }
+
+#[test]
+fn groups_without_an_aggregate_are_stored_and_queried() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(ORDERS);
+    node.must("CREATE TABLE t AS SELECT city, UCASE(city) AS name FROM orders GROUP BY city;");
+    node.must("INSERT INTO orders VALUES (1, 'Bern', 1), (2, 'Chur', 1), (3, 'Bern', 1);");
+    node.await_rows("SELECT name FROM t ORDER BY name;", &[row(["BERN".into()]), row(["CHUR".into()])]);
+    let distinct = "SELECT COUNT(*) FROM (SELECT city FROM orders GROUP BY city) AS cities;";
+    assert_eq!(node.rows(distinct), [row([2_i64.into()])]);
+}

@@ -125,6 +125,7 @@ fn functions_have_ksqldbs_results_at_their_edges() {
         ("ARRAY_LENGTH(MAP_KEYS(AS_MAP(ARRAY['a', 'b'], ARRAY[1])))", "2"),
         ("MAP_KEYS(MAP('b' := 1, 'a' := 2))", "ARRAY['a', 'b']"),
         ("ARRAY[n, n / 0]", "ARRAY[1, NULL]"),
+        ("ARRAY_SORT(ARRAY[SQRT(4), SQRT(-1), SQRT(1)])[1]", "1"),
         ("SLICE(ARRAY[1, 2], 1, 3)", "NULL"),
         ("INSTR(CAST(NULL AS STRING), 'a')", "0"),
         ("SPLIT_TO_MAP('a=1; b=2', ';', '=')[' b']", "'2'"),
@@ -152,4 +153,15 @@ fn nested_expressions_are_compiled_once_or_refused() {
     assert_eq!(nested(|inner| format!("ARRAY[{inner}]")), Ok(()));
     let error = nested(|inner| format!("(CAST({inner} AS STRING) BETWEEN 'a' AND 'z')")).unwrap_err();
     assert!(error.contains("more than 500000 parts"), "{error}");
+}
+
+#[test]
+fn a_large_number_keeps_its_digits_under_any_name() {
+    let mut bench = Bench::new(BTreeMap::new());
+    let statements = "CREATE STREAM a (n BIGINT) WITH (kafka_topic='a', value_format='JSON');
+        CREATE STREAM b AS SELECT n AS `N AS ``x` FROM a;";
+    run(&mut bench, statements).unwrap();
+    let value = Some(r#"{"n": 9007199254740993.0}"#.into());
+    bench.send("a", &InputRecord { value, ..InputRecord::default() }).unwrap();
+    assert_eq!(bench.records("B").next().unwrap().value, Some(r#"{"N AS `x":9007199254740993}"#.into()));
 }
