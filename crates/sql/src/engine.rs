@@ -345,6 +345,12 @@ impl Engine {
     }
 }
 
+/// Returns settings that came as JSON, with each number or boolean as its text.
+pub(crate) fn to_text(settings: &Map<String, Value>) -> BTreeMap<String, String> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    settings.iter().map(|(name, value)| (name.clone(), text(value))).collect()
+}
+
 fn to_json_map(settings: &BTreeMap<String, String>) -> Map<String, Value> {
     settings.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str()))).collect()
 }

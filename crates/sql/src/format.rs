@@ -114,15 +114,7 @@ impl Codec {
             )
         });
         if columns.len() == 1 && as_kafka {
-            Self {
-                format: Format::Kafka,
-                columns,
-                bare: true,
-                delimiter: ',',
-                registered: None,
-                objects: None,
-                fields: None,
-            }
+            Self { format: Format::Kafka, columns, bare: true, ..Self::internal(Vec::new()) }
         } else {
             Self::internal(columns)
         }

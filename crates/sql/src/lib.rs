@@ -11,6 +11,15 @@
 //! [`tester`] runs statements without a cluster.
 //! [`eval`] compiles expressions for [`plan`] and [`topology`], [`functions`] has the table of all functions, and [`mod@format`]
 //! reads and writes keys and values. [`registry`] takes columns from a schema registry, and registers those of statements.
+//!
+//! Invariants:
+//!
+//! - Connection settings come only from the server's file.
+//! - A stored command is replayed with the settings that were obeyed when it was written, its processing guarantee included.
+//! - A command is written in a transaction. If another came first, its statement is planned again.
+//! - The caller's rights are checked before anything is read or changed.
+//! - Only what is wrong with a record's own bytes skips it.
+//! - A column that no step uses is checked and not built. A row that is stored or repartitioned has all its columns.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

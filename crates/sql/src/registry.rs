@@ -136,11 +136,7 @@ fn columns(
 
 /// Checks that the columns of a query are the first ones of the schemas that it names by their ids.
 pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<()> {
-    let (Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)), Some(_)) =
-        (&plan.ddl_command, &plan.query_plan)
-    else {
-        return Ok(());
-    };
+    let (Some(create), Some(_)) = (plan.created(), &plan.query_plan) else { return Ok(()) };
     let Formats { key_format, value_format, key_features, value_features } = &create.formats;
     for (part, info, features, own) in [
         ("key", key_format, key_features, create.schema.key().collect::<Vec<_>>()),
@@ -225,19 +221,13 @@ pub fn register(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<()> {
 /// What [`register`] has to register.
 pub(crate) fn unregistered(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<Vec<Codec>> {
     let mut found = Vec::new();
-    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = &plan.ddl_command else {
-        return Ok(found);
-    };
+    let Some(create) = plan.created() else { return Ok(found) };
     let Formats { key_format, value_format, key_features, value_features } = &create.formats;
-    let keys = |schema: &Schema| {
-        schema.key().map(|column| Field { name: column.name.clone(), kind: column.kind.clone() }).collect()
-    };
     for (is_key, info, features, columns) in [
-        (true, key_format, key_features, keys(&create.schema)),
+        (true, key_format, key_features, create.schema.key_fields()),
         (false, value_format, value_features, create.schema.fields()),
     ] {
-        let columns: Vec<Field> = columns;
-        if columns.is_empty() || format_of(info.format).is_none() || info.format == Format::None {
+        if columns.is_empty() || format_of(info.format).is_none() {
             continue;
         }
         let topic = Topic { registry: Some(registry), name: &create.topic_name, is_key };

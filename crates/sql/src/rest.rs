@@ -12,7 +12,7 @@ mod socket;
 pub(crate) use entities::render;
 
 use crate::{
-    engine::{Session, check_name},
+    engine::{Session, check_name, to_text},
     page,
     server::{Caller, Failure, FailureKind, PAGES_ROUTE, STATUS_PATH, Server},
 };
@@ -140,9 +140,8 @@ fn router(server: Server) -> Routes {
 /// Reads a JSON body. ksqlDB's own type and the usual one are the same.
 pub(crate) fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &Bytes) -> RestResult<T> {
     check_type(headers)?;
-    serde_json::from_slice(bytes).map_err(|error| {
-        Failure::new(FailureKind::BadRequest, format!("Invalid JSON in the request: {error}"))
-    })
+    serde_json::from_slice(bytes)
+        .map_err(|error| Failure::bad_request(format!("Invalid JSON in the request: {error}")))
 }
 
 fn caller(headers: &HeaderMap) -> Caller {
@@ -157,7 +156,7 @@ fn check_type(headers: &HeaderMap) -> RestResult<()> {
     // unless told otherwise is the third type of forms, in which a browser writes a brace as %7B.
     if matches!(kind.as_str(), "text/plain" | "multipart/form-data") {
         let text = format!("Send the header `Content-Type: {JSON}`, and not {kind}");
-        return Err(Failure::new(FailureKind::BadRequest, text));
+        return Err(Failure::bad_request(text));
     }
     Ok(())
 }
@@ -179,10 +178,7 @@ pub(crate) struct Statements {
 
 impl Statements {
     pub(crate) fn session(&self) -> Session {
-        let texts = |values: &Option<Map<String, Value>>| -> BTreeMap<String, String> {
-            let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            values.iter().flatten().map(|(name, value)| (name.clone(), text(value))).collect()
-        };
+        let texts = |values: &Option<_>| values.as_ref().map(to_text).unwrap_or_default();
         Session { properties: texts(&self.streams_properties), variables: texts(&self.session_variables) }
     }
 }
@@ -257,7 +253,7 @@ async fn inserts_stream(server: Server, headers: HeaderMap, mut lines: BodyLines
     let first = next_line(&mut lines).await?.unwrap_or_default();
     let Target { target } = serde_json::from_slice(&first).map_err(|error| {
         let message = format!("The first line must be like {{\"target\": \"NAME\"}}: {error}");
-        Failure::new(FailureKind::BadRequest, message)
+        Failure::bad_request(message)
     })?;
     let target = match target.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
         Some(exact) => exact.to_owned(),
@@ -265,7 +261,7 @@ async fn inserts_stream(server: Server, headers: HeaderMap, mut lines: BodyLines
     };
     if !server.has_source(&target) {
         let message = format!("Cannot insert values into an unknown stream/table: {target}");
-        return Err(Failure::new(FailureKind::BadRequest, message));
+        return Err(Failure::bad_request(message));
     }
     server.require_insert(&target).await?;
     let (sender, acks) = mpsc::channel::<String>(MAX_PENDING_ACKS);
@@ -315,7 +311,7 @@ fn ack(number: u64, failure: Option<&Failure>) -> String {
 }
 
 async fn next_line(lines: &mut BodyLines) -> RestResult<Option<Vec<u8>>> {
-    lines.next(MAX_ROW_BYTES).await.map_err(|error| Failure::new(FailureKind::BadRequest, error.to_string()))
+    lines.next(MAX_ROW_BYTES).await.map_err(Failure::bad_request)
 }
 
 #[derive(Debug, Deserialize)]
@@ -330,7 +326,7 @@ async fn close_query(server: Server, headers: HeaderMap, bytes: Bytes) -> RestRe
     if server.close(&query_id) {
         return Ok(Json(json!({})));
     }
-    Err(Failure::new(FailureKind::BadRequest, format!("No query with id {query_id}")))
+    Err(Failure::bad_request(format!("No query with id {query_id}")))
 }
 
 async fn statuses(server: Server) -> Json<Value> {
@@ -377,7 +373,7 @@ async fn ready(server: Server) -> StatusCode {
 async fn is_valid_property(Path(name): Path<String>) -> RestResult<Json<Value>> {
     match check_name(&name) {
         Ok(()) => Ok(Json(true.into())),
-        Err(error) => Err(Failure::new(FailureKind::BadRequest, error.to_string())),
+        Err(error) => Err(Failure::bad_request(error.to_string())),
     }
 }
 

@@ -74,13 +74,14 @@ use crate::{
 };
 use config::policy::Notice;
 use metrics::Metrics;
+use parking_lot::{Mutex, MutexGuard};
 use select::Selects;
 use services::Services;
 use shared_readers::SharedReaders;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
+    sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
 use tokio::{
@@ -188,7 +189,7 @@ impl Server {
 
     fn locked(&self) -> MutexGuard<'_, Arc<Engine>> {
         // The engine changes only by commands, and a panic in one leaves what was before it.
-        self.0.engine.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.engine.lock()
     }
 
     /// Does what may ask the schema registry. That blocks, so it has a thread of its own, and a limit.
@@ -199,13 +200,12 @@ impl Server {
         if self.0.parts.host.registry.is_none() {
             return Ok(work());
         }
-        let failed = |message: String| Failure::new(FailureKind::ServerError, message);
         match timeout(REGISTRY_TIMEOUT, tokio::task::spawn_blocking(work)).await {
-            Ok(done) => done.map_err(|error| failed(error.to_string())),
+            Ok(done) => done.map_err(|error| Failure::internal(error.to_string())),
             Err(_) => {
                 let seconds = REGISTRY_TIMEOUT.as_secs();
                 let message = format!("The schema registry has not answered within {seconds} seconds.");
-                Err(failed(message + " Check the setting ksql.schema.registry.url."))
+                Err(Failure::internal(message + " Check the setting ksql.schema.registry.url."))
             }
         }
     }

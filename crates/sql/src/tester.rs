@@ -21,13 +21,10 @@ use crate::{
     registry::register,
     text::{self, Error, ParsedStatement, Statement},
 };
+use parking_lot::Mutex;
 use queries::Query;
 use schema::registry::{Memory, Registry};
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::InputRecord;
 
 type Result<T> = std::result::Result<T, Error>;
@@ -107,7 +104,7 @@ impl Bench {
 
     /// What went wrong with rows.
     pub fn log(&self) -> Vec<String> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.log.lock().clone()
     }
 
     /// Runs a statement. A SELECT is checked, and its rows are not computed.
@@ -158,12 +155,11 @@ impl Bench {
             register(plan, &self.registry())?;
             self.number += u64::from(plan.query_plan.is_some());
         }
-        if let Some(topic) = write.creates {
+        if let Some(topic) = &write.creates {
             let replicas = topic.replicas.map_or(DEFAULT_TOPIC.replicas, i32::from);
-            self.topics.insert(topic.name, TopicInfo { partitions: topic.partitions, replicas });
+            self.topics.insert(topic.name.clone(), TopicInfo { partitions: topic.partitions, replicas });
         }
-        let command = serde_json::to_vec(&write.command).map_err(|error| Error::new(error.to_string()))?;
-        let actions = self.engine.apply(self.engine.next_offset(), Some(&write.id.as_key()), Some(&command));
+        let actions = self.engine.apply_next(&write);
         if let Some(status) = self.engine.status(&write.id).filter(|it| it.status == Progress::Error) {
             return Err(Error::new(status.message.clone()));
         }

@@ -287,21 +287,13 @@ impl<'a> TopologyBuilder<'a> {
     /// Reads a topic. Rows get what expressions can see besides the value.
     fn source(&mut self, step: &SourceStep) -> Result<Relation> {
         let schema = &step.source_schema;
-        let key: Vec<Field> = schema
-            .key()
-            .map(|column| Field { name: column.name.clone(), kind: column.kind.clone() })
-            .collect();
-        let topic = self.host.topic(&step.topic_name, true);
-        let formats = &step.formats;
-        let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
+        let key = schema.key_fields();
+        let keys = EdgeKeys(KeySerde::of_source(step, &self.host)?);
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(&step.topic_name, false))?);
         let timestamps = Arc::clone(&reader);
         // A record without a time fails in the next step, which says why. It must not move the stream time.
-        let consumed = Consumed::with(
-            EdgeKeys(KeySerde::new(codec, &key, step.window_info)),
-            EdgeValues(Arc::clone(&reader)),
-        )
-        .decoded_timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
+        let consumed = Consumed::with(keys, EdgeValues(Arc::clone(&reader)))
+            .decoded_timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
         let count = self.state.layout.counts.read.of(&step.topic_name);
         let stream = self.topics.entry(step.topic_name.clone()).or_insert_with(|| {
             self.readers.insert(step.topic_name.clone(), Arc::clone(&reader));

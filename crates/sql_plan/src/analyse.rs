@@ -4,7 +4,7 @@ mod joins;
 mod names;
 
 pub use aggregates::aggregation;
-pub(crate) use aggregates::{Aggregates, check_grouping, with_aliases};
+pub(crate) use aggregates::{Aggregates, check_grouping, is_aggregate, with_aliases};
 pub(crate) use joins::{Criteria, criteria};
 pub(crate) use names::{
     Alias, NameGenerator, Names, SelectedColumn, Subquery, check_where, listed, unqualified, with_times,

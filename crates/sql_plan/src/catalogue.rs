@@ -117,7 +117,7 @@ impl Catalogue {
                         ["BOOLEAN", "INTEGER", "BIGINT", "DOUBLE", "STRING", "BYTES", "TIMESTAMP", "DECIMAL"];
                     let near = nearest(name, self.types.keys().map(String::as_str).chain(basic));
                     let message = format!("Cannot resolve unknown type: {name}");
-                    return Err(Error::new(message).hint(near.map(|near| format!("Did you mean {near}?"))));
+                    return Err(Error::new(message).suggest(near));
                 }
             },
             SqlType::Array(item) => SqlType::array(self.resolved(item)?),

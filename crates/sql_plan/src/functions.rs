@@ -288,6 +288,15 @@ impl Function {
         self.forms.iter().any(|form| matches!(form.body, Body::Aggregate(_)))
     }
 
+    /// Returns `SCALAR`, `AGGREGATE` or `TABLE`, as SHOW FUNCTIONS prints it.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            _ if self.is_aggregate() => "AGGREGATE",
+            _ if self.is_table() => "TABLE",
+            _ => "SCALAR",
+        }
+    }
+
     /// Whether it is a table function.
     pub fn is_table(&self) -> bool {
         self.forms.iter().any(|form| matches!(form.body, Body::Table(_)))
@@ -361,6 +370,11 @@ impl Functions {
         self.0.get(name).or_else(|| self.0.get(&name.to_uppercase()))
     }
 
+    /// Whether there is an aggregate function with this name.
+    pub fn is_aggregate(&self, name: &str) -> bool {
+        self.get(name).is_some_and(Function::is_aggregate)
+    }
+
     /// A function by name, whatever its kind.
     pub fn find(&self, name: &str) -> Result<&Function, Error> {
         self.get(name).ok_or_else(|| {
@@ -376,8 +390,7 @@ impl Functions {
                 .map(String::as_str)
                 .chain(NAMES_IN_OTHER_DIALECTS.iter().map(|(other, _)| *other));
             let near = here(name).or_else(|| nearest(name, names).map(|near| here(near).unwrap_or(near)));
-            let near = near.map(|near| format!("Did you mean {near}?"));
-            Error::new(format!("Can't find any functions with the name '{name}'")).hint(near)
+            Error::new(format!("Can't find any functions with the name '{name}'")).suggest(near)
         })
     }
 

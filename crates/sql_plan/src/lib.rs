@@ -9,6 +9,9 @@
 //! [`eval`] compiles and runs expressions, [`functions`] has the table of all functions, and [`json`] reads and writes
 //! values as JSON.
 //!
+//! Invariants: an expression is compiled once, and its error in one row is NULL in that row. Each statement is printed as
+//! ksqlDB prints it.
+//!
 //! Not here: topics, state stores and HTTP. The crate `mainstem-sql` runs the plans, and re-exports these modules.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -44,6 +44,16 @@ pub struct Plan {
     pub query_plan: Option<QueryPlan>,
 }
 
+impl Plan {
+    /// Returns the stream or table that the statement creates or replaces.
+    pub fn created(&self) -> Option<&CreateSourceCommand> {
+        match self.ddl_command.as_ref()? {
+            DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create) => Some(create),
+            _ => None,
+        }
+    }
+}
+
 /// A query that runs until it is ended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

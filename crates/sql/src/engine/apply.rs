@@ -1,7 +1,7 @@
 //! Applies the records of the command topic.
 use super::{
     Action, Command, CommandId, Engine, FailedCommand, PersistentQuery, Progress, QueryState, Result, Status,
-    TERMINATE_CLUSTER, settings, stored_settings,
+    TERMINATE_CLUSTER, Write, settings, stored_settings,
 };
 use crate::{
     catalogue::QueryUsage,
@@ -69,6 +69,11 @@ impl Engine {
         }
         self.statuses.push_back((id, status));
         actions
+    }
+
+    /// Takes a command as if it were the next record of the command topic.
+    pub(crate) fn apply_next(&mut self, write: &Write) -> Vec<Action> {
+        self.apply(self.next_offset, Some(&write.id.as_key()), Some(&write.value()))
     }
 
     /// ksqlDB and earlier versions number a query by its offset, which can be larger than the count of commands.
@@ -248,8 +253,7 @@ impl Engine {
             QuerySelection::Id(id) if self.queries.contains_key(id) => Ok(vec![id.clone()]),
             QuerySelection::Id(id) => {
                 let near = text::nearest(id, self.queries.keys().map(String::as_str));
-                let near = near.map(|near| format!("Did you mean {near}?"));
-                Err(Error::new(format!("Unknown queryId: {id}")).hint(near))
+                Err(Error::new(format!("Unknown queryId: {id}")).suggest(near))
             }
         }
     }

@@ -3,7 +3,7 @@ mod stored_plan;
 
 use crate::{
     catalogue::Catalogue,
-    plan::{DdlCommand, Plan},
+    plan::{CreateSourceCommand, DdlCommand, Plan, QueryPlan},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -159,4 +159,21 @@ pub struct Write {
     pub creates: Option<NewTopic>,
     /// A topic that nobody needs once the command is applied.
     pub deletes: Option<String>,
+}
+
+impl Write {
+    /// The stream or table that the command creates or replaces.
+    pub(crate) fn created(&self) -> Option<&CreateSourceCommand> {
+        self.command.plan.as_ref()?.created()
+    }
+
+    /// The query that the command starts.
+    pub(crate) fn query(&self) -> Option<&QueryPlan> {
+        self.command.plan.as_ref()?.query_plan.as_ref()
+    }
+
+    /// The value of the command's record.
+    pub(crate) fn value(&self) -> Vec<u8> {
+        serde_json::to_vec(&self.command).expect("all keys of a command are text")
+    }
 }

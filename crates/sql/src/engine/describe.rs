@@ -77,11 +77,10 @@ impl Engine {
     pub(super) fn explain_query(&self, id: &str) -> Result<Response> {
         let Some(query) = self.queries.get(id) else {
             let near = nearest(id, self.queries.keys().map(String::as_str));
-            let hint = near.map(|near| format!("Did you mean {near}?"));
             let message = format!(
                 "Query with id:{id} does not exist, use SHOW QUERIES to view the full set of queries."
             );
-            return Err(StatementError::NotFound(Error::new(message).hint(hint)));
+            return Err(StatementError::NotFound(Error::new(message).suggest(near)));
         };
         Ok(Response::QueryDescription(Box::new(self.describe_query(query))))
     }
@@ -216,18 +215,12 @@ fn inert_host() -> Arc<Host> {
 /// The steps of a plan, the last one first, as ksqlDB's EXPLAIN shows them.
 fn execution_plan(step: &Step) -> String {
     let mut text = String::new();
-    let json = serde_json::to_value(step).unwrap_or_default();
-    write_step(&mut text, &json, 1);
+    write_step(&mut text, step, 1);
     text
 }
 
-fn write_step(text: &mut String, step: &Value, depth: usize) {
-    let kind = step["@type"].as_str().unwrap_or_default();
-    let context = step["properties"]["queryContext"].as_str().unwrap_or_default();
+fn write_step(text: &mut String, step: &Step, depth: usize) {
+    let (kind, context) = (step.kind(), &step.properties().query_context);
     text.push_str(&format!("{:depth$}> [ {kind} ] | {context}\n", ""));
-    for source in ["source", "leftSource", "rightSource"] {
-        if step[source].is_object() {
-            write_step(text, &step[source], depth + 2);
-        }
-    }
+    step.inputs().into_iter().for_each(|input| write_step(text, input, depth + 2));
 }

@@ -51,7 +51,7 @@ impl From<StatementError> for Error {
             | StatementError::NotFound(error)
             | StatementError::Setting(error) => error,
             StatementError::NeedsRegistry(_) => Self::new(error.to_string())
-                .hint(Some("Start the server with the setting ksql.schema.registry.url.".to_owned())),
+                .advise("Start the server with the setting ksql.schema.registry.url."),
             other => Self::new(other.to_string()),
         }
     }

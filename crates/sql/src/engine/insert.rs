@@ -122,10 +122,9 @@ fn constant(
     functions: &Functions,
     scratch: &mut Scratch,
 ) -> Result<Value> {
-    if expression.any(&|part| matches!(part, Expression::Column { .. })) {
-        let hint = "Text stands in single quotes.".to_owned();
+    if expression.has_column() {
         return Err(Error::new(format!("Unsupported column reference in insert value: {expression}"))
-            .hint(Some(hint)));
+            .advise("Text stands in single quotes."));
     }
     let program = compile(expression, &Scope::new(&[], functions))?;
     let value = program.run(&[], scratch).map_err(|error| Error::new(error.to_string()))?;
@@ -201,7 +200,7 @@ impl<'a> NewRow<'a> {
         found.map(|column| &column.kind).ok_or_else(|| {
             let near = nearest(name, columns(self.source).map(|column| column.name.as_str()));
             let message = format!("Column name {} does not exist.", quoted(name));
-            Error::new(message).hint(near.map(|near| format!("Did you mean {near}?")))
+            Error::new(message).suggest(near)
         })
     }
 
@@ -226,9 +225,8 @@ struct RecordWriter {
 impl RecordWriter {
     fn new(source: &Source, registry: Option<&Arc<dyn Registry>>) -> Result<Self> {
         let Source { schema, formats, topic, .. } = source;
-        let field = |column: &Column| Field { name: column.name.clone(), kind: column.kind.clone() };
         let topic_of = |is_key| Topic { registry, name: topic, is_key };
-        let (keys, values) = (schema.key().map(field).collect(), schema.fields());
+        let (keys, values) = (schema.key_fields(), schema.fields());
         Ok(Self {
             keys: Codec::for_topic(
                 &for_shared_topic(&formats.key_format),

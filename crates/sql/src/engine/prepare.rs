@@ -8,7 +8,7 @@ use crate::{
     functions::Functions,
     plan::{DdlCommand, Plan, Planner, Settings, upgraded},
     registry::{check_schema_ids, with_columns},
-    text::{Error, ParsedStatement, QuerySelection, Statement, quoted},
+    text::{CreateAs, CreateSource, Error, ParsedStatement, QuerySelection, Statement, quoted},
 };
 use config::policy::Notice;
 use std::sync::atomic::Ordering;
@@ -225,9 +225,7 @@ impl Engine {
 
 /// Rejects a stream or table whose records nobody could read or write.
 fn check_formats(plan: &Plan) -> std::result::Result<(), StatementError> {
-    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = &plan.ddl_command else {
-        return Ok(());
-    };
+    let Some(create) = plan.created() else { return Ok(()) };
     let formats = [&create.formats.key_format, &create.formats.value_format];
     match formats.iter().find(|info| info.format.infers_schema()) {
         Some(info) => Err(StatementError::NeedsRegistry(info.format)),
@@ -267,13 +265,10 @@ fn command_id(plan: &Plan) -> CommandId {
 /// Why a statement with IF EXISTS or IF NOT EXISTS does nothing.
 fn unchanged(statement: &Statement) -> String {
     match statement {
-        Statement::CreateSource(create) => {
-            let kind = create.kind.to_string().to_lowercase();
-            format!("Cannot add {kind} {}: A source with the same name already exists.", quoted(&create.name))
-        }
-        Statement::CreateAs(create) => {
-            let kind = create.kind.to_string().to_lowercase();
-            format!("Cannot add {kind} {}: A source with the same name already exists.", quoted(&create.name))
+        Statement::CreateSource(CreateSource { kind, name, .. })
+        | Statement::CreateAs(CreateAs { kind, name, .. }) => {
+            let kind = kind.to_string().to_lowercase();
+            format!("Cannot add {kind} {}: A source with the same name already exists.", quoted(name))
         }
         Statement::DropSource { name, .. } => format!("Source {} does not exist.", quoted(name)),
         Statement::CreateType { name, .. } => format!("Type {name} already exists."),

@@ -78,7 +78,7 @@ impl Engine {
 pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Option<ResultRow> {
     let functions = Functions::built_in();
     let aggregate = |part: &Expression| match part {
-        Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()) => {
+        Expression::Call(call) if functions.is_aggregate(&call.name) => {
             Some(if is_count(&call.name) { Expression::Bigint(0) } else { Expression::Null })
         }
         _ => None,
@@ -105,15 +105,10 @@ pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Op
 /// A row of a table stands for many records, so it has no partition and offset.
 fn check_columns<'a>(clause: &str, expressions: impl Iterator<Item = &'a Expression>) -> Result<()> {
     let mut found: Vec<String> = Vec::new();
-    for expression in expressions {
-        expression.walk(&mut |part| {
-            if let Expression::Column { name, .. } = part
-                && matches!(name.as_str(), "ROWPARTITION" | "ROWOFFSET")
-                && !found.contains(&quoted(name))
-            {
-                found.push(quoted(name));
-            }
-        });
+    for name in expressions.flat_map(Expression::column_names) {
+        if matches!(name, "ROWPARTITION" | "ROWOFFSET") && !found.contains(&quoted(name)) {
+            found.push(quoted(name));
+        }
     }
     if found.is_empty() {
         return Ok(());
@@ -292,7 +287,6 @@ fn limit<'a>(condition: &Expression, source: &'a Source) -> Result<Option<(&'a s
     let key = |side: &Expression| {
         source.schema.key().map(|key| key.name.as_str()).find(|name| is_column(side, name))
     };
-    let has_column = |side: &Expression| side.any(&|part| matches!(part, Expression::Column { .. }));
     Ok(match condition {
         Expression::Comparison { operator, left, right, .. } => {
             let (name, other) = match (key(left), key(right)) {
@@ -300,7 +294,7 @@ fn limit<'a>(condition: &Expression, source: &'a Source) -> Result<Option<(&'a s
                 (None, Some(name)) => (name, left),
                 (None, None) => return Ok(None),
             };
-            if has_column(other) {
+            if other.has_column() {
                 let message = "A comparison must be between a key column and a resolvable expression.";
                 return Err(Error::new(format!("{message} {PULL_QUERY_HINT}")));
             }

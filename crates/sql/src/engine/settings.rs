@@ -403,9 +403,9 @@ pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     if POLICY.knows(name) {
         return Ok(());
     }
-    let hint = nearest(name, POLICY.obeyed()).map(|near| format!("Did you mean {near}?"));
+    let near = nearest(name, POLICY.obeyed());
     let message = format!("Not recognizable as ksql, streams, consumer, or producer property: '{name}'");
-    Err(Error::new(message).hint(hint))
+    Err(Error::new(message).suggest(near))
 }
 
 /// Checks that a session may set this, unless the server's denylist has it. It may still have no effect.
@@ -438,11 +438,11 @@ pub(crate) fn review_overrides(
     }
     if let Some(value) = find(overrides, OFFSET_RESET).filter(|value| Type::OffsetReset.check(value).is_err())
     {
-        let hint = nearest(value, ["earliest", "latest"]).map(|near| format!("Did you mean {near}?"));
+        let near = nearest(value, ["earliest", "latest"]);
         let message = format!(
             "Invalid value {value} for configuration auto.offset.reset: String must be one of: latest, earliest"
         );
-        return Err(Error::new(message).hint(hint));
+        return Err(Error::new(message).suggest(near));
     }
     review(origin, overrides).map_err(|refusals| Error::new(refusals.to_string()))
 }

@@ -6,6 +6,7 @@
 use super::{
     Command,
     settings::{COLLECT_LIMITS, Origin, SETTINGS, canonical, is_query_setting, review_overrides},
+    to_text,
 };
 use config::policy::Notice;
 use serde_json::{Map, Value};
@@ -81,9 +82,4 @@ pub(super) fn alters_system(command: &Command, setting: &BTreeMap<String, String
         || command.is_from_ksqldb()
         || setting.keys().all(was_obeyed))
         && review_overrides(Origin::AlterSystem, setting, "").is_ok()
-}
-
-fn to_text(settings: &Map<String, Value>) -> BTreeMap<String, String> {
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    settings.iter().map(|(name, value)| (name.clone(), text(value))).collect()
 }

@@ -15,9 +15,7 @@ pub(super) fn needed(
     catalogue: &Catalogue,
     topics: &Topics,
 ) -> Result<Option<NewTopic>> {
-    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = &plan.ddl_command else {
-        return Ok(None);
-    };
+    let Some(create) = plan.created() else { return Ok(None) };
     let name = &create.topic_name;
     let cleanup_policy = SourceProperties::cleanup_policy(with_clause(statement))?;
     let (kind, properties, like) = match statement {
@@ -50,8 +48,8 @@ pub(super) fn needed(
     if create.is_source {
         return Err(missing());
     }
-    let partitions = partitions
-        .ok_or_else(|| missing().hint(Some("Add PARTITIONS to the WITH clause to create it.".to_owned())))?;
+    let partitions =
+        partitions.ok_or_else(|| missing().advise("Add PARTITIONS to the WITH clause to create it."))?;
     if partitions < 1 {
         return Err(Error::new(format!("Invalid number of partitions for topic '{name}': {partitions}")));
     }
@@ -92,10 +90,7 @@ pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<N
             .map(|property| Notice::new(&property.name, "INSERT INTO takes only QUERY_ID"))
             .collect();
     }
-    let command = write.command.plan.as_ref().and_then(|plan| plan.ddl_command.as_ref());
-    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = command else {
-        return Vec::new();
-    };
+    let Some(create) = write.created() else { return Vec::new() };
     let properties = with_clause(statement);
     let has = |name: &str| properties.iter().any(|property| property.name == name);
     let notice = |Property { name, .. }: &Property| {

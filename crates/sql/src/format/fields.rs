@@ -5,7 +5,8 @@ use schema::{
     FieldReader,
     data::{Kind, Logical, Schema, Value},
 };
-use std::sync::{PoisonError, RwLock};
+
+use parking_lot::RwLock;
 
 /// The most schemas whose plans are kept. They are searched one by one.
 const MAX_PLANS: usize = 32;
@@ -42,7 +43,7 @@ impl Fields {
         columns: &[Field],
         row: &mut [Value],
     ) -> bool {
-        let plans = self.plans.read().unwrap_or_else(PoisonError::into_inner);
+        let plans = self.plans.read();
         if let Some(plan) = plans.iter().rev().find(|plan| plan.reader.accepts(bytes)) {
             return plan.read(bytes, columns, row).is_some();
         }
@@ -50,7 +51,7 @@ impl Fields {
         let Some(reader) = codec.field_reader(bytes) else { return false };
         let plan = Plan::new(reader, columns, &self.wanted);
         let is_read = plan.read(bytes, columns, row).is_some();
-        let mut plans = self.plans.write().unwrap_or_else(PoisonError::into_inner);
+        let mut plans = self.plans.write();
         if plans.len() >= MAX_PLANS {
             plans.remove(0);
         }

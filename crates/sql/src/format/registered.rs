@@ -6,6 +6,7 @@ use crate::{
     text::{Field, SqlType},
 };
 use bytes::Bytes;
+use parking_lot::Mutex;
 use schema::{
     Codec, Error, FieldReader, Mapping, Options, SchemaId, Writing,
     data::{Data, Kind, Schema, Value, java_f64},
@@ -13,7 +14,7 @@ use schema::{
     protobuf::{self, Nulls, Protobuf, Which},
     registry::{self, Registry},
 };
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// The namespace and the name of the records that ksqlDB writes, if a statement gives no other.
 const NAMESPACE: &str = "io.confluent.ksql.avro_schemas";
@@ -220,7 +221,7 @@ impl RegistryCodec {
     }
 
     fn indexes(&self, schema: &Arc<Schema>, columns: &[Field]) -> Indexes {
-        let mut known = self.indexes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.indexes.lock();
         match &*known {
             Some((last, indexes)) if Arc::ptr_eq(last, schema) => Arc::clone(indexes),
             _ => {

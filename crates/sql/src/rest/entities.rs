@@ -278,7 +278,7 @@ fn properties(all: &[PropertyValue]) -> Value {
 }
 
 fn function_name(function: &Function) -> Value {
-    json!({ "name": function.name.to_uppercase(), "type": function_kind(function), "category": function.category })
+    json!({ "name": function.name.to_uppercase(), "type": function.kind(), "category": function.category })
 }
 
 fn function_description(function: &Function) -> Value {
@@ -303,7 +303,7 @@ fn function_description(function: &Function) -> Value {
         "version": "",
         "path": "internal",
         "functions": function.forms.iter().map(form).collect::<Vec<_>>(),
-        "type": function_kind(function),
+        "type": function.kind(),
     })
 }
 
@@ -356,13 +356,4 @@ pub(super) fn fields(schema: &Schema) -> Value {
 
 fn window_type(window: Option<WindowInfo>) -> Value {
     window.map_or(Value::Null, |window| json!(window.kind))
-}
-
-/// The kind of a function as ksqlDB names it.
-fn function_kind(function: &Function) -> &'static str {
-    match function {
-        _ if function.is_aggregate() => "AGGREGATE",
-        _ if function.is_table() => "TABLE",
-        _ => "SCALAR",
-    }
 }

@@ -31,9 +31,8 @@ pub(super) async fn query(
     headers: HeaderMap,
     upgrade: WebSocketUpgrade,
 ) -> RestResult<Response> {
-    let request: Statements = serde_json::from_str(&parameters.request).map_err(|error| {
-        Failure::new(FailureKind::BadRequest, format!("Invalid JSON in the request: {error}"))
-    })?;
+    let request: Statements = serde_json::from_str(&parameters.request)
+        .map_err(|error| Failure::bad_request(format!("Invalid JSON in the request: {error}")))?;
     let session = request.session();
     server.review_session(&session)?;
     let upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);

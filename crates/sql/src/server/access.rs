@@ -129,9 +129,8 @@ impl Server {
             return Ok(self.1.credentials().cloned());
         }
         let key = "ksql.connect.basic.auth.credentials.file";
-        let failed = |reason: String| {
-            Failure::new(FailureKind::ServerError, format!("The file in {key} cannot be used: {reason}"))
-        };
+        let failed =
+            |reason: String| Failure::internal(format!("The file in {key} cannot be used: {reason}"));
         let bytes =
             std::fs::read(setting(key).unwrap_or_default()).map_err(|error| failed(error.to_string()))?;
         let mut file = config::read_properties(&bytes).map_err(|error| failed(error.to_string()))?;

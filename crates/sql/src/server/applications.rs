@@ -22,11 +22,12 @@ use crate::{
     topology::Host,
 };
 use client::Admin;
+use parking_lot::{Mutex, MutexGuard};
 use running::{RunningQuery, TargetState};
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 use streams::ThreadPool;
@@ -127,7 +128,7 @@ impl Applications {
     }
 
     fn running(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 
     fn set_target(&self, id: &str, state: TargetState) {
@@ -195,11 +196,11 @@ async fn remove_old_windows(shared: Weak<Shared>) {
 
 impl Shared {
     fn windows(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<String, Duration>>> {
-        self.windows.lock().unwrap_or_else(PoisonError::into_inner)
+        self.windows.lock()
     }
 
     fn pool(&self) -> Result<ThreadPool, streams::Error> {
-        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pool = self.pool.lock();
         let found = pool.clone().map_or_else(ThreadPool::new, Ok)?;
         Ok(pool.insert(found).clone())
     }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 fn fails(statement: &str, message: String) -> Failure {
-    Failure { statement: Some(statement.to_owned()), ..Failure::new(FailureKind::AssertionFailed, message) }
+    Failure::new(FailureKind::AssertionFailed, message).in_statement(statement)
 }
 
 impl Server {
@@ -77,7 +77,7 @@ impl Server {
         loop {
             let (registry, name) = (Arc::clone(registry), subject.map(str::to_owned));
             let found = self.with_registry(move || has_schema(&*registry, name.as_deref(), id)).await?;
-            let found = found.map_err(|error| Failure::new(FailureKind::ServerError, error.to_string()))?;
+            let found = found.map_err(Failure::internal)?;
             if found == exists {
                 break;
             }

@@ -1,4 +1,5 @@
 //! What the server needs of a Kafka cluster, and of those who run its queries.
+use super::storage::explain;
 use crate::{
     engine::{Insertion, NewTopic, Topics},
     plan::QueryPlan,
@@ -17,13 +18,7 @@ pub struct ClusterError(pub String);
 
 impl From<client::Error> for ClusterError {
     fn from(error: client::Error) -> Self {
-        let mut text = error.to_string();
-        let mut cause = std::error::Error::source(&error);
-        while let Some(error) = cause {
-            text = format!("{text}: {error}");
-            cause = error.source();
-        }
-        Self(text)
+        Self(explain(&error))
     }
 }
 

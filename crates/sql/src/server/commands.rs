@@ -50,7 +50,7 @@ impl Server {
     ) -> Result<Self, Failure> {
         match review_settings(&parts.settings) {
             Ok(notices) => notices.into_iter().for_each(on_notice),
-            Err(refusals) => return Err(Failure::new(FailureKind::BadRequest, refusals.to_string())),
+            Err(refusals) => return Err(Failure::bad_request(refusals.to_string())),
         }
         match statements {
             Some(statements) => Self::start_headless(parts, statements).await,
@@ -86,7 +86,6 @@ impl Server {
         let (cluster, deadline) = (&*server.0.parts.cluster, Instant::now() + BROKERS_TIMEOUT);
         Box::pin(server.set_up_processing_log()).await;
         let mut session = Session::default();
-        let mut offset = 0;
         for piece in complete(statements)? {
             let parsed = read(&server.engine(), piece, &session)?;
             let failed = |error: &Error| Failure::statement(piece, error);
@@ -119,22 +118,16 @@ impl Server {
                         cluster.create_topic(topic).await?;
                     }
                     server.choose_headless_guarantee(&mut write, &session, &topics, deadline).await?;
-                    server.apply(offset, &write);
-                    offset += 1;
+                    server.change(|engine| engine.apply_next(&write));
                 }
                 Outcome::Response(Response::Warning(warning)) => tracing::warn!("{warning}"),
                 _ => {}
             }
         }
         server.start_all();
-        server.0.applied_offset.send_replace(Some(offset));
+        server.0.applied_offset.send_replace(Some(server.engine().next_offset()));
         tokio::spawn(server.clone().follow_queries());
         Ok(server)
-    }
-
-    fn apply(&self, offset: i64, write: &Write) -> Vec<Action> {
-        let value = serde_json::to_vec(&write.command).unwrap_or_default();
-        self.change(|engine| engine.apply(offset, Some(&write.id.as_key()), Some(&value)))
     }
 
     /// Applies commands for as long as the server runs.

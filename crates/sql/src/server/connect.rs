@@ -21,10 +21,7 @@ pub(super) struct Worker {
 impl Worker {
     pub(super) fn new(url: &str) -> Result<Self, Failure> {
         let url = Url::parse_with_default_port(url, 8083).map_err(|reason| {
-            Failure::new(
-                FailureKind::ServerError,
-                format!("The setting ksql.connect.url cannot be used: {reason}"),
-            )
+            Failure::internal(format!("The setting ksql.connect.url cannot be used: {reason}"))
         })?;
         let mut client = Client::new();
         client.timeout = Some(REQUEST_TIMEOUT);
@@ -41,8 +38,7 @@ impl Worker {
         of_port: client::Tls,
         credentials: Option<Credentials>,
     ) -> Result<(), Failure> {
-        let (tls, _) = connect_tls(settings)
-            .map_err(|refusal| Failure::new(FailureKind::ServerError, refusal.to_string()))?;
+        let (tls, _) = connect_tls(settings).map_err(Failure::internal)?;
         let uses_port = settings.contains_key("mainstem.http.ssl.truststore.location")
             && !settings.keys().any(|key| key.starts_with("ksql.connect.ssl."));
         self.client.tls = if uses_port { of_port } else { tls };
@@ -62,7 +58,7 @@ impl Worker {
         let response = request.send().await.map_err(|error| {
             // Errors of TLS name the settings of a Kafka client.
             let reason = error.to_string().replace("`ssl.", "`ksql.connect.ssl.");
-            Failure::new(FailureKind::ServerError, format!("Kafka Connect at {reason}"))
+            Failure::internal(format!("Kafka Connect at {reason}"))
         })?;
         Ok((response.status.as_u16(), serde_json::from_slice(&response.body).unwrap_or_default()))
     }
@@ -104,14 +100,11 @@ impl Worker {
             Statement::List(Listing::ConnectorPlugins) => {
                 let plugins = serde_json::from_value(self.get("/connector-plugins").await?);
                 plugins.map(Response::ConnectorPlugins).map_err(|error| {
-                    Failure::new(
-                        FailureKind::ServerError,
-                        format!("Kafka Connect sent an invalid response: {error}"),
-                    )
+                    Failure::internal(format!("Kafka Connect sent an invalid response: {error}"))
                 })
             }
             Statement::List(Listing::Connectors { sink }) => self.list(*sink).await,
-            _ => Err(Failure::new(FailureKind::BadRequest, "This statement is not about connectors.")),
+            _ => Err(Failure::bad_request("This statement is not about connectors.")),
         }
     }
 
@@ -136,7 +129,7 @@ impl Worker {
                     // It runs, but the statement has not meant this one.
                     self.send(Method::DELETE, &format!("/connectors/{}", percent_encode(name)), None).await?;
                     let message = format!("The class of connector '{name}' is no {kind} connector.");
-                    return Err(Failure::new(FailureKind::BadRequest, message));
+                    return Err(Failure::bad_request(message));
                 }
                 Ok(Response::ConnectorCreated(info))
             }

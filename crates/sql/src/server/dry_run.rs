@@ -59,8 +59,7 @@ impl DryRun {
             // While the statement is written, others wait. So a registry that is away must show before.
             unregistered(plan, registry)?;
         }
-        let has_query = write.command.plan.as_ref().is_some_and(|plan| plan.query_plan.is_some());
-        if has_query
+        if write.query().is_some()
             && self.exactly_once.is_none()
             && is_exactly_once(&self.engine.settings_for(&self.session).0)
         {
@@ -70,8 +69,7 @@ impl DryRun {
             let replicas = topic.replicas.map_or(1, i32::from);
             self.topics.insert(topic.name.clone(), TopicInfo { partitions: topic.partitions, replicas });
         }
-        let value = serde_json::to_vec(&write.command).unwrap_or_default();
-        self.engine.apply(self.engine.next_offset(), Some(&write.id.as_key()), Some(&value));
+        self.engine.apply_next(&write);
         Ok(true)
     }
 }

@@ -2,6 +2,7 @@
 use super::{StatementResponse, cluster::ClusterError};
 use crate::{engine::StatementError, text::Error};
 use serde_json::Value;
+use std::fmt::Display;
 
 /// A request that failed. What was done before it has its responses in `entities`.
 #[derive(Clone, Debug, PartialEq)]
@@ -80,9 +81,23 @@ impl Failure {
         Self { kind, message: message.into(), statement: None, entities: Vec::new() }
     }
 
+    pub(crate) fn bad_request(message: impl Display) -> Self {
+        Self::new(FailureKind::BadRequest, message.to_string())
+    }
+
+    /// A failure of the server, or of a service that it uses.
+    pub(crate) fn internal(message: impl Display) -> Self {
+        Self::new(FailureKind::ServerError, message.to_string())
+    }
+
+    /// Names the statement that has failed.
+    pub(super) fn in_statement(self, text: &str) -> Self {
+        Self { statement: Some(text.to_owned()), ..self }
+    }
+
     /// A statement that cannot be read or means nothing.
     pub fn statement(text: &str, error: &Error) -> Self {
-        Self { statement: Some(text.to_owned()), ..Self::new(FailureKind::BadStatement, error.to_string()) }
+        Self::new(FailureKind::BadStatement, error.to_string()).in_statement(text)
     }
 }
 

@@ -72,7 +72,7 @@ impl Server {
 
     /// Returns the id of a command's query, whether it has state, and its settings, unless these name a guarantee.
     fn without_guarantee(&self, write: &Write, session: &Session) -> Option<(String, bool, Settings)> {
-        let query = write.command.plan.as_ref()?.query_plan.as_ref()?;
+        let query = write.query()?;
         let settings = self.engine().settings_for(session).0;
         let is_open = find_setting(&settings, KEY).is_none();
         is_open.then(|| (query.query_id.clone(), query.physical_plan.has_state(), settings))

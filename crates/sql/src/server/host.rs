@@ -1,9 +1,10 @@
 //! What queries get from the machine that runs them.
 use crate::{engine::registry_config, eval::LogEntry, text::Error, topology::Host};
+use parking_lot::Mutex;
 use schema::registry;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
@@ -35,7 +36,7 @@ struct LogLimit(Mutex<Option<(Instant, u32)>>);
 
 impl LogLimit {
     fn log(&self, LogEntry { message, cause }: &LogEntry) {
-        let mut interval = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut interval = self.0.lock();
         interval.take_if(|(began, _)| began.elapsed() >= INTERVAL);
         let (_, count) = interval.get_or_insert_with(|| (Instant::now(), 0));
         *count = count.saturating_add(1);

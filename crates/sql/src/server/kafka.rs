@@ -10,7 +10,7 @@ use crate::engine::{Insertion, NewTopic, TopicInfo, Topics};
 use client::{
     Admin, Consumer, ErrorCode, OnUnknownTopic, Producer, TopicPartition,
     admin::{CreateOptions, IsolationLevel, OffsetSpec},
-    consumer::{Config as ConsumerConfig, ConsumedRecord, End, Start},
+    consumer::{Config as ConsumerConfig, ConsumedRecord, End, OnOutOfRange, Start},
     producer::{Config as ProducerConfig, Record},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -228,6 +228,12 @@ impl KafkaCluster {
         }
         Ok(())
     }
+}
+
+/// Returns a consumer of committed records. When retention has passed its position, it goes on at the log start offset.
+pub(super) fn committed_reader(cluster: &client::Cluster) -> Consumer {
+    let (isolation, on_out_of_range) = (IsolationLevel::ReadCommitted, OnOutOfRange::Earliest);
+    Consumer::new(cluster, ConsumerConfig { isolation, on_out_of_range, ..ConsumerConfig::default() })
 }
 
 /// Returns the id of a topic and its partitions.

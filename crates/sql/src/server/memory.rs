@@ -17,11 +17,8 @@ use crate::{
     plan::QueryPlan,
     topology::{Host, Layout, laid_out},
 };
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::{InputRecord, OutputRecord};
 use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};
 
@@ -117,8 +114,7 @@ impl MemoryCluster {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A test that panics elsewhere still wants to see the records.
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 
     /// Changes the state, lets queries read what is new, and tells readers.

@@ -1,9 +1,10 @@
 //! The metrics of a server in Prometheus' text format: its own, and those of Streams for each persistent query.
 use super::{Server, observer::Observer};
 use crate::engine::QueryState;
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 use telemetry::{Encoder, Kind};
@@ -43,8 +44,7 @@ impl Timing {
 
 impl Drop for Timing {
     fn drop(&mut self) {
-        let (took, mut queries) =
-            (self.began.elapsed(), self.queries.lock().unwrap_or_else(PoisonError::into_inner));
+        let (took, mut queries) = (self.began.elapsed(), self.queries.lock());
         queries.failed += u64::from(!self.has_succeeded);
         queries.time += took;
         for (count, bound) in queries.buckets.iter_mut().zip(BUCKETS) {
@@ -77,7 +77,7 @@ impl Server {
         if let Some(bytes) = self.0.services.storage.size_bytes() {
             page.gauge("mainstem_sql_state_bytes", "Size of the state of all queries on disk.", bytes);
         }
-        let pulls = self.0.metrics.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let pulls = self.0.metrics.0.lock().clone();
         page.counter(
             "mainstem_sql_pull_query_errors_total",
             "Pull queries that have not ended well.",

@@ -5,7 +5,7 @@
 use super::{
     Cluster,
     cluster::{ClusterError, READ_AHEAD, Read, Reader, StartAt, TopicRecord},
-    kafka::{offsets, partitions_of, received},
+    kafka::{committed_reader, offsets, partitions_of, received},
 };
 use crate::topology::SourceReader;
 use client::{
@@ -70,12 +70,7 @@ pub(super) async fn read(
         StartAt::Beginning => (partition.at.clone(), Start::Earliest),
         StartAt::End => (partition.at.clone(), Start::Offset(partition.end)),
     };
-    let config = consumer::Config {
-        isolation: IsolationLevel::ReadCommitted,
-        on_out_of_range: OnOutOfRange::Earliest,
-        ..consumer::Config::default()
-    };
-    let mut consumer = Consumer::new(client, config);
+    let mut consumer = committed_reader(client);
     consumer.assign(&partitions.iter().map(start).collect::<Vec<_>>(), End::Never).await?;
     let (sender, reader) = mpsc::channel(READ_AHEAD);
     let mut feed = Feed { merge: Merge::new(partitions.len()), consumer, inputs, partitions, until_end };

@@ -5,13 +5,14 @@
 //! skips nothing.
 use super::blocking;
 use crate::topology::is_reading_state;
+use parking_lot::Mutex;
 use schema::{
     Error, Guid,
     registry::{Definition, Registry, Version},
 };
 use std::{
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -52,7 +53,7 @@ impl RegistryWait {
 
     /// Why the query has given up, if it has. No error says anything about a record from then on.
     pub(super) fn failure(&self) -> Option<String> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.failure.lock().clone()
     }
 
     /// Repeats a call until it succeeds, or fails in a way that `is_final` accepts.
@@ -75,7 +76,7 @@ impl RegistryWait {
             };
             (self.report)(Some(format!("waiting for the schema registry: {error}")));
             if !self.pause(began, backoff) {
-                *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error.to_string());
+                *self.failure.lock() = Some(error.to_string());
                 return Err(error);
             }
             backoff = (backoff * 2).min(MAX_BACKOFF);
@@ -123,7 +124,7 @@ impl WaitingRegistry {
         fetch: &dyn Fn() -> Result<Arc<Definition>, Error>,
         is_final: fn(&Error) -> bool,
     ) -> Result<Arc<Definition>, Error> {
-        let last_unknown_id = || self.wait.last_unknown_id.lock().unwrap_or_else(PoisonError::into_inner);
+        let last_unknown_id = || self.wait.last_unknown_id.lock();
         let began = Instant::now();
         loop {
             let found = self.wait.call(fetch, is_final);

@@ -7,7 +7,7 @@ use axum::{
 use bytes::Bytes;
 use futures_util::future::join_all;
 use serde_json::{Map, Value, json};
-use std::{collections::BTreeSet, sync::PoisonError, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 use streams::{Host, PageFuture, PageTransport, TaskId};
 
 /// `POST` with the id of an application behind it. It reads any state store of the server.
@@ -97,7 +97,7 @@ impl Server {
     pub(crate) async fn cluster_status(&self, caller: &Caller) -> Value {
         let own = self.0.services.address.as_ref();
         let others: Vec<(Host, i64)> = {
-            let mut known = self.0.known_peers.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut known = self.0.known_peers.lock();
             for host in self.instances().iter().flat_map(|instance| instance.handle.hosts()) {
                 known.entry(host).or_default();
             }
@@ -114,11 +114,7 @@ impl Server {
                 .filter(|(status, _)| *status == 200)
                 .and_then(|(_, body)| serde_json::from_slice(&body).ok());
             if status.is_some() {
-                self.0
-                    .known_peers
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(host.clone(), self.now());
+                self.0.known_peers.lock().insert(host.clone(), self.now());
             }
             (host.to_string(), status.unwrap_or_else(|| host_status(false, *seen_ms, &[])))
         });

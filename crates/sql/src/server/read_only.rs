@@ -16,12 +16,9 @@ pub(super) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), E
         Outcome::Insert(record) => check_topic(&record.topic),
         Outcome::InsertAll(records) => records.iter().try_for_each(|record| check_topic(&record.topic)),
         Outcome::Write(write) => {
-            let plan = write.command.plan.as_ref();
-            let sink = plan.and_then(|plan| match (&plan.ddl_command, plan.query_plan.as_ref()?) {
-                (Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)), _) => {
-                    Some(&create.topic_name)
-                }
-                (_, query) => engine.catalogue().source(&query.sink).map(|sink| &sink.topic),
+            let sink = write.query().and_then(|query| match write.created() {
+                Some(create) => Some(&create.topic_name),
+                None => engine.catalogue().source(&query.sink).map(|sink| &sink.topic),
             });
             let created = write.creates.as_ref().map(|topic| &topic.name);
             [sink, created, write.deletes.as_ref()]
@@ -40,5 +37,5 @@ pub(super) fn check_topic(topic: &str) -> Result<(), Error> {
     let hint = format!(
         "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. Use another topic."
     );
-    Err(Error::new(format!("Cannot write to or delete read-only topic: {topic}")).hint(Some(hint)))
+    Err(Error::new(format!("Cannot write to or delete read-only topic: {topic}")).advise(&hint))
 }

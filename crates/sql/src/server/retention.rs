@@ -4,6 +4,7 @@
 //! them, and its query the state that it goes on with after a restart. So the topics of windows have no limit of their own
 //! (`retention.ms=-1`). Instead, a record goes when it is old beside the latest one of its partition, as in a store.
 //! The markers of transactions have the time of the broker's clock, so they do not count as the latest.
+use super::kafka::committed_reader;
 use crate::plan::Step;
 use client::{
     Admin, Consumer, Error, TopicPartition,
@@ -132,12 +133,7 @@ pub(super) async fn remove_old(admin: &Admin, topics: &BTreeMap<String, Duration
 async fn time_of_records(admin: &Admin, at: &TopicPartition, offset: i64) -> Result<Option<i64>, Error> {
     /// Enough to reach past the markers of many producers.
     const OFFSETS: i64 = 1000;
-    let config = consumer::Config {
-        isolation: IsolationLevel::ReadCommitted,
-        on_out_of_range: consumer::OnOutOfRange::Earliest,
-        ..consumer::Config::default()
-    };
-    let mut consumer = Consumer::new(admin.cluster(), config);
+    let mut consumer = committed_reader(admin.cluster());
     consumer.assign(&[(at.clone(), Start::Offset((offset - OFFSETS).max(0)))], End::Latest).await?;
     let mut latest = None;
     while let Some(record) = consumer.next().await?.filter(|record| record.offset <= offset) {

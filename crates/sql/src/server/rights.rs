@@ -50,12 +50,7 @@ pub(super) fn of_stores(engine: &Engine, query_id: &str) -> Vec<Right> {
 
 /// Returns what a caller needs so that a command registers schemas. They bind all producers of the topic.
 pub(super) fn of_schemas(write: &Write) -> Vec<Right> {
-    match write.command.plan.as_ref().and_then(|plan| plan.ddl_command.as_ref()) {
-        Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) => {
-            vec![Operation::Write.on_topic(&create.topic_name)]
-        }
-        _ => Vec::new(),
-    }
+    Vec::from_iter(write.created().map(|create| Operation::Write.on_topic(&create.topic_name)))
 }
 
 /// Returns the right on the topic of a stream or table, if there is one with this name.

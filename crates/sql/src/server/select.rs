@@ -17,10 +17,11 @@ use crate::{
     topology::ResultRow,
 };
 use futures_util::FutureExt as _;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     hash::{BuildHasher, RandomState},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc},
@@ -77,7 +78,7 @@ pub(super) struct Selects(Arc<Mutex<BTreeMap<String, RunningSelect>>>);
 
 impl Selects {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, RunningSelect>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn count(&self) -> usize {
@@ -139,18 +140,15 @@ impl Server {
     ) -> Result<Rows, Failure> {
         self.review_session(session)?;
         self.ready().await?;
-        let bad = |message: &str| Failure::new(FailureKind::BadRequest, message);
         let [piece] = complete(statement)?[..] else {
-            return Err(bad("Expected exactly one statement"));
+            return Err(Failure::bad_request("Expected exactly one statement"));
         };
         self.provide_log_stream(piece).await?;
         match read(&self.engine(), piece, session)?.statement {
             Statement::Query(query) => Box::pin(self.start_query(piece, &query, session, caller)).await,
             Statement::Print(print) => Box::pin(self.start_print(piece, print)).await,
-            _ => Err(Failure {
-                statement: Some(piece.to_owned()),
-                ..bad("Statement type not supported here: send it to '/ksql'")
-            }),
+            _ => Err(Failure::bad_request("Statement type not supported here: send it to '/ksql'")
+                .in_statement(piece)),
         }
     }
 
@@ -165,10 +163,7 @@ impl Server {
                 "Could not find topic '{}'. Check its upper and lower case, and that the server's user may describe it.{near}",
                 print.topic
             );
-            return Err(Failure {
-                statement: Some(piece.to_owned()),
-                ..Failure::new(FailureKind::BadRequest, message)
-            });
+            return Err(Failure::bad_request(message).in_statement(piece));
         }
         let permit = permit(&self.0.pushes, FailureKind::TooManyPushQueries)?;
         let from = if print.from_beginning { StartAt::Beginning } else { StartAt::End };

@@ -6,10 +6,8 @@ use super::{
     cluster::{Cluster, ClusterError, Read, StartAt, TopicRecord},
     ordered::{self, Input},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::broadcast;
 
 /// Records that a follower may be behind.
@@ -37,7 +35,7 @@ impl SharedReaders {
         topic: &str,
     ) -> Result<broadcast::Receiver<SharedRecord>, ClusterError> {
         let _opening = self.opening.lock().await;
-        let lock = || self.readers.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.readers.lock();
         if let Some(shared) = lock().get(topic) {
             return Ok(shared.subscribe());
         }
@@ -55,7 +53,7 @@ impl SharedReaders {
                 };
                 let failed = shared.is_err();
                 if sender.send(shared).is_err() || failed {
-                    let mut readers = readers.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut readers = readers.lock();
                     // Somebody may have come since the record was sent to nobody.
                     if failed || sender.receiver_count() == 0 {
                         readers.remove(&topic);
@@ -63,7 +61,7 @@ impl SharedReaders {
                     }
                 }
             }
-            readers.lock().unwrap_or_else(PoisonError::into_inner).remove(&topic);
+            readers.lock().remove(&topic);
         });
         Ok(receiver)
     }

@@ -20,11 +20,8 @@ impl Server {
         write: &mut Write,
         session: &Session,
     ) -> Result<(), ClusterError> {
-        let query = write.command.plan.as_ref().and_then(|plan| plan.query_plan.as_ref());
-        let (Some(query), Some(client), engine) = (query, self.0.parts.cluster.client(), self.engine())
-        else {
-            return Ok(());
-        };
+        let Some((query, client)) = write.query().zip(self.0.parts.cluster.client()) else { return Ok(()) };
+        let engine = self.engine();
         let fixed = if engine.queries().any(|(id, _)| id == query.query_id) {
             // CREATE OR REPLACE continues a query, which may not have committed yet.
             engine.settings_of(&query.query_id).remove(START_OFFSETS)

@@ -15,7 +15,7 @@ use crate::{
     text::{self, Error, ParsedStatement, Statement},
 };
 use config::policy::Notice;
-use std::{sync::PoisonError, time::Duration};
+use std::time::Duration;
 
 /// Maximum number of settings that the server remembers as logged. Clients choose their names.
 const MAX_LOGGED_SETTINGS: usize = 100;
@@ -56,9 +56,9 @@ impl Server {
     /// Reviews the settings of a request. Returns those without effect, and logs each of them once.
     pub(crate) fn review_session(&self, session: &Session) -> Result<Vec<Notice>, Failure> {
         let reviewed = self.engine().review_session(session);
-        let notices = reviewed.map_err(|error| Failure::new(FailureKind::BadRequest, error.to_string()))?;
+        let notices = reviewed.map_err(Failure::bad_request)?;
         for notice in &notices {
-            let mut logged = self.0.logged_settings.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut logged = self.0.logged_settings.lock();
             if logged.len() >= MAX_LOGGED_SETTINGS {
                 logged.clear();
             }
@@ -170,7 +170,7 @@ impl Server {
                 }
                 Outcome::Write(mut write) => {
                     let mut warnings = with_clause_notices(&parsed.statement, &write);
-                    if write.command.plan.as_ref().is_some_and(|plan| plan.query_plan.is_some()) {
+                    if write.query().is_some() {
                         warnings.extend(self.review_session(session)?);
                     }
                     self.choose_guarantee(&mut write, session).await?;
@@ -214,7 +214,7 @@ impl Server {
     ) -> Result<Option<StatementResponse>, Failure> {
         let Some(topic) = self.0.commands.clone() else {
             let message = "This server runs a file of statements, and takes no others.";
-            return Err(Failure::new(FailureKind::BadRequest, message));
+            return Err(Failure::bad_request(message));
         };
         let cluster = &self.0.parts.cluster;
         let may_register = !self.1.has(&rights::of_schemas(&write)).await?.contains(&false);
@@ -227,10 +227,12 @@ impl Server {
             let registered = self.with_registry(move || register(&plan, &registry)).await?;
             registered.map_err(|error| Failure::statement(piece, &error))?;
         }
-        let value = serde_json::to_vec(&write.command)
-            .map_err(|error| Failure::new(FailureKind::ServerError, error.to_string()))?;
-        let record =
-            Insertion { topic, timestamp: self.now(), key: Some(write.id.as_key()), value: Some(value) };
+        let record = Insertion {
+            topic,
+            timestamp: self.now(),
+            key: Some(write.id.as_key()),
+            value: Some(write.value()),
+        };
         let offset = match cluster.write_command(self.service_id(), record, next_offset).await? {
             // Without its offset, the next command that this server reads is most likely this one.
             CommandWrite::Written(offset) => offset.unwrap_or(next_offset),
@@ -241,7 +243,7 @@ impl Server {
         self.wait_for(offset + 1).await?;
         let status = self.engine().status(&write.id).cloned();
         let Some(status) = status else {
-            return Err(Failure::new(FailureKind::ServerError, "the result of the command is forgotten"));
+            return Err(Failure::internal("the result of the command is forgotten"));
         };
         if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
             cluster.delete_topic(&topic).await?;
@@ -279,7 +281,7 @@ impl Server {
                 let of_port = self.security().client_tls();
                 worker.secure(&self.0.parts.settings, of_port, self.credentials_for_connect()?)?;
                 let response = worker.run(&statement).await;
-                response.map_err(|failure| Failure { statement: Some(piece.to_owned()), ..failure })
+                response.map_err(|failure| failure.in_statement(piece))
             }
         }
     }
@@ -290,27 +292,24 @@ impl Server {
         let source = self.engine().catalogue().source(target).cloned().ok_or_else(|| {
             let message =
                 format!("Cannot insert values into an unknown stream/table: {}", text::quoted(target));
-            Failure::new(FailureKind::BadRequest, message)
+            Failure::bad_request(message)
         })?;
         self.require(vec![web::Operation::Write.on_topic(&source.topic)]).await?;
         if source.read_only || source.window.is_some() {
             let message = format!("Cannot insert values into read-only or windowed source {target}");
-            return Err(Failure::new(FailureKind::BadRequest, message));
+            return Err(Failure::bad_request(message));
         }
-        check_topic(&source.topic)
-            .map_err(|error| Failure::new(FailureKind::BadRequest, error.to_string()))?;
+        check_topic(&source.topic).map_err(Failure::bad_request)?;
         let (row, now, registry) = (row.to_owned(), self.now(), self.0.parts.host.registry.clone());
         let record = move || row_from_json(&source, &row, now, registry.as_ref());
         let record = self.with_registry(record).await?;
-        let record = record.map_err(|error| Failure::new(FailureKind::BadRequest, error.message))?;
+        let record = record.map_err(|error| Failure::bad_request(error.message))?;
         self.0.parts.cluster.write(record).await?;
         Ok(())
     }
 
     pub(crate) fn check_inserts(&self) -> Result<(), Failure> {
-        self.engine()
-            .check_inserts()
-            .map_err(|error| Failure::new(FailureKind::BadRequest, error.to_string()))
+        self.engine().check_inserts().map_err(Failure::bad_request)
     }
 }
 

@@ -55,9 +55,8 @@ impl Server {
         (source, keys): (&Arc<Source>, &KeyFilter),
         (session, caller): (&Session, &Caller),
     ) -> Result<TableRead, Failure> {
-        let failed = |reason: String| Failure::new(FailureKind::ServerError, reason);
         let view = async |purpose| {
-            self.0.views.read(source, purpose, keys).await.map(TableRead::View).map_err(failed)
+            self.0.views.read(source, purpose, keys).await.map(TableRead::View).map_err(Failure::internal)
         };
         let began = Instant::now();
         let limit = Duration::from_millis(
@@ -79,7 +78,7 @@ impl Server {
                         Err(error) if error.is_retriable() || matches!(error, QueryError::Remote { .. }) => {
                             (explain(&error), instance.handle.status() == Status::Running)
                         }
-                        Err(error) => return Err(failed(explain(&error))),
+                        Err(error) => return Err(Failure::internal(explain(&error))),
                     }
                 }
             };

@@ -7,9 +7,8 @@ impl Server {
     /// Ends the service, and deletes its topics. Those that queries have written stay, unless one of the patterns matches their
     /// whole name. A server that starts with the same id later begins anew.
     pub(crate) async fn terminate(&self, patterns: &[String]) -> Result<StatementResponse, Failure> {
-        let invalid = |error: java::Error| {
-            Failure::new(FailureKind::BadRequest, format!("Invalid pattern in deleteTopicList: {error}"))
-        };
+        let invalid =
+            |error: java::Error| Failure::bad_request(format!("Invalid pattern in deleteTopicList: {error}"));
         let patterns = patterns.iter().map(|pattern| AnchoredPattern::new(pattern));
         let patterns = patterns.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
         self.ready().await?;

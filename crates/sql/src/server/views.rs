@@ -16,11 +16,12 @@ use crate::{
 };
 use bytes::Bytes;
 use follower::{Follower, Snapshot};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 use streams::{InputRecord, backend::Order};
@@ -162,7 +163,7 @@ impl Views {
     }
 
     fn views(&self) -> MutexGuard<'_, BTreeMap<(String, Purpose), Arc<View>>> {
-        self.views.lock().unwrap_or_else(PoisonError::into_inner)
+        self.views.lock()
     }
 
     fn view(&self, source: &Arc<Source>, purpose: Purpose) -> Result<Arc<View>, String> {

@@ -1,7 +1,7 @@
 //! Test cases in files of JSON, as ksqlDB's test runner and its own tests have them.
 use super::{Bench, DEFAULT_TOPIC, Failure, judge_error, statements};
 use crate::{
-    engine::TopicInfo,
+    engine::{TopicInfo, to_text},
     format::parse_exactly,
     text::{self, Error, Statement},
 };
@@ -63,9 +63,7 @@ impl Case {
 
     /// Runs the case. The error says what is not as expected.
     pub fn run(&self) -> Result<()> {
-        let properties = self.json["properties"].as_object().into_iter().flatten();
-        let setting = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let mut bench = Bench::new(properties.map(|(name, value)| (name.clone(), setting(value))).collect());
+        let mut bench = Bench::new(self.json["properties"].as_object().map(to_text).unwrap_or_default());
         let result = self.play(&mut bench);
         if let Some(expected) = self.error() {
             return judge_error(result, expected);

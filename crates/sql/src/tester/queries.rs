@@ -7,11 +7,7 @@ use crate::{
     text::Error,
     topology::{Host, Layout, laid_out},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{Decision, ErrorPolicy, InputRecord, OutputRecord, State, TaskOptions, TestDriver};
 
 /// Begins the ids of applications in ksqlDB's test runner. Tests name internal topics with it.
@@ -67,7 +63,7 @@ impl Bench {
             None => (self.queries.len(), State::default(), self.records.clone()),
         };
         let log = Arc::clone(&self.log);
-        let note = move |line: String| log.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+        let note = move |line: String| log.lock().push(line);
         let note_row = note.clone();
         let host = Arc::new(Host {
             now: Box::new(|| NOW),

@@ -19,11 +19,6 @@ pub(super) fn window_bytes(source: Option<&Source>) -> usize {
     source.and_then(|source| source.window).map_or(0, WindowInfo::key_bytes)
 }
 
-fn keys(schema: &Schema) -> Vec<Field> {
-    let field = |column: &Column| Field { name: column.name.clone(), kind: column.kind.clone() };
-    schema.key().map(field).collect()
-}
-
 /// A key or a value of a source: its format, and its columns.
 pub(super) struct Part {
     format: Format,
@@ -47,7 +42,7 @@ impl Part {
 
     pub(super) fn key(source: &Source, registry: &Arc<dyn Registry>) -> Result<Self> {
         let topic = Topic { registry: Some(registry), name: &source.topic, is_key: true };
-        Self::new(&source.formats.key_format, &source.formats.key_features, keys(&source.schema), topic)
+        Self::new(&source.formats.key_format, &source.formats.key_features, source.schema.key_fields(), topic)
     }
 
     pub(super) fn value(source: &Source, registry: &Arc<dyn Registry>) -> Result<Self> {

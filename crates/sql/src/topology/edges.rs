@@ -1,6 +1,6 @@
 //! Reads records of topics into rows, and writes rows back.
 use super::{
-    ResultRow,
+    Host, ResultRow,
     failures::{RecordError, Target},
     rows::{Row, TimestampAt, row_size},
 };
@@ -74,6 +74,14 @@ pub(super) struct KeySerde {
 impl KeySerde {
     pub(super) fn new(codec: impl KeyCodec, columns: &[Field], window: Option<WindowInfo>) -> Self {
         Self { codec: Box::new(codec), window, width: columns.len() }
+    }
+
+    /// For the topic of a source.
+    pub(super) fn of_source(step: &SourceStep, host: &Host) -> Result<Self, Error> {
+        let (key, formats) = (step.source_schema.key_fields(), &step.formats);
+        let topic = host.topic(&step.topic_name, true);
+        let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
+        Ok(Self::new(codec, &key, step.window_info))
     }
 
     /// For the stores and internal topics of earlier releases and of transient queries.

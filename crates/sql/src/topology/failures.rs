@@ -1,10 +1,11 @@
 //! Why a query could not take a record in, or hand a row on. The kind decides whether the query may go on.
 use crate::eval::RowError;
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicI64, AtomicU64, Ordering::Relaxed},
     },
 };
@@ -49,11 +50,11 @@ pub(crate) struct TopicTallies(Mutex<BTreeMap<String, Arc<Tally>>>);
 
 impl TopicTallies {
     pub(crate) fn of(&self, topic: &str) -> Arc<Tally> {
-        Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(topic.to_owned()).or_default())
+        Arc::clone(self.0.lock().entry(topic.to_owned()).or_default())
     }
 
     pub(crate) fn counts(&self) -> Vec<(String, u64)> {
-        let tallies = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let tallies = self.0.lock();
         tallies.iter().map(|(topic, tally)| (topic.clone(), tally.count())).collect()
     }
 }

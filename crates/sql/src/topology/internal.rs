@@ -14,11 +14,12 @@ use crate::{
     text::{ColumnRole, Field, SqlType},
 };
 use bytes::Bytes;
+use parking_lot::RwLock;
 use schema::data::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
@@ -244,10 +245,8 @@ impl<T: 'static> Serde<T> for InEachSubject<T> {
     fn serialize(&self, topic: &str, value: &T) -> Result<Bytes, SerdeError> {
         // Streams gives a serde the name of a store, and not that of its changelog.
         let is_store = ["-store", "-Materialize", "-Reduce"].iter().any(|end| topic.ends_with(end));
-        if (is_store || topic.ends_with("-repartition"))
-            && !self.topics.read().unwrap_or_else(PoisonError::into_inner).contains(topic)
-        {
-            self.topics.write().unwrap_or_else(PoisonError::into_inner).insert(topic.to_owned());
+        if (is_store || topic.ends_with("-repartition")) && !self.topics.read().contains(topic) {
+            self.topics.write().insert(topic.to_owned());
             let topic = if is_store { &format!("{}-{topic}-changelog", self.application_id) } else { topic };
             if let Err(error) = (self.for_topic)(topic).serialize(topic, value) {
                 tracing::info!("no schema is registered for {topic}: {error}");

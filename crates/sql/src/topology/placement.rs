@@ -198,16 +198,13 @@ impl TopologyBuilder<'_> {
         let is_table = matches!(step, Step::TableSource(_) | Step::TableSourceV1(_));
         let is_looked_up =
             is_table && self.state.survey.groups[group].has_lookup && matches!(rule, Rule::Repartition);
-        let (formats, topic) = (&source.formats, self.host.topic(&source.topic_name, true));
-        let codec =
-            Codec::for_topic(&formats.key_format, &formats.key_features, relation.key.clone(), topic)?;
         let check = Arc::new(PartitionCheck {
             name,
             topic: source.topic_name.clone(),
             partitions,
             is_looked_up,
             group,
-            source_keys: KeySerde::new(codec, &relation.key, relation.window),
+            source_keys: KeySerde::of_source(source, &self.host)?,
             group_keys,
             rule,
             has_misplaced_key: AtomicBool::new(false),

@@ -150,12 +150,9 @@ impl SourceReader {
     }
 
     pub(super) fn of_step(step: &SourceStep, host: &Host) -> Result<Self> {
-        let field = |column: &Column| Field { name: column.name.clone(), kind: column.kind.clone() };
-        let key: Vec<Field> = step.source_schema.key().map(field).collect();
-        let (formats, topic) = (&step.formats, host.topic(&step.topic_name, true));
-        let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
+        let key = step.source_schema.key_fields();
         Ok(Self {
-            keys: KeySerde::new(codec, &key, step.window_info),
+            keys: KeySerde::of_source(step, host)?,
             reader: Reader::new(step, &key, host.topic(&step.topic_name, false))?,
             canonical: KeySerde::internal(&key, None),
         })

@@ -87,7 +87,7 @@ impl Survey {
     }
 
     fn visit(&mut self, plan: &Step, step: &Step, group: Option<usize>, side: &str) {
-        if let Some(source) = source_of(step) {
+        if let Some(source) = step.as_source() {
             let is_table = !matches!(step, Step::StreamSource(_) | Step::WindowedStreamSource(_));
             if is_table && row_time_columns(plan, step).is_some_and(|columns| columns.is_empty()) {
                 self.untimed_tables.insert(id(step));
@@ -150,11 +150,11 @@ impl Survey {
                         Step::TableSelect(it) => Some(&*it.source),
                         _ => None,
                     });
-                    self.lookup_tables.extend(selected.find(|step| source_of(step).is_some()).map(id));
+                    self.lookup_tables.extend(selected.find(|step| step.as_source().is_some()).map(id));
                 }
             }
             // The table has no store before its new key.
-            ([input], _) if matches!(step, Step::TableSelectKey(_)) && source_of(input).is_some() => {}
+            ([input], _) if matches!(step, Step::TableSelectKey(_)) && input.as_source().is_some() => {}
             (inputs, _) => inputs.iter().for_each(|input| self.visit(plan, input, below, side)),
         }
     }
@@ -197,17 +197,6 @@ impl Survey {
 fn side_name(join: &Step, side: &str) -> String {
     let name = join.properties().query_context.rsplit('/').next().unwrap_or_default();
     format!("{}{side}", name.strip_suffix("Join").unwrap_or_default())
-}
-
-pub(super) fn source_of(step: &Step) -> Option<&SourceStep> {
-    match step {
-        Step::StreamSource(it)
-        | Step::WindowedStreamSource(it)
-        | Step::TableSourceV1(it)
-        | Step::TableSource(it)
-        | Step::WindowedTableSource(it) => Some(it),
-        _ => None,
-    }
 }
 
 /// Returns the columns of a step that are copies of a table's ROWTIME, or `None` if something is computed from it.

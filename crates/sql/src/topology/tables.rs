@@ -7,7 +7,6 @@ use super::{
     rows::{NewKey, Row},
     states::{Conversion, StoredColumn},
     stream,
-    survey::source_of,
 };
 use crate::{
     catalogue::Formats,
@@ -103,7 +102,7 @@ impl TopologyBuilder<'_> {
 
     /// Gives the rows of a table another form of their key, which is computed from the key alone.
     pub(super) fn select_table_key(&mut self, step: &Step, it: &SelectKeyStep) -> Result<Relation> {
-        let relation = match source_of(&it.source) {
+        let relation = match it.source.as_source() {
             Some(source) => self.source(source)?,
             None => self.build(&it.source)?,
         };
@@ -137,7 +136,7 @@ impl TopologyBuilder<'_> {
         let mut columns: Vec<StoredColumn> =
             relation.columns.iter().cloned().map(StoredColumn::same).collect();
         if let Step::TableSelectKey(it) = step
-            && let Some(source) = source_of(&it.source).filter(|source| source.pseudo_column_version == 0)
+            && let Some(source) = it.source.as_source().filter(|source| source.pseudo_column_version == 0)
         {
             // ROWPARTITION and ROWOFFSET came with ksqlDB 7.1.
             let later = columns.iter_mut().skip(row_time_index(source) + 1).take(2);

@@ -4,7 +4,7 @@ use super::{
     edges::{Key, RowSerde},
     evaluator::Evaluator,
     records,
-    rows::Row,
+    rows::{NewKey, Row},
 };
 use crate::{
     eval::{Program, Scope, compile},
@@ -43,20 +43,13 @@ impl TopologyBuilder<'_> {
     /// Returns the changes of a table under keys that are computed from the old ones. The union has the only store.
     fn changes_with_key(&mut self, step: &SelectKeyStep) -> Result<Relation> {
         let relation = self.build(&step.source)?;
-        let scope = Scope::new(&relation.key, self.functions);
-        let programs = step.key_expressions.iter().map(|part| compile(part, &scope));
-        let programs = programs.collect::<std::result::Result<Vec<Program>, Error>>()?;
-        let field = |(index, (part, program)): (usize, (_, &Program))| Field {
-            name: key_name(part, index),
-            kind: program.kind.clone().unwrap_or(SqlType::String),
-        };
-        let key = step.key_expressions.iter().zip(&programs).enumerate().map(field).collect();
+        let new =
+            NewKey::new(&step.key_expressions, &relation.key, &Scope::new(&relation.key, self.functions))?;
+        let key = new.key.clone();
         let evaluator = Evaluator::new(&self.host, &step.key_expressions);
         let with_key = move |record: StreamRecord<Key, Row>| {
             let Some(old) = &record.key else { return Vec::new() };
-            let what = "Error computing the key of a row of UNION ALL";
-            let columns = evaluator
-                .run(|scratch| programs.iter().map(|it| it.evaluate(&old.columns, scratch, &what)).collect());
+            let (columns, _) = evaluator.run(|scratch| new.run(&old.columns, scratch));
             vec![record.with_key(Key::of(columns, None))]
         };
         Ok(Relation {

@@ -79,17 +79,10 @@ pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
     if !matches!(join, Step::StreamTableJoin(_)) || join.union_inputs().is_some() {
         return None;
     }
-    let (mut names, mut seen) = (Vec::new(), BTreeSet::new());
-    for expression in select.select_expressions.iter().map(|it| &it.expression).chain(condition) {
-        expression.walk(&mut |part| {
-            if let Expression::Column { name, .. } = part
-                && seen.insert(name)
-            {
-                names.push(name.clone());
-            }
-        });
-    }
-    Some(names)
+    let expressions = select.select_expressions.iter().map(|it| &it.expression).chain(condition);
+    let mut seen = BTreeSet::new();
+    let names = expressions.flat_map(Expression::column_names).filter(|name| seen.insert(*name));
+    Some(names.map(str::to_owned).collect())
 }
 
 /// Whether a stream has the key of its source, so that a join does not write it to a repartition topic.
@@ -104,13 +97,7 @@ fn keeps_key(step: &Step, converts_keys: ConvertsKeys<'_>) -> bool {
 
 fn with<'a>(used: Names<'a>, expressions: impl IntoIterator<Item = &'a Expression>) -> Names<'a> {
     let mut used = used?;
-    for expression in expressions {
-        expression.walk(&mut |part| {
-            if let Expression::Column { name, .. } = part {
-                used.insert(name.as_str());
-            }
-        });
-    }
+    used.extend(expressions.into_iter().flat_map(Expression::column_names));
     Some(used)
 }
 

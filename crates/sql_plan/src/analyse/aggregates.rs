@@ -1,6 +1,7 @@
 //! Takes aggregate functions out of expressions, and checks what stands beside them.
-use super::names::{Names, SelectedColumn, is_system};
+use super::names::{Names, SelectedColumn};
 use crate::{
+    catalogue::WINDOW_BOUNDS,
     eval::{Scope, Scratch, compile},
     functions::{Aggregation, Argument, Body, Functions},
     text::{Call, Error, Expression, Field, SqlType},
@@ -19,8 +20,8 @@ pub(crate) struct Aggregates {
     pub kinds: Vec<Aggregation>,
 }
 
-fn is_aggregate(expression: &Expression, functions: &Functions) -> bool {
-    matches!(expression, Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()))
+pub(crate) fn is_aggregate(expression: &Expression, functions: &Functions) -> bool {
+    matches!(expression, Expression::Call(call) if functions.is_aggregate(&call.name))
 }
 
 impl Aggregates {
@@ -32,21 +33,13 @@ impl Aggregates {
         columns: &[Field],
         functions: &Functions,
     ) -> Result<Expression> {
-        let mut problem = None;
-        let rewritten = expression.rewrite(&mut |part| {
-            let Expression::Call(call) = part else { return None };
-            if !is_aggregate(part, functions) {
-                return None;
+        expression.try_rewrite(&mut |part| match part {
+            Expression::Call(call) if functions.is_aggregate(&call.name) => {
+                let index = self.add(call, names, columns, functions)?;
+                Ok(Some(Expression::column(format!("KSQL_AGG_VARIABLE_{index}"))))
             }
-            match self.add(call, names, columns, functions) {
-                Ok(index) => Some(Expression::column(format!("KSQL_AGG_VARIABLE_{index}"))),
-                Err(error) => {
-                    problem.get_or_insert(error);
-                    Some(Expression::Null)
-                }
-            }
-        });
-        problem.map_or(Ok(rewritten), Err)
+            _ => Ok(None),
+        })
     }
 
     fn add(&mut self, call: &Call, names: &Names, columns: &[Field], functions: &Functions) -> Result<usize> {
@@ -54,22 +47,14 @@ impl Aggregates {
         if call.arguments.is_empty() {
             call.arguments.push(self.star.clone());
         }
-        let mut nested = None;
-        for argument in &call.arguments {
-            argument.walk(&mut |part| match part {
-                Expression::Call(inner) if is_aggregate(part, functions) => {
-                    nested = nested.or(Some(&inner.name));
-                }
-                _ => {}
-            });
-        }
-        if let Some(inner) = nested {
-            let hint = "Put the inner aggregate into a subquery.".to_owned();
+        let nested =
+            call.arguments.iter().flat_map(Expression::calls).find(|it| functions.is_aggregate(&it.name));
+        if let Some(Call { name: inner, .. }) = nested {
             return Err(Error::new(format!(
                 "Aggregate functions can not be nested: {}({inner}())",
                 call.name
             ))
-            .hint(Some(hint)));
+            .advise("Put the inner aggregate into a subquery."));
         }
         call.arguments = call.arguments.iter().map(|argument| names.internal(argument)).collect();
         if let Some(index) = self.calls.iter().position(|known| *known == call) {
@@ -90,7 +75,7 @@ pub fn aggregation(call: &Call, columns: &[Field], functions: &Functions) -> Res
     for argument in &call.arguments {
         let program = compile(argument, &scope)?;
         arguments.push(program.kind.clone().map_or(Argument::Null, Argument::Value));
-        let literal = !argument.any(&|part| matches!(part, Expression::Column { .. }));
+        let literal = !argument.has_column();
         values.push(if literal { program.run(&[], &mut Scratch::new(0, 0)).ok() } else { None });
     }
     let found = function.overload(&arguments).map_err(|message| Error::new(message).at(call.at))?;
@@ -112,14 +97,8 @@ pub fn aggregation(call: &Call, columns: &[Field], functions: &Functions) -> Res
             }
         }
     }
-    let kinds: Vec<SqlType> = arguments
-        .into_iter()
-        .take(fixed_from)
-        .map(|argument| match argument {
-            Argument::Value(kind) => kind,
-            _ => SqlType::String,
-        })
-        .collect();
+    let kind = |argument: Argument| argument.kind().unwrap_or(SqlType::String);
+    let kinds: Vec<SqlType> = arguments.into_iter().take(fixed_from).map(kind).collect();
     match found.form.form().body {
         Body::Aggregate(make) => {
             let aggregation = make(&kinds, &constants).map_err(Error::new)?;
@@ -144,7 +123,7 @@ pub(crate) fn check_grouping(
         return Vec::new();
     }
     if let Expression::Column { name, .. } = expression {
-        let bounds = is_system(name) && name.starts_with("WINDOW");
+        let bounds = WINDOW_BOUNDS.iter().any(|(bound, _)| bound == name);
         return if bounds { Vec::new() } else { vec![expression.clone()] };
     }
     let mut missing = Vec::new();

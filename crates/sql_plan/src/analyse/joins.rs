@@ -38,7 +38,7 @@ pub(crate) fn criteria(on: &Expression, right: &str, names: &Names) -> Result<Ve
                 let next = equality(part, (first, second), right, names).map_err(|error| error.at(*at))?;
                 if all.iter().any(|known| known.left == next.left && known.right == next.right) {
                     let hint = format!("Equalities must differ, and {} stands there twice.", next.shown());
-                    return Err(several_conditions(&on).hint(Some(hint)));
+                    return Err(several_conditions(&on).advise(&hint));
                 }
                 all.push(next);
             }

@@ -1,6 +1,6 @@
 //! Finds the source of each column, and names each column of the result.
 use crate::{
-    catalogue::{PSEUDO_COLUMNS, Source, WINDOW_BOUNDS},
+    catalogue::{PSEUDO_COLUMNS, Source, WINDOW_BOUNDS, is_system_column},
     eval::{Scope, compile, parse_timestamp},
     functions::Functions,
     plan::{KeyPart, SORT_COLUMN_PREFIX, Step},
@@ -60,10 +60,6 @@ pub(crate) struct SelectedColumn {
     pub named: bool,
 }
 
-pub(crate) fn is_system(name: &str) -> bool {
-    PSEUDO_COLUMNS.iter().chain(&WINDOW_BOUNDS).any(|(system, _)| *system == name)
-}
-
 /// An expression as people wrote it: without the sources of its columns.
 pub(crate) fn unqualified(expression: &Expression) -> Expression {
     expression.rewrite(&mut |part| match part {
@@ -98,29 +94,19 @@ impl Names {
         clause: &str,
         extra: &[&str],
     ) -> Result<Expression> {
-        let mut problem = None;
-        let resolved = expression.rewrite(&mut |part| {
+        expression.try_rewrite(&mut |part| {
             if let Expression::Lambda { parameters, body } = part {
                 // A plan stores `A.X` as `X`, which would then mean the parameter.
-                let is_column = |parameter: &&String| {
-                    body.any(&|part| matches!(part, Expression::Column { name, .. } if name == *parameter))
-                };
+                let is_column = |parameter: &&String| body.column_names().any(|name| name == *parameter);
                 if let Some(name) = parameters.iter().find(is_column) {
-                    problem.get_or_insert(Error::new(format!(
+                    return Err(Error::new(format!(
                         "Lambda function argument can't be a column name: {name}"
                     )));
                 }
             }
-            let Expression::Column { source, name, at } = part else { return None };
-            match self.source_of(source.as_deref(), name, *at, clause, extra) {
-                Ok(replacement) => Some(replacement),
-                Err(error) => {
-                    problem.get_or_insert(error);
-                    None
-                }
-            }
-        });
-        problem.map_or(Ok(resolved), Err)
+            let Expression::Column { source, name, at } = part else { return Ok(None) };
+            self.source_of(source.as_deref(), name, *at, clause, extra).map(Some)
+        })
     }
 
     fn source_of(
@@ -160,7 +146,7 @@ impl Names {
                 let near = nearest(name, known.map(|column| column.name.as_str()));
                 let near = near.map(|near| format!("Did you mean {near}?"));
                 let in_subquery =
-                    is_system(name) && self.sources.iter().any(|alias| alias.subquery.is_some());
+                    is_system_column(name) && self.sources.iter().any(|alias| alias.subquery.is_some());
                 let select_it = in_subquery.then(|| format!("Select {name} in the subquery, with an alias."));
                 let mut message = format!("{at}: {clause} column '{full}' cannot be resolved.");
                 if clause == "SELECT" && source.is_none() && self.joined() && name.starts_with("ROWKEY") {
@@ -275,7 +261,8 @@ impl Names {
                     let expression = self.qualified(value, "SELECT", &extra)?;
                     let is_own = |alias: &str| matches!(value, Expression::Column { name, .. } if name.eq_ignore_ascii_case(alias));
                     let reserved = alias.as_ref().map(|alias| alias.to_uppercase());
-                    if let Some(alias) = reserved.as_ref().filter(|alias| is_system(alias) && !is_own(alias))
+                    if let Some(alias) =
+                        reserved.as_ref().filter(|alias| is_system_column(alias) && !is_own(alias))
                     {
                         let message = format!(
                             "{} is a reserved column name. You cannot use it as an alias for a column.",
@@ -406,32 +393,21 @@ pub(crate) fn listed(items: &[String], word: &str) -> String {
 /// Lets times be compared to text: `ROWTIME > '2020-01-01'`.
 pub(crate) fn with_times(condition: &Expression) -> Result<Expression> {
     let is_time = |side: &Expression| matches!(side, Expression::Column { name, .. } if name == "ROWTIME" || WINDOW_BOUNDS.iter().any(|(bound, _)| bound == name));
-    let mut problem = None;
-    let mut moment = |side: &Expression| match side {
-        Expression::String(text) => Box::new(match parse_timestamp(text) {
-            Ok(at) => Expression::Bigint(at),
-            Err(error) => {
-                problem.get_or_insert(Error::new(error.to_string()));
-                Expression::Null
-            }
-        }),
-        other => Box::new(other.clone()),
+    let moment = |side: &Expression| -> Result<Box<Expression>> {
+        let Expression::String(text) = side else { return Ok(Box::new(side.clone())) };
+        let at = parse_timestamp(text).map_err(|error| Error::new(error.to_string()))?;
+        Ok(Box::new(Expression::Bigint(at)))
     };
-    let rewritten = condition.rewrite(&mut |part| match part {
+    condition.try_rewrite(&mut |part| match part {
         Expression::Comparison { operator, left, right, at } if is_time(left) || is_time(right) => {
-            Some(Expression::Comparison {
-                operator: *operator,
-                left: moment(left),
-                right: moment(right),
-                at: *at,
-            })
+            let (left, right) = (moment(left)?, moment(right)?);
+            Ok(Some(Expression::Comparison { operator: *operator, left, right, at: *at }))
         }
         Expression::Between { value, from, to } if is_time(value) => {
-            Some(Expression::Between { value: value.clone(), from: moment(from), to: moment(to) })
+            Ok(Some(Expression::Between { value: value.clone(), from: moment(from)?, to: moment(to)? }))
         }
-        _ => None,
-    });
-    problem.map_or(Ok(rewritten), Err)
+        _ => Ok(None),
+    })
 }
 
 /// Checks that a condition is a BOOLEAN.

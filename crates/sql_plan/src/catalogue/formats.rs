@@ -55,8 +55,7 @@ impl Format {
         let known = ALL.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, format)| *format);
         known.ok_or_else(|| {
             let near = crate::text::nearest(name, ALL.iter().map(|(name, _)| *name));
-            let near = near.map(|near| format!("Did you mean {near}?"));
-            Error::new(format!("Unknown format: {}", name.to_uppercase())).hint(near)
+            Error::new(format!("Unknown format: {}", name.to_uppercase())).suggest(near)
         })
     }
 

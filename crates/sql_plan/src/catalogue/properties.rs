@@ -110,12 +110,12 @@ impl SourceProperties {
             .filter(|name| known().all(|known| known != *name))
             .collect();
         if let Some(first) = unknown.first() {
-            let near = nearest(first, known()).map(|near| format!("Did you mean {near}?"));
+            let near = nearest(first, known());
             let message = format!(
                 "Failed to prepare statement: Invalid config variable(s) in the WITH clause: {}",
                 unknown.join(",")
             );
-            return Err(Error::new(message).hint(near));
+            return Err(Error::new(message).suggest(near));
         }
         let is_repeated = |(index, property): &(usize, &Property)| {
             properties[..*index].iter().any(|it| it.name == property.name && it.value != property.value)
@@ -286,7 +286,7 @@ impl<'a> Reader<'a> {
                 let message = format!(
                     "Invalid value {name} for property WINDOW_TYPE: String must be one of: SESSION, HOPPING, TUMBLING, null"
                 );
-                return Err(Error::new(message).hint(near.map(|near| format!("Did you mean {near}?"))));
+                return Err(Error::new(message).suggest(near));
             }
         };
         match (kind, size) {

@@ -78,6 +78,11 @@ impl Schema {
         schema
     }
 
+    /// The key columns as fields.
+    pub fn key_fields(&self) -> Vec<Field> {
+        self.key().map(|column| Field { name: column.name.clone(), kind: column.kind.clone() }).collect()
+    }
+
     /// The value columns as fields.
     pub fn fields(&self) -> Vec<Field> {
         self.value().map(|column| Field { name: column.name.clone(), kind: column.kind.clone() }).collect()

@@ -18,44 +18,43 @@ pub fn common_type<'e>(
         common = match (common, kind_of(expression)?) {
             (None, kind) => kind,
             (common, None) => common,
-            (Some(common), Some(kind)) => Some(join(expression, &kind, &common, kind_of)?),
+            (Some(common), Some(kind)) => {
+                let mismatch = || {
+                    Error::new(format!(
+                        "operator does not exist: {common} = {kind} ({expression})\nHint: You might need to add explicit type casts."
+                    ))
+                };
+                Some(join(expression, &kind, &common, kind_of, &mismatch)?)
+            }
         };
     }
     Ok(common)
 }
 
+/// What is inside a constructor is compared part by part. `mismatch` names the outermost types.
 fn join(
     expression: &Expression,
     kind: &SqlType,
     common: &SqlType,
     kind_of: &KindOf<'_>,
+    mismatch: &dyn Fn() -> Error,
 ) -> Result<SqlType, Error> {
-    let mismatch = || {
-        let text = format!(
-            "operator does not exist: {common} = {kind} ({expression})\nHint: You might need to add explicit type casts."
-        );
-        Error::new(text)
-    };
-    // What is inside a constructor is compared part by part. The outer type is the one to tell if it fails.
-    let inner = |result: Result<SqlType, Error>| {
-        result.map_err(|error| if error.message.starts_with("operator") { mismatch() } else { error })
-    };
-    let join_all = |common: &SqlType, parts: &mut dyn Iterator<Item = &Expression>| {
+    let join_all = |common: &SqlType, parts: &mut dyn Iterator<Item = &Expression>| -> Result<_, Error> {
         let mut common = common.clone();
         for part in parts {
             if let Some(kind) = kind_of(part)? {
-                common = join(part, &kind, &common, kind_of)?;
+                common = join(part, &kind, &common, kind_of, mismatch)?;
             }
         }
         Ok(common)
     };
     match (expression, common) {
         (Expression::Array(items), SqlType::Array(item)) => {
-            inner(join_all(item, &mut items.iter())).map(SqlType::array)
+            join_all(item, &mut items.iter()).map(SqlType::array)
         }
         (Expression::Map(entries), SqlType::Map(key, value)) => {
-            let key = inner(join_all(key, &mut entries.iter().map(|(key, _)| key)))?;
-            let value = inner(join_all(value, &mut entries.iter().map(|(_, value)| value)))?;
+            let key = join_all(key, &mut entries.iter().map(|(key, _)| key))?;
+            let value = join_all(value, &mut entries.iter().map(|(_, value)| value))?;
             Ok(SqlType::map(key, value))
         }
         (Expression::Struct(values), SqlType::Struct(fields)) => {
@@ -63,7 +62,7 @@ fn join(
             for (name, value) in values {
                 let known = fields.iter().find(|field| field.name == *name);
                 let kind = match (known, kind_of(value)?) {
-                    (Some(known), Some(kind)) => inner(join(value, &kind, &known.kind, kind_of))?,
+                    (Some(known), Some(kind)) => join(value, &kind, &known.kind, kind_of, mismatch)?,
                     (Some(known), None) => known.kind.clone(),
                     (None, Some(kind)) => kind,
                     (None, None) => continue,

@@ -181,7 +181,7 @@ fn too_complex() -> Error {
     Error::new(format!(
         "The expressions have more than {MAX_STEPS} parts once BETWEEN, IN and CASE are written out."
     ))
-    .hint(Some("Compute the inner parts in a subquery.".to_owned()))
+    .advise("Compute the inner parts in a subquery.")
 }
 
 fn literal(kind: Option<SqlType>, value: Value) -> Program {
@@ -202,8 +202,8 @@ fn column(source: Option<&str>, name: &str, at: Location, scope: &Scope<'_>) -> 
     let Some(place) = place else {
         let full = source.map_or(name.to_owned(), |source| format!("{source}.{name}"));
         let known = scope.columns.iter().map(|column| column.name.as_str());
-        let near = nearest(name, known).map(|near| format!("Did you mean {near}?"));
-        return Err(Error::new(format!("Unknown column {full}.")).at(at).hint(near));
+        let near = nearest(name, known);
+        return Err(Error::new(format!("Unknown column {full}.")).at(at).suggest(near));
     };
     let kind = Some(scope.columns[place].kind.clone());
     Ok(Program { kind, constant: false, run: Box::new(move |row, _| Ok(row[place].clone())) })

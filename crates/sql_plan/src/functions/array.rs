@@ -1,5 +1,5 @@
 //! Functions of arrays.
-use super::{Call, Function, each, form, function, lenient};
+use super::{Call, Function, each, form, function, lenient, math::extreme_of};
 use crate::{
     eval::{RowError, printed},
     text::SqlType,
@@ -73,12 +73,12 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "ARRAY_MAX",
             "The largest element.",
-            vec![form("(array ARRAY<T>) -> T", |call| extreme(call, Ordering::Greater))],
+            vec![form("(array ARRAY<T>) -> T", |call| Ok(extreme_of(call.items(0)?, Ordering::Greater)))],
         ),
         define(
             "ARRAY_MIN",
             "The smallest element.",
-            vec![form("(array ARRAY<T>) -> T", |call| extreme(call, Ordering::Less))],
+            vec![form("(array ARRAY<T>) -> T", |call| Ok(extreme_of(call.items(0)?, Ordering::Less)))],
         ),
         define(
             "ARRAY_REMOVE",
@@ -135,14 +135,6 @@ fn joined(call: &mut Call<'_>) -> Result {
     let parts: std::result::Result<Vec<String>, RowError> =
         items.iter().map(|item| printed(item, kind)).collect();
     Ok(parts?.join(separator).into())
-}
-
-fn extreme(call: &Call<'_>, wanted: Ordering) -> Result {
-    let items = call.items(0)?.iter().filter(|item| !item.is_null());
-    Ok(items
-        .reduce(|best, item| if item.compare(best) == Some(wanted) { item } else { best })
-        .cloned()
-        .unwrap_or_default())
 }
 
 fn sorted(call: &mut Call<'_>) -> Result {

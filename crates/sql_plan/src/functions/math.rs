@@ -195,7 +195,7 @@ fn whole(call: &Call<'_>, compute: fn(f64) -> f64, rounding: Rounding) -> Result
     })
 }
 
-fn extreme_of(values: &[Value], wanted: Ordering) -> Value {
+pub(super) fn extreme_of(values: &[Value], wanted: Ordering) -> Value {
     let values = values.iter().filter(|value| !value.is_null());
     let best = values.reduce(|best, value| if value.compare(best) == Some(wanted) { value } else { best });
     best.cloned().unwrap_or_default()

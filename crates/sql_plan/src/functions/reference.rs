@@ -5,11 +5,7 @@ use std::fmt::Write;
 /// What DESCRIBE FUNCTION shows.
 pub fn describe(function: &Function) -> String {
     let name = function.name.to_uppercase();
-    let kind = match function {
-        _ if function.is_aggregate() => "AGGREGATE",
-        _ if function.is_table() => "TABLE",
-        _ => "SCALAR",
-    };
+    let kind = function.kind();
     let mut text = format!(
         "Name        : {name}\nOverview    : {}\nType        : {kind}\nVariations  :\n",
         function.about

@@ -396,18 +396,12 @@ fn split_to_map(call: &mut Call<'_>) -> Result {
     if entries.is_empty() || keys.is_empty() || entries == keys {
         return Ok(Value::Null);
     }
-    let mut map: Vec<(Value, Value)> = Vec::new();
-    for entry in text.split(entries).filter(|entry| !entry.is_empty()) {
+    let entry = |entry: &str| {
         // What follows a second delimiter is lost, as in ksqlDB.
         let mut parts = entry.split(keys);
-        let (Some(key), Some(value)) = (parts.next(), parts.next()) else { continue };
-        let (key, value) = (Value::from(key), Value::from(value));
-        match map.iter_mut().find(|(known, _)| *known == key) {
-            Some(known) => known.1 = value,
-            None => map.push((key, value)),
-        }
-    }
-    Ok(Value::Map(map.into()))
+        Some((Value::from(parts.next()?), Value::from(parts.next()?)))
+    };
+    Ok(super::map::merged(text.split(entries).filter_map(entry)))
 }
 
 /// The start of a part, counted from 0. What lies outside is moved to the end that it passed.

@@ -87,10 +87,8 @@ impl Planner<'_> {
                 return Ok(None);
             }
             Statement::DropSource { kind, if_exists, name, .. } => {
-                match self.drop_source(*kind, *if_exists, name)? {
-                    Some(command) => (Some(command), None),
-                    None => return Ok(None),
-                }
+                let Some(command) = self.drop_source(*kind, *if_exists, name)? else { return Ok(None) };
+                (Some(command), None)
             }
             Statement::CreateType { if_not_exists, name, kind } => {
                 if *if_not_exists && self.catalogue.types().any(|(known, _)| known == name) {
@@ -118,9 +116,7 @@ impl Planner<'_> {
 
     /// The rules of CREATE OR REPLACE that stored commands were not held to.
     fn check_replacement(&self, plan: &Plan) -> Result<()> {
-        let Some(DdlCommand::CreateStream(new) | DdlCommand::CreateTable(new)) = &plan.ddl_command else {
-            return Ok(());
-        };
+        let Some(new) = plan.created() else { return Ok(()) };
         let Some(old) = self.catalogue.source(&new.source_name) else { return Ok(()) };
         if plan.query_plan.as_ref().is_some_and(|query| query.sources.contains(&old.name)) {
             return Err(Error::new(format!("Source name '{}' should not be referenced itself.", old.name)));
@@ -157,14 +153,8 @@ impl Planner<'_> {
     fn create_source(&self, create: &CreateSource) -> Result<DdlCommand> {
         let properties = SourceProperties::read(&create.properties, false)?;
         let kind = create.kind.to_string().to_lowercase();
-        if create.or_replace && create.read_only {
-            return Err(Error::new(format!(
-                "Cannot add {kind} '{}': CREATE OR REPLACE is not supported on source {kind}s.",
-                create.name
-            )));
-        }
-        let replaces = self.catalogue.source(&create.name).filter(|old| create.or_replace && old.read_only);
-        if replaces.is_some() {
+        let was_read_only = self.catalogue.source(&create.name).is_some_and(|old| old.read_only);
+        if create.or_replace && (create.read_only || was_read_only) {
             return Err(Error::new(format!(
                 "Cannot add {kind} '{}': CREATE OR REPLACE is not supported on source {kind}s.",
                 create.name
@@ -367,7 +357,7 @@ impl Planner<'_> {
 pub(super) fn check_wrapping(properties: &SourceProperties, format: Format, schema: &Schema) -> Result<()> {
     let Some(feature) = properties.value_feature else { return Ok(()) };
     let wraps = feature == Feature::WrapSingles;
-    if !format.supports(feature) || (format == Format::Kafka && wraps) {
+    if !format.supports(feature) {
         return Err(Error::new(format!(
             "Format '{format}' does not support 'WRAP_SINGLE_VALUE' set to '{wraps}'."
         )));
@@ -385,7 +375,7 @@ pub(super) fn timestamp(properties: &SourceProperties, schema: &Schema) -> Resul
         let near = crate::text::nearest(name, schema.0.iter().map(|column| column.name.as_str()));
         let message =
             format!("The TIMESTAMP column set in the WITH clause does not exist in the schema: '{name}'");
-        return Err(Error::new(message).hint(near.map(|near| format!("Did you mean {near}?"))));
+        return Err(Error::new(message).suggest(near));
     };
     let format = properties.timestamp_format.clone();
     match (&column.kind, &format) {
@@ -400,8 +390,7 @@ pub(super) fn timestamp(properties: &SourceProperties, schema: &Schema) -> Resul
         (SqlType::String, None) => {
             let message =
                 "A String timestamp field has been specified without also specifying the timestamp_format";
-            return Err(Error::new(message)
-                .hint(Some("Add a TIMESTAMP_FORMAT such as 'yyyy-MM-dd HH:mm:ss'.".to_owned())));
+            return Err(Error::new(message).advise("Add a TIMESTAMP_FORMAT such as 'yyyy-MM-dd HH:mm:ss'."));
         }
         _ => {
             return Err(Error::new(format!(

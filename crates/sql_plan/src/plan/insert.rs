@@ -27,12 +27,12 @@ pub(super) fn check(catalogue: &Catalogue, insert: &InsertValues) -> Result<()> 
     match rows {
         InsertedRows::Values(rows) => check_columns(source, &insert.columns, &rows),
         InsertedRows::Tombstones(_) if source.kind == SourceKind::Stream => {
-            let hint = "The rows of a stream go with the retention of its topic.".to_owned();
-            Err(Error::new(format!("DELETE works only on tables, and {name} is a stream.")).hint(Some(hint)))
+            Err(Error::new(format!("DELETE works only on tables, and {name} is a stream."))
+                .advise("The rows of a stream go with the retention of its topic."))
         }
         InsertedRows::Tombstones(_) if source.derived => {
-            let hint = "DELETE the rows from the tables that the query reads.".to_owned();
-            Err(Error::new(format!("Cannot {action} {name}, because a query computes it.")).hint(Some(hint)))
+            Err(Error::new(format!("Cannot {action} {name}, because a query computes it."))
+                .advise("DELETE the rows from the tables that the query reads."))
         }
         InsertedRows::Tombstones(_) => Ok(()),
     }
@@ -43,10 +43,8 @@ fn check_columns(source: &Source, columns: &[String], rows: &[&[Expression]]) ->
         source.schema.headers().filter(|header| columns.is_empty() || columns.contains(&header.name));
     let headers: Vec<&str> = headers.map(|header| header.name.as_str()).collect();
     if !headers.is_empty() {
-        let hint = "Name the other columns behind the stream or table.".to_owned();
-        return Err(
-            Error::new(format!("Cannot insert into HEADER columns: {}", headers.join(", "))).hint(Some(hint))
-        );
+        return Err(Error::new(format!("Cannot insert into HEADER columns: {}", headers.join(", ")))
+            .advise("Name the other columns behind the stream or table."));
     }
     let failed =
         |reason: String| Error::new(format!("Failed to insert values into '{}'. {reason}", source.name));
@@ -69,7 +67,7 @@ fn check_columns(source: &Source, columns: &[String], rows: &[&[Expression]]) ->
         if column != "ROWTIME" && source.schema.column(column).is_none() {
             let near = nearest(column, source.schema.0.iter().map(|it| it.name.as_str()));
             let error = failed(format!("Column name {} does not exist.", quoted(column)));
-            return Err(error.hint(near.map(|near| format!("Did you mean {near}?"))));
+            return Err(error.suggest(near));
         }
         if columns[..index].contains(column) {
             return Err(failed(format!("Column name {} is given twice.", quoted(column))));

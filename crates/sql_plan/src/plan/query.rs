@@ -14,7 +14,7 @@ pub(super) use persistent::{create_as, insert_into};
 pub(super) use transient::transient;
 
 use crate::{
-    analyse::{Alias, Names, SelectedColumn, check_where, with_times},
+    analyse::{Alias, Names, SelectedColumn, check_where, is_aggregate, with_times},
     catalogue::{Format, FormatInfo, Formats, Schema, WINDOW_BOUNDS, WindowInfo, is_system_column},
     eval::Scope,
     functions::Functions,
@@ -119,7 +119,7 @@ fn planned(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&st
     let outcome = clauses(planner, query, names, sink)?;
     if outcome.stage.step.height() > MAX_PLAN_HEIGHT {
         return Err(Error::new(format!("The plan of the query is more than {MAX_PLAN_HEIGHT} steps deep."))
-            .hint(Some("Split it into several queries with CREATE ... AS SELECT.".to_owned())));
+            .advise("Split it into several queries with CREATE ... AS SELECT."));
     }
     if names.depth == 0 {
         check_topics(planner, query)?;
@@ -140,7 +140,7 @@ fn check_topics(planner: &Planner<'_>, query: &Query) -> Result<()> {
                 "{} and {} have the same topic. Copy one of them with CREATE ... AS SELECT.",
                 other.name, source.name
             );
-            return Err(Error::new(message).hint(Some(hint)));
+            return Err(Error::new(message).advise(&hint));
         }
     }
     Ok(())
@@ -160,9 +160,7 @@ fn clauses(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&st
             "Source(s) {} are using the 'KAFKA' value format. This format does not yet support {stateful}.",
             kafka.join(", ")
         ))
-        .hint(Some(
-            "Copy the source first, with CREATE ... WITH (VALUE_FORMAT='JSON') AS SELECT.".to_owned(),
-        )));
+        .advise("Copy the source first, with CREATE ... WITH (VALUE_FORMAT='JSON') AS SELECT."));
     }
     let (mut stage, mut key) = if names.joined() { joined(query, names, functions)? } else { single(names) };
 
@@ -217,10 +215,6 @@ fn clauses(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&st
     projected(stage, "Project", &selected, &key, names, sink, functions)
 }
 
-fn is_aggregate(part: &Expression, functions: &Functions) -> bool {
-    matches!(part, Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()))
-}
-
 /// The names of the bounds of the query's own window, if it has one.
 fn own_bounds(query: &Query) -> Vec<&'static str> {
     WINDOW_BOUNDS.iter().map(|(name, _)| *name).filter(|_| query.window.is_some()).collect()
@@ -228,9 +222,7 @@ fn own_bounds(query: &Query) -> Vec<&'static str> {
 
 /// Refuses the bounds of the query's own window in an expression that is computed before there is a window.
 fn check_bounds(expression: &Expression, query: &Query) -> Result<()> {
-    let is_used = |bound: &&str| {
-        expression.any(&|part| matches!(part, Expression::Column { name, .. } if name == bound))
-    };
+    let is_used = |bound: &&str| expression.column_names().any(|name| name == *bound);
     let Some(name) = own_bounds(query).into_iter().find(is_used) else { return Ok(()) };
     Err(Error::new(format!(
         "Window bounds column {name} can only be used in the SELECT clause of windowed aggregations and can not be passed \

@@ -66,5 +66,5 @@ pub(super) fn unsorted() -> Error {
     Error::new(
         "ORDER BY is only supported at the end of a pull query: the rows of other queries have no end.",
     )
-    .hint(Some("Sort with a pull query on the result, or keep the largest values with TOPK.".to_owned()))
+    .advise("Sort with a pull query on the result, or keep the largest values with TOPK.")
 }

@@ -2,7 +2,7 @@
 //!
 //! Programs match on [`Step`], so it cannot get a new variant. A union is stored as a step that no join can be: a full
 //! outer join of a stream with a table, without a key column.
-use super::{JoinType, Step, StepProperties, TableJoinStep};
+use super::{JoinType, SourceStep, Step, StepProperties, TableJoinStep};
 
 /// Ends the name of the projection of a subquery that has aggregates and no GROUP BY.
 pub(super) const TOTAL: &str = "/Total";
@@ -108,5 +108,49 @@ impl Step {
         let (properties, inputs) = self.parts_mut();
         properties.query_context.insert_str(0, prefix);
         inputs.into_iter().for_each(|input| input.prefix_names(prefix));
+    }
+
+    /// Returns the topic that this step reads, if it is a source.
+    pub fn as_source(&self) -> Option<&SourceStep> {
+        match self {
+            Self::StreamSource(it)
+            | Self::WindowedStreamSource(it)
+            | Self::TableSourceV1(it)
+            | Self::TableSource(it)
+            | Self::WindowedTableSource(it) => Some(it),
+            _ => None,
+        }
+    }
+
+    /// The topics that this step and those before it read.
+    pub fn topics(&self) -> Vec<&str> {
+        self.sources().into_iter().map(|(_, source)| source.topic_name.as_str()).collect()
+    }
+
+    /// Those of [`Step::topics`] that are read as tables.
+    pub fn table_topics(&self) -> Vec<&str> {
+        let is_table = |step: &Self| !matches!(step, Step::StreamSource(_) | Step::WindowedStreamSource(_));
+        let tables = self.sources().into_iter().filter(|(step, _)| is_table(step));
+        tables.map(|(_, source)| source.topic_name.as_str()).collect()
+    }
+
+    /// Whether this step or one before it keeps state, as aggregates, joins and tables do.
+    pub fn has_state(&self) -> bool {
+        match self {
+            Step::StreamSource(_) | Step::WindowedStreamSource(_) => false,
+            Step::StreamFilter(it) => it.source.has_state(),
+            Step::StreamFlatMap(it) => it.source.has_state(),
+            Step::StreamSelect(it) => it.source.has_state(),
+            Step::StreamSelectKeyV1(it) | Step::StreamSelectKey(it) => it.source.has_state(),
+            Step::StreamSink(it) => it.source.has_state(),
+            _ => true,
+        }
+    }
+
+    fn sources(&self) -> Vec<(&Self, &SourceStep)> {
+        match self.as_source() {
+            Some(source) => vec![(self, source)],
+            None => self.inputs().into_iter().flat_map(Self::sources).collect(),
+        }
     }
 }

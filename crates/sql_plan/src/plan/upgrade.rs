@@ -14,7 +14,7 @@ pub fn upgraded(old: &Step, mut new: Step) -> Result<Step> {
     keep_aggregate(old, &mut new);
     let advice =
         "Create the query under a new name, or DROP the old one first. It then starts with empty state.";
-    compare(old, &new).map_err(|error| error.hint(Some(advice.to_owned())))?;
+    compare(old, &new).map_err(|error| error.advise(advice))?;
     Ok(new)
 }
 

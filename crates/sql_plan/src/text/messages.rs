@@ -36,6 +36,18 @@ impl Error {
         self.hint = self.hint.or(hint);
         self
     }
+
+    /// Adds what to do, unless the error has a hint already.
+    #[must_use]
+    pub fn advise(self, hint: &str) -> Self {
+        self.hint(Some(hint.to_owned()))
+    }
+
+    /// Adds the name that was most likely meant, as [`nearest`] has found it.
+    #[must_use]
+    pub fn suggest(self, name: Option<&str>) -> Self {
+        self.hint(name.map(|name| format!("Did you mean {name}?")))
+    }
 }
 
 impl fmt::Display for Error {
@@ -55,13 +67,17 @@ impl fmt::Display for Error {
 ///
 /// Two words are near if at most a third of the characters differ. Neighbours that changed places count once.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    nearest_of(word, &mut candidates.into_iter())
+}
+
+fn nearest_of<'a>(word: &str, candidates: &mut dyn Iterator<Item = &'a str>) -> Option<&'a str> {
     let upper = |text: &str| text.chars().map(|c| c.to_ascii_uppercase()).collect::<Vec<_>>();
     let word = upper(word);
     let allowed = word.len().div_ceil(3).min(3);
     if word.len() > 64 {
         return None;
     }
-    let near = candidates.into_iter().filter_map(|candidate| {
+    let near = candidates.filter_map(|candidate| {
         let other = upper(candidate);
         let differs = other.len().abs_diff(word.len()) <= allowed && other != word;
         let distance = if differs { distance(&word, &other) } else { usize::MAX };

@@ -58,8 +58,9 @@ impl<'a> Parser<'a> {
                 let message = format!(
                     "Error processing statement: Statement is too large to parse. It has more than {MAX_TOKENS} tokens."
                 );
-                let hint = "Put a long list of values into a table, and join with it.".to_owned();
-                return Err(Error { at: token.at, ..Error::new(message) }.hint(Some(hint)));
+
+                return Err(Error { at: token.at, ..Error::new(message) }
+                    .advise("Put a long list of values into a table, and join with it."));
             }
             tokens.push(token);
             if token.is(";") {

@@ -25,7 +25,7 @@ fn partial_keys<'a>(condition: &'a Expression, table: &Source) -> Result<Vec<Par
         let index = table.schema.key().position(|key| key.name == *name)?;
         let key =
             |value| table.schema.key().enumerate().map(|(at, _)| (at == index).then_some(value)).collect();
-        let is_constant = |value: &Expression| !value.any(&|part| matches!(part, Expression::Column { .. }));
+        let is_constant = |value: &Expression| !value.has_column();
         values.iter().all(is_constant).then(|| values.iter().map(key).collect())
     };
     let keys = match condition {
@@ -62,5 +62,5 @@ fn not_a_key(condition: &Expression, table: &Source) -> Error {
     Error::new(format!(
         "DELETE supports only conditions that give each key column ({keys}) one value, with =, IN, AND and OR. Got {condition}."
     ))
-    .hint(Some("Find the keys with a SELECT first.".to_owned()))
+    .advise("Find the keys with a SELECT first.")
 }

@@ -11,10 +11,8 @@ use crate::{
     },
     topology::{Host, Projection, ResultRow},
 };
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{sync::Arc, time::Duration};
 use streams::{InputRecord, TopicPartition};
 use tokio::{
     sync::broadcast::{self, error::RecvError},
@@ -155,7 +153,7 @@ impl Run {
 
     async fn hand_over(&mut self, outcome: Result<(), streams::Error>) -> Result<(), Stop> {
         outcome.map_err(|error| Stop::Failed(explain(&error)))?;
-        let rows = std::mem::take(&mut *self.produced.lock().unwrap_or_else(PoisonError::into_inner));
+        let rows = std::mem::take(&mut *self.produced.lock());
         for (key, row) in rows {
             self.results.add(key, row).await?;
         }

@@ -24,11 +24,7 @@ use crate::{
     text::{Error, Query, SourceKind},
     topology::{Host, Layout, Projection, START_TOPIC, SourceReader, keyed_transient},
 };
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{ErrorPolicy, InputRecord, TaskOptions, TopicPartition};
 use tokio::sync::mpsc;
 
@@ -133,9 +129,8 @@ impl Server {
         settings: &Settings,
         results: Results,
     ) -> Result<Run, Failure> {
-        let (plan, failed) =
-            (&selection.plan, |reason: String| Failure::new(FailureKind::ServerError, reason));
-        let invalid = |error: Error| Failure::new(FailureKind::BadRequest, error.message);
+        let (plan, failed) = (&selection.plan, |reason: String| Failure::internal(reason));
+        let invalid = |error: Error| Failure::bad_request(error.message);
         let (host, produced) = (Arc::clone(host), Produced::default());
         if selection.scope == Scope::Latest
             && let Some(projection) = Projection::new(&plan.physical_plan, &host).map_err(invalid)?
@@ -155,7 +150,7 @@ impl Server {
             let produced = Arc::clone(&produced);
             move |key: &dyn std::fmt::Debug, row| {
                 let key = keeps_latest.then(|| format!("{key:?}"));
-                produced.lock().unwrap_or_else(PoisonError::into_inner).push((key, row));
+                produced.lock().push((key, row));
             }
         };
         let layout = Layout {
@@ -211,7 +206,7 @@ impl Server {
             let is_table = source.kind == SourceKind::Table;
             let from_beginning = selection.from_beginning || (is_table && !hides_rows);
             let times = source.timestamp.as_ref().map(|_| SourceReader::new(source, host)).transpose();
-            let times = times.map_err(|error| Failure::new(FailureKind::BadRequest, error.message))?;
+            let times = times.map_err(|error| Failure::bad_request(error.message))?;
             let from = if from_beginning { StartAt::Beginning } else { StartAt::End };
             if inputs.iter().all(|input| input.topic != source.topic) {
                 inputs.push(Input { topic: source.topic.clone(), from, is_table, times });

@@ -4,7 +4,7 @@
 //! another server reads, or which is read later. So each server checks all keys of such a table itself: those that are there
 //! before the query starts, and later ones as they come.
 use super::{Result, samples::blocking};
-use crate::topology::PartitionCheck;
+use crate::{server::kafka::committed_reader, topology::PartitionCheck};
 use client::{
     Admin, Consumer, TopicPartition,
     admin::{CommittedOffset, DescribeTopicsOptions, IsolationLevel, TopicRef},
@@ -50,12 +50,7 @@ impl KeyWatch {
         if self.starts.is_empty() {
             return Ok(false);
         }
-        let config = consumer::Config {
-            isolation: IsolationLevel::ReadCommitted,
-            on_out_of_range: OnOutOfRange::Earliest,
-            ..consumer::Config::default()
-        };
-        let mut consumer = Consumer::new(admin.cluster(), config);
+        let mut consumer = committed_reader(admin.cluster());
         consumer.assign(&self.starts, end).await?;
         let timeout = if end == End::Never { IDLE_TIMEOUT } else { END_CHECK_INTERVAL };
         while !consumer.is_finished() {

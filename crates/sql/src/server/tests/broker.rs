@@ -63,7 +63,7 @@ impl Node {
         let settings = settings.iter().chain(more).filter_map(|setting| setting.split_once('='));
         let log = Arc::<Mutex<Vec<String>>>::default();
         let entries = Arc::clone(&log);
-        let take = Box::new(move |entry: LogEntry| entries.lock().unwrap().push(entry.message));
+        let take = Box::new(move |entry: LogEntry| entries.lock().push(entry.message));
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let (server, cluster) = runtime.block_on(async {
             let client = client::Cluster::connect(broker.to_string()).await.unwrap();
@@ -82,7 +82,7 @@ impl Node {
 
     /// The entries of the processing log so far.
     pub(super) fn logged(&self) -> Vec<String> {
-        self.log.lock().unwrap().clone()
+        self.log.lock().clone()
     }
 
     /// Writes records: partition, time, key and value.

@@ -17,13 +17,13 @@ struct Flaky {
 
 impl Flaky {
     fn inner(&self) -> Result<&Memory, schema::Error> {
-        let error = self.error.lock().unwrap().clone();
+        let error = self.error.lock().clone();
         self.refused.fetch_add(error.iter().count(), SeqCst);
         error.map_or(Ok(&self.inner), Err)
     }
 
     fn fail(&self, error: Option<schema::Error>) {
-        *self.error.lock().unwrap() = error;
+        *self.error.lock() = error;
     }
 }
 

@@ -5,6 +5,7 @@
 use super::layout;
 use crate::{
     catalogue::Source,
+    server::kafka::committed_reader,
     server::{
         Cluster, ClusterError, Replay, TopicRecord, blocking,
         kafka::{offsets, partitions_of, received},
@@ -196,12 +197,7 @@ impl Follower {
             *position = (*position).max(*start);
             assigned.push((at.clone(), Start::Offset(*position)));
         }
-        let config = consumer::Config {
-            isolation: IsolationLevel::ReadCommitted,
-            on_out_of_range: OnOutOfRange::Earliest,
-            ..consumer::Config::default()
-        };
-        let mut consumer = Consumer::new(client, config);
+        let mut consumer = committed_reader(client);
         consumer.assign(&assigned, End::Never).await?;
         let rows = Rows::new(table, Snapshot { state, starts: starts.into() }, checkpoint)?;
         Ok(Self {

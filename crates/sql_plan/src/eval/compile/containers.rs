@@ -14,8 +14,7 @@ pub(super) fn field(base: &Expression, name: &str, at: Location, scope: &Scope<'
     };
     let Some(place) = fields.iter().position(|field| field.name == name) else {
         let near = nearest(name, fields.iter().map(|field| field.name.as_str()));
-        let near = near.map(|near| format!("Did you mean {near}?"));
-        return Err(Error::new(format!("Could not find field '{name}' in '{base}'.")).at(at).hint(near));
+        return Err(Error::new(format!("Could not find field '{name}' in '{base}'.")).at(at).suggest(near));
     };
     let (kind, run) = (Some(fields[place].kind.clone()), program.run);
     let field = move |row: &[Value], scratch: &mut Scratch| match run(row, scratch)? {

@@ -44,10 +44,8 @@ pub(super) fn aggregated(
     let mut functions = Vec::new();
     for call in &aggregates.calls {
         let mut call = call.clone();
-        let is_column =
-            |argument: &Expression| argument.any(&|part| matches!(part, Expression::Column { .. }));
         for (index, argument) in call.arguments.iter_mut().enumerate() {
-            if index == 0 || is_column(argument) {
+            if index == 0 || argument.has_column() {
                 *argument = require(argument);
             }
         }
@@ -95,10 +93,7 @@ pub(super) fn aggregated(
         (false, true) => Step::StreamWindowedAggregate(step),
         (false, false) => Step::StreamAggregate(step),
     };
-    let mut columns: Vec<Field> = key_schema
-        .key()
-        .map(|column| Field { name: column.name.clone(), kind: column.kind.clone() })
-        .collect();
+    let mut columns: Vec<Field> = key_schema.key_fields();
     columns.extend(aggregates.kinds.iter().enumerate().map(|(index, kind)| Field {
         name: format!("KSQL_AGG_VARIABLE_{index}"),
         kind: kind.result.clone(),

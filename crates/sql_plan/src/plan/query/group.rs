@@ -28,27 +28,15 @@ pub(super) fn grouped(
 ) -> Result<Outcome> {
     let group_by = groups(query, names, &selected, functions)?;
     // Unknown functions are told before anything about grouping.
-    for column in &selected {
-        let mut unknown = None;
-        column.expression.walk(&mut |part| {
-            if let Expression::Call(call) = part
-                && let Err(error) = functions.find(&call.name)
-            {
-                unknown.get_or_insert(error.at(call.at));
-            }
-        });
-        unknown.map_or(Ok(()), Err)?;
+    for call in selected.iter().flat_map(|column| column.expression.calls()) {
+        functions.find(&call.name).map_err(|error| error.at(call.at))?;
     }
     let mut aggregates = Aggregates { star: star(query, names), calls: Vec::new(), kinds: Vec::new() };
     let mut rewritten = Vec::new();
     for column in &selected {
-        let mut checked = Ok(());
-        column.expression.walk(&mut |part| {
-            if checked.is_ok() && is_aggregate(part, functions) {
-                checked = check_bounds(part, query);
-            }
-        });
-        checked?;
+        for call in column.expression.parts().filter(|part| is_aggregate(part, functions)) {
+            check_bounds(call, query)?;
+        }
         rewritten.push(aggregates.take_from(&column.expression, names, &stage.columns, functions)?);
     }
     let having = query.having.as_ref().map(|having| {
@@ -71,18 +59,15 @@ pub(super) fn grouped(
             "CREATE TABLE AS SELECT statement does not support aggregate function [{}] without a GROUP BY clause.",
             calls.join(", ")
         ))
-        .hint(Some("For one row, select a constant and GROUP BY it.".to_owned())));
+        .advise("For one row, select a constant and GROUP BY it."));
     }
     if stage.kind == SourceKind::Table && query.window.is_some() {
         return Err(Error::new("Windowing not supported for table aggregations."));
     }
     query.window.iter().try_for_each(check_window)?;
     if stage.kind == SourceKind::Table && stage.window.is_some() {
-        let hint =
-            "Store it with CREATE TABLE ... AS SELECT, and read its topic with CREATE STREAM.".to_owned();
-        return Err(
-            Error::new("The result of a windowed subquery cannot be aggregated again.").hint(Some(hint))
-        );
+        return Err(Error::new("The result of a windowed subquery cannot be aggregated again.")
+            .advise("Store it with CREATE TABLE ... AS SELECT, and read its topic with CREATE STREAM."));
     }
     check_aggregates(&aggregates, &stage)?;
 
@@ -182,12 +167,7 @@ fn groups(
             Error { hint: hint.or(error.hint), ..error }
         })?;
         check_bounds(&resolved, query)?;
-        let mut found = None;
-        resolved.walk(&mut |part| {
-            if let (Expression::Call(call), true) = (part, is_aggregate(part, functions)) {
-                found.get_or_insert(call.name.clone());
-            }
-        });
+        let found = resolved.calls().map(|call| call.name.clone()).find(|name| functions.is_aggregate(name));
         found.map_or(Ok(resolved), |name| {
             Err(Error::new(format!(
                 "GROUP BY does not support aggregate functions: {name} is an aggregate function."

@@ -111,27 +111,14 @@ fn prefixed(alias: &Alias, names: &Names, side: &str) -> Stage {
         expression: Expression::column(&column.name),
         name: names.internal_name(&alias.name, &column.name),
     };
-    let step = SelectStep {
-        properties: StepProperties::new(format!("PrependAlias{side}")),
-        source: Box::new(stage.step),
-        key_column_names: alias
-            .source
-            .schema
-            .key()
-            .map(|it| names.internal_name(&alias.name, &it.name))
-            .collect(),
-        select_expressions: stage.columns.iter().map(select).collect(),
-    };
-    let step = match stage.kind {
-        SourceKind::Stream => Step::StreamSelect(step),
-        SourceKind::Table => Step::TableSelect(step),
-    };
+    let key = alias.source.schema.key().map(|it| names.internal_name(&alias.name, &it.name)).collect();
+    let selected = stage.columns.iter().map(select).collect();
     let rename = |column: &Field| Field {
         name: names.internal_name(&alias.name, &column.name),
         kind: column.kind.clone(),
     };
     let columns = stage.columns.iter().map(rename).collect();
-    Stage { step, columns, ..stage }
+    Stage { columns, ..selecting(stage, &format!("PrependAlias{side}"), key, selected) }
 }
 
 impl Clause<'_> {

@@ -45,9 +45,6 @@ pub(in crate::plan) fn create_as(
     };
     let value_format = properties.value_format.clone().unwrap_or_else(|| stage.value_format.inherited());
     let value_format = SourceProperties::with_options(&create.properties, "value", value_format)?;
-    if schema.value().next().is_none() {
-        return Err(Error::new("The projection contains no value columns."));
-    }
     check_wrapping(&properties, value_format.format, &schema)?;
     let feature = properties.value_feature.or(planner.settings.wrapping(value_format.format, &schema));
     let formats = Formats::new(key_format, value_format, &schema, feature);

@@ -94,7 +94,7 @@ fn add_column(schema: &mut Schema, name: &str, kind: SqlType) -> Result<()> {
             ColumnRole::Value => format!("Duplicate value columns found in schema: {} {kind}", quoted(name)),
             _ => format!("Value columns clash with key columns: {}", quoted(name)),
         };
-        return Err(Error::new(message).hint(Some("Give one of them an alias.".to_owned())));
+        return Err(Error::new(message).advise("Give one of them an alias."));
     }
     schema.push(name, kind, ColumnRole::Value);
     Ok(())
@@ -145,7 +145,7 @@ fn without_sink(
                 "ORDER BY cannot compare {}, which has the type {kind}.",
                 names.shown(&column.expression)
             );
-            return Err(Error::new(message).hint(Some("Sort by one of its elements or fields.".to_owned())));
+            return Err(Error::new(message).advise("Sort by one of its elements or fields."));
         }
         add_column(&mut schema, &column.name, kind)?;
         let index = key.columns.iter().position(|viable| viable.contains(&column.expression));
@@ -197,7 +197,7 @@ pub(super) fn missing_key(
             "The query used to build {} reads a subquery that does not select its key.",
             quoted(sink)
         );
-        return Error::new(message).hint(Some(hint.to_owned()));
+        return Error::new(message).advise(hint);
     }
     if key.origin == KeyOrigin::ForeignKey {
         let columns = if missing.len() == 1 { "column" } else { "columns" };

@@ -23,9 +23,7 @@ pub(super) fn partitioned(
     }
     if stage.kind == SourceKind::Table {
         let message = "Cannot repartition a TABLE source. PARTITION BY is not supported on tables.";
-        return Err(
-            Error::new(message).hint(Some("Use GROUP BY to get a table with another key.".to_owned()))
-        );
+        return Err(Error::new(message).advise("Use GROUP BY to get a table with another key."));
     }
     let nulls = partition_by.iter().filter(|expression| **expression == Expression::Null).count();
     if nulls > 0 && partition_by.len() > 1 {
@@ -77,51 +75,32 @@ pub(super) fn exploded(
     if stage.kind == SourceKind::Table {
         return Err(Error::new("Table source is not supported with table functions"));
     }
-    for column in selected.iter() {
-        let mut problem = None;
-        column.expression.walk(&mut |part| {
-            let mut inner = None;
-            if matches!(part, Expression::Case { operand: None, .. }) || is_table(part) {
-                part.children(&mut |child| {
-                    child.walk(&mut |it| inner = inner.or(Some(it).filter(|it| is_table(it))));
-                });
-            }
-            problem = problem.take().or(match (part, inner) {
-                (Expression::Call(outer), Some(Expression::Call(inner))) => Some(format!(
-                    "Table functions cannot be nested: {}({}())",
-                    quoted(&outer.name),
-                    quoted(&inner.name)
-                )),
-                (_, Some(_)) => Some(format!("Table functions cannot be used in CASE: {part}")),
-                (_, None) => None,
-            });
-        });
-        if let Some(message) = problem {
-            return Err(Error::new(message).hint(Some("Call the inner function in a subquery.".to_owned())));
+    for part in selected.iter().flat_map(|column| column.expression.parts()) {
+        if !is_table(part) && !matches!(part, Expression::Case { operand: None, .. }) {
+            continue;
         }
+        let Some(Expression::Call(inner)) = part.parts().skip(1).find(|it| is_table(it)) else { continue };
+        let message = match part {
+            Expression::Call(outer) => format!(
+                "Table functions cannot be nested: {}({}())",
+                quoted(&outer.name),
+                quoted(&inner.name)
+            ),
+            _ => format!("Table functions cannot be used in CASE: {part}"),
+        };
+        return Err(Error::new(message).advise("Call the inner function in a subquery."));
     }
     let mut table_functions: Vec<Expression> = Vec::new();
     let mut columns = stage.columns.clone();
     for column in selected {
-        let mut problem = None;
-        column.expression = column.expression.rewrite(&mut |part| {
-            let Expression::Call(call) = part else { return None };
-            if !is_table(part) {
-                return None;
-            }
+        column.expression = column.expression.try_rewrite::<Error>(&mut |part| {
+            let (Expression::Call(call), true) = (part, is_table(part)) else { return Ok(None) };
             let name = format!("KSQL_SYNTH_{}", table_functions.len());
-            match table_kind(call, names, &stage.columns, functions) {
-                Ok(kind) => columns.push(Field { name: name.clone(), kind }),
-                Err(error) => {
-                    problem.get_or_insert(error);
-                }
-            }
+            let kind = table_kind(call, names, &stage.columns, functions)?;
+            columns.push(Field { name: name.clone(), kind });
             table_functions.push(names.internal(part));
-            Some(Expression::column(name))
-        });
-        if let Some(problem) = problem {
-            return Err(problem);
-        }
+            Ok(Some(Expression::column(name)))
+        })?;
     }
     let step = Step::StreamFlatMap(FlatMapStep {
         properties: StepProperties::new("FlatMap"),

@@ -70,10 +70,8 @@ pub(super) fn alias(
 
 fn rows(planner: &Planner<'_>, query: &Query, depth: usize) -> Result<Rows> {
     if query.limit.is_some() {
-        let hint = "Put LIMIT at the end of the outermost query.".to_owned();
-        return Err(
-            Error::new("LIMIT is not supported in a subquery or in a part of UNION ALL.").hint(Some(hint))
-        );
+        return Err(Error::new("LIMIT is not supported in a subquery or in a part of UNION ALL.")
+            .advise("Put LIMIT at the end of the outermost query."));
     }
     let grouped = with_one_group(query, planner.functions);
     let mut outcome = result(planner, &grouped, None, depth)?;

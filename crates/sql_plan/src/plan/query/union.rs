@@ -74,7 +74,7 @@ fn combined(mut steps: Vec<Step>, name: &str) -> Step {
 }
 
 fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
-    let refused = |message: String, hint: &str| Err(Error::new(message).hint(Some(hint.to_owned())));
+    let refused = |message: String, hint: &str| Err(Error::new(message).advise(hint));
     let first = &branches[0].stage;
     let mut columns = first.columns.clone();
     for (number, Rows { stage, .. }) in (1..).zip(branches) {

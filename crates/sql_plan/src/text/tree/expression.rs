@@ -258,6 +258,29 @@ impl Expression {
         found
     }
 
+    /// Whether this expression reads a column.
+    pub fn has_column(&self) -> bool {
+        self.any(&|part| matches!(part, Self::Column { .. }))
+    }
+
+    /// Returns this expression and everything in it, outermost first.
+    pub fn parts(&self) -> std::vec::IntoIter<&Expression> {
+        let mut parts = Vec::new();
+        self.walk(&mut |part| parts.push(part));
+        parts.into_iter()
+    }
+
+    /// Returns the name of each column that this expression reads, as often as it occurs.
+    pub fn column_names(&self) -> impl Iterator<Item = &str> {
+        self.parts()
+            .filter_map(|part| if let Self::Column { name, .. } = part { Some(&**name) } else { None })
+    }
+
+    /// Returns the calls of functions in this expression, outermost first.
+    pub(crate) fn calls(&self) -> impl Iterator<Item = &Call> {
+        self.parts().filter_map(|part| if let Self::Call(call) = part { Some(call) } else { None })
+    }
+
     /// Calls `visit` for each direct part, in the order of the text.
     pub fn children<'a>(&'a self, visit: &mut dyn FnMut(&'a Expression)) {
         match self {
@@ -311,6 +334,21 @@ impl Expression {
         let mut copy = self.clone();
         copy.replace_parts(replace);
         copy
+    }
+
+    /// As [`rewrite`](Self::rewrite), and returns the first error of `replace`.
+    pub(crate) fn try_rewrite<E>(
+        &self,
+        replace: &mut dyn FnMut(&Expression) -> Result<Option<Expression>, E>,
+    ) -> Result<Expression, E> {
+        let mut first_error = None;
+        let rewritten = self.rewrite(&mut |part| {
+            replace(part).unwrap_or_else(|error| {
+                first_error.get_or_insert(error);
+                Some(Self::Null)
+            })
+        });
+        first_error.map_or(Ok(rewritten), Err)
     }
 
     fn replace_parts(&mut self, replace: &mut dyn FnMut(&Expression) -> Option<Expression>) {

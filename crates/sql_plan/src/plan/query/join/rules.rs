@@ -67,8 +67,7 @@ pub(super) fn matching(
     if !others.is_empty() && matches!(clause.join.kind, JoinKind::Right | JoinKind::Full) {
         let message =
             format!("A {} JOIN of tables can only compare their primary keys. {got}", clause.join.kind);
-        return Err(Error::new(message)
-            .hint(Some("Use a LEFT JOIN, or put the other conditions into WHERE.".to_owned())));
+        return Err(Error::new(message).advise("Use a LEFT JOIN, or put the other conditions into WHERE."));
     }
     Ok(Matching { keys, others, is_foreign })
 }
@@ -140,9 +139,7 @@ fn check_types(clause: &Clause<'_>, left: &Side, right: &Side, criteria: &Criter
         criteria.as_written(format!("{}{{{left}}}", criteria.left), format!("{}{{{right}}}", criteria.right));
     let message = format!("Invalid join condition: types don't match. Got {first} = {second}.");
     if is_stream {
-        return Err(
-            Error::new(format!("Invalid join. Key types differ: {left} vs {right}")).hint(Some(message))
-        );
+        return Err(Error::new(format!("Invalid join. Key types differ: {left} vs {right}")).advise(&message));
     }
     Err(Error::new(message))
 }
@@ -150,14 +147,14 @@ fn check_types(clause: &Clause<'_>, left: &Side, right: &Side, criteria: &Criter
 fn check_windowed(clause: &Clause<'_>, is_on_keys: bool) -> Result<()> {
     let mut subqueries = clause.names.sources.iter().filter(|alias| alias.subquery.is_some());
     if subqueries.any(|alias| alias.source.kind == SourceKind::Table) {
-        let hint = "Join first, and put WINDOW and GROUP BY into the query around the join.".to_owned();
-        return Err(Error::new("The result of a windowed subquery cannot be joined.").hint(Some(hint)));
+        return Err(Error::new("The result of a windowed subquery cannot be joined.")
+            .advise("Join first, and put WINDOW and GROUP BY into the query around the join."));
     }
     if is_on_keys {
         return Ok(());
     }
     Err(Error::new("Implicit repartitioning of windowed sources is not supported.")
-        .hint(Some("Join them on their keys.".to_owned())))
+        .advise("Join them on their keys."))
 }
 
 fn check_within(clause: &Clause<'_>, kinds: (SourceKind, SourceKind)) -> Result<()> {
