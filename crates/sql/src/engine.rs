@@ -33,8 +33,8 @@ pub use response::{
 };
 pub use select::{Refusal, Scope, Selection};
 pub(crate) use settings::{
-    Origin, check_name, collect_limits, connect_tls, find as find_setting, is_exactly_once, registry_config,
-    review_overrides, starts_at_latest, streams_settings,
+    Origin, check_name, collect_limits, connect_tls, find as find_setting, is_exactly_once, review_overrides,
+    starts_at_latest, streams_settings,
 };
 pub use settings::{SETTINGS, Setting, check_setting};
 pub use settings::{client_config, review_settings};

@@ -19,22 +19,31 @@
 //! - A command is written in a transaction. If another came first, its statement is planned again.
 //! - The caller's rights are checked before anything is read or changed.
 //! - Only what is wrong with a record's own bytes skips it.
-//! - A column that no step uses is checked and not built. A row that is stored or repartitioned has all its columns.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod engine;
-pub mod format;
 pub mod http;
 mod page;
 pub mod registry;
 pub mod rest;
 pub mod server;
 pub mod tester;
-pub mod topology;
 
 pub use sql_plan::{catalogue, eval, functions, plan, text};
+
+/// Reads and writes the keys and values of records.
+pub mod format {
+    pub(crate) use sql_topology::format::*;
+    pub use sql_topology::format::{Codec, Topic, json};
+}
+
+/// Turns a plan into a topology of `streams`.
+pub mod topology {
+    pub(crate) use sql_topology::topology::*;
+    pub use sql_topology::topology::{Host, ResultRow, ResultRow as HandedRow, topology, transient};
+}
 
 /// The release of ksqlDB whose language and interface these are.
 pub const KSQL_VERSION: &str = "0.29.0";

@@ -3,9 +3,9 @@
 //! A statement may leave out the columns of a topic whose schema is registered: [`with_columns`] adds them. Columns that a
 //! statement does declare are registered by [`register`], as ksqlDB does it, before the first record comes.
 use crate::{
-    catalogue::{Feature, Format, FormatInfo, Formats, Schema, SourceProperties},
+    catalogue::{Feature, FormatInfo, Formats, Schema, SourceProperties},
     format::{Codec, Topic, format_of, schema_codec},
-    plan::{DdlCommand, Plan, Settings},
+    plan::{Plan, Settings},
     text::{Column, ColumnRole, Error, Field, Location, ParsedStatement, SourceKind, SqlType, Statement},
 };
 use schema::{

@@ -26,7 +26,7 @@ use axum::{
 use rows::Form;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
-use std::{collections::BTreeMap, convert::Infallible};
+use std::convert::Infallible;
 use tokio::{net::TcpListener, sync::mpsc};
 use web::{BodyLines, Need, Operation, Routes};
 

@@ -21,7 +21,6 @@ mod deletion;
 mod dry_run;
 mod failure;
 mod guarantee;
-mod host;
 mod info;
 mod kafka;
 mod memory;

@@ -87,11 +87,6 @@ impl Bench {
         self.engine.catalogue()
     }
 
-    #[cfg(test)]
-    pub(crate) fn engine(&self) -> &Engine {
-        &self.engine
-    }
-
     /// The stream or table that a topic belongs to.
     pub fn source_of(&self, topic: &str) -> Option<&Source> {
         self.catalogue().sources().find(|source| source.topic == topic).map(|source| &**source)

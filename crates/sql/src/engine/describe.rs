@@ -13,7 +13,6 @@ use crate::{
     topology::{Host, topology, transient},
 };
 use schema::registry::Memory;
-use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
 
 type Result<T> = std::result::Result<T, StatementError>;

@@ -7,9 +7,7 @@ use crate::{
     eval::{RowError, Scope, Scratch, cast, compile, printed},
     format::{Codec, Topic, for_shared_topic, from_json, json::Json},
     functions::Functions,
-    text::{
-        Column, Error, Expression, Field, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted,
-    },
+    text::{Column, Error, Expression, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted},
 };
 use schema::{data::Value, registry::Registry};
 use std::{cmp::Ordering, sync::Arc};

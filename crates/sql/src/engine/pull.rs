@@ -5,7 +5,7 @@ pub(crate) use keys::{KeyFilter, KeySpan};
 
 use super::{Engine, Result, Session, insert::fitted};
 use crate::{
-    catalogue::{Format, Schema, Source, WindowKind},
+    catalogue::{Format, Schema, Source},
     eval::{Scope, Scratch, compile},
     format::Codec,
     functions::Functions,

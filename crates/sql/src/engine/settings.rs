@@ -13,7 +13,7 @@ mod tests;
 use crate::{
     catalogue::Format,
     text::{Error, nearest},
-    topology::CollectLimits,
+    topology::{CollectLimits, registry_config},
 };
 use client::properties::admin_policy;
 use config::policy::{Notice, Refusal, Refusals, Verdict, is_protective};
@@ -311,14 +311,6 @@ pub(crate) fn connect_tls(settings: &Settings) -> Result<(client::Tls, Vec<Notic
     let own = settings.iter().filter_map(|(key, value)| Some((key.strip_prefix("ksql.connect.")?, value)));
     client::Tls::from_settings(own.filter(|(key, _)| key.starts_with("ssl.")))
         .map_err(|error| Refusal::new("ksql.connect.ssl.*", "[hidden]", error.to_string()))
-}
-
-/// Returns the schema registry of the settings `ksql.schema.registry.*`, if there is one.
-pub(crate) fn registry_config(
-    settings: &Settings,
-) -> Result<Option<schema::registry::Config>, schema::Error> {
-    let own = settings.iter().filter_map(|(name, value)| Some((name.strip_prefix("ksql.")?, value.as_str())));
-    schema::registry::Config::read(own.filter(|(name, _)| name.starts_with("schema.registry.")))
 }
 
 fn review(origin: Origin, settings: &Settings) -> Result<Vec<Notice>, Refusals> {

@@ -9,7 +9,7 @@ use super::{
     to_text,
 };
 use config::policy::Notice;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// An entry among the server's settings in a command whose settings were reviewed.

@@ -346,7 +346,7 @@ fn the_servers_limits_hold() {
 
     let mut server = server_with("ksql.query.persistent.active.limit", "1");
     server.ok("CREATE STREAM a AS SELECT * FROM orders; CREATE OR REPLACE STREAM a AS SELECT * FROM orders;");
-    server.fails("CREATE STREAM b AS SELECT * FROM orders;", "exceed the configured limit of 1");
+    server.fails("CREATE STREAM b AS SELECT * FROM orders;", "reached their limit of 1");
     server.ok("DROP STREAM a; CREATE STREAM b AS SELECT * FROM orders;");
 
     let mut server = server_with("ksql.properties.overrides.denylist", "ksql.streams.num.stream.threads");

@@ -2,7 +2,7 @@
 use super::{NewTopic, Result, TopicInfo, Topics, Write};
 use crate::{
     catalogue::{Catalogue, Format, SourceProperties},
-    plan::{DdlCommand, Plan},
+    plan::Plan,
     text::{Error, Expression, Property, SourceKind, Statement},
 };
 use config::policy::Notice;

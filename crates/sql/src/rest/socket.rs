@@ -2,7 +2,7 @@
 use super::{RestResult, Statements, caller, entities::fields, rows};
 use crate::{
     engine::Session,
-    server::{Caller, Failure, FailureKind, Item, Server},
+    server::{Caller, Failure, Item, Server},
 };
 use axum::{
     extract::{

@@ -3,7 +3,7 @@ use crate::{
     server::{MemoryCluster, Parts},
     topology::Host,
 };
-use std::{net::SocketAddr, sync::Arc};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

@@ -10,9 +10,7 @@ use super::{
     views,
 };
 use crate::{
-    engine::{
-        Action, NewTopic, Outcome, QueryState, Response, Session, Write, find_setting, with_clause_notices,
-    },
+    engine::{Action, NewTopic, Outcome, QueryState, Response, Session, find_setting, with_clause_notices},
     text::{Error, Statement},
 };
 use config::policy::Notice;

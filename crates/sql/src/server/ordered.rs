@@ -10,8 +10,8 @@ use super::{
 use crate::topology::SourceReader;
 use client::{
     Consumer, TopicPartition,
-    admin::{IsolationLevel, OffsetSpec},
-    consumer::{self, End, OnOutOfRange, Start},
+    admin::OffsetSpec,
+    consumer::{End, Start},
 };
 use std::{
     cmp::Reverse,

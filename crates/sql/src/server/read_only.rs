@@ -3,7 +3,6 @@
 //! A row in the command topic would be a command that nobody has validated, and a row in a changelog would be wrong state.
 use crate::{
     engine::{Engine, Outcome},
-    plan::DdlCommand,
     text::Error,
 };
 

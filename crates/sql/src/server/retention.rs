@@ -7,11 +7,11 @@
 use super::kafka::committed_reader;
 use crate::plan::Step;
 use client::{
-    Admin, Consumer, Error, TopicPartition,
+    Admin, Error, TopicPartition,
     admin::{
         ConfigChange, ConfigEntry, ConfigSource, DescribeConfigsOptions, IsolationLevel, OffsetSpec, Resource,
     },
-    consumer::{self, End, Start},
+    consumer::{End, Start},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::Topology;

@@ -3,9 +3,7 @@
 //! They are validated on a copy of the engine first, so a request with a mistake changes nothing. What must change is written
 //! into the command topic, and the response waits until this server has read it there, as all others do. If another server's
 //! command came first, the statement is planned again.
-use super::{
-    CommandWrite, ExecutionError, Failure, FailureKind, Server, connect, log, read_only::check_topic, rights,
-};
+use super::{CommandWrite, ExecutionError, Failure, Server, connect, log, read_only::check_topic, rights};
 use crate::{
     engine::{
         Engine, ExternalRequest, Insertion, Outcome, Progress, Response, Session, StatementError, Topics,

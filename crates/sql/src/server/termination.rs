@@ -1,5 +1,5 @@
 //! Ends a service for good: all servers with its id, their queries, and what they have in the cluster.
-use super::{Failure, FailureKind, Server, StatementResponse};
+use super::{Failure, Server, StatementResponse};
 use crate::engine::TERMINATE_CLUSTER;
 use java::regex::AnchoredPattern;
 

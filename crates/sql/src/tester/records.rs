@@ -1,10 +1,10 @@
 //! Records as tests write them: with keys and values in JSON, whatever their format is.
 use super::json::list;
 use crate::{
-    catalogue::{Feature, Format, FormatInfo, Schema, Source, WindowInfo, WindowKind},
+    catalogue::{Feature, Format, FormatInfo, Source, WindowInfo},
     eval::RowError,
     format::{Codec, Topic, parse_exactly},
-    text::{Column, Field, SqlType},
+    text::{Field, SqlType},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use schema::registry::Registry;

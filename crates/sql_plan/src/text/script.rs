@@ -43,7 +43,7 @@ pub fn split(text: &str) -> Script<'_> {
 /// Returns the line of a statement's first word, from 1. The statement is a piece that [`split`] has cut from `text`.
 pub fn line_of(statement: &str, text: &str) -> usize {
     let start = statement.as_ptr().addr().saturating_sub(text.as_ptr().addr());
-    let comments = tokens(statement).into_iter().next().map_or(0, |token| token.start);
+    let comments = tokens(statement).next().map_or(0, |token| token.start);
     1 + text.bytes().take(start + comments).filter(|byte| *byte == b'\n').count()
 }
 

@@ -6,9 +6,9 @@
 use super::{Result, samples::blocking};
 use crate::{server::kafka::committed_reader, topology::PartitionCheck};
 use client::{
-    Admin, Consumer, TopicPartition,
-    admin::{CommittedOffset, DescribeTopicsOptions, IsolationLevel, TopicRef},
-    consumer::{self, End, OnOutOfRange, Start},
+    Admin, TopicPartition,
+    admin::{CommittedOffset, DescribeTopicsOptions, TopicRef},
+    consumer::{End, Start},
 };
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 

@@ -19,8 +19,8 @@ use crate::{
 use bytes::Bytes;
 use client::{
     Admin, Consumer, TopicPartition,
-    admin::{DescribeConfigsOptions, IsolationLevel, OffsetSpec, Resource},
-    consumer::{self, End, OnOutOfRange, Start},
+    admin::{DescribeConfigsOptions, OffsetSpec, Resource},
+    consumer::{End, Start},
     partition_for_key,
 };
 use serde::{Deserialize, Serialize};

@@ -14,8 +14,8 @@ use crate::{
     catalogue::{Format, FormatInfo},
     functions::Functions,
     plan::{
-        ForeignKeyJoinStep, JoinType, Seconds, SelectExpression, SelectKeyStep, SelectStep, Step,
-        StepProperties, StreamStreamJoinStep, TableJoinStep,
+        ForeignKeyJoinStep, JoinType, Seconds, SelectExpression, SelectKeyStep, Step, StepProperties,
+        StreamStreamJoinStep, TableJoinStep,
     },
     text::{Branch, Comparison, Expression, Field, Join, JoinKind, Location, Query, SourceKind},
 };

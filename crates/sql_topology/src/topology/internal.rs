@@ -9,6 +9,7 @@ use super::{
     states::{Conversion, StoredColumn},
 };
 use crate::{
+    LOG_TARGET,
     catalogue::{Feature, Format, FormatInfo, Schema},
     format::{Codec, Topic},
     text::{ColumnRole, Field, SqlType},
@@ -31,13 +32,15 @@ const EXACT_PREFIX: &[u8] = b"{\"MAINSTEM\"";
 const RELEASED_PREFIX: &[u8] = b"{\"STATE_0\"";
 
 /// The bytes of a schema's id in Confluent's wire format.
-pub(crate) type SchemaId = [u8; 4];
+pub type SchemaId = [u8; 4];
 
 /// A record that the query cannot continue from, however often it tries.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ForeignState {
+pub enum ForeignState {
+    /// It has the format of the first releases.
     #[error("it was written by an earlier version of this server")]
     Released,
+    /// It cannot be read, for this reason.
     #[error("{0}")]
     Unreadable(String),
 }
@@ -152,6 +155,7 @@ impl Serde<Row> for InternalCodec {
                 Ok(None) => {}
                 Err(error) => {
                     tracing::info!(
+                        target: LOG_TARGET,
                         "rows of {topic} are written as JSON, and not as {}: {error}",
                         self.format
                     );
@@ -249,7 +253,7 @@ impl<T: 'static> Serde<T> for InEachSubject<T> {
             self.topics.write().insert(topic.to_owned());
             let topic = if is_store { &format!("{}-{topic}-changelog", self.application_id) } else { topic };
             if let Err(error) = (self.for_topic)(topic).serialize(topic, value) {
-                tracing::info!("no schema is registered for {topic}: {error}");
+                tracing::info!(target: LOG_TARGET, "no schema is registered for {topic}: {error}");
             }
         }
         self.first.serialize(topic, value)
@@ -278,6 +282,16 @@ fn holds(format: Format, fields: &[Field]) -> bool {
         schema.push(&field.name, field.kind.clone(), ColumnRole::Value);
     }
     !fields.is_empty() && format.check(&schema.0.iter().collect::<Vec<_>>()).is_ok()
+}
+
+/// Whether a type has a map whose keys are not strings.
+fn has_other_keys(kind: &SqlType) -> bool {
+    match kind {
+        SqlType::Map(keys, values) => **keys != SqlType::String || has_other_keys(values),
+        SqlType::Array(item) => has_other_keys(item),
+        SqlType::Struct(fields) => fields.iter().any(|field| has_other_keys(&field.kind)),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -313,15 +327,5 @@ mod tests {
         for text in ["", "{\"MAINSTEM\""] {
             check(Format::Delimited, &[text.into(), small.clone()], b"");
         }
-    }
-}
-
-/// Whether a type has a map whose keys are not strings.
-fn has_other_keys(kind: &SqlType) -> bool {
-    match kind {
-        SqlType::Map(keys, values) => **keys != SqlType::String || has_other_keys(values),
-        SqlType::Array(item) => has_other_keys(item),
-        SqlType::Struct(fields) => fields.iter().any(|field| has_other_keys(&field.kind)),
-        _ => false,
     }
 }

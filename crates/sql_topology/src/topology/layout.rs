@@ -23,7 +23,8 @@ use streams::serde::DynSerde;
 
 /// Whose names and formats the internal topics of a query have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Naming {
+pub enum Naming {
+    /// Those of ksqlDB, which every new query gets.
     #[default]
     Ksqldb,
     /// Those of this server's first releases: rows are JSON, and names have one more part.
@@ -32,9 +33,10 @@ pub(crate) enum Naming {
 
 /// What the cluster says about how a plan must be built.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Layout {
+pub struct Layout {
     /// Begins the names of internal topics, and their subjects in the registry.
     pub application_id: String,
+    /// Whose names and formats the internal topics have.
     pub naming: Naming,
     /// The partition counts of the cluster's topics. Without them, no partitioning is checked.
     pub partitions: BTreeMap<String, i32>,
@@ -48,6 +50,7 @@ pub(crate) struct Layout {
     pub key_schema_ids: BTreeMap<SchemaId, SchemaId>,
     /// Whether the query gets a record of [`START_TOPIC`](super::START_TOPIC).
     pub is_pull_query: bool,
+    /// From the settings of the query.
     pub collect_limits: CollectLimits,
     /// Where the topology counts its rows.
     pub counts: Arc<RowCounts>,
@@ -55,18 +58,21 @@ pub(crate) struct Layout {
 
 /// How many values COLLECT_LIST and COLLECT_SET keep. `None` keeps all.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct CollectLimits {
+pub struct CollectLimits {
+    /// For COLLECT_LIST.
     pub list: Option<usize>,
+    /// For COLLECT_SET.
     pub set: Option<usize>,
 }
 
 impl Layout {
     /// Returns the layout for a query whose state lives only in memory.
-    pub(crate) fn transient() -> Self {
+    pub fn transient() -> Self {
         Self { naming: Naming::Released, ..Self::default() }
     }
 
-    pub(crate) fn topic(&self, name: &str, kind: &str) -> String {
+    /// Returns the name of an internal topic. `kind` is `changelog` or `repartition`.
+    pub fn topic(&self, name: &str, kind: &str) -> String {
         format!("{}-{name}-{kind}", self.application_id)
     }
 
@@ -82,7 +88,9 @@ impl Layout {
 }
 
 /// A changelog whose records can be checked before the query starts.
-pub(crate) struct StateTopic {
+#[expect(missing_debug_implementations, reason = "serdes cannot be printed")]
+pub struct StateTopic {
+    /// The name of the changelog.
     pub topic: String,
     pub(super) keys: DynSerde<Key>,
     pub(super) values: DynSerde<Row>,
@@ -94,8 +102,11 @@ pub(crate) struct StateTopic {
 
 /// The state and the checks of a topology.
 #[derive(Default)]
-pub(crate) struct Inventory {
+#[expect(missing_debug_implementations, reason = "serdes cannot be printed")]
+pub struct Inventory {
+    /// One for each store that ksqlDB also has.
     pub changelogs: Vec<StateTopic>,
+    /// One for each source whose partitioning the query relies on.
     pub checks: Vec<Arc<PartitionCheck>>,
     /// The sources that have failed their check, or have another partition count than their join.
     pub repartitioned: Vec<String>,
@@ -215,22 +226,22 @@ pub(super) const SESSION_SUFFIX: usize = 16;
 
 impl StateTopic {
     /// Returns the key of a changelog record without its window.
-    pub(crate) fn key_of(&self, key: &bytes::Bytes) -> bytes::Bytes {
+    pub fn key_of(&self, key: &bytes::Bytes) -> bytes::Bytes {
         key.slice(..key.len().saturating_sub(self.key_suffix))
     }
 
     /// Returns the bytes that the query writes for a key that it has read.
-    pub(crate) fn rewritten(&self, key: &bytes::Bytes) -> Result<bytes::Bytes, streams::serde::SerdeError> {
+    pub fn rewritten(&self, key: &bytes::Bytes) -> Result<bytes::Bytes, streams::serde::SerdeError> {
         self.keys.serialize(&self.topic, &self.keys.deserialize(&self.topic, key)?)
     }
 
     /// Checks that the query can read a value.
-    pub(crate) fn check_value(&self, value: &bytes::Bytes) -> Result<(), streams::serde::SerdeError> {
+    pub fn check_value(&self, value: &bytes::Bytes) -> Result<(), streams::serde::SerdeError> {
         self.values.deserialize(&self.topic, value).map(drop)
     }
 
     /// Whether Java's partitioner puts a key into this partition.
-    pub(crate) fn is_placed(&self, key: &bytes::Bytes, partition: i32, partitions: i32) -> bool {
+    pub fn is_placed(&self, key: &bytes::Bytes, partition: i32, partitions: i32) -> bool {
         super::placement::partition_of(&self.keys.partition_bytes(key), partitions) == partition
     }
 }

@@ -10,7 +10,7 @@ use std::{fmt, sync::Arc};
 use streams::InputRecord;
 
 /// The steps of a query that reads one source, and has only a WHERE and a SELECT clause.
-pub(crate) struct Projection {
+pub struct Projection {
     reader: SourceReader,
     filter: Option<Filter>,
     select: Select,
@@ -19,7 +19,7 @@ pub(crate) struct Projection {
 
 impl Projection {
     /// `None` if the plan has other steps.
-    pub(crate) fn new(plan: &Step, host: &Arc<Host>) -> Result<Option<Self>> {
+    pub fn new(plan: &Step, host: &Arc<Host>) -> Result<Option<Self>> {
         let Step::StreamSelect(select) = plan else { return Ok(None) };
         let (source, condition) = match &*select.source {
             Step::StreamFilter(filter) => (&*filter.source, Some(&filter.filter_expression)),
@@ -42,7 +42,7 @@ impl Projection {
     }
 
     /// Returns the row of a record, if it has one that meets the condition.
-    pub(crate) fn row(&self, record: &InputRecord) -> std::result::Result<Option<ResultRow>, RecordError> {
+    pub fn row(&self, record: &InputRecord) -> std::result::Result<Option<ResultRow>, RecordError> {
         let Some(row) = self.reader.row(record)? else { return Ok(None) };
         Ok(self.evaluator.run(|scratch| {
             let is_kept = self.filter.as_ref().is_none_or(|filter| filter.keeps(&row, scratch));

@@ -55,7 +55,7 @@ pub(super) struct RegistryCodec {
 #[derive(Debug)]
 pub(super) enum Records {
     Registry {
-        codec: Codec,
+        codec: Box<Codec>,
         registry: Arc<dyn Registry>,
         is_key: bool,
     },
@@ -66,7 +66,7 @@ pub(super) enum Records {
 type Indexes = Arc<[Option<usize>]>;
 
 /// The format as the registry knows it.
-pub(crate) fn format_of(format: Format) -> Option<registry::Format> {
+pub fn format_of(format: Format) -> Option<registry::Format> {
     match format {
         Format::Avro => Some(registry::Format::Avro),
         Format::JsonSr => Some(registry::Format::Json),
@@ -92,7 +92,7 @@ fn options(info: &FormatInfo) -> Options {
 }
 
 /// Returns the format for writing into a topic that may have the schemas of another program.
-pub(crate) fn for_shared_topic(info: &FormatInfo) -> FormatInfo {
+pub fn for_shared_topic(info: &FormatInfo) -> FormatInfo {
     let mut info = info.clone();
     info.properties.insert(ADOPTS_LATEST.to_owned(), "true".to_owned());
     info
@@ -109,7 +109,7 @@ fn has_branch(column: &Field) -> bool {
 }
 
 /// Returns the codec for the records of a format in a registry.
-pub(crate) fn schema_codec(
+pub fn schema_codec(
     info: &FormatInfo,
     format: registry::Format,
     registry: &Arc<dyn Registry>,
@@ -147,7 +147,7 @@ impl RegistryCodec {
                 return Err(Error::Setting(format!("The format {} needs a schema registry.", info.format)));
             }
             (Some(format), Some(registry)) => {
-                let codec = schema_codec(info, format, registry, topic.is_key);
+                let codec = Box::new(schema_codec(info, format, registry, topic.is_key));
                 (Records::Registry { codec, registry: Arc::clone(registry), is_key: topic.is_key }, schema()?)
             }
         };

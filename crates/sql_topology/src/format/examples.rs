@@ -141,7 +141,7 @@ fn shown(schema: &Schema, value: &Value) -> Json {
 }
 
 /// Parses JSON that may have comments. A number that would lose digits becomes a string.
-pub(crate) fn parse_exactly(text: &str) -> serde_json::Result<Json> {
+pub fn parse_exactly(text: &str) -> serde_json::Result<Json> {
     let is_digit = |character: char| character.is_ascii_digit() || character == '-';
     let mut clean = String::with_capacity(text.len());
     let mut rest = text;

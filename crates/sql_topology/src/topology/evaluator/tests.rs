@@ -1,14 +1,10 @@
 //! Results do not depend on when a server or a thread has begun.
 use crate::{
-    engine::Session,
     functions::Functions,
-    tester::Bench,
-    text::{self, Statement},
-    topology::{Host, transient},
+    topology::{Host, plan_of, transient},
 };
 use schema::data::Value;
 use std::{
-    collections::BTreeMap,
     sync::{
         Arc, Mutex,
         atomic::{AtomicI64, Ordering::Relaxed},
@@ -26,12 +22,7 @@ fn run(
     (timestamp, value): (i64, &str),
 ) -> Vec<Value> {
     let source = "CREATE STREAM s (k STRING KEY, v INT) WITH (kafka_topic='s', value_format='JSON');";
-    let mut bench = Bench::new(BTreeMap::new());
-    bench.run(&text::parse(source).unwrap()[0]).unwrap();
-    let Statement::Query(query) = text::parse(query).unwrap().remove(0).statement else {
-        panic!("not a query")
-    };
-    let plan = bench.engine().select(&query, &Session::default()).unwrap().plan;
+    let plan = plan_of(&format!("{source} {query}"));
     let (clock, last) = (Arc::new(AtomicI64::new(started_ms)), Arc::new(Mutex::new(Vec::new())));
     let (now, rows) = (Arc::clone(&clock), Arc::clone(&last));
     let host = Host { now: Box::new(move || now.load(Relaxed)), log: Box::new(drop), registry: None };

@@ -12,7 +12,7 @@ thread_local! {
 }
 
 /// Returns a seed for `UUID()` and `RANDOM()`. The time is none: threads and servers begin in the same millisecond.
-pub(crate) fn random_seed() -> u64 {
+pub fn random_seed() -> u64 {
     RandomState::new().hash_one(())
 }
 

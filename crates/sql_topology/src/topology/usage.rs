@@ -104,11 +104,7 @@ fn with<'a>(used: Names<'a>, expressions: impl IntoIterator<Item = &'a Expressio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        engine::Session,
-        tester::Bench,
-        text::{self, Statement},
-    };
+    use crate::topology::plan_of;
 
     /// Expects the value columns of `s` that are built.
     #[track_caller]
@@ -116,14 +112,7 @@ mod tests {
         let sources = "CREATE STREAM s (k INT KEY, a INT, b ARRAY<INT>, c INT, d BIGINT)
                 WITH (kafka_topic='s', value_format='JSON', timestamp='d');
             CREATE TABLE t (k INT PRIMARY KEY, a INT) WITH (kafka_topic='t', value_format='JSON');";
-        let mut bench = Bench::new(BTreeMap::new());
-        text::parse(sources).unwrap().iter().for_each(|parsed| bench.run(parsed).unwrap());
-        let Statement::Query(query) =
-            text::parse(&format!("{query} EMIT CHANGES;")).unwrap().remove(0).statement
-        else {
-            panic!("not a query")
-        };
-        let plan = bench.engine().select(&query, &Session::default()).unwrap().plan.physical_plan;
+        let plan = plan_of(&format!("{sources} {query} EMIT CHANGES;")).physical_plan;
         let used = used_columns(&plan, &|_, _| false);
         let is_used = |name: &&str| used.get("s").is_none_or(|used| used.contains(name));
         assert_eq!(["A", "B", "C", "D"].into_iter().filter(is_used).collect::<String>(), expected);

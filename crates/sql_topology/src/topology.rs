@@ -7,6 +7,7 @@ mod aggregate;
 mod edges;
 mod evaluator;
 mod failures;
+mod host;
 mod internal;
 mod join;
 mod layout;
@@ -21,23 +22,21 @@ mod totals;
 mod union;
 mod usage;
 
-pub(crate) use edges::RowCallback;
-pub(crate) use evaluator::random_seed;
-pub(crate) use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
-pub(crate) use internal::{ForeignState, SchemaId};
-pub(crate) use layout::{CollectLimits, Inventory, Layout, Naming, StateTopic};
-pub(crate) use placement::{MisplacedKey, PartitionCheck};
-pub(crate) use projection::Projection;
-pub(crate) use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};
-pub(crate) use totals::{START_TOPIC, is_count};
-
-// Earlier names.
-pub use self::ResultRow as HandedRow;
+pub use edges::RowCallback;
+pub use evaluator::random_seed;
+pub use failures::{RecordError, RowCounts, Tally, Target, TopicTallies};
+pub use host::{Host, registry_config};
+pub use internal::{ForeignState, SchemaId};
+pub use layout::{CollectLimits, Inventory, Layout, Naming, StateTopic};
+pub use placement::{MisplacedKey, PartitionCheck};
+pub use projection::Projection;
+pub use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};
+pub use totals::{START_TOPIC, is_count};
 
 use crate::{
     catalogue::WindowInfo,
-    eval::{LogEntry, Scope},
-    format::{Codec, Topic},
+    eval::Scope,
+    format::Codec,
     functions::Functions,
     plan::{EarlierRows, SinkStep, SourceStep, Step, TransientPlan},
     text::{Error, Expression, Field},
@@ -47,32 +46,10 @@ use evaluator::Evaluator;
 use layout::StatePlan;
 use rows::{Explode, Filter, Row, Select};
 use schema::{data::Value, registry::Registry};
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 use streams::{Consumed, KStream, KTable, Produced, StreamsBuilder, Topology, Windowed, serde::Raw};
 
 type Result<T> = std::result::Result<T, Error>;
-
-/// What queries need from the program that runs them.
-pub struct Host {
-    /// The time in milliseconds since 1970, for `UNIX_TIMESTAMP()` and its like.
-    pub now: Box<dyn Fn() -> i64 + Send + Sync>,
-    /// Takes entries of the processing log.
-    pub log: Box<dyn Fn(LogEntry) + Send + Sync>,
-    /// Has the schemas of AVRO, JSON_SR and PROTOBUF.
-    pub registry: Option<Arc<dyn Registry>>,
-}
-
-impl fmt::Debug for Host {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Host")
-    }
-}
-
-impl Host {
-    fn topic<'a>(&'a self, name: &'a str, is_key: bool) -> Topic<'a> {
-        Topic { registry: self.registry.as_ref(), name, is_key }
-    }
-}
 
 /// Makes the topology of a query's plan.
 ///
@@ -85,7 +62,7 @@ pub fn topology(plan: &Step, functions: &Functions, host: Arc<Host>) -> Result<T
 }
 
 /// Makes the topology of a query's plan, so that it fits the topics and the state in a cluster.
-pub(crate) fn laid_out(
+pub fn laid_out(
     plan: &Step,
     functions: &Functions,
     host: Arc<Host>,
@@ -121,7 +98,7 @@ pub fn transient(
 }
 
 /// The same for a function that also gets the keys of the rows.
-pub(crate) fn keyed_transient(
+pub fn keyed_transient(
     plan: &TransientPlan,
     functions: &Functions,
     host: Arc<Host>,
@@ -393,4 +370,21 @@ fn stream(flow: Flow) -> Result<KStream<Key, Row>> {
         Flow::Stream(stream) => Ok(stream),
         _ => Err(Error::new("a step for streams has a table as its input")),
     }
+}
+
+/// Plans the push query that ends some statements.
+#[cfg(test)]
+fn plan_of(statements: &str) -> TransientPlan {
+    use crate::{catalogue::Catalogue, plan, text};
+    let (mut catalogue, settings) = (Catalogue::default(), plan::Settings::default());
+    for parsed in text::parse(statements).unwrap() {
+        let planner =
+            plan::Planner { catalogue: &catalogue, functions: Functions::built_in(), settings: &settings };
+        if let text::Statement::Query(query) = &parsed.statement {
+            return planner.transient(query, plan::Reads::Changes).unwrap();
+        }
+        let command = planner.plan(&parsed, 0).unwrap().unwrap().ddl_command;
+        catalogue.apply(&command.unwrap()).unwrap();
+    }
+    panic!("there is no query")
 }

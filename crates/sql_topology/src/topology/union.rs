@@ -7,9 +7,8 @@ use super::{
     rows::{NewKey, Row},
 };
 use crate::{
-    eval::{Program, Scope, compile},
-    plan::{SelectKeyStep, Step, key_name},
-    text::{Error, Field, SqlType},
+    eval::Scope,
+    plan::{SelectKeyStep, Step},
 };
 use streams::{Materialized, StreamRecord};
 

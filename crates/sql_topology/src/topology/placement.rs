@@ -17,7 +17,6 @@ use super::{
 };
 use crate::{
     catalogue::{Format, FormatInfo},
-    format::Codec,
     plan::{SourceStep, Step},
     text::Error,
 };
@@ -43,13 +42,16 @@ pub(super) fn partition_of(key: &[u8], partitions: i32) -> i32 {
 /// Stops a query. The record is not at fault, so it must not be skipped.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct MisplacedKey(String);
+pub struct MisplacedKey(String);
 
 /// Checks the keys of one source.
-pub(crate) struct PartitionCheck {
+#[expect(missing_debug_implementations, reason = "serdes cannot be printed")]
+pub struct PartitionCheck {
     /// The name of the repartition topic that the source gets if it needs one.
     pub name: String,
+    /// The topic of the source.
     pub topic: String,
+    /// Its number of partitions.
     pub partitions: i32,
     /// Whether a stream looks rows up in the topic, so that one misplaced key can make any task wrong.
     pub is_looked_up: bool,
@@ -93,12 +95,12 @@ impl SeenKeys {
 
 impl PartitionCheck {
     /// Whether the source has shown that it needs a repartition topic.
-    pub(crate) fn has_misplaced_key(&self) -> bool {
+    pub fn has_misplaced_key(&self) -> bool {
         self.has_misplaced_key.load(Relaxed)
     }
 
     /// Checks the key of a record in the topic. One that cannot be read is skipped by the query, so it passes.
-    pub(crate) fn check_bytes(&self, key: &Bytes, partition: i32) -> std::result::Result<(), String> {
+    pub fn check_bytes(&self, key: &Bytes, partition: i32) -> std::result::Result<(), String> {
         self.source_keys.deserialize(&self.topic, key).map_or(Ok(()), |key| self.check(&key, partition))
     }
 

@@ -12,8 +12,10 @@ use std::{
 
 /// The key or the value of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
+pub enum Target {
+    /// The key.
     Key,
+    /// The value.
     Value,
 }
 
@@ -25,7 +27,7 @@ impl fmt::Display for Target {
 
 /// A failure at the edge of a topology.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum RecordError {
+pub enum RecordError {
     /// The bytes of an input record are not what its stream or table declares.
     #[error("{1}")]
     Unreadable(Target, RowError),
@@ -39,21 +41,25 @@ pub(crate) enum RecordError {
 
 /// How many rows have passed the edges of a topology.
 #[derive(Debug, Default)]
-pub(crate) struct RowCounts {
+pub struct RowCounts {
+    /// The rows of each source.
     pub read: TopicTallies,
+    /// The rows of the sink.
     pub written: Arc<Tally>,
 }
 
 /// A tally for each topic.
 #[derive(Debug, Default)]
-pub(crate) struct TopicTallies(Mutex<BTreeMap<String, Arc<Tally>>>);
+pub struct TopicTallies(Mutex<BTreeMap<String, Arc<Tally>>>);
 
 impl TopicTallies {
-    pub(crate) fn of(&self, topic: &str) -> Arc<Tally> {
+    /// Returns the tally of a topic, which starts at 0.
+    pub fn of(&self, topic: &str) -> Arc<Tally> {
         Arc::clone(self.0.lock().entry(topic.to_owned()).or_default())
     }
 
-    pub(crate) fn counts(&self) -> Vec<(String, u64)> {
+    /// Returns each topic with its count.
+    pub fn counts(&self) -> Vec<(String, u64)> {
         let tallies = self.0.lock();
         tallies.iter().map(|(topic, tally)| (topic.clone(), tally.count())).collect()
     }
@@ -61,23 +67,25 @@ impl TopicTallies {
 
 /// A count, and when it last grew.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub struct Tally {
     count: AtomicU64,
     last_ms: AtomicI64,
 }
 
 impl Tally {
-    pub(crate) fn add(&self, now_ms: i64) {
+    /// Counts one more.
+    pub fn add(&self, now_ms: i64) {
         self.count.fetch_add(1, Relaxed);
         self.last_ms.store(now_ms, Relaxed);
     }
 
-    pub(crate) fn count(&self) -> u64 {
+    /// The count so far.
+    pub fn count(&self) -> u64 {
         self.count.load(Relaxed)
     }
 
     /// 0 before the first one.
-    pub(crate) fn last_ms(&self) -> i64 {
+    pub fn last_ms(&self) -> i64 {
         self.last_ms.load(Relaxed)
     }
 }

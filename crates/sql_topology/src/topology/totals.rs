@@ -16,10 +16,10 @@ use schema::data::Value;
 use streams::{Consumed, Materialized, serde::Raw};
 
 /// No topic of Kafka can have this name.
-pub(crate) const START_TOPIC: &str = "(start)";
+pub const START_TOPIC: &str = "(start)";
 
 /// Whether an aggregate function gives 0 for no rows. The others give NULL.
-pub(crate) fn is_count(function: &str) -> bool {
+pub fn is_count(function: &str) -> bool {
     function.to_ascii_uppercase().starts_with("COUNT")
 }
 

@@ -7,9 +7,8 @@ use super::{
 };
 use crate::{
     catalogue::Source,
-    format::Codec,
     plan::{SourceStep, Step, StepProperties},
-    text::{Column, Expression, Field},
+    text::Expression,
 };
 use bytes::Bytes;
 use schema::data::Value;
@@ -22,7 +21,7 @@ thread_local! {
 
 /// Whether this thread computes a row of a persistent query again, for a pull query. Its errors were logged the first time,
 /// and its client does not wait for the schema registry.
-pub(crate) fn is_reading_state() -> bool {
+pub fn is_reading_state() -> bool {
     IS_READING_STATE.get()
 }
 
@@ -41,7 +40,7 @@ fn reading_state<R>(read: impl FnOnce() -> R) -> R {
 }
 
 /// Whether an expression can have another value each time that it is computed.
-pub(crate) fn is_volatile(expression: &Expression) -> bool {
+pub fn is_volatile(expression: &Expression) -> bool {
     expression.any(&|part| {
         matches!(part, Expression::Call(call) if call.arguments.is_empty()
             && ["RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"].iter().any(|name| call.name.eq_ignore_ascii_case(name)))
@@ -49,7 +48,7 @@ pub(crate) fn is_volatile(expression: &Expression) -> bool {
 }
 
 /// The table that a persistent query writes, as it follows from one of the query's state stores.
-pub(crate) struct StoredTable {
+pub struct StoredTable {
     reader: TableReader<Key, Row>,
     keys: KeySerde,
     writer: Arc<Writer>,
@@ -82,17 +81,18 @@ impl StoredTable {
         Some(Self { reader, keys, writer, is_aggregate })
     }
 
-    pub(crate) fn store(&self) -> &str {
+    /// The name of the store.
+    pub fn store(&self) -> &str {
         self.reader.store()
     }
 
     /// Returns the bytes under which the store has a key.
-    pub(crate) fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
+    pub fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
         reading_state(|| self.reader.key_bytes(&Key { columns: columns.into(), window: None }).ok())
     }
 
     /// Returns the record that the query has written for an entry of the store. `None` if it has written none.
-    pub(crate) fn record(
+    pub fn record(
         &self,
         key: &Bytes,
         value: &Bytes,
@@ -118,23 +118,27 @@ impl fmt::Debug for StoredTable {
 }
 
 /// Reads the records of a stream or table as a query does.
-pub(crate) struct SourceReader {
+#[expect(missing_debug_implementations, reason = "serdes cannot be printed")]
+pub struct SourceReader {
     keys: KeySerde,
     reader: Reader,
     canonical: KeySerde,
 }
 
 /// A record of a table that a query would take.
-pub(crate) struct TableChange {
+#[derive(Debug)]
+pub struct TableChange {
     /// The same bytes for all records of a key, whatever its format and schema version are. It has no window.
     pub key: Bytes,
     /// The bytes of the record's key that its partition is chosen by. Its window stands behind them.
     pub partition_key: Bytes,
+    /// Whether the record is a tombstone.
     pub is_deletion: bool,
 }
 
 impl SourceReader {
-    pub(crate) fn new(source: &Source, host: &Host) -> Result<Self> {
+    /// Returns a reader for all columns of a source.
+    pub fn new(source: &Source, host: &Host) -> Result<Self> {
         let step = SourceStep {
             properties: StepProperties::new("Source"),
             topic_name: source.topic.clone(),
@@ -181,15 +185,12 @@ impl SourceReader {
     }
 
     /// Returns the event time of a record, or `None` if a query will skip it.
-    pub(crate) fn time(&self, record: &InputRecord) -> Option<i64> {
+    pub fn time(&self, record: &InputRecord) -> Option<i64> {
         self.reader.time(&self.with_key(record).ok()?)
     }
 
     /// Returns what a record changes in its table. `None` if it has no key.
-    pub(crate) fn change(
-        &self,
-        record: &InputRecord,
-    ) -> std::result::Result<Option<TableChange>, RecordError> {
+    pub fn change(&self, record: &InputRecord) -> std::result::Result<Option<TableChange>, RecordError> {
         let keyed = self.with_key(record)?;
         let (Some(key), Some(bytes)) = (keyed.key.clone(), &record.key) else { return Ok(None) };
         let is_deletion = self.reader.row(keyed, (0, 0))?.value.is_none();
@@ -198,7 +199,7 @@ impl SourceReader {
     }
 
     /// Returns [`TableChange::key`] for the columns of a key.
-    pub(crate) fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
+    pub fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
         self.canonical.serialize("", &Key { columns: columns.into(), window: None }).ok()
     }
 }

@@ -7,9 +7,8 @@ mod fields;
 mod objects;
 mod registered;
 
-pub(crate) use examples::parse_exactly;
-pub use registered::Topic;
-pub(crate) use registered::{for_shared_topic, format_of, schema_codec};
+pub use examples::parse_exactly;
+pub use registered::{Topic, for_shared_topic, format_of, schema_codec};
 pub use sql_plan::json;
 
 use crate::{
@@ -99,14 +98,14 @@ impl Codec {
     }
 
     /// JSON, which holds every type, for stores and internal topics.
-    pub(crate) fn internal(columns: Vec<Field>) -> Self {
+    pub fn internal(columns: Vec<Field>) -> Self {
         let format = if columns.is_empty() { Format::None } else { Format::Json };
         Self { format, columns, bare: false, delimiter: ',', registered: None, objects: None, fields: None }
             .with_readers(&|_| true)
     }
 
     /// Keys in stores and internal topics. Kafka's own serializers keep them in ksqlDB's order where they can.
-    pub(crate) fn internal_key(columns: Vec<Field>) -> Self {
+    pub fn internal_key(columns: Vec<Field>) -> Self {
         let as_kafka = columns.iter().map(|it| &it.kind).all(|kind| {
             matches!(
                 kind,
@@ -248,7 +247,8 @@ fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> R
     columns.iter().map(column).collect()
 }
 
-pub(crate) fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
+/// Reads JSON as a value of a type, as leniently as ksqlDB does.
+pub fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
     let wrong =
         || RowError::from(format!("Can't convert type. sourceType: {}, requiredType: {kind}", name(json)));
     let scalar = match json {

@@ -5,7 +5,7 @@ use super::{
     rows::{Row, TimestampAt, row_size},
 };
 use crate::{
-    catalogue::{WindowInfo, WindowKind},
+    catalogue::WindowInfo,
     eval::RowError,
     format::{Codec, Topic},
     plan::{KeyPart, SinkStep, SourceStep},
@@ -343,7 +343,7 @@ impl Writer {
 }
 
 /// Takes the rows of a query that no topic gets. The text of their keys is the same for all rows of a key.
-pub(crate) type RowCallback = Arc<dyn Fn(&dyn std::fmt::Debug, ResultRow) + Send + Sync>;
+pub type RowCallback = Arc<dyn Fn(&dyn std::fmt::Debug, ResultRow) + Send + Sync>;
 
 pub(super) struct RowSink {
     /// Which columns a deleted row still has.
