@@ -43,16 +43,26 @@ pub(super) fn write_parts(
             'y' | 'u' => i32::from(local.year()),
             'M' | 'L' if count >= 3 => {
                 let name = MONTHS[usize::from(local.month().unsigned_abs()) - 1];
-                text.push_str(if count == 3 { &name[..3] } else { name });
+                text.push_str(shortened(name, count));
                 continue;
             }
             'M' | 'L' => local.month().into(),
-            'Q' => (i32::from(local.month()) + 2) / 3,
+            'Q' => {
+                let quarter = usize::from(local.month().unsigned_abs()).div_ceil(3);
+                let _ = match count {
+                    2 => write!(text, "0{quarter}"),
+                    3 => write!(text, "Q{quarter}"),
+                    4 => write!(text, "{} quarter", ["1st", "2nd", "3rd", "4th"][quarter - 1]),
+                    _ => write!(text, "{quarter}"),
+                };
+                continue;
+            }
+            'e' if count <= 2 => local.weekday().to_sunday_one_offset().into(),
             'd' => local.day().into(),
             'D' => local.date().day_of_year().into(),
             'E' | 'e' => {
                 let name = WEEKDAYS[usize::from(local.weekday().to_sunday_zero_offset().unsigned_abs())];
-                text.push_str(if count <= 3 { &name[..3] } else { name });
+                text.push_str(shortened(name, count));
                 continue;
             }
             'a' => {
@@ -95,6 +105,15 @@ pub(super) fn write_parts(
     Ok(())
 }
 
+/// Returns the short, full or narrow form of a name, by the number of pattern letters.
+fn shortened(name: &str, count: usize) -> &str {
+    match count {
+        ..=3 => &name[..3],
+        5 => &name[..1],
+        _ => name,
+    }
+}
+
 fn offset_text(info: Option<&ZoneInfo<'_>>, style: &str) -> Result<String, Error> {
     let seconds = info.ok_or_else(|| Error::new(format!("Unsupported field: {style}")))?.offset.seconds();
     let (hours, minutes) = (seconds.abs() / 3600, seconds.abs() / 60 % 60);
@@ -102,7 +121,9 @@ fn offset_text(info: Option<&ZoneInfo<'_>>, style: &str) -> Result<String, Error
     Ok(match style {
         "X" | "XX" | "XXX" | "XXXX" | "XXXXX" | "ZZZZZ" if seconds == 0 => "Z".to_owned(),
         "X" | "x" if minutes == 0 => format!("{sign}{hours:02}"),
-        "X" | "x" | "XX" | "xx" | "Z" | "ZZ" | "ZZZ" => format!("{sign}{hours:02}{minutes:02}"),
+        "X" | "x" | "XX" | "xx" | "XXXX" | "xxxx" | "Z" | "ZZ" | "ZZZ" => {
+            format!("{sign}{hours:02}{minutes:02}")
+        }
         "O" | "OOOO" | "ZZZZ" if seconds == 0 => "GMT".to_owned(),
         "O" if minutes == 0 => format!("GMT{sign}{hours}"),
         "O" => format!("GMT{sign}{hours}:{minutes:02}"),

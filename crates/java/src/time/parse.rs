@@ -6,7 +6,6 @@ use crate::{
     calendar::{MONTHS, WEEKDAYS},
 };
 use jiff::{
-    Span,
     civil::{Date, Time},
     tz::{Offset, TimeZone},
 };
@@ -76,6 +75,7 @@ fn field<'a>(
             fields.month = Some(i8::try_from(month + 1).ok()?);
             return Some(rest);
         }
+        'e' if count <= 2 && text.starts_with(|first: char| first.is_ascii_digit()) => {}
         'E' | 'e' => return named(&WEEKDAYS, count <= 3).map(|(_, rest)| rest),
         'a' => {
             let (half, rest) =
@@ -139,7 +139,7 @@ fn field<'a>(
             (fields.hour, fields.minute) = (Some(time.hour()), Some(time.minute()));
             (fields.second, fields.nanosecond) = (Some(time.second()), Some(time.subsec_nanosecond()));
         }
-        'Q' => {}
+        'Q' | 'e' => {}
         _ => return None,
     }
     Some(rest)
@@ -151,7 +151,7 @@ impl Fields {
         let year = self.year.unwrap_or(1970);
         if let Some(day) = self.day_of_year {
             let first = Date::new(year, 1, 1).map_err(invalid)?;
-            return first.checked_add(Span::new().days(i64::from(day) - 1)).map_err(invalid);
+            return first.with().day_of_year(day).build().map_err(invalid);
         }
         Date::new(year, self.month.unwrap_or(1), self.day.unwrap_or(1)).map_err(invalid)
     }
