@@ -33,8 +33,8 @@ pub use response::{
 };
 pub use select::{Refusal, Scope, Selection};
 pub(crate) use settings::{
-    Origin, check_name, collect_limits, connect_tls, find as find_setting, is_exactly_once, registry_config,
-    review_overrides, starts_at_latest, streams_settings,
+    Origin, check_name, collect_limits, connect_tls, find as find_setting, is_exactly_once, review_overrides,
+    starts_at_latest, streams_settings,
 };
 pub use settings::{SETTINGS, Setting, check_setting};
 pub use settings::{client_config, review_settings};
@@ -343,6 +343,12 @@ impl Engine {
             query.error = error;
         }
     }
+}
+
+/// Returns settings that came as JSON, with each number or boolean as its text.
+pub(crate) fn to_text(settings: &Map<String, Value>) -> BTreeMap<String, String> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    settings.iter().map(|(name, value)| (name.clone(), text(value))).collect()
 }
 
 fn to_json_map(settings: &BTreeMap<String, String>) -> Map<String, Value> {

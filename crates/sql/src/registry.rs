@@ -3,9 +3,9 @@
 //! A statement may leave out the columns of a topic whose schema is registered: [`with_columns`] adds them. Columns that a
 //! statement does declare are registered by [`register`], as ksqlDB does it, before the first record comes.
 use crate::{
-    catalogue::{Feature, Format, FormatInfo, Formats, Schema, SourceProperties},
+    catalogue::{Feature, FormatInfo, Formats, Schema, SourceProperties},
     format::{Codec, Topic, format_of, schema_codec},
-    plan::{DdlCommand, Plan, Settings},
+    plan::{Plan, Settings},
     text::{Column, ColumnRole, Error, Field, Location, ParsedStatement, SourceKind, SqlType, Statement},
 };
 use schema::{
@@ -118,8 +118,7 @@ fn columns(
     }
     let Some(fields) = schema.fields() else {
         return Err(Error::new(
-            "Schema returned from schema registry is anonymous type. To use this schema with ksqlDB, set \
-             'WRAP_SINGLE_VALUE=false' in the WITH clause properties.",
+            "The registered schema is no record. Add WRAP_SINGLE_VALUE=false to read it as one column.",
         ));
     };
     // Columns of a type that SQL does not have are left out.
@@ -129,8 +128,7 @@ fn columns(
     let found: Vec<Column> = found.collect();
     if found.is_empty() {
         return Err(Error::new(format!(
-            "Schema for message {part}s on topic '{name}' cannot be used: Schema does not include any columns with types \
-             that ksqlDB supports."
+            "Schema for message {part}s on topic '{name}' cannot be used: none of its fields has a type of SQL."
         )));
     }
     Ok(found)
@@ -138,11 +136,7 @@ fn columns(
 
 /// Checks that the columns of a query are the first ones of the schemas that it names by their ids.
 pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<()> {
-    let (Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)), Some(_)) =
-        (&plan.ddl_command, &plan.query_plan)
-    else {
-        return Ok(());
-    };
+    let (Some(create), Some(_)) = (plan.created(), &plan.query_plan) else { return Ok(()) };
     let Formats { key_format, value_format, key_features, value_features } = &create.formats;
     for (part, info, features, own) in [
         ("key", key_format, key_features, create.schema.key().collect::<Vec<_>>()),
@@ -227,19 +221,13 @@ pub fn register(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<()> {
 /// What [`register`] has to register.
 pub(crate) fn unregistered(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<Vec<Codec>> {
     let mut found = Vec::new();
-    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = &plan.ddl_command else {
-        return Ok(found);
-    };
+    let Some(create) = plan.created() else { return Ok(found) };
     let Formats { key_format, value_format, key_features, value_features } = &create.formats;
-    let keys = |schema: &Schema| {
-        schema.key().map(|column| Field { name: column.name.clone(), kind: column.kind.clone() }).collect()
-    };
     for (is_key, info, features, columns) in [
-        (true, key_format, key_features, keys(&create.schema)),
+        (true, key_format, key_features, create.schema.key_fields()),
         (false, value_format, value_features, create.schema.fields()),
     ] {
-        let columns: Vec<Field> = columns;
-        if columns.is_empty() || format_of(info.format).is_none() || info.format == Format::None {
+        if columns.is_empty() || format_of(info.format).is_none() {
             continue;
         }
         let topic = Topic { registry: Some(registry), name: &create.topic_name, is_key };

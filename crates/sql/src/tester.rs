@@ -21,13 +21,10 @@ use crate::{
     registry::register,
     text::{self, Error, ParsedStatement, Statement},
 };
+use parking_lot::Mutex;
 use queries::Query;
 use schema::registry::{Memory, Registry};
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::InputRecord;
 
 type Result<T> = std::result::Result<T, Error>;
@@ -90,11 +87,6 @@ impl Bench {
         self.engine.catalogue()
     }
 
-    #[cfg(test)]
-    pub(crate) fn engine(&self) -> &Engine {
-        &self.engine
-    }
-
     /// The stream or table that a topic belongs to.
     pub fn source_of(&self, topic: &str) -> Option<&Source> {
         self.catalogue().sources().find(|source| source.topic == topic).map(|source| &**source)
@@ -107,7 +99,7 @@ impl Bench {
 
     /// What went wrong with rows.
     pub fn log(&self) -> Vec<String> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.log.lock().clone()
     }
 
     /// Runs a statement. A SELECT is checked, and its rows are not computed.
@@ -158,12 +150,11 @@ impl Bench {
             register(plan, &self.registry())?;
             self.number += u64::from(plan.query_plan.is_some());
         }
-        if let Some(topic) = write.creates {
+        if let Some(topic) = &write.creates {
             let replicas = topic.replicas.map_or(DEFAULT_TOPIC.replicas, i32::from);
-            self.topics.insert(topic.name, TopicInfo { partitions: topic.partitions, replicas });
+            self.topics.insert(topic.name.clone(), TopicInfo { partitions: topic.partitions, replicas });
         }
-        let command = serde_json::to_vec(&write.command).map_err(|error| Error::new(error.to_string()))?;
-        let actions = self.engine.apply(self.engine.next_offset(), Some(&write.id.as_key()), Some(&command));
+        let actions = self.engine.apply_next(&write);
         if let Some(status) = self.engine.status(&write.id).filter(|it| it.status == Progress::Error) {
             return Err(Error::new(status.message.clone()));
         }
@@ -195,11 +186,19 @@ impl Failure {
     }
 }
 
+/// Whether an error has the text that a test expects. ksqlDB's messages have links to its site, which are not compared.
+pub fn has_message(error: &str, expected: &str) -> bool {
+    let link = ["See https://", "(see https://"].iter().find_map(|start| expected.split_once(start));
+    let Some((before, link)) = link else { return error.contains(expected) };
+    let next_lines = link.split_once('\n').map_or("", |(_, rest)| rest);
+    error.contains(before.trim_end()) && error.contains(next_lines)
+}
+
 /// Compares how a test has ended with the text that its error must have.
 fn judge_error(result: std::result::Result<(), Failure>, expected: &str) -> std::result::Result<(), String> {
     match result {
         Ok(()) => Err(format!("there was no error, and not `{expected}`")),
-        Err(Failure::Last(error)) if error.contains(expected) => Ok(()),
+        Err(Failure::Last(error)) if has_message(&error, expected) => Ok(()),
         Err(Failure::Last(error)) => Err(format!("the error was `{error}`, and not `{expected}`")),
         Err(Failure::Earlier(error)) => {
             Err(format!("only the last statement may fail, but an earlier one did: {error}"))

@@ -7,9 +7,7 @@ use crate::{
     eval::{RowError, Scope, Scratch, cast, compile, printed},
     format::{Codec, Topic, for_shared_topic, from_json, json::Json},
     functions::Functions,
-    text::{
-        Column, Error, Expression, Field, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted,
-    },
+    text::{Column, Error, Expression, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted},
 };
 use schema::{data::Value, registry::Registry};
 use std::{cmp::Ordering, sync::Arc};
@@ -85,21 +83,34 @@ pub(super) fn insertions_with(
     };
     let writer = RecordWriter::new(source, registry).map_err(failed)?;
     let now_ms = scratch.now_ms;
-    let mut record = |expressions: &[Expression]| {
+    let mut new_row = |names: &[&str], expressions: &[Expression]| {
         let mut row = NewRow::new(source, now_ms);
         for (name, expression) in names.iter().zip(expressions) {
             let wanted = if *name == "ROWTIME" { &SqlType::Bigint } else { row.kind_of(name)? };
             row.set(name, constant(expression, (name, wanted), functions, &mut scratch)?);
         }
-        writer.record(&row, is_delete)
+        Ok(row)
     };
     let is_numbered = rows.len() > 1 && !is_delete;
-    let numbered = |(index, row): (usize, &[Expression])| {
-        record(row).map_err(|error| {
-            failed(error).hint(is_numbered.then(|| format!("This is row {}. No row was written.", index + 1)))
-        })
+    let failed_at = |index: usize, error| {
+        failed(error).hint(is_numbered.then(|| format!("This is row {}. No row was written.", index + 1)))
     };
-    rows.into_iter().enumerate().map(numbered).collect()
+    let mut new_rows = |names: &[&str]| -> Result<Vec<NewRow<'_>>> {
+        (0..)
+            .zip(&rows)
+            .map(|(index, row)| new_row(names, row).map_err(|error| failed_at(index, error)))
+            .collect()
+    };
+    let new_rows = match new_rows(&names) {
+        // Values that cannot begin with the keys may be in the order of CREATE, as the release with data format 2 took them.
+        Err(error) if insert.columns.is_empty() && !is_delete => {
+            let declared: Vec<&str> = source.schema.0.iter().map(|column| column.name.as_str()).collect();
+            new_rows(&declared).or(Err(error))?
+        }
+        new_rows => new_rows?,
+    };
+    let record = |(index, row)| writer.record(row, is_delete).map_err(|error| failed_at(index, error));
+    new_rows.iter().enumerate().map(record).collect()
 }
 
 /// Computes the value of the column with this name and type.
@@ -109,10 +120,9 @@ fn constant(
     functions: &Functions,
     scratch: &mut Scratch,
 ) -> Result<Value> {
-    if expression.any(&|part| matches!(part, Expression::Column { .. })) {
-        let hint = "Text stands in single quotes.".to_owned();
+    if expression.has_column() {
         return Err(Error::new(format!("Unsupported column reference in insert value: {expression}"))
-            .hint(Some(hint)));
+            .advise("Text stands in single quotes."));
     }
     let program = compile(expression, &Scope::new(&[], functions))?;
     let value = program.run(&[], scratch).map_err(|error| Error::new(error.to_string()))?;
@@ -188,7 +198,7 @@ impl<'a> NewRow<'a> {
         found.map(|column| &column.kind).ok_or_else(|| {
             let near = nearest(name, columns(self.source).map(|column| column.name.as_str()));
             let message = format!("Column name {} does not exist.", quoted(name));
-            Error::new(message).hint(near.map(|near| format!("Did you mean {near}?")))
+            Error::new(message).suggest(near)
         })
     }
 
@@ -213,9 +223,8 @@ struct RecordWriter {
 impl RecordWriter {
     fn new(source: &Source, registry: Option<&Arc<dyn Registry>>) -> Result<Self> {
         let Source { schema, formats, topic, .. } = source;
-        let field = |column: &Column| Field { name: column.name.clone(), kind: column.kind.clone() };
         let topic_of = |is_key| Topic { registry, name: topic, is_key };
-        let (keys, values) = (schema.key().map(field).collect(), schema.fields());
+        let (keys, values) = (schema.key_fields(), schema.fields());
         Ok(Self {
             keys: Codec::for_topic(
                 &for_shared_topic(&formats.key_format),

@@ -5,7 +5,7 @@ pub(crate) use keys::{KeyFilter, KeySpan};
 
 use super::{Engine, Result, Session, insert::fitted};
 use crate::{
-    catalogue::{Format, Schema, Source, WindowKind},
+    catalogue::{Format, Schema, Source},
     eval::{Scope, Scratch, compile},
     format::Codec,
     functions::Functions,
@@ -14,8 +14,7 @@ use crate::{
 };
 use schema::data::Value;
 
-const PULL_QUERY_HINT: &str =
-    "See https://cnfl.io/queries for more info.\nAdd EMIT CHANGES if you intended to issue a push query.";
+const PULL_QUERY_HINT: &str = "Add EMIT CHANGES if you intended to issue a push query.";
 
 pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result<()> {
     if !engine.is_enabled(&Session::default(), "ksql.pull.queries.enable") {
@@ -44,8 +43,7 @@ pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result
     let Some(source) = engine.catalogue().source(&query.from.name) else { return Ok(()) };
     if source.kind == SourceKind::Stream && !is_enabled("ksql.query.pull.stream.enabled") {
         return Err(Error::new(
-            "Pull queries on streams are disabled. To create a push query on the stream, add EMIT CHANGES to the end. To \
-             enable pull queries on streams, set the ksql.query.pull.stream.enabled config to 'true'.",
+            "Pull queries on streams are disabled. Add EMIT CHANGES for a push query, or set ksql.query.pull.stream.enabled=true.",
         ));
     }
     let selected = query.select.iter().filter_map(|item| match item {
@@ -80,7 +78,7 @@ impl Engine {
 pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Option<ResultRow> {
     let functions = Functions::built_in();
     let aggregate = |part: &Expression| match part {
-        Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_aggregate()) => {
+        Expression::Call(call) if functions.is_aggregate(&call.name) => {
             Some(if is_count(&call.name) { Expression::Bigint(0) } else { Expression::Null })
         }
         _ => None,
@@ -107,15 +105,10 @@ pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Op
 /// A row of a table stands for many records, so it has no partition and offset.
 fn check_columns<'a>(clause: &str, expressions: impl Iterator<Item = &'a Expression>) -> Result<()> {
     let mut found: Vec<String> = Vec::new();
-    for expression in expressions {
-        expression.walk(&mut |part| {
-            if let Expression::Column { name, .. } = part
-                && matches!(name.as_str(), "ROWPARTITION" | "ROWOFFSET")
-                && !found.contains(&quoted(name))
-            {
-                found.push(quoted(name));
-            }
-        });
+    for name in expressions.flat_map(Expression::column_names) {
+        if matches!(name, "ROWPARTITION" | "ROWOFFSET") && !found.contains(&quoted(name)) {
+            found.push(quoted(name));
+        }
     }
     if found.is_empty() {
         return Ok(());
@@ -189,11 +182,7 @@ pub(super) fn lookup_key(filter: &Expression, source: &Source) -> Option<LookupK
     let value = fitted(value, program.kind.as_ref()?, &key.kind).ok()??;
     let field = Field { name: key.name.clone(), kind: key.kind.clone() };
     let codec = Codec::new(info, &source.formats.key_features, vec![field]).ok()?;
-    let window = match source.window.map(|window| window.kind) {
-        None => 0,
-        Some(WindowKind::Session) => 16,
-        Some(_) => 8,
-    };
+    let window = source.window.map_or(0, |window| window.key_bytes());
     Some(LookupKey { bytes: codec.write(Some(&[value])).ok()??, window })
 }
 
@@ -298,7 +287,6 @@ fn limit<'a>(condition: &Expression, source: &'a Source) -> Result<Option<(&'a s
     let key = |side: &Expression| {
         source.schema.key().map(|key| key.name.as_str()).find(|name| is_column(side, name))
     };
-    let has_column = |side: &Expression| side.any(&|part| matches!(part, Expression::Column { .. }));
     Ok(match condition {
         Expression::Comparison { operator, left, right, .. } => {
             let (name, other) = match (key(left), key(right)) {
@@ -306,7 +294,7 @@ fn limit<'a>(condition: &Expression, source: &'a Source) -> Result<Option<(&'a s
                 (None, Some(name)) => (name, left),
                 (None, None) => return Ok(None),
             };
-            if has_column(other) {
+            if other.has_column() {
                 let message = "A comparison must be between a key column and a resolvable expression.";
                 return Err(Error::new(format!("{message} {PULL_QUERY_HINT}")));
             }

@@ -13,7 +13,7 @@ mod tests;
 use crate::{
     catalogue::Format,
     text::{Error, nearest},
-    topology::CollectLimits,
+    topology::{CollectLimits, registry_config},
 };
 use client::properties::admin_policy;
 use config::policy::{Notice, Refusal, Refusals, Verdict, is_protective};
@@ -313,14 +313,6 @@ pub(crate) fn connect_tls(settings: &Settings) -> Result<(client::Tls, Vec<Notic
         .map_err(|error| Refusal::new("ksql.connect.ssl.*", "[hidden]", error.to_string()))
 }
 
-/// Returns the schema registry of the settings `ksql.schema.registry.*`, if there is one.
-pub(crate) fn registry_config(
-    settings: &Settings,
-) -> Result<Option<schema::registry::Config>, schema::Error> {
-    let own = settings.iter().filter_map(|(name, value)| Some((name.strip_prefix("ksql.")?, value.as_str())));
-    schema::registry::Config::read(own.filter(|(name, _)| name.starts_with("schema.registry.")))
-}
-
 fn review(origin: Origin, settings: &Settings) -> Result<Vec<Notice>, Refusals> {
     let (mut notices, mut refusals, mut obeyed) = (Vec::new(), Vec::new(), Settings::new());
     for (key, value) in settings {
@@ -403,9 +395,9 @@ pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     if POLICY.knows(name) {
         return Ok(());
     }
-    let hint = nearest(name, POLICY.obeyed()).map(|near| format!("Did you mean {near}?"));
+    let near = nearest(name, POLICY.obeyed());
     let message = format!("Not recognizable as ksql, streams, consumer, or producer property: '{name}'");
-    Err(Error::new(message).hint(hint))
+    Err(Error::new(message).suggest(near))
 }
 
 /// Checks that a session may set this, unless the server's denylist has it. It may still have no effect.
@@ -413,7 +405,8 @@ pub fn check_setting(name: &str, value: &str) -> Result<(), Error> {
     review_overrides(Origin::Session, &[(name.to_owned(), value.to_owned())].into(), "").map(drop)
 }
 
-/// Reviews what a client sets, and returns the settings without effect. Unknown settings are errors here.
+/// Reviews what a client sets, and returns the settings without effect. An unknown setting is an error, unless it has
+/// the prefix of SQL or of a client: scripts for other versions set those.
 pub(crate) fn review_overrides(
     origin: Origin,
     overrides: &Settings,
@@ -426,22 +419,22 @@ pub(crate) fn review_overrides(
     if overrides.len() > MAX_OVERRIDES {
         return Err(Error::new(format!("A session can have at most {MAX_OVERRIDES} settings.")));
     }
-    overrides.keys().try_for_each(|key| check_name(key))?;
+    let has_prefix = |key: &str| key.starts_with("ksql.") || base_name(key) != key;
+    overrides.keys().filter(|key| !has_prefix(key)).try_for_each(|key| check_name(key))?;
     let denied: Vec<&str> = overrides.keys().map(String::as_str).filter(is_denied).collect();
     if !denied.is_empty() {
         return Err(Error::new(format!(
-            "One or more properties overrides set locally are prohibited by the KSQL server denylist (use UNSET to \
-             reset their default value): [{}]",
+            "The server's ksql.properties.overrides.denylist forbids these settings: [{}]. Remove them with UNSET.",
             denied.join(", ")
         )));
     }
     if let Some(value) = find(overrides, OFFSET_RESET).filter(|value| Type::OffsetReset.check(value).is_err())
     {
-        let hint = nearest(value, ["earliest", "latest"]).map(|near| format!("Did you mean {near}?"));
+        let near = nearest(value, ["earliest", "latest"]);
         let message = format!(
             "Invalid value {value} for configuration auto.offset.reset: String must be one of: latest, earliest"
         );
-        return Err(Error::new(message).hint(hint));
+        return Err(Error::new(message).suggest(near));
     }
     review(origin, overrides).map_err(|refusals| Error::new(refusals.to_string()))
 }

@@ -2,7 +2,7 @@
 use super::{NewTopic, Result, TopicInfo, Topics, Write};
 use crate::{
     catalogue::{Catalogue, Format, SourceProperties},
-    plan::{DdlCommand, Plan},
+    plan::Plan,
     text::{Error, Expression, Property, SourceKind, Statement},
 };
 use config::policy::Notice;
@@ -15,9 +15,7 @@ pub(super) fn needed(
     catalogue: &Catalogue,
     topics: &Topics,
 ) -> Result<Option<NewTopic>> {
-    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = &plan.ddl_command else {
-        return Ok(None);
-    };
+    let Some(create) = plan.created() else { return Ok(None) };
     let name = &create.topic_name;
     let cleanup_policy = SourceProperties::cleanup_policy(with_clause(statement))?;
     let (kind, properties, like) = match statement {
@@ -39,37 +37,24 @@ pub(super) fn needed(
         };
         if wanted != *found {
             return Err(Error::new(format!(
-                "A Kafka topic with the name '{name}' already exists, with different partition/replica configuration than \
-                 required. KSQL expects {} partitions (topic has {}), and {} replication factor (topic has {}).",
-                wanted.partitions, found.partitions, wanted.replicas, found.replicas
+                "The topic '{name}' already exists with {} partitions and {} replicas, but the statement needs {} and {}. \
+                 Set PARTITIONS and REPLICAS to those of the topic.",
+                found.partitions, found.replicas, wanted.partitions, wanted.replicas
             )));
         }
         return Ok(None);
     }
-    let missing = || {
-        let (keyword, source) = (kind.to_string(), &create.source_name);
-        Error::new(format!(
-            "Topic '{name}' does not exist. If you want to create a new topic for the stream/table please re-run the \
-             statement providing the required 'PARTITIONS' configuration in the WITH clause (and optionally 'REPLICAS'). \
-             For example: CREATE {keyword} {source} (...) WITH (KAFKA_TOPIC='{name}', PARTITIONS=1, ...);"
-        ))
-    };
+    let missing = || Error::new(format!("Topic '{name}' does not exist."));
     if create.is_source {
         return Err(missing());
     }
-    let partitions = partitions.ok_or_else(missing)?;
+    let partitions =
+        partitions.ok_or_else(|| missing().advise("Add PARTITIONS to the WITH clause to create it."))?;
     if partitions < 1 {
         return Err(Error::new(format!("Invalid number of partitions for topic '{name}': {partitions}")));
     }
     let mut configs = BTreeMap::new();
     let retention = properties.retention_ms;
-    let is_only_compacted =
-        kind == SourceKind::Table && create.window_info.is_none() && cleanup_policy.is_none();
-    if is_only_compacted && retention.is_some_and(|retention| retention >= 0) {
-        let message = "Invalid config variable in the WITH clause: RETENTION_MS. Non-windowed tables do not support retention.";
-        return Err(Error::new(message)
-            .hint(Some("Add CLEANUP_POLICY='compact,delete' to let rows expire.".to_owned())));
-    }
     if kind == SourceKind::Table {
         // The server removes old windows from a topic that could delete and has no limit.
         let policy = match retention {
@@ -97,12 +82,15 @@ fn with_clause(statement: &Statement) -> &[Property] {
     }
 }
 
-/// Returns the properties of a CREATE statement that have no effect beside the others.
+/// Returns the properties of a WITH clause that have no effect beside the others.
 pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<Notice> {
-    let command = write.command.plan.as_ref().and_then(|plan| plan.ddl_command.as_ref());
-    let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) = command else {
-        return Vec::new();
-    };
+    if let Statement::InsertInto { properties, .. } = statement {
+        let others = properties.iter().filter(|property| property.name != "QUERY_ID");
+        return others
+            .map(|property| Notice::new(&property.name, "INSERT INTO takes only QUERY_ID"))
+            .collect();
+    }
+    let Some(create) = write.created() else { return Vec::new() };
     let properties = with_clause(statement);
     let has = |name: &str| properties.iter().any(|property| property.name == name);
     let notice = |Property { name, .. }: &Property| {
@@ -116,6 +104,10 @@ pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<N
             "CLEANUP_POLICY" | "RETENTION_MS" if write.creates.is_none() => {
                 format!("the topic {} exists already, and keeps its settings", create.topic_name)
             }
+            "RETENTION_MS" if write.creates.as_ref().is_some_and(ignores_retention) => {
+                "the topic is only compacted; add CLEANUP_POLICY='compact,delete' to let rows expire"
+                    .to_owned()
+            }
             "SOURCED_BY_CONNECTOR" => "streams and tables are not linked to connectors".to_owned(),
             "TIMESTAMP_FORMAT" if !has("TIMESTAMP") => "there is no TIMESTAMP property".to_owned(),
             "WINDOW_SIZE" if !has("WINDOW_TYPE") => "there is no WINDOW_TYPE property".to_owned(),
@@ -127,6 +119,12 @@ pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<N
         Some(Notice::new(name, reason))
     };
     properties.iter().filter_map(notice).collect()
+}
+
+/// Whether a topic has a retention that its cleanup policy does not apply.
+fn ignores_retention(topic: &NewTopic) -> bool {
+    topic.configs.get("cleanup.policy").is_some_and(|policy| policy == "compact")
+        && topic.configs.get("retention.ms").is_some_and(|retention| !retention.starts_with('-'))
 }
 
 /// What ASSERT TOPIC says about a topic: `PARTITIONS` and `REPLICAS`.

@@ -1,5 +1,5 @@
 //! Ends a service for good: all servers with its id, their queries, and what they have in the cluster.
-use super::{Failure, FailureKind, Server, StatementResponse};
+use super::{Failure, Server, StatementResponse};
 use crate::engine::TERMINATE_CLUSTER;
 use java::regex::AnchoredPattern;
 
@@ -7,9 +7,8 @@ impl Server {
     /// Ends the service, and deletes its topics. Those that queries have written stay, unless one of the patterns matches their
     /// whole name. A server that starts with the same id later begins anew.
     pub(crate) async fn terminate(&self, patterns: &[String]) -> Result<StatementResponse, Failure> {
-        let invalid = |error: java::Error| {
-            Failure::new(FailureKind::BadRequest, format!("Invalid pattern in deleteTopicList: {error}"))
-        };
+        let invalid =
+            |error: java::Error| Failure::bad_request(format!("Invalid pattern in deleteTopicList: {error}"));
         let patterns = patterns.iter().map(|pattern| AnchoredPattern::new(pattern));
         let patterns = patterns.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
         self.ready().await?;

@@ -1,10 +1,10 @@
 //! Records as tests write them: with keys and values in JSON, whatever their format is.
 use super::json::list;
 use crate::{
-    catalogue::{Feature, Format, FormatInfo, Schema, Source, WindowInfo, WindowKind},
+    catalogue::{Feature, Format, FormatInfo, Source, WindowInfo},
     eval::RowError,
     format::{Codec, Topic, parse_exactly},
-    text::{Column, Field, SqlType},
+    text::{Field, SqlType},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use schema::registry::Registry;
@@ -16,16 +16,7 @@ type Result<T> = std::result::Result<T, String>;
 
 /// How many bytes at the end of a key are its window.
 pub(super) fn window_bytes(source: Option<&Source>) -> usize {
-    match source.and_then(|source| source.window) {
-        None => 0,
-        Some(WindowInfo { kind: WindowKind::Session, .. }) => 16,
-        Some(_) => 8,
-    }
-}
-
-fn keys(schema: &Schema) -> Vec<Field> {
-    let field = |column: &Column| Field { name: column.name.clone(), kind: column.kind.clone() };
-    schema.key().map(field).collect()
+    source.and_then(|source| source.window).map_or(0, WindowInfo::key_bytes)
 }
 
 /// A key or a value of a source: its format, and its columns.
@@ -51,7 +42,7 @@ impl Part {
 
     pub(super) fn key(source: &Source, registry: &Arc<dyn Registry>) -> Result<Self> {
         let topic = Topic { registry: Some(registry), name: &source.topic, is_key: true };
-        Self::new(&source.formats.key_format, &source.formats.key_features, keys(&source.schema), topic)
+        Self::new(&source.formats.key_format, &source.formats.key_features, source.schema.key_fields(), topic)
     }
 
     pub(super) fn value(source: &Source, registry: &Arc<dyn Registry>) -> Result<Self> {

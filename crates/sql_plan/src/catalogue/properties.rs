@@ -27,6 +27,20 @@ pub struct WindowInfo {
     pub size: Option<f64>,
 }
 
+impl WindowInfo {
+    /// The size in milliseconds; 0 for a session.
+    #[inline]
+    pub fn size_ms(self) -> i64 {
+        (self.size.unwrap_or_default() * 1000.0).round() as i64
+    }
+
+    /// How many bytes the window takes at the end of a key: its start, and before that the end of a session.
+    #[inline]
+    pub fn key_bytes(self) -> usize {
+        if self.kind == WindowKind::Session { 16 } else { 8 }
+    }
+}
+
 const COMMON_PROPERTIES: [&str; 21] = [
     "CLEANUP_POLICY",
     "FORMAT",
@@ -96,12 +110,12 @@ impl SourceProperties {
             .filter(|name| known().all(|known| known != *name))
             .collect();
         if let Some(first) = unknown.first() {
-            let near = nearest(first, known()).map(|near| format!("Did you mean {near}?"));
+            let near = nearest(first, known());
             let message = format!(
                 "Failed to prepare statement: Invalid config variable(s) in the WITH clause: {}",
                 unknown.join(",")
             );
-            return Err(Error::new(message).hint(near));
+            return Err(Error::new(message).suggest(near));
         }
         let is_repeated = |(index, property): &(usize, &Property)| {
             properties[..*index].iter().any(|it| it.name == property.name && it.value != property.value)
@@ -138,10 +152,11 @@ impl SourceProperties {
                 return Err(Error::new(message));
             }
         }
-        if reader.value("VALUE_AVRO_SCHEMA_FULL_NAME").and(reader.value("VALUE_SCHEMA_FULL_NAME")).is_some() {
+        let full_names =
+            reader.text("VALUE_AVRO_SCHEMA_FULL_NAME").zip(reader.text("VALUE_SCHEMA_FULL_NAME"));
+        if full_names.is_some_and(|(old, new)| old != new) {
             return Err(Error::new(
-                "Cannot supply both 'VALUE_AVRO_SCHEMA_FULL_NAME' and 'VALUE_SCHEMA_FULL_NAME' properties. Please only \
-                 set 'VALUE_SCHEMA_FULL_NAME'.",
+                "VALUE_AVRO_SCHEMA_FULL_NAME and VALUE_SCHEMA_FULL_NAME differ. Keep only the second.",
             ));
         }
         read.key_format = reader.format("KEY", both.as_deref())?;
@@ -218,9 +233,7 @@ impl<'a> Reader<'a> {
     fn format(&self, part: &str, both: Option<&str>) -> Result<Option<FormatInfo>, Error> {
         let name = self.text(&format!("{part}_FORMAT"));
         let Some(name) = name.as_deref().or(both) else { return Ok(None) };
-        let info = self.with_options(part, FormatInfo::plain(Format::named(name)?))?;
-        info.check_properties(part)?;
-        Ok(Some(info))
+        self.with_options(part, FormatInfo::plain(Format::named(name)?)).map(Some)
     }
 
     fn with_options(&self, part: &str, mut info: FormatInfo) -> Result<FormatInfo, Error> {
@@ -273,7 +286,7 @@ impl<'a> Reader<'a> {
                 let message = format!(
                     "Invalid value {name} for property WINDOW_TYPE: String must be one of: SESSION, HOPPING, TUMBLING, null"
                 );
-                return Err(Error::new(message).hint(near.map(|near| format!("Did you mean {near}?"))));
+                return Err(Error::new(message).suggest(near));
             }
         };
         match (kind, size) {

@@ -1,5 +1,5 @@
 //! Functions of arrays.
-use super::{Call, Function, each, form, function, lenient};
+use super::{Call, Function, each, form, function, lenient, math::extreme_of};
 use crate::{
     eval::{RowError, printed},
     text::SqlType,
@@ -73,12 +73,12 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "ARRAY_MAX",
             "The largest element.",
-            vec![form("(array ARRAY<T>) -> T", |call| extreme(call, Ordering::Greater))],
+            vec![form("(array ARRAY<T>) -> T", |call| Ok(extreme_of(call.items(0)?, Ordering::Greater)))],
         ),
         define(
             "ARRAY_MIN",
             "The smallest element.",
-            vec![form("(array ARRAY<T>) -> T", |call| extreme(call, Ordering::Less))],
+            vec![form("(array ARRAY<T>) -> T", |call| Ok(extreme_of(call.items(0)?, Ordering::Less)))],
         ),
         define(
             "ARRAY_REMOVE",
@@ -137,14 +137,6 @@ fn joined(call: &mut Call<'_>) -> Result {
     Ok(parts?.join(separator).into())
 }
 
-fn extreme(call: &Call<'_>, wanted: Ordering) -> Result {
-    let items = call.items(0)?.iter().filter(|item| !item.is_null());
-    Ok(items
-        .reduce(|best, item| if item.compare(best) == Some(wanted) { item } else { best })
-        .cloned()
-        .unwrap_or_default())
-}
-
 fn sorted(call: &mut Call<'_>) -> Result {
     let descending = match call.values.get(1).and_then(Value::as_str).map(str::to_uppercase).as_deref() {
         None | Some("ASC" | "ASCENDING") => false,
@@ -154,7 +146,9 @@ fn sorted(call: &mut Call<'_>) -> Result {
     let (mut items, nulls): (Vec<Value>, Vec<Value>) =
         call.items(0)?.iter().cloned().partition(|item| !item.is_null());
     items.sort_by(|left, right| {
-        let order = left.compare(right).unwrap_or(Ordering::Equal);
+        // NaN is the largest number, as in Java.
+        let is_nan = |value: &Value| value.as_f64().is_some_and(f64::is_nan);
+        let order = left.compare(right).unwrap_or_else(|| is_nan(left).cmp(&is_nan(right)));
         if descending { order.reverse() } else { order }
     });
     Ok(Value::array(items.into_iter().chain(nulls)))

@@ -46,7 +46,11 @@ impl<'de> Deserialize<'de> for SelectExpression {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let invalid = || de::Error::custom(format!("{text} is not of the form `expression AS name`"));
-        let (expression, name) = text.rsplit_once(" AS ").ok_or_else(invalid)?;
+        // A quoted name can have the word, too. Only the whole name has its backticks in pairs.
+        let mut splits =
+            text.rmatch_indices(" AS ").map(|(at, word)| (&text[..at], &text[at + word.len()..]));
+        let (expression, name) =
+            splits.find(|(_, name)| name.matches('`').count() % 2 == 0).ok_or_else(invalid)?;
         let expression =
             parse_expression(expression).map_err(|error: Error| de::Error::custom(error.message))?;
         let name = match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
@@ -448,71 +452,5 @@ mod expression_texts {
         deserializer: D,
     ) -> Result<Vec<Expression>, D::Error> {
         Vec::<String>::deserialize(deserializer)?.iter().map(|text| read(text)).collect()
-    }
-}
-
-impl Step {
-    /// The topics that this step and those before it read.
-    pub fn topics(&self) -> Vec<&str> {
-        self.sources().into_iter().map(|(_, source)| source.topic_name.as_str()).collect()
-    }
-
-    /// Those of [`Step::topics`] that are read as tables.
-    pub fn table_topics(&self) -> Vec<&str> {
-        let is_table = |step: &Self| !matches!(step, Step::StreamSource(_) | Step::WindowedStreamSource(_));
-        let tables = self.sources().into_iter().filter(|(step, _)| is_table(step));
-        tables.map(|(_, source)| source.topic_name.as_str()).collect()
-    }
-
-    /// Whether this step or one before it keeps state, as aggregates, joins and tables do.
-    pub fn has_state(&self) -> bool {
-        match self {
-            Step::StreamSource(_) | Step::WindowedStreamSource(_) => false,
-            Step::StreamFilter(it) => it.source.has_state(),
-            Step::StreamFlatMap(it) => it.source.has_state(),
-            Step::StreamSelect(it) => it.source.has_state(),
-            Step::StreamSelectKeyV1(it) | Step::StreamSelectKey(it) => it.source.has_state(),
-            Step::StreamSink(it) => it.source.has_state(),
-            _ => true,
-        }
-    }
-
-    fn sources(&self) -> Vec<(&Self, &SourceStep)> {
-        let mut sources = Vec::new();
-        self.add_sources(&mut sources);
-        sources
-    }
-
-    fn add_sources<'a>(&'a self, sources: &mut Vec<(&'a Self, &'a SourceStep)>) {
-        let mut both = |left: &'a Self, right: &'a Self| {
-            left.add_sources(sources);
-            right.add_sources(sources);
-        };
-        match self {
-            Step::StreamSource(it)
-            | Step::WindowedStreamSource(it)
-            | Step::TableSourceV1(it)
-            | Step::TableSource(it)
-            | Step::WindowedTableSource(it) => sources.push((self, it)),
-            Step::StreamFilter(it) | Step::TableFilter(it) => it.source.add_sources(sources),
-            Step::StreamFlatMap(it) => it.source.add_sources(sources),
-            Step::StreamSelect(it) | Step::TableSelect(it) => it.source.add_sources(sources),
-            Step::StreamSelectKeyV1(it) | Step::StreamSelectKey(it) | Step::TableSelectKey(it) => {
-                it.source.add_sources(sources);
-            }
-            Step::StreamGroupByV1(it)
-            | Step::StreamGroupBy(it)
-            | Step::TableGroupByV1(it)
-            | Step::TableGroupBy(it) => it.source.add_sources(sources),
-            Step::StreamGroupByKey(it) => it.source.add_sources(sources),
-            Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => {
-                it.source.add_sources(sources);
-            }
-            Step::StreamStreamJoin(it) => both(&it.left_source, &it.right_source),
-            Step::StreamTableJoin(it) | Step::TableTableJoin(it) => both(&it.left_source, &it.right_source),
-            Step::ForeignKeyJoin(it) => both(&it.left_source, &it.right_source),
-            Step::StreamSink(it) | Step::TableSink(it) => it.source.add_sources(sources),
-            Step::TableSuppress(it) => it.source.add_sources(sources),
-        }
     }
 }

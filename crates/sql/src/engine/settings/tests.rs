@@ -134,7 +134,14 @@ fn a_session_cannot_change_the_server() {
         let error = check_setting(name, "true").expect_err(name);
         assert!(error.message.contains("it is a setting of the server"), "{error}");
     }
-    assert!(check_setting("ksql.no.such.setting", "1").unwrap_err().message.starts_with("Not recognizable"));
+    assert!(check_setting("no.such.setting", "1").unwrap_err().message.starts_with("Not recognizable"));
+}
+
+#[test]
+fn an_unknown_setting_with_a_known_prefix_is_a_warning_unless_it_protects_data() {
+    let review = |line| review_overrides(Origin::Session, &settings(line), "");
+    assert_eq!(review("ksql.no.such.setting=1 producer.no.such.setting=1").unwrap().len(), 2);
+    assert!(review("ksql.no.such.ssl.setting=1").is_err());
 }
 
 #[test]
@@ -143,10 +150,7 @@ fn the_denylist_covers_every_spelling() {
     let review = |line| review_overrides(Origin::Session, &settings(line), denylist);
     for line in ["num.stream.threads=2", "ksql.streams.statestore.cache.max.bytes=0", "producer.linger.ms=1"]
     {
-        assert!(
-            review(line).unwrap_err().message.contains("prohibited by the KSQL server denylist"),
-            "{line}"
-        );
+        assert!(review(line).unwrap_err().message.contains("denylist forbids"), "{line}");
     }
     assert_eq!(review("commit.interval.ms=1"), Ok(Vec::new()));
 }

@@ -21,10 +21,9 @@ pub(in crate::plan) fn create_as(
     }
     let outcome = result(planner, &create.query, Some(&create.name), 0)?;
     if outcome.stage.kind != kind {
-        let (produced, article) = (outcome.stage.kind, "a");
+        let produced = outcome.stage.kind;
         return Err(Error::new(format!(
-            "Invalid result type. Your SELECT query produces {article} {produced}. Please use CREATE {produced} AS SELECT \
-             statement instead."
+            "Invalid result type. The query makes a {produced}, so write CREATE {produced} ... AS SELECT."
         )));
     }
     let Outcome { stage, schema, .. } = outcome;
@@ -46,9 +45,6 @@ pub(in crate::plan) fn create_as(
     };
     let value_format = properties.value_format.clone().unwrap_or_else(|| stage.value_format.inherited());
     let value_format = SourceProperties::with_options(&create.properties, "value", value_format)?;
-    if schema.value().next().is_none() {
-        return Err(Error::new("The projection contains no value columns."));
-    }
     check_wrapping(&properties, value_format.format, &schema)?;
     let feature = properties.value_feature.or(planner.settings.wrapping(value_format.format, &schema));
     let formats = Formats::new(key_format, value_format, &schema, feature);
@@ -132,10 +128,6 @@ pub(in crate::plan) fn insert_into(
             "Incompatible schema between results and sink.\nResult schema is {}\nSink schema is {}",
             outcome.schema, sink.schema
         )));
-    }
-    if let Some(other) = properties.iter().find(|property| property.name != "QUERY_ID") {
-        let message = format!("Invalid config variable(s) in the WITH clause: {}", other.name);
-        return Err(Error::new(message).hint(Some("INSERT INTO takes only QUERY_ID.".to_owned())));
     }
     let id = properties.iter().find(|property| property.name == "QUERY_ID").map(|property| {
         match &property.value {

@@ -50,8 +50,7 @@ pub(super) fn projected(
             continue;
         };
         if found.len() > 1 {
-            let advice = "Each key column must only be in the projection once. If you intended to copy the key into the \
-                          value, then consider using the AS_VALUE function to indicate which key reference should be copied.";
+            let advice = "Select it once, and use AS_VALUE(column) for a copy in the value.";
             let mut aliases: Vec<String> = found.iter().map(|index| selected[*index].name.clone()).collect();
             return Err(Error::new(if key.origin == KeyOrigin::GroupBy {
                 let aliases: Vec<String> = aliases.iter().map(|alias| quoted(alias)).collect();
@@ -95,7 +94,7 @@ fn add_column(schema: &mut Schema, name: &str, kind: SqlType) -> Result<()> {
             ColumnRole::Value => format!("Duplicate value columns found in schema: {} {kind}", quoted(name)),
             _ => format!("Value columns clash with key columns: {}", quoted(name)),
         };
-        return Err(Error::new(message).hint(Some("Give one of them an alias.".to_owned())));
+        return Err(Error::new(message).advise("Give one of them an alias."));
     }
     schema.push(name, kind, ColumnRole::Value);
     Ok(())
@@ -146,7 +145,7 @@ fn without_sink(
                 "ORDER BY cannot compare {}, which has the type {kind}.",
                 names.shown(&column.expression)
             );
-            return Err(Error::new(message).hint(Some("Sort by one of its elements or fields.".to_owned())));
+            return Err(Error::new(message).advise("Sort by one of its elements or fields."));
         }
         add_column(&mut schema, &column.name, kind)?;
         let index = key.columns.iter().position(|viable| viable.contains(&column.expression));
@@ -198,7 +197,7 @@ pub(super) fn missing_key(
             "The query used to build {} reads a subquery that does not select its key.",
             quoted(sink)
         );
-        return Error::new(message).hint(Some(hint.to_owned()));
+        return Error::new(message).advise(hint);
     }
     if key.origin == KeyOrigin::ForeignKey {
         let columns = if missing.len() == 1 { "column" } else { "columns" };
@@ -227,17 +226,16 @@ pub(super) fn missing_key(
         true => ("", listed(&wanted, "or"), wanted[0].clone()),
         false => (plural, listed(&wanted, "and"), wanted.join(", ")),
     };
-    let (see, synthetic) = if join && matches!(missing[0][0], Expression::Column { source: None, .. }) {
-        let synthetic = format!(
+    let synthetic = if join && matches!(missing[0][0], Expression::Column { source: None, .. }) {
+        format!(
             "\n{example} was added as a synthetic key column because the join criteria did not match any source column. \
              This expression must be included in the projection and may be aliased. "
-        );
-        ("See https://cnfl.io/2LV7ouS.", synthetic)
+        )
     } else {
-        ("", String::new())
+        String::new()
     };
     Error::new(format!(
-        "Key{keys} missing from projection (ie, SELECT). {see}\nThe query used to build {} must include the \
+        "Key{keys} missing from projection (ie, SELECT).\nThe query used to build {} must include the \
          {what}{plural} {all} in its projection (eg, SELECT {example}...).{synthetic}",
         quoted(sink)
     ))

@@ -6,6 +6,7 @@ use crate::{
     text::{Field, SqlType},
 };
 use bytes::Bytes;
+use parking_lot::Mutex;
 use schema::{
     Codec, Error, FieldReader, Mapping, Options, SchemaId, Writing,
     data::{Data, Kind, Schema, Value, java_f64},
@@ -13,7 +14,7 @@ use schema::{
     protobuf::{self, Nulls, Protobuf, Which},
     registry::{self, Registry},
 };
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// The namespace and the name of the records that ksqlDB writes, if a statement gives no other.
 const NAMESPACE: &str = "io.confluent.ksql.avro_schemas";
@@ -54,7 +55,7 @@ pub(super) struct RegistryCodec {
 #[derive(Debug)]
 pub(super) enum Records {
     Registry {
-        codec: Codec,
+        codec: Box<Codec>,
         registry: Arc<dyn Registry>,
         is_key: bool,
     },
@@ -65,7 +66,7 @@ pub(super) enum Records {
 type Indexes = Arc<[Option<usize>]>;
 
 /// The format as the registry knows it.
-pub(crate) fn format_of(format: Format) -> Option<registry::Format> {
+pub fn format_of(format: Format) -> Option<registry::Format> {
     match format {
         Format::Avro => Some(registry::Format::Avro),
         Format::JsonSr => Some(registry::Format::Json),
@@ -91,7 +92,7 @@ fn options(info: &FormatInfo) -> Options {
 }
 
 /// Returns the format for writing into a topic that may have the schemas of another program.
-pub(crate) fn for_shared_topic(info: &FormatInfo) -> FormatInfo {
+pub fn for_shared_topic(info: &FormatInfo) -> FormatInfo {
     let mut info = info.clone();
     info.properties.insert(ADOPTS_LATEST.to_owned(), "true".to_owned());
     info
@@ -108,7 +109,7 @@ fn has_branch(column: &Field) -> bool {
 }
 
 /// Returns the codec for the records of a format in a registry.
-pub(crate) fn schema_codec(
+pub fn schema_codec(
     info: &FormatInfo,
     format: registry::Format,
     registry: &Arc<dyn Registry>,
@@ -117,6 +118,7 @@ pub(crate) fn schema_codec(
     let unwraps = info.properties.get("unwrapPrimitives").is_some_and(|value| value == "true");
     let mut mapping = Mapping::default();
     mapping.bytes_with_length = info.properties.contains_key(EARLIER_ENCODING);
+    mapping.bytes_without_length = !mapping.bytes_with_length;
     mapping.adopts_latest = info.properties.contains_key(ADOPTS_LATEST);
     Codec::new(Arc::clone(registry), format, is_key, options(info))
         .with_unwrapped_primitives(unwraps)
@@ -145,7 +147,7 @@ impl RegistryCodec {
                 return Err(Error::Setting(format!("The format {} needs a schema registry.", info.format)));
             }
             (Some(format), Some(registry)) => {
-                let codec = schema_codec(info, format, registry, topic.is_key);
+                let codec = Box::new(schema_codec(info, format, registry, topic.is_key));
                 (Records::Registry { codec, registry: Arc::clone(registry), is_key: topic.is_key }, schema()?)
             }
         };
@@ -219,7 +221,7 @@ impl RegistryCodec {
     }
 
     fn indexes(&self, schema: &Arc<Schema>, columns: &[Field]) -> Indexes {
-        let mut known = self.indexes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.indexes.lock();
         match &*known {
             Some((last, indexes)) if Arc::ptr_eq(last, schema) => Arc::clone(indexes),
             _ => {

@@ -79,17 +79,10 @@ pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
     if !matches!(join, Step::StreamTableJoin(_)) || join.union_inputs().is_some() {
         return None;
     }
-    let (mut names, mut seen) = (Vec::new(), BTreeSet::new());
-    for expression in select.select_expressions.iter().map(|it| &it.expression).chain(condition) {
-        expression.walk(&mut |part| {
-            if let Expression::Column { name, .. } = part
-                && seen.insert(name)
-            {
-                names.push(name.clone());
-            }
-        });
-    }
-    Some(names)
+    let expressions = select.select_expressions.iter().map(|it| &it.expression).chain(condition);
+    let mut seen = BTreeSet::new();
+    let names = expressions.flat_map(Expression::column_names).filter(|name| seen.insert(*name));
+    Some(names.map(str::to_owned).collect())
 }
 
 /// Whether a stream has the key of its source, so that a join does not write it to a repartition topic.
@@ -104,24 +97,14 @@ fn keeps_key(step: &Step, converts_keys: ConvertsKeys<'_>) -> bool {
 
 fn with<'a>(used: Names<'a>, expressions: impl IntoIterator<Item = &'a Expression>) -> Names<'a> {
     let mut used = used?;
-    for expression in expressions {
-        expression.walk(&mut |part| {
-            if let Expression::Column { name, .. } = part {
-                used.insert(name.as_str());
-            }
-        });
-    }
+    used.extend(expressions.into_iter().flat_map(Expression::column_names));
     Some(used)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        engine::Session,
-        tester::Bench,
-        text::{self, Statement},
-    };
+    use crate::topology::plan_of;
 
     /// Expects the value columns of `s` that are built.
     #[track_caller]
@@ -129,14 +112,7 @@ mod tests {
         let sources = "CREATE STREAM s (k INT KEY, a INT, b ARRAY<INT>, c INT, d BIGINT)
                 WITH (kafka_topic='s', value_format='JSON', timestamp='d');
             CREATE TABLE t (k INT PRIMARY KEY, a INT) WITH (kafka_topic='t', value_format='JSON');";
-        let mut bench = Bench::new(BTreeMap::new());
-        text::parse(sources).unwrap().iter().for_each(|parsed| bench.run(parsed).unwrap());
-        let Statement::Query(query) =
-            text::parse(&format!("{query} EMIT CHANGES;")).unwrap().remove(0).statement
-        else {
-            panic!("not a query")
-        };
-        let plan = bench.engine().select(&query, &Session::default()).unwrap().plan.physical_plan;
+        let plan = plan_of(&format!("{sources} {query} EMIT CHANGES;")).physical_plan;
         let used = used_columns(&plan, &|_, _| false);
         let is_used = |name: &&str| used.get("s").is_none_or(|used| used.contains(name));
         assert_eq!(["A", "B", "C", "D"].into_iter().filter(is_used).collect::<String>(), expected);

@@ -7,14 +7,13 @@ mod fields;
 mod objects;
 mod registered;
 
-pub(crate) use examples::parse_exactly;
-pub use registered::Topic;
-pub(crate) use registered::{for_shared_topic, format_of, schema_codec};
+pub use examples::parse_exactly;
+pub use registered::{Topic, for_shared_topic, format_of, schema_codec};
 pub use sql_plan::json;
 
 use crate::{
     catalogue::{Feature, Format, FormatInfo},
-    eval::{RowError, parse_date, parse_time, parse_timestamp},
+    eval::{Rounding, RowError, parse_date, parse_time, parse_timestamp},
     text::{Error, Field, SqlType},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -23,7 +22,7 @@ use json::{Dates, Json};
 use objects::Objects;
 use registered::RegistryCodec;
 use schema::data::{Decimal, Value};
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 /// Serializes and deserializes the key columns or the value columns of a record.
 #[derive(Clone, Debug)]
@@ -99,14 +98,14 @@ impl Codec {
     }
 
     /// JSON, which holds every type, for stores and internal topics.
-    pub(crate) fn internal(columns: Vec<Field>) -> Self {
+    pub fn internal(columns: Vec<Field>) -> Self {
         let format = if columns.is_empty() { Format::None } else { Format::Json };
         Self { format, columns, bare: false, delimiter: ',', registered: None, objects: None, fields: None }
             .with_readers(&|_| true)
     }
 
     /// Keys in stores and internal topics. Kafka's own serializers keep them in ksqlDB's order where they can.
-    pub(crate) fn internal_key(columns: Vec<Field>) -> Self {
+    pub fn internal_key(columns: Vec<Field>) -> Self {
         let as_kafka = columns.iter().map(|it| &it.kind).all(|kind| {
             matches!(
                 kind,
@@ -114,15 +113,7 @@ impl Codec {
             )
         });
         if columns.len() == 1 && as_kafka {
-            Self {
-                format: Format::Kafka,
-                columns,
-                bare: true,
-                delimiter: ',',
-                registered: None,
-                objects: None,
-                fields: None,
-            }
+            Self { format: Format::Kafka, columns, bare: true, ..Self::internal(Vec::new()) }
         } else {
             Self::internal(columns)
         }
@@ -244,10 +235,7 @@ fn time_of_day(milliseconds: i32) -> Result<Value, RowError> {
 }
 
 /// Fields by name; if there is none, by name in any case.
-fn fields_from_json(
-    fields: &[(std::borrow::Cow<'_, str>, Json<'_>)],
-    columns: &[Field],
-) -> Result<Vec<Value>, RowError> {
+fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> Result<Vec<Value>, RowError> {
     let column = |column: &Field| {
         let exact = fields.iter().rev().find(|(name, _)| *name == column.name);
         let found =
@@ -259,7 +247,8 @@ fn fields_from_json(
     columns.iter().map(column).collect()
 }
 
-pub(crate) fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
+/// Reads JSON as a value of a type, as leniently as ksqlDB does.
+pub fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
     let wrong =
         || RowError::from(format!("Can't convert type. sourceType: {}, requiredType: {kind}", name(json)));
     let scalar = match json {
@@ -317,14 +306,18 @@ pub(crate) fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowErr
         },
         SqlType::Map(key_kind, value_kind) => match json {
             Json::Object(fields) => {
-                let entry = |(name, json): &(std::borrow::Cow<'_, str>, Json<'_>)| {
-                    let key = match **key_kind {
-                        SqlType::String => Value::from(&**name),
-                        _ => from_json(&Json::String(name.clone()), key_kind)?,
-                    };
-                    Ok((key, from_json(json, value_kind)?))
+                let entry = |(name, json): &(Cow<'_, str>, Json<'_>)| {
+                    Ok((map_key(name, key_kind)?, from_json(json, value_kind)?))
                 };
                 Value::Map(fields.iter().map(entry).collect::<Result<_, RowError>>()?)
+            }
+            // JSON_SR has a list of entries, unless the keys are strings.
+            Json::Array(entries) if **key_kind != SqlType::String => {
+                let entry = |json: &Json<'_>| {
+                    let key = from_json(json.get("key").ok_or_else(wrong)?, key_kind)?;
+                    Ok((key, from_json(json.get("value").unwrap_or(&Json::Null), value_kind)?))
+                };
+                Value::Map(entries.iter().map(entry).collect::<Result<_, RowError>>()?)
             }
             _ => return Err(wrong()),
         },
@@ -334,6 +327,17 @@ pub(crate) fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowErr
         },
         SqlType::Named(_) => return Err(wrong()),
     })
+}
+
+/// Reads the name of an object's member as the key of a map.
+fn map_key(name: &str, kind: &SqlType) -> Result<Value, RowError> {
+    match kind {
+        SqlType::String => Ok(name.into()),
+        SqlType::Boolean | SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) => {
+            from_json(&Json::parse(name)?, kind)
+        }
+        _ => from_json(&Json::String(name.into()), kind),
+    }
 }
 
 fn name(json: &Json<'_>) -> &'static str {
@@ -352,8 +356,14 @@ fn whole(text: &str) -> Option<i64> {
     let text = text.trim();
     text.parse().ok().or_else(|| {
         let number: f64 = text.parse().ok()?;
-        let fits = number.abs() < i64::MAX as f64;
-        (fits && text.starts_with(|c: char| c.is_ascii_digit() || c == '-')).then_some(number as i64)
+        if !text.starts_with(|c: char| c.is_ascii_digit() || c == '-') || number.abs() > i64::MAX as f64 {
+            return None;
+        }
+        if number.abs() < 0.5 {
+            return Some(0);
+        }
+        // The double has only bounded the exponent. It lacks the last digits of a large number.
+        text.parse::<Decimal>().ok()?.round(0, Rounding::Down)?.unscaled_i128()?.try_into().ok()
     })
 }
 

@@ -1,11 +1,11 @@
 //! Reads records of topics into rows, and writes rows back.
 use super::{
-    ResultRow,
+    Host, ResultRow,
     failures::{RecordError, Target},
     rows::{Row, TimestampAt, row_size},
 };
 use crate::{
-    catalogue::{WindowInfo, WindowKind},
+    catalogue::WindowInfo,
     eval::RowError,
     format::{Codec, Topic},
     plan::{KeyPart, SinkStep, SourceStep},
@@ -76,17 +76,21 @@ impl KeySerde {
         Self { codec: Box::new(codec), window, width: columns.len() }
     }
 
+    /// For the topic of a source.
+    pub(super) fn of_source(step: &SourceStep, host: &Host) -> Result<Self, Error> {
+        let (key, formats) = (step.source_schema.key_fields(), &step.formats);
+        let topic = host.topic(&step.topic_name, true);
+        let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
+        Ok(Self::new(codec, &key, step.window_info))
+    }
+
     /// For the stores and internal topics of earlier releases and of transient queries.
     pub(super) fn internal(columns: &[Field], window: Option<WindowInfo>) -> Self {
         Self::new(Codec::internal_key(columns.to_vec()), columns, window)
     }
 
     fn suffix(&self) -> usize {
-        match self.window {
-            None => 0,
-            Some(WindowInfo { kind: WindowKind::Session, .. }) => 16,
-            Some(_) => 8,
-        }
+        self.window.map_or(0, WindowInfo::key_bytes)
     }
 }
 
@@ -110,8 +114,7 @@ impl Serde<Key> for KeySerde {
         let mut times = suffix.as_chunks::<8>().0.iter().rev().map(|time| i64::from_be_bytes(*time));
         let window = self.window.map(|info| {
             let start = times.next().unwrap_or_default();
-            let size = (info.size.unwrap_or_default() * 1000.0) as i64;
-            Window { start, end: times.next().unwrap_or_else(|| start.saturating_add(size)) }
+            Window { start, end: times.next().unwrap_or_else(|| start.saturating_add(info.size_ms())) }
         });
         let columns = self.codec.read_key(key)?.unwrap_or_else(|| vec![Value::Null; self.width].into());
         Ok(Key { columns, window })
@@ -340,7 +343,7 @@ impl Writer {
 }
 
 /// Takes the rows of a query that no topic gets. The text of their keys is the same for all rows of a key.
-pub(crate) type RowCallback = Arc<dyn Fn(&dyn std::fmt::Debug, ResultRow) + Send + Sync>;
+pub type RowCallback = Arc<dyn Fn(&dyn std::fmt::Debug, ResultRow) + Send + Sync>;
 
 pub(super) struct RowSink {
     /// Which columns a deleted row still has.
