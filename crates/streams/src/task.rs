@@ -240,8 +240,8 @@ impl Task {
         self.run.stores.set_closed(closed);
     }
 
-    /// The stream time of each windowed aggregate and join, by its name. It says which records are late, and can be behind
-    /// that of the task, as after a filter.
+    /// The stream time of each windowed aggregate, join and suppression, by its name. It says which records are late or due,
+    /// and can be behind that of the task, as after a filter.
     pub(crate) fn clocks(&self) -> Vec<(String, i64)> {
         let clocks = self.run.join_clocks.iter();
         clocks.filter_map(|(name, clock)| Some((name.to_string(), clock.stream_time()?))).collect()

@@ -204,7 +204,7 @@ struct Suppress<K, V> {
     store: Option<StoreId>,
     /// What is held back, by the time it counts from.
     waiting: BTreeSet<(i64, Bytes)>,
-    observed: i64,
+    clock: usize,
     feeds_regroup: bool,
 }
 
@@ -213,7 +213,7 @@ pub(crate) fn suppress<K: Datum, V: Datum>(table: Arc<SuppressedTable<K, V>>) ->
         table: Arc::clone(&table),
         store: None,
         waiting: BTreeSet::new(),
-        observed: -1,
+        clock: 0,
         feeds_regroup: false,
     })
 }
@@ -269,16 +269,17 @@ impl<K: Datum, V: Datum> Operator for Suppress<K, V> {
             self.waiting.insert((BufferedChange::read(&value)?.time, key));
         }
         self.feeds_regroup = opening.plan.feeds_regroup;
+        self.clock = opening.join_clock(&self.table.spec.name);
         self.store = Some(store);
         Ok(())
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Some(store) = self.store else { return Ok(()) };
-        self.observed = self.observed.max(record.timestamp);
+        let stream_time = context.run.observe(self.clock, record.timestamp);
         self.hold(context.run, store, &record)?;
         let limits = self.table.limits;
-        let due = self.observed - limits.wait;
+        let due = stream_time - limits.wait;
         while self.waiting.first().is_some_and(|(time, _)| *time <= due) {
             self.send_first(context, store)?;
         }

@@ -1,7 +1,9 @@
 //! Joins of a stream with a table: each record of the stream is joined with what the table says at that moment.
 
-use super::suppress::BufferedChange;
-use super::table::{Getter, View};
+use super::{
+    suppress::BufferedChange,
+    table::{Getter, View},
+};
 use crate::{
     backend::Order,
     drops::DropReason,
@@ -47,20 +49,14 @@ struct Lookup<K, V, K2, T, R> {
     waiting: Option<StoreId>,
     sequence: i32,
     /// Largest timestamp of any record that has waited.
-    observed: i64,
+    clock: usize,
 }
 
 pub(crate) fn lookup<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum>(
     plan: LookupPlan<K, V, K2, T, R>,
 ) -> NodeFactory {
     let plan = Arc::new(plan);
-    factory(move || Lookup {
-        plan: Arc::clone(&plan),
-        getter: None,
-        waiting: None,
-        sequence: 0,
-        observed: -1,
-    })
+    factory(move || Lookup { plan: Arc::clone(&plan), getter: None, waiting: None, sequence: 0, clock: 0 })
 }
 
 /// Kafka's key of a record that waits: a zero, the time, the key and a number.
@@ -101,10 +97,9 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
         record: StreamRecord<K, V>,
     ) -> Result<Option<StreamRecord<K, V>>, Failure> {
         let (Some(key), Some(value)) = (&record.key, &record.value) else { return Ok(Some(record)) };
-        if self.observed - grace.millis > record.timestamp {
+        if run.observe(self.clock, record.timestamp) - grace.millis > record.timestamp {
             return Ok(Some(record));
         }
-        self.observed = self.observed.max(record.timestamp);
         self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
         run.stores.set_mark(store, i64::from(self.sequence));
         let place = waiting_key(record.timestamp, &grace.format.key(key)?, self.sequence);
@@ -120,7 +115,11 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
         store: StoreId,
         grace: &Grace<K, V>,
     ) -> Result<(), Failure> {
-        let end = waiting_key((self.observed - grace.millis).saturating_add(1).max(0), &[], 0);
+        let end = waiting_key(
+            (context.run.observe(self.clock, -1) - grace.millis).saturating_add(1).max(0),
+            &[],
+            0,
+        );
         let entries = context.run.stores.scan(store, &Bytes::new(), Some(&end.slice(..9)), Order::Ascending);
         let due: Result<Vec<_>, Error> = entries.map(|entry| entry.map_err(Error::State)).collect();
         for (place, bytes) in due? {
@@ -157,10 +156,11 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
         if let Some(grace) = &self.plan.grace {
             let store = opening.store(&grace.format.name)?;
             self.sequence = i32::try_from(opening.stores.mark(store).unwrap_or(0)).unwrap_or(0);
+            self.clock = opening.join_clock(&grace.format.name);
             if let Some(entry) = opening.stores.scan(store, &Bytes::new(), None, Order::Descending).next() {
                 let (place, _) = entry.map_err(Error::State)?;
                 let time = place.get(1..9).and_then(|time| time.try_into().ok());
-                self.observed = time.map_or(-1, i64::from_be_bytes);
+                opening.join_clocks[self.clock].1.observe(time.map_or(-1, i64::from_be_bytes));
             }
             self.waiting = Some(store);
         }

@@ -17,7 +17,7 @@ pub(crate) struct Position {
     pub(crate) time: i64,
     /// The stores whose closed windows are sent, with the time before which all have been.
     pub(crate) closed: Vec<(String, i64)>,
-    /// The stream times of windowed aggregates and joins. Those for which the text has no room are left out.
+    /// The stream times of windowed aggregates, joins and suppressions. Those for which the text has no room are left out.
     pub(crate) clocks: Vec<(String, i64)>,
 }
 

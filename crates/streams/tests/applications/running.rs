@@ -1,6 +1,7 @@
 //! Instances while they run: their pace, their topics, their health, their standbys and their end.
 
 pub(crate) mod backlog;
+mod buffers;
 mod fencing;
 mod guide;
 mod handle;
