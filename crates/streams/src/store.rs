@@ -276,6 +276,10 @@ impl Stores {
                 let Some((length, suffix)) = kind.split(&key) else {
                     return Err(Error::State("a changelog has a key that is too short".into()));
                 };
+                if matches!(kind, StoreKind::Window { .. }) && suffix.1 > 0 {
+                    // A join must not use this sequence number again, or it would replace a record with the same key and time.
+                    self.set_mark(id, suffix.1.cast_signed().max(self.mark(id).unwrap_or(0)));
+                }
                 let value = if kind.is_stamped() { record.value.map(stamped) } else { record.value };
                 self.put_window(id, &key[..length], suffix, value, cause)
             }

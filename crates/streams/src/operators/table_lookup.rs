@@ -157,8 +157,9 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
             let store = opening.store(&grace.format.name)?;
             self.sequence = i32::try_from(opening.stores.mark(store).unwrap_or(0)).unwrap_or(0);
             self.clock = opening.join_clock(&grace.format.name);
-            if let Some(entry) = opening.stores.scan(store, &Bytes::new(), None, Order::Descending).next() {
+            for entry in opening.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
                 let (place, _) = entry.map_err(Error::State)?;
+                self.sequence = self.sequence.max(place.last_chunk().copied().map_or(0, i32::from_be_bytes));
                 let time = place.get(1..9).and_then(|time| time.try_into().ok());
                 opening.join_clocks[self.clock].1.observe(time.map_or(-1, i64::from_be_bytes));
             }

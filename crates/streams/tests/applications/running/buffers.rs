@@ -4,7 +4,7 @@ use super::{metric, place, send_at, start};
 use crate::{Place, RECENTLY, wait_for};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use client::{Admin, admin::OffsetsOf};
-use mainstem_streams::{Suppressed, Topology, prelude::*, serde::Str};
+use mainstem_streams::{JoinWindows, StreamJoined, Suppressed, Topology, prelude::*, serde::Str};
 use std::time::Duration;
 
 const WAIT: Duration = Duration::from_millis(100);
@@ -52,4 +52,24 @@ async fn a_grace_buffer_keeps_its_stream_time() {
     let metadata = STANDARD.decode(&offsets.committed.values().next().unwrap().metadata).unwrap();
     assert!(metadata.ends_with(&[&b"@join-Buffer"[..], &(*RECENTLY + 1000).to_be_bytes()].concat()));
     assert_eq!(run(&place, &topology, &[("b", "due", 900), ("c", "waits", 901)]).await, ["due"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_grace_buffer_keeps_records_with_the_same_key_and_time() {
+    let (place, topology) = join_with_grace().await;
+    run(&place, &topology, &[("a", "first", 0)]).await;
+    assert_eq!(run(&place, &topology, &[("a", "second", 0), ("b", "waits", 100)]).await, ["first", "second"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_join_of_streams_keeps_records_with_the_same_key_and_time() {
+    let (place, builder) = (place(1).await, StreamsBuilder::new());
+    let mut sides = builder.stream("in", Consumed::with(Str, Str)).split();
+    let right = sides.branch(|_, value| value == "right");
+    let joined = StreamJoined::with(Str, Str, Str).name("join");
+    let pairs = sides.rest().join_stream(&right, JoinWindows::of(WAIT), joined, |_, left, _| left.clone());
+    pairs.to("out", Produced::with(Str, Str));
+    let topology = builder.build().unwrap();
+    run(&place, &topology, &[("a", "first", 0)]).await;
+    assert_eq!(run(&place, &topology, &[("a", "second", 0), ("a", "right", 1)]).await, ["first", "second"]);
 }
