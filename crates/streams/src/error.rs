@@ -8,6 +8,7 @@
 use crate::{record::InputRecord, serde::Unavailable};
 use client::TopicPartition;
 use std::{
+    any::Any,
     fmt,
     panic::{self, AssertUnwindSafe},
     sync::Arc,
@@ -204,8 +205,8 @@ impl fmt::Debug for ErrorPolicy {
 pub(crate) enum Failure {
     /// The policy decides.
     Record(ErrorKind, BoxError),
-    /// The task stops.
-    Fatal(Error),
+    /// The task stops. The box keeps the result of every call on a record's path small.
+    Fatal(Box<Error>),
 }
 
 impl Failure {
@@ -213,10 +214,22 @@ impl Failure {
         Self::Record(ErrorKind::Process, error.into())
     }
 
+    /// The failure of a record whose timestamp is negative, or so large that sums of it and a few durations overflow.
+    #[cold]
+    pub(crate) fn invalid_timestamp(timestamp: i64) -> Self {
+        if timestamp < 0 {
+            return Self::Record(
+                ErrorKind::Deserialize,
+                format!("the timestamp {timestamp} is negative").into(),
+            );
+        }
+        Self::process(format!("the timestamp {timestamp} is beyond all windows"))
+    }
+
     /// The error that stops the task, where no policy is asked.
     pub(crate) fn into_error(self, node: &str, place: &str) -> Error {
         match self {
-            Self::Fatal(error) => error,
+            Self::Fatal(error) => *error,
             Self::Record(kind, source) => {
                 Error::Record { kind, node: node.into(), place: place.to_owned(), source }
             }
@@ -233,19 +246,28 @@ impl Failure {
 }
 
 impl From<Error> for Failure {
+    #[cold]
     fn from(error: Error) -> Self {
-        Self::Fatal(error)
+        Self::Fatal(Box::new(error))
     }
 }
 
 /// Calls a user's function. A panic becomes the failure of the record at hand.
 #[inline]
 pub(crate) fn guard<R>(kind: ErrorKind, call: impl FnOnce() -> R) -> Result<R, Failure> {
-    panic::catch_unwind(AssertUnwindSafe(call)).map_err(|payload| {
-        let text = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
-        let text = text.or_else(|| payload.downcast_ref::<String>().cloned());
-        Failure::Record(kind, format!("panic: {}", text.unwrap_or_default()).into())
-    })
+    match panic::catch_unwind(AssertUnwindSafe(call)) {
+        Ok(result) => Ok(result),
+        Err(payload) => Err(panicked(kind, payload)),
+    }
+}
+
+#[cold]
+fn panicked(kind: ErrorKind, payload: Box<dyn Any + Send>) -> Failure {
+    let text = match payload.downcast::<String>() {
+        Ok(text) => *text,
+        Err(other) => other.downcast_ref::<&str>().copied().unwrap_or_default().to_owned(),
+    };
+    Failure::Record(kind, format!("panic: {text}").into())
 }
 
 /// Calls a user's function that takes and gives values of a topology.

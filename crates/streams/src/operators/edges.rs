@@ -37,8 +37,7 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
             return Ok(());
         }
         if record.timestamp < 0 {
-            let error = format!("the timestamp {} is negative", record.timestamp);
-            return Err(Failure::Record(ErrorKind::Deserialize, error.into()));
+            return Err(Failure::invalid_timestamp(record.timestamp));
         }
         if let Some(decoded) = context.run.take_decoded::<Self::Out>() {
             return context.forward(decoded.at(record.timestamp));

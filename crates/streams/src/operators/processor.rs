@@ -174,7 +174,7 @@ impl<K: Datum, V: Datum> ProcessorContext<'_, '_, K, V> {
         let text = match failure {
             Failure::Record(_, error) if !stops => return error,
             Failure::Record(_, ref error) => Chain(&**error).to_string(),
-            Failure::Fatal(ref error) => Chain(error).to_string(),
+            Failure::Fatal(ref error) => Chain(&**error).to_string(),
         };
         self.stopped.get_or_init(|| failure);
         format!("the task stops: {text}").into()

@@ -58,7 +58,7 @@ impl Subject<'_> {
     ) -> Result<Option<OutputRecord>, Error> {
         let (kind, error) = match failure {
             Failure::Record(kind, error) => (kind, error),
-            Failure::Fatal(error) => return Err(error),
+            Failure::Fatal(error) => return Err(*error),
         };
         let partition = self.position.map(|(partition, _)| partition);
         let failed = FailedRecord { kind, node: self.node, partition, record: self.record, error: &error };

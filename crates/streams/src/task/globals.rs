@@ -102,12 +102,8 @@ impl GlobalTable {
         let timestamp = extracted.as_ref().map_or(record.timestamp, |(time, _)| *time);
         match timestamp {
             ..0 if extracted.is_some() => return Ok(Some(DropReason::NegativeTimestamp)),
-            ..0 => {
-                let error = format!("the timestamp {timestamp} is negative");
-                return Err(Failure::Record(ErrorKind::Deserialize, error.into()));
-            }
             0..=LONGEST => self.time = self.time.max(timestamp),
-            _ => return Err(Failure::process(format!("the timestamp {timestamp} is beyond all windows"))),
+            _ => return Err(Failure::invalid_timestamp(timestamp)),
         }
         let record = check(topic, record)?;
         let Some(key) = &record.key else { return Ok(Some(DropReason::NullKey)) };

@@ -71,9 +71,9 @@ impl QueryError {
     }
 
     pub(super) fn serde(store: &str, failure: Failure) -> Self {
-        let source = match failure {
-            Failure::Record(_, source) | Failure::Fatal(crate::Error::Record { source, .. }) => source,
-            Failure::Fatal(error) => error.into(),
+        let source = match failure.into_error("a query", store) {
+            crate::Error::Record { source, .. } => source,
+            error => error.into(),
         };
         Self::Serde { store: store.to_owned(), source }
     }

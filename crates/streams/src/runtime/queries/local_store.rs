@@ -94,12 +94,6 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
     }
 
     fn error(&self, failure: Failure) -> Error {
-        match failure {
-            Failure::Fatal(error) => error,
-            Failure::Record(kind, source) => {
-                let place = format!("the store `{}`", self.format.name);
-                Error::Record { kind, node: "a query".into(), place, source }
-            }
-        }
+        failure.into_error("a query", &format!("the store `{}`", self.format.name))
     }
 }
