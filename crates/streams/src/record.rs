@@ -1,6 +1,7 @@
 //! What flows through a topology: records, changes of tables, and their bytes at the edges.
 
 use bytes::Bytes;
+use client::TopicPartition;
 use std::{any::Any, fmt, sync::Arc};
 
 /// What keys and values of a topology must be able to do. Every fitting type has it by itself.
@@ -185,4 +186,24 @@ pub enum Partitioning {
     As(Bytes),
     /// To this one.
     To(i32),
+}
+
+/// The input record that has caused something; `None` in a punctuation.
+pub(crate) type Origin = Option<RecordOrigin>;
+
+/// An input record, for results that go on after its batch has ended.
+#[derive(Clone, Debug)]
+pub(crate) struct RecordOrigin {
+    pub(crate) partition: TopicPartition,
+    pub(crate) offset: i64,
+    /// Only kept if the policy may look at it.
+    pub(crate) record: Option<Arc<InputRecord>>,
+}
+
+impl RecordOrigin {
+    /// The bytes that it keeps in memory.
+    #[inline]
+    pub(crate) fn size(&self) -> usize {
+        self.record.as_ref().map_or(0, |record| size_of::<InputRecord>() + record.size())
+    }
 }

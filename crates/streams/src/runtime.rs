@@ -35,7 +35,6 @@ mod outputs;
 mod own_topics;
 mod pace;
 mod pool;
-mod positions;
 mod queries;
 mod restoring;
 mod settings;

@@ -41,8 +41,7 @@ pub(crate) use versioned::{Put, Version};
 use crate::{
     backend::{Order, WriteBatch},
     error::Error,
-    record::{Headers, InputRecord, OutputRecord, Partitioning},
-    run::{Origin, RecordOrigin},
+    record::{Headers, InputRecord, Origin, OutputRecord, Partitioning, RecordOrigin},
 };
 use bytes::Bytes;
 use changelog::PendingLog;

@@ -17,6 +17,7 @@
 
 mod commit;
 mod globals;
+mod offset_metadata;
 mod step;
 
 pub use commit::Commit;
@@ -27,15 +28,16 @@ use crate::{
     drops::DropReason,
     error::{Error, ErrorPolicy, Failure},
     record::InputRecord,
-    run::{InitContext, Run, Slot, TaskHost},
+    run::{InitContext, NodeTraits, Run, Slot, TaskHost},
     store::{State, Stores},
     time::{
         partition_group::{Partition, PartitionGroup},
         windows::millis,
     },
-    topology::{Plan, PlanKind, Role, Topology},
+    topology::{Plan, PlanKind, PlanNode, Role, Topology},
 };
 use client::TopicPartition;
+use offset_metadata::OffsetMetadata;
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 /// What a task is given besides its topology.
@@ -106,37 +108,23 @@ impl Task {
             Part::Whole => None,
             Part::Subtopology(group) => Some(group),
         });
-        let place: HashMap<usize, usize> =
-            members.iter().enumerate().map(|(place, at)| (*at, place)).collect();
+        let indexes: HashMap<usize, usize> = members.iter().copied().zip(0..).collect();
         let specs = plan.stores_of(&members);
         let stores = Stores::open(state.clone(), &application_id, partition, &specs, caches)?;
         let globals = GlobalTables::open(topology, &state)?.globals;
-        let slots = members.iter().map(|at| {
-            let node = &plan.nodes[*at];
-            Slot {
-                name: Arc::clone(&node.name),
-                node: node.make.as_ref().map(|make| make()),
-                children: node.children.iter().filter_map(|child| place.get(child).copied()).collect(),
-                by_record: node.by_record,
-                stage: node.stage,
-            }
-        });
-        let mut run = Run::new(slots.collect(), stores, globals);
-        (run.policy, run.wall_time, run.emit_interval) = (errors, wall_time, millis(emit_interval));
+        let mut run = Run::new(stores, globals);
+        run.errors.policy = errors;
+        (run.clocks.wall_time, run.clocks.emit_interval) = (wall_time, millis(emit_interval));
         let mut one_by_one = false;
-        for (place, node) in members.iter().map(|at| &plan.nodes[*at]).enumerate() {
+        for node in members.iter().map(|at| &plan.nodes[*at]) {
+            let children = node.children.iter().filter_map(|child| indexes.get(child).copied());
+            add_operator(&mut run, node, children.collect(), &application_id)?;
             if let PlanKind::Processor { sees_time: true } = node.kind {
-                run.last_timed_stage = run.last_timed_stage.max(node.stage);
+                run.stages.last_timed_stage = run.stages.last_timed_stage.max(node.traits.stage);
                 one_by_one = true;
             }
-            if let Role::Async(limits) = node.role {
-                run.add_caller(place, limits);
-            }
-            if node.rejoins {
-                run.rejoining.push(place);
-            }
         }
-        one_by_one |= run.has_stages() || !run.rejoining.is_empty();
+        one_by_one |= run.stages.has_callers() || !run.rejoining.is_empty();
         let inputs = inputs(plan, &members, &application_id, partition);
         let mut task = Self {
             application_id,
@@ -148,28 +136,7 @@ impl Task {
             flush: step::Flush::default(),
         };
         task.read_positions()?;
-        task.start(plan, &members)?;
         Ok(task)
-    }
-
-    fn start(&mut self, plan: &Plan, members: &[usize]) -> Result<(), Error> {
-        let run = &mut self.run;
-        for (at, member) in members.iter().enumerate() {
-            let Some(mut node) = run.nodes[at].node.take() else { continue };
-            let opened = node.open(&mut InitContext {
-                stores: &mut run.stores,
-                globals: &run.globals,
-                punctuations: &mut run.punctuations,
-                application_id: &self.application_id,
-                node: at,
-                wall_time: run.wall_time,
-                join_clocks: &mut run.join_clocks,
-                plan: &plan.nodes[*member],
-            });
-            run.nodes[at].node = Some(node);
-            opened?;
-        }
-        Ok(())
     }
 
     /// Connects the task with its owner, before the first step.
@@ -226,34 +193,27 @@ impl Task {
         partition.position = offset;
         partition.time = partition.time.max(time);
         partition.processed_time = partition.processed_time.max(time);
-        self.run.restore_stream_time(time);
+        self.run.stages.restore_stream_time(time);
         Ok(())
     }
 
-    /// The stores whose closed windows are sent, with the time before which all have been.
-    pub(crate) fn closed(&self) -> Vec<(String, i64)> {
-        self.run.stores.closed()
+    /// Returns the metadata to commit with the offset of a partition.
+    pub(crate) fn offset_metadata(&self, at: &TopicPartition) -> String {
+        let (closed, clocks) = (self.run.stores.closed(), self.run.clocks.stream_times());
+        OffsetMetadata { time: self.partition_time(at), closed, clocks }.encode()
     }
 
-    /// Takes over what an earlier task has said with [`closed`](Self::closed), so that nothing is sent again.
-    pub(crate) fn set_closed(&mut self, closed: &[(String, i64)]) {
-        self.run.stores.set_closed(closed);
-    }
-
-    /// The stream time of each windowed aggregate, join and suppression, by its name. It says which records are late or due,
-    /// and can be behind that of the task, as after a filter.
-    pub(crate) fn clocks(&self) -> Vec<(String, i64)> {
-        let clocks = self.run.join_clocks.iter();
-        clocks.filter_map(|(name, clock)| Some((name.to_string(), clock.stream_time()?))).collect()
-    }
-
-    /// Takes over the [`clocks`](Self::clocks) of an earlier task, so that closed windows stay closed.
-    pub(crate) fn set_clocks(&mut self, clocks: &[(String, i64)]) {
-        for (name, clock) in &mut self.run.join_clocks {
-            if let Some((_, time)) = clocks.iter().find(|(known, _)| **known == **name) {
-                clock.observe(*time);
-            }
-        }
+    /// As [`seek`](Self::seek), with the metadata of an earlier task. Closed windows stay closed, and are not sent again.
+    pub(crate) fn resume_at(
+        &mut self,
+        at: &TopicPartition,
+        offset: Option<i64>,
+        metadata: &str,
+    ) -> Result<(), Error> {
+        let OffsetMetadata { time, closed, clocks } = OffsetMetadata::decode(metadata);
+        self.run.stores.set_closed(&closed);
+        self.run.clocks.restore(&clocks);
+        self.seek(at, offset, time)
     }
 
     /// The largest timestamp that was processed of a partition; -1 before the first.
@@ -289,12 +249,12 @@ impl Task {
 
     /// How many records wait for async calls, their own or earlier ones.
     pub fn pending_calls(&self) -> usize {
-        self.run.delayed()
+        self.run.stages.delayed()
     }
 
     /// The timestamp of the one that has waited longest.
     pub fn pending_time(&self) -> Option<i64> {
-        self.run.delayed_time()
+        self.run.stages.delayed_time()
     }
 
     /// The time of the record that comes next.
@@ -309,17 +269,17 @@ impl Task {
 
     /// The largest timestamp of any record that was processed; -1 before the first.
     pub fn stream_time(&self) -> i64 {
-        self.run.stream_time()
+        self.run.stages.stream_time()
     }
 
     /// How many records the task has dropped since it was opened, for any [`DropReason`].
     pub fn dropped(&self) -> u64 {
-        self.run.drops.total()
+        self.run.errors.drops.total()
     }
 
     /// How many records it has dropped since the previous call, by reason. The task logs them itself.
     pub fn take_drops(&mut self) -> Vec<(DropReason, u64)> {
-        self.run.drops.take()
+        self.run.errors.drops.take()
     }
 
     pub(crate) fn run(&self) -> &Run {
@@ -347,4 +307,26 @@ fn inputs(plan: &Plan, members: &[usize], application_id: &str, partition: i32) 
         partitions.extend(at.map(|at| Partition::new(at, place, timestamps.clone())));
     }
     partitions
+}
+
+/// Opens an operator, and adds it behind the others.
+fn add_operator(
+    run: &mut Run,
+    node: &PlanNode,
+    children: Arc<[usize]>,
+    application_id: &str,
+) -> Result<(), Error> {
+    let (index, traits) = (run.nodes.len(), node.traits);
+    let Run { stores, globals, clocks, .. } = run;
+    let mut opening = InitContext { stores, globals, clocks, application_id, node: index, traits };
+    let operator = node.make.as_ref().map(|open| open(&mut opening)).transpose()?;
+    let NodeTraits { by_record, stage, rejoins, .. } = traits;
+    run.nodes.push(Slot { name: Arc::clone(&node.name), node: operator, children, by_record, stage });
+    if let Role::Async(limits) = node.role {
+        run.stages.add_caller(index, stage, limits);
+    }
+    if rejoins {
+        run.rejoining.push(index);
+    }
+    Ok(())
 }

@@ -4,7 +4,7 @@ use super::stream::KStream;
 use crate::{
     operators::{
         stateless::pass_through,
-        stream_join::{SidePlan, StreamJoiner, UnmatchedRecords, keep, side},
+        stream_join::{SidePlan, StreamJoiner, keep, side},
     },
     record::{Datum, StreamRecord},
     serde::{DynSerde, Serde},
@@ -215,17 +215,14 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         let node = graph.add(&name, &[this.node, other.node], {
             let name = name.clone();
             move |builder, _| {
-                let waiting = waiting_store.as_ref().map(|store| UnmatchedRecords {
-                    name: Arc::clone(&store.name),
-                    this: this_format.clone(),
-                    other: other_format.clone(),
-                });
+                let unmatched = waiting_store.as_ref().map(|store| Arc::clone(&store.name));
                 let left = SidePlan {
                     join: Arc::clone(&join),
                     is_left: true,
                     windows,
                     other: other_format.clone(),
-                    waiting: waiting.clone(),
+                    this: this_format.clone(),
+                    unmatched: unmatched.clone(),
                     outer: outer.left,
                     other_is_outer: outer.right,
                     joiner: Arc::clone(&joiner),
@@ -239,11 +236,8 @@ impl<K: Datum, A: Datum> KStream<K, A> {
                     is_left: false,
                     windows,
                     other: this_format.clone(),
-                    waiting: waiting.map(|waiting| UnmatchedRecords {
-                        name: waiting.name,
-                        this: waiting.other,
-                        other: waiting.this,
-                    }),
+                    this: other_format.clone(),
+                    unmatched,
                     outer: outer.right,
                     other_is_outer: outer.left,
                     joiner: Arc::new(move |key: Option<&K>, right: Option<&B>, left: Option<&A>| {

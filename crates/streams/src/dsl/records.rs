@@ -43,7 +43,10 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         + 'static,
     ) -> KStream<K, V2> {
         self.then_values("KSTREAM-PROCESSVALUES-", move |context, record| {
-            let known = RecordContext { origin: context.run.position(), wall_time: context.run.wall_time };
+            let known = RecordContext {
+                origin: context.run.current.position(),
+                wall_time: context.run.clocks.wall_time,
+            };
             let mapped = call(|| map(record, known))?.map_err(Failure::process)?;
             context.forward(mapped)
         })

@@ -5,6 +5,7 @@ use crate::{
     operators::{
         aggregate::{Counter, Fold, FunctionAggregator, InPlaceAggregator, Reducer},
         session::{self, SessionTable},
+        sliding::sliding,
         windowed::{self, Emit, WindowedTable},
     },
     record::Datum,
@@ -66,7 +67,7 @@ impl FixedWindows {
     ) -> NodeFactory {
         match self {
             Self::Time(windows) => windowed::time_windowed(windows, table, fold),
-            Self::Sliding(windows) => windowed::sliding(windows, table, fold),
+            Self::Sliding(windows) => sliding(windows, table, fold),
         }
     }
 }

@@ -3,9 +3,9 @@
 use super::table::{StoredTable, TableStore};
 use crate::{
     drops::DropReason,
-    error::{Error, Failure, call},
+    error::{Failure, call},
     record::{Change, Datum, Record, StreamRecord, TableRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Run, factory},
+    run::{Context, NodeFactory, Operator, Run, factory},
     store::{ChangedAggregates, FlushedEntry, ValueAndTimestamp},
 };
 use std::sync::Arc;
@@ -28,6 +28,21 @@ pub(crate) trait Fold<K, V, A>: Send + Sync + 'static {
     /// Takes in a null, which only windowed aggregates see. It leaves all but counts as they are.
     fn add_null(&self, aggregate: Option<A>) -> Option<A> {
         aggregate.or_else(|| self.start())
+    }
+}
+
+impl<K: Datum, V: Datum, A: Datum> dyn Fold<K, V, A> {
+    /// Adds a value or a null. A panic is a failure of the record.
+    pub(super) fn add_nullable(
+        &self,
+        key: &K,
+        value: Option<V>,
+        to: Option<A>,
+    ) -> Result<Option<A>, Failure> {
+        call(|| match value {
+            Some(value) => Some(self.add(key, value, to)),
+            None => self.add_null(to),
+        })
     }
 }
 
@@ -111,9 +126,8 @@ impl<K, V, F: Fn(V, &V) -> V + Send + Sync + 'static> Fold<K, V, V> for Reducer<
 }
 
 struct StreamAggregate<K, V, A> {
-    table: Arc<StoredTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
-    store: Option<TableStore<K, A>>,
+    store: TableStore<K, A>,
     changed: Option<ChangedAggregates<A>>,
 }
 
@@ -122,11 +136,10 @@ pub(crate) fn stream_aggregate<K: Datum, V: Datum, A: Datum>(
     table: Arc<StoredTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
 ) -> NodeFactory {
-    factory(move || StreamAggregate {
-        table: Arc::clone(&table),
-        fold: Arc::clone(&fold),
-        store: None,
-        changed: None,
+    factory(move |opening| {
+        let store = table.open(opening)?;
+        let changed = ChangedAggregates::open(opening, store.store.id, &table.format);
+        Ok(StreamAggregate { fold: Arc::clone(&fold), store, changed })
     })
 }
 
@@ -134,24 +147,17 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
     type In = StreamRecord<K, V>;
     type Out = TableRecord<K, A>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.store = self.table.open(opening)?;
-        let store = self.store.as_ref().map(|it| &it.store);
-        self.changed = store.and_then(|store| ChangedAggregates::open(opening, store.id, &store.format));
-        Ok(())
-    }
-
     fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.table.format))
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.store.store.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
-        let (Some(store), Some(key), Some(value)) = (&self.store, record.key, record.value) else {
+        let (Some(key), Some(value)) = (record.key, record.value) else {
             context.run.drop_record(DropReason::null(has_key));
             return Ok(());
         };
-        let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.table.format);
+        let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.store.store.format);
         let mut changed = match &mut self.changed {
             Some(changed) => Some((changed.index(context.run, &format.key(&key)?), changed)),
             None => None,
@@ -162,9 +168,9 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         {
             return Ok(());
         }
-        let found = store.get(context.run, &key)?;
+        let found = self.store.get(context.run, &key)?;
         // Java sends the start as the old value of a new key. An aggregate behind it would subtract a row that never was.
-        let sends_old = store.old_values && (found.is_some() || !store.feeds_regroup);
+        let sends_old = self.store.old_values && (found.is_some() || !self.store.feeds_regroup);
         let (old, timestamp) = match found {
             Some(old) => (Some(old.value), record.timestamp.max(old.timestamp)),
             None => (call(|| self.fold.start())?, record.timestamp),
@@ -176,11 +182,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             return Ok(());
         }
         let value = Change::latest(Some(new), sent);
-        store.put(context, Record { key, value, timestamp, headers: record.headers })
+        self.store.put(context, Record { key, value, timestamp, headers: record.headers })
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.iter().try_for_each(|store| store.flushed(context, entry.clone()))
+        self.store.flushed(context, entry)
     }
 }
 
@@ -188,10 +194,9 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
 pub(crate) type Subtract<K, V, A> = Arc<dyn Fn(&K, &V, A) -> A + Send + Sync>;
 
 struct TableAggregate<K, V, A> {
-    table: Arc<StoredTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
     subtract: Subtract<K, V, A>,
-    store: Option<TableStore<K, A>>,
+    store: TableStore<K, A>,
 }
 
 /// Aggregates the rows of a table by another key: the old value is taken out, the new one added.
@@ -200,11 +205,9 @@ pub(crate) fn table_aggregate<K: Datum, V: Datum, A: Datum>(
     fold: Arc<dyn Fold<K, V, A>>,
     subtract: Subtract<K, V, A>,
 ) -> NodeFactory {
-    factory(move || TableAggregate {
-        table: Arc::clone(&table),
-        fold: Arc::clone(&fold),
-        subtract: Arc::clone(&subtract),
-        store: None,
+    factory(move |opening| {
+        let store = table.open(opening)?;
+        Ok(TableAggregate { fold: Arc::clone(&fold), subtract: Arc::clone(&subtract), store })
     })
 }
 
@@ -212,18 +215,13 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
     type In = StreamRecord<K, Change<V>>;
     type Out = TableRecord<K, A>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.store = self.table.open(opening)?;
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
-        let (Some(store), Some(key), Some(change)) = (&self.store, record.key, record.value) else {
+        let (Some(key), Some(change)) = (record.key, record.value) else {
             context.run.drop_record(DropReason::null(has_key));
             return Ok(());
         };
-        let before = store.get(context.run, &key)?;
+        let before = self.store.get(context.run, &key)?;
         let mut timestamp = record.timestamp;
         let old = before.as_ref().map(|before| before.value.clone());
         let mut aggregate = old.clone();
@@ -236,10 +234,10 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
             timestamp = before.map_or(timestamp, |before| timestamp.max(before.timestamp));
         }
         let value = Change { new: aggregate, old, is_latest: true };
-        store.put(context, Record { key, value, timestamp, headers: record.headers })
+        self.store.put(context, Record { key, value, timestamp, headers: record.headers })
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.iter().try_for_each(|store| store.flushed(context, entry.clone()))
+        self.store.flushed(context, entry)
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     error::{BoxError, Failure, call},
     record::{Datum, StreamRecord},
-    run::{BoxFuture, Context, NodeFactory, Operator, batch_of, factory},
+    run::{BoxFuture, Context, NodeFactory, Operator, factory},
     serde::Unavailable,
 };
 use std::{
@@ -98,9 +98,9 @@ struct Calls<P, K, V> {
 pub(crate) fn calls<K: Datum + Hash, V: Datum, P: AsyncProcessor<K, V>>(
     make: impl Fn() -> P + Send + Sync + 'static,
 ) -> NodeFactory {
-    factory(move || Calls {
-        instance: Arc::new(Instance { processor: make(), started: OnceCell::new() }),
-        record: PhantomData,
+    factory(move |_| {
+        let instance = Arc::new(Instance { processor: make(), started: OnceCell::new() });
+        Ok(Calls { instance, record: PhantomData })
     })
 }
 
@@ -120,7 +120,7 @@ impl<K: Datum + Hash, V: Datum, P: AsyncProcessor<K, V>> Operator for Calls<P, K
             instance.started.get_or_try_init(|| instance.processor.init()).await.map_err(Unavailable::new)?;
             let records = instance.processor.process(record).await?;
             // Each goes all the way down before the next.
-            Ok(records.into_iter().map(|record| batch_of([record])).collect())
+            Ok(records.into_iter().map(batch_of).collect())
         };
         context.run.start_call(key, Box::pin(work))
     }

@@ -2,9 +2,9 @@
 
 use crate::{
     drops::DropReason,
-    error::{Error, ErrorKind, Failure, call, guard},
+    error::{ErrorKind, Failure, call, guard},
     record::{Datum, Headers, OutputRecord, Partitioning, Record, StreamRecord},
-    run::{Arrival, Context, InitContext, NodeFactory, Operator, factory},
+    run::{Arrival, Context, NodeFactory, Operator, TaskHost, factory},
     serde::{DynSerde, Unavailable},
     store::{decode, encode},
     topology::SourceTopic,
@@ -24,7 +24,9 @@ pub(crate) fn source<K: Datum, V: Datum>(
     values: DynSerde<V>,
     skips_negative_times: bool,
 ) -> NodeFactory {
-    factory(move || Source { keys: Arc::clone(&keys), values: Arc::clone(&values), skips_negative_times })
+    factory(move |_| {
+        Ok(Source { keys: Arc::clone(&keys), values: Arc::clone(&values), skips_negative_times })
+    })
 }
 
 impl<K: Datum, V: Datum> Operator for Source<K, V> {
@@ -39,10 +41,10 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
         if record.timestamp < 0 {
             return Err(Failure::invalid_timestamp(record.timestamp));
         }
-        if let Some(decoded) = context.run.take_decoded::<Self::Out>() {
+        if let Some(decoded) = context.run.current.take_decoded::<Self::Out>() {
             return context.forward(decoded.at(record.timestamp));
         }
-        let input = context.run.input_record();
+        let input = context.run.current.input();
         let joined;
         let record = if record.headers.is_empty() {
             input
@@ -52,7 +54,7 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
                 .with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
             &joined
         };
-        let topic = context.run.partition.as_ref().map_or("", |partition| &*partition.topic);
+        let topic = context.run.current.partition.as_ref().map_or("", |partition| &*partition.topic);
         let key = record.key.as_ref().map(|key| decode(&self.keys, topic, key)).transpose()?;
         let value = record.value.as_ref().map(|value| decode(&self.values, topic, value)).transpose()?;
         let (timestamp, headers) = (record.timestamp, record.headers.clone());
@@ -64,18 +66,10 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
 pub(crate) type ChooseTopic<K, V> = Arc<dyn Fn(&StreamRecord<K, V>) -> String + Send + Sync>;
 
 /// Where a sink writes, with the types of its records.
+#[derive(Clone)]
 pub(crate) enum Target<K, V> {
     One(SourceTopic),
     Chosen(ChooseTopic<K, V>),
-}
-
-impl<K, V> Clone for Target<K, V> {
-    fn clone(&self) -> Self {
-        match self {
-            Self::One(topic) => Self::One(topic.clone()),
-            Self::Chosen(choose) => Self::Chosen(Arc::clone(choose)),
-        }
-    }
 }
 
 /// Finds the partition of a record if its key does not decide.
@@ -105,9 +99,8 @@ pub(crate) fn by_key<K: 'static>(keys: &DynSerde<K>, key: Option<&Bytes>) -> Par
 }
 
 struct Sink<K, V> {
+    /// A topic has its full name here.
     target: Target<K, V>,
-    /// The full name, if there is only one.
-    topic: Option<Arc<str>>,
     keys: DynSerde<K>,
     values: DynSerde<V>,
     placement: Placement<K, V>,
@@ -123,13 +116,14 @@ pub(crate) fn sink<K: Datum, V: Datum>(
     placement: Placement<K, V>,
 ) -> NodeFactory {
     let is_internal = matches!(&target, Target::One(topic) if topic.internal);
-    factory(move || Sink {
-        may_move_ids: !is_internal && (keys.has_schema_id() || values.has_schema_id()),
-        target: target.clone(),
-        topic: None,
-        keys: Arc::clone(&keys),
-        values: Arc::clone(&values),
-        placement: placement.clone(),
+    factory(move |opening| {
+        let mut target = target.clone();
+        if let Target::One(topic) = &mut target {
+            topic.name = topic.full_name(opening.application_id);
+        }
+        let may_move_ids = !is_internal && (keys.has_schema_id() || values.has_schema_id());
+        let (keys, values) = (Arc::clone(&keys), Arc::clone(&values));
+        Ok(Sink { target, keys, values, placement: placement.clone(), may_move_ids })
     })
 }
 
@@ -137,18 +131,10 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, V>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        if let Target::One(topic) = &self.target {
-            self.topic = Some(topic.full_name(opening.application_id));
-        }
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let topic = match (&self.topic, &self.target) {
-            (Some(topic), _) => Arc::clone(topic),
-            (None, Target::Chosen(choose)) => call(|| choose(&record))?.into(),
-            (None, Target::One(topic)) => Arc::clone(&topic.name),
+        let topic = match &self.target {
+            Target::One(topic) => Arc::clone(&topic.name),
+            Target::Chosen(choose) => call(|| choose(&record))?.into(),
         };
         let mut key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
         let mut value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
@@ -156,15 +142,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
             Placement::ByKey => None,
             Placement::ByValue(choose) => record.value.as_ref().and_then(choose),
             Placement::Custom(choose) => {
-                let unknown =
-                    || Unavailable::new(format!("the number of partitions of `{topic}` is not known"));
-                let count =
-                    context.run.host.partition_count(&topic).ok_or_else(|| Failure::process(unknown()))?;
-                let chosen = call(|| choose(&record, count))?;
-                let missing =
-                    || format!("the partitioner has chosen {chosen}, but `{topic}` has {count} partitions");
-                let valid = i32::try_from(chosen).ok().filter(|_| chosen < count);
-                Some(valid.ok_or_else(|| Failure::process(missing()))?)
+                Some(choose_partition(&context.run.host, &topic, &|count| choose(&record, count))?)
             }
         };
         let (timestamp, mut headers) = (record.timestamp, record.headers);
@@ -191,4 +169,13 @@ fn move_schema_id<T: 'static>(
         *bytes = rest;
     }
     Ok(())
+}
+
+/// Calls a user's partitioner with the number of partitions, and checks its result.
+fn choose_partition(host: &TaskHost, topic: &str, choose: &dyn Fn(u32) -> u32) -> Result<i32, Failure> {
+    let unknown = || Unavailable::new(format!("the number of partitions of `{topic}` is not known"));
+    let count = host.partition_count(topic).ok_or_else(|| Failure::process(unknown()))?;
+    let chosen = call(|| choose(count))?;
+    let missing = || format!("the partitioner has chosen {chosen}, but `{topic}` has {count} partitions");
+    i32::try_from(chosen).ok().filter(|_| chosen < count).ok_or_else(|| Failure::process(missing()))
 }

@@ -28,8 +28,8 @@ use crate::{
     backend::Order,
     drops::DropReason,
     error::{Error, Failure, call},
-    record::{Datum, Headers, OutputRecord, Record, StreamRecord, TableRecord},
-    run::{Context, InitContext, Message, NodeFactory, Operator, Origin, Release, Run, factory},
+    record::{Datum, Headers, Origin, OutputRecord, Record, StreamRecord, TableRecord},
+    run::{Context, Message, NodeFactory, Operator, Release, Run, factory},
     serde::DynSerde,
     store::{Format, KeyValues, encode},
     topology::SourceTopic,
@@ -112,7 +112,7 @@ pub(crate) struct Subscriber<K, V, F> {
 struct Subscribe<K, V, F>(Arc<Subscriber<K, V, F>>);
 
 pub(crate) fn subscribe<K: Datum, V: Datum, F: Datum>(subscriber: Arc<Subscriber<K, V, F>>) -> NodeFactory {
-    factory(move || Subscribe(Arc::clone(&subscriber)))
+    factory(move |_| Ok(Subscribe(Arc::clone(&subscriber))))
 }
 
 impl<K: Datum, V: Datum, F: Datum> Subscriber<K, V, F> {
@@ -176,12 +176,10 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
 
 /// Keeps subscriptions.
 struct Register<K, F, V> {
-    format: Format<Bytes, Subscription<K>>,
     foreign_keys: DynSerde<F>,
     keys: Arc<SubscriptionSerde<K>>,
-    table: Arc<dyn View<F, V>>,
-    store: Option<KeyValues<Bytes, Subscription<K>>>,
-    getter: Option<Box<dyn Getter<F, V>>>,
+    store: KeyValues<Bytes, Subscription<K>>,
+    getter: Box<dyn Getter<F, V>>,
     waiting: Waiting<StreamRecord<F, Subscription<K>>>,
 }
 
@@ -191,14 +189,14 @@ pub(crate) fn register<K: Datum, F: Datum, V: Datum>(
     keys: Arc<SubscriptionSerde<K>>,
     table: Arc<dyn View<F, V>>,
 ) -> NodeFactory {
-    factory(move || Register {
-        format: format.clone(),
-        foreign_keys: Arc::clone(&foreign_keys),
-        keys: Arc::clone(&keys),
-        table: Arc::clone(&table),
-        store: None,
-        getter: None,
-        waiting: Waiting::new(),
+    factory(move |opening| {
+        Ok(Register {
+            foreign_keys: Arc::clone(&foreign_keys),
+            keys: Arc::clone(&keys),
+            store: KeyValues::open(opening, &format)?,
+            getter: table.getter(opening)?,
+            waiting: Waiting::new(),
+        })
     })
 }
 
@@ -206,15 +204,9 @@ impl<K: Datum, F: Datum, V: Datum> Operator for Register<K, F, V> {
     type In = StreamRecord<F, Subscription<K>>;
     type Out = StreamRecord<F, Subscription<K>>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.store = Some(KeyValues::open(opening, &self.format)?);
-        self.getter = Some(self.table.getter(opening)?);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        if let (Some(getter), Some(foreign)) = (&self.getter, &record.key)
-            && self.waiting.must_wait(context.run, &**getter, foreign)?
+        if let Some(foreign) = &record.key
+            && self.waiting.must_wait(context.run, &*self.getter, foreign)?
         {
             self.waiting.push(context.run, record);
             return Ok(());
@@ -234,7 +226,7 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
         context: &mut Context<'_, StreamRecord<F, Subscription<K>>>,
         record: StreamRecord<F, Subscription<K>>,
     ) -> Result<(), Failure> {
-        let (Some(store), Some(subscription)) = (&self.store, &record.value) else {
+        let Some(subscription) = &record.value else {
             context.run.drop_record(DropReason::NullValue);
             return Ok(());
         };
@@ -245,28 +237,25 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
             }
             return context.forward(record);
         };
-        let foreign = encode(&self.foreign_keys, &self.format.name, foreign)?;
+        let foreign = encode(&self.foreign_keys, &self.store.format.name, foreign)?;
         let key = combined(&foreign, &encode(&self.keys.keys, &self.keys.topic, &subscription.key)?);
         let kept = matches!(subscription.instruction, Instruction::AnswerAlways | Instruction::AnswerValue);
-        store.put(context.run, &key, Some(subscription).filter(|_| kept), record.timestamp)?;
+        self.store.put(context.run, &key, Some(subscription).filter(|_| kept), record.timestamp)?;
         context.forward(record)
     }
 }
 
 /// Answers a new subscription.
 struct RespondToSubscription<K, F, V> {
-    table: Arc<dyn View<F, V>>,
-    getter: Option<Box<dyn Getter<F, V>>>,
+    getter: Box<dyn Getter<F, V>>,
     key: PhantomData<fn() -> K>,
 }
 
 pub(crate) fn respond_to_subscription<K: Datum, F: Datum, V: Datum>(
     table: Arc<dyn View<F, V>>,
 ) -> NodeFactory {
-    factory(move || RespondToSubscription::<K, F, V> {
-        table: Arc::clone(&table),
-        getter: None,
-        key: PhantomData,
+    factory(move |opening| {
+        Ok(RespondToSubscription::<K, F, V> { getter: table.getter(opening)?, key: PhantomData })
     })
 }
 
@@ -274,15 +263,10 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
     type In = StreamRecord<F, Subscription<K>>;
     type Out = StreamRecord<K, SubscriptionResponse<V>>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.getter = Some(self.table.getter(opening)?);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let (Some(getter), Some(subscription)) = (&self.getter, record.value) else { return Ok(()) };
+        let Some(subscription) = record.value else { return Ok(()) };
         let Subscription { hash, instruction, key, partition } = subscription;
-        let found = record.key.map(|foreign| getter.get(context.run, &foreign)).transpose()?.flatten();
+        let found = record.key.map(|foreign| self.getter.get(context.run, &foreign)).transpose()?.flatten();
         let timestamp =
             found.as_ref().map_or(record.timestamp, |found| record.timestamp.max(found.timestamp));
         let mut headers = record.headers;
@@ -305,9 +289,8 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
 
 /// Answers all subscriptions of a key whose value has changed.
 struct NotifySubscribers<K, F, V> {
-    format: Format<Bytes, Subscription<K>>,
     foreign_keys: DynSerde<F>,
-    store: Option<KeyValues<Bytes, Subscription<K>>>,
+    store: KeyValues<Bytes, Subscription<K>>,
     value: PhantomData<fn() -> V>,
 }
 
@@ -315,11 +298,13 @@ pub(crate) fn notify_subscribers<K: Datum, F: Datum, V: Datum>(
     format: Format<Bytes, Subscription<K>>,
     foreign_keys: DynSerde<F>,
 ) -> NodeFactory {
-    factory(move || NotifySubscribers::<K, F, V> {
-        format: format.clone(),
-        foreign_keys: Arc::clone(&foreign_keys),
-        store: None,
-        value: PhantomData,
+    factory(move |opening| {
+        let store = KeyValues::open(opening, &format)?;
+        Ok(NotifySubscribers::<K, F, V> {
+            foreign_keys: Arc::clone(&foreign_keys),
+            store,
+            value: PhantomData,
+        })
     })
 }
 
@@ -327,24 +312,19 @@ impl<K: Datum, F: Datum, V: Datum> Operator for NotifySubscribers<K, F, V> {
     type In = TableRecord<F, V>;
     type Out = StreamRecord<K, SubscriptionResponse<V>>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.store = Some(KeyValues::open(opening, &self.format)?);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Some(store) = self.store.as_ref().filter(|_| record.value.is_latest) else {
+        if !record.value.is_latest {
             context.run.drop_record(DropReason::Outdated);
             return Ok(());
-        };
-        let prefix = combined(&encode(&self.foreign_keys, &self.format.name, &record.key)?, &[]);
+        }
+        let prefix = combined(&encode(&self.foreign_keys, &self.store.format.name, &record.key)?, &[]);
         let mut subscriptions = Vec::new();
-        for entry in context.run.stores.scan(store.id, &prefix, None, Order::Ascending) {
+        for entry in context.run.stores.scan(self.store.id, &prefix, None, Order::Ascending) {
             let (key, value) = entry.map_err(Error::State)?;
             if !key.starts_with(&prefix) {
                 break;
             }
-            subscriptions.push(store.format.read_stamped(&value)?.value);
+            subscriptions.push(self.store.format.read_stamped(&value)?.value);
         }
         for Subscription { hash, key, partition, .. } in subscriptions {
             let value = Some(SubscriptionResponse { hash, value: record.value.new.clone(), partition });
@@ -360,10 +340,9 @@ pub(crate) type ForeignJoiner<V, W, R> = Arc<dyn Fn(&V, Option<&W>) -> R + Send 
 
 /// Joins a response with the left value, if it is still the one that asked.
 struct Resolve<K, V, F, W, R> {
-    table: Arc<dyn View<K, V>>,
     subscriber: Arc<Subscriber<K, V, F>>,
     joiner: ForeignJoiner<V, W, R>,
-    getter: Option<Box<dyn Getter<K, V>>>,
+    getter: Box<dyn Getter<K, V>>,
     /// The full name of the topic of subscriptions.
     topic: Arc<str>,
     waiting: Waiting<Record<K, SubscriptionResponse<W>>>,
@@ -374,13 +353,14 @@ pub(crate) fn resolve<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum>(
     subscriber: Arc<Subscriber<K, V, F>>,
     joiner: ForeignJoiner<V, W, R>,
 ) -> NodeFactory {
-    factory(move || Resolve {
-        table: Arc::clone(&table),
-        subscriber: Arc::clone(&subscriber),
-        joiner: Arc::clone(&joiner),
-        getter: None,
-        topic: Arc::default(),
-        waiting: Waiting::new(),
+    factory(move |opening| {
+        Ok(Resolve {
+            subscriber: Arc::clone(&subscriber),
+            joiner: Arc::clone(&joiner),
+            getter: table.getter(opening)?,
+            topic: subscriber.topic.full_name(opening.application_id),
+            waiting: Waiting::new(),
+        })
     })
 }
 
@@ -391,8 +371,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
         record: Record<K, SubscriptionResponse<W>>,
     ) -> Result<(), Failure> {
         let Record { key, value: response, timestamp, headers } = record;
-        let Some(getter) = &self.getter else { return Ok(()) };
-        let current = getter.get(context.run, &key)?.map(|current| current.value);
+        let current = self.getter.get(context.run, &key)?.map(|current| current.value);
         let (hash, is_left) = (self.subscriber.hash(current.as_ref())?, self.subscriber.left);
         if hash == response.hash {
             let joined = current.filter(|_| is_left || response.value.is_some());
@@ -438,12 +417,6 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Operator for Resolve<K, V
     type In = StreamRecord<K, SubscriptionResponse<W>>;
     type Out = StreamRecord<K, R>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.getter = Some(self.table.getter(opening)?);
-        self.topic = self.subscriber.topic.full_name(opening.application_id);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let Record { key: Some(key), value: Some(value), timestamp, headers } = record else {
@@ -451,9 +424,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Operator for Resolve<K, V
             return Ok(());
         };
         let record = Record { key, value, timestamp, headers };
-        if let Some(getter) = &self.getter
-            && self.waiting.must_wait(context.run, &**getter, &record.key)?
-        {
+        if self.waiting.must_wait(context.run, &*self.getter, &record.key)? {
             self.waiting.push(context.run, record);
             return Ok(());
         }

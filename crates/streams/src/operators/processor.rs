@@ -105,7 +105,7 @@ pub struct Setup<'a, 'b>(&'a mut InitContext<'b>);
 impl Setup<'_, '_> {
     /// Sets a timer. On stream time it first fires with the first record, on the wall's clock after one interval.
     pub fn schedule(&mut self, clock: Clock, interval: Duration) -> Timer {
-        self.0.punctuations.schedule(self.0.node, clock, interval, self.0.wall_time)
+        self.0.clocks.schedule(self.0.node, clock, interval)
     }
 }
 
@@ -131,59 +131,45 @@ impl<K: Datum, V: Datum> fmt::Debug for ProcessorContext<'_, '_, K, V> {
 impl<K: Datum, V: Datum> ProcessorContext<'_, '_, K, V> {
     /// Hands a record to what is behind the processor, which is done with it when this returns.
     pub fn forward(&mut self, record: StreamRecord<K, V>) -> Result<(), BoxError> {
-        self.context.forward(record).map_err(|failure| self.report(failure))
+        self.context.forward(record).map_err(|failure| report(&self.stopped, failure))
     }
 
     /// Sets a timer.
     pub fn schedule(&mut self, clock: Clock, interval: Duration) -> Timer {
-        let (node, wall_time) = (self.context.node, self.context.run.wall_time);
-        self.context.run.punctuations.schedule(node, clock, interval, wall_time)
+        self.context.run.clocks.schedule(self.context.node, clock, interval)
     }
 
     /// Takes a timer back.
     pub fn cancel(&mut self, timer: Timer) {
-        self.context.run.punctuations.cancel(timer);
+        self.context.run.clocks.punctuations.cancel(timer);
     }
 
     /// The largest timestamp of any record so far; -1 before the first.
     pub fn stream_time(&self) -> i64 {
-        self.context.run.stream_time()
+        self.context.run.stages.stream_time()
     }
 
     /// The wall clock, as the task's owner tells it.
     pub fn wall_time(&self) -> i64 {
-        self.context.run.wall_time
+        self.context.run.clocks.wall_time
     }
 
     /// Partition and offset that the record at hand came from. `None` in a punctuation.
     pub fn origin(&self) -> Option<(TopicPartition, i64)> {
-        self.context.run.position().map(|(partition, offset)| (partition.clone(), offset))
+        self.context.run.current.position().map(|(partition, offset)| (partition.clone(), offset))
     }
 
     fn read<T>(&self, read: impl FnOnce(&Run) -> Result<T, Failure>) -> Result<T, BoxError> {
-        read(self.context.run).map_err(|failure| self.report(failure))
+        read(self.context.run).map_err(|failure| report(&self.stopped, failure))
     }
 
     fn write(&mut self, write: impl FnOnce(&mut Run) -> Result<(), Failure>) -> Result<(), BoxError> {
-        write(self.context.run).map_err(|failure| self.report(failure))
-    }
-
-    /// Turns a failure into the error that the processor gets.
-    fn report(&self, failure: Failure) -> BoxError {
-        let stops = failure.stops_task();
-        let text = match failure {
-            Failure::Record(_, error) if !stops => return error,
-            Failure::Record(_, ref error) => Chain(&**error).to_string(),
-            Failure::Fatal(ref error) => Chain(&**error).to_string(),
-        };
-        self.stopped.get_or_init(|| failure);
-        format!("the task stops: {text}").into()
+        write(self.context.run).map_err(|failure| report(&self.stopped, failure))
     }
 }
 
 struct ProcessorOperator<P, K, V> {
     processor: P,
-    stores: Arc<[String]>,
     record: std::marker::PhantomData<fn(K, V)>,
 }
 
@@ -192,26 +178,20 @@ pub(crate) fn free<K: Datum, V: Datum, P: Processor<K, V>>(
     make: impl Fn() -> P + Send + Sync + 'static,
 ) -> NodeFactory {
     let stores: Arc<[String]> = stores.iter().map(|store| (*store).to_owned()).collect();
-    factory(move || ProcessorOperator {
-        processor: make(),
-        stores: Arc::clone(&stores),
-        record: std::marker::PhantomData,
+    factory(move |opening| {
+        check_stores(opening, &stores)?;
+        let mut operator = ProcessorOperator { processor: make(), record: std::marker::PhantomData };
+        if let Err(failure) = guard(ErrorKind::Process, || operator.processor.init(&mut Setup(opening))) {
+            operator.close();
+            return Err(failure.into_error("init", "no partition"));
+        }
+        Ok(operator)
     })
 }
 
 impl<K: Datum, V: Datum, P: Processor<K, V>> Operator for ProcessorOperator<P, K, V> {
     type In = StreamRecord<K, V>;
     type Out = Record<Option<P::Key>, Option<P::Value>>;
-
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        for store in self.stores.iter() {
-            if opening.globals.find(store).is_err() {
-                opening.store(store)?;
-            }
-        }
-        let init = guard(ErrorKind::Process, || self.processor.init(&mut Setup(opening)));
-        init.map_err(|failure| failure.into_error("init", "no partition"))
-    }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         with_context(context, |context| self.processor.process(context, record))
@@ -227,9 +207,7 @@ impl<K: Datum, V: Datum, P: Processor<K, V>> Operator for ProcessorOperator<P, K
     }
 
     fn close(&mut self) -> Option<BoxFuture<()>> {
-        if guard(ErrorKind::Process, || self.processor.close()).is_err() {
-            tracing::warn!("a processor has panicked while it was closed");
-        }
+        close_guarded(&mut || self.processor.close());
         None
     }
 }
@@ -245,4 +223,27 @@ fn with_context<K: Datum, V: Datum>(
         Some(failure) => Err(failure),
         None => result?.map_err(Failure::process),
     }
+}
+
+fn check_stores(opening: &InitContext<'_>, stores: &[String]) -> Result<(), Error> {
+    let mut local = stores.iter().filter(|store| opening.globals.find(store).is_err());
+    local.try_for_each(|store| opening.store(store).map(drop))
+}
+
+fn close_guarded(close: &mut dyn FnMut()) {
+    if guard(ErrorKind::Process, close).is_err() {
+        tracing::warn!("a processor has panicked while it was closed");
+    }
+}
+
+/// Turns a failure into the error that the processor gets.
+fn report(stopped: &OnceCell<Failure>, failure: Failure) -> BoxError {
+    let stops = failure.stops_task();
+    let text = match failure {
+        Failure::Record(_, error) if !stops => return error,
+        Failure::Record(_, ref error) => Chain(&**error).to_string(),
+        Failure::Fatal(ref error) => Chain(&**error).to_string(),
+    };
+    stopped.get_or_init(|| failure);
+    format!("the task stops: {text}").into()
 }

@@ -9,7 +9,7 @@ use crate::{
     drops::DropReason,
     error::{Error, Failure, call},
     record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Run, factory},
+    run::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
     store::{
         ChangedAggregates, FlushedEntry, Format, Sessions, StoreSpec, Suffix, ValueAndTimestamp, session_key,
         split_session_key,
@@ -65,18 +65,16 @@ pub(crate) type Merge<K, A> = Arc<dyn Fn(&K, Option<A>, A) -> A + Send + Sync>;
 
 struct SessionAggregate<K, V, A> {
     windows: SessionWindows,
-    table: Arc<SessionTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
     merge: Merge<K, A>,
-    store: Option<Sessions<K, A>>,
+    store: Sessions<K, A>,
     /// A session is either here or in the store.
     changed: Option<ChangedAggregates<A>>,
-    closing: Option<FinalResults>,
+    closing: FinalResults,
     cached: bool,
     old_values: bool,
     feeds_regroup: bool,
-    observed: i64,
-    clock: usize,
+    clock: ClockId,
 }
 
 /// Aggregates over sessions. Only a null key skips a record.
@@ -86,19 +84,22 @@ pub(crate) fn sessions<K: Datum, V: Datum, A: Datum>(
     fold: Arc<dyn Fold<K, V, A>>,
     merge: Merge<K, A>,
 ) -> NodeFactory {
-    factory(move || SessionAggregate {
-        windows,
-        table: Arc::clone(&table),
-        fold: Arc::clone(&fold),
-        merge: Arc::clone(&merge),
-        store: None,
-        changed: None,
-        closing: None,
-        cached: false,
-        old_values: false,
-        feeds_regroup: false,
-        observed: -1,
-        clock: 0,
+    factory(move |opening| {
+        let store = Sessions::open(opening, &table.format)?;
+        let closing = FinalResults::new(table.emit, store.id, opening.stores)?;
+        let cached = !closing.is_on() && opening.own(store.id);
+        Ok(SessionAggregate {
+            windows,
+            fold: Arc::clone(&fold),
+            merge: Arc::clone(&merge),
+            changed: ChangedAggregates::open(opening, store.id, &store.format).filter(|_| cached),
+            store,
+            closing,
+            cached,
+            old_values: table.old_values.load(Ordering::Relaxed),
+            feeds_regroup: opening.traits.feeds_regroup,
+            clock: opening.clocks.register(&table.spec.name),
+        })
     })
 }
 
@@ -113,7 +114,7 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         old: Option<A>,
         new: Option<A>,
     ) -> Result<(), Failure> {
-        if self.cached || self.closing.as_ref().is_some_and(FinalResults::is_on) {
+        if self.cached || self.closing.is_on() {
             return Ok(());
         }
         let timestamp = key.window.end;
@@ -127,7 +128,7 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         close: i64,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let (Some(store), Some(closing)) = (&self.store, &mut self.closing) else { return Ok(()) };
+        let Self { store, closing, .. } = self;
         let Some(last) = closing.due(context.run, close) else { return Ok(()) };
         let to = close - 1;
         let from = last.unwrap_or(0).max(0);
@@ -150,32 +151,18 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
     type In = StreamRecord<K, V>;
     type Out = Out<K, A>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        let store = Sessions::open(opening, &self.table.format)?;
-        let closing = FinalResults::new(self.table.emit, store.id, opening.stores)?;
-        self.cached = !closing.is_on() && opening.own(store.id);
-        self.old_values = self.table.old_values.load(Ordering::Relaxed);
-        self.feeds_regroup = opening.plan.feeds_regroup;
-        self.clock = opening.join_clock(&self.table.spec.name);
-        self.closing = Some(closing);
-        self.changed = ChangedAggregates::open(opening, store.id, &store.format).filter(|_| self.cached);
-        self.store = Some(store);
-        Ok(())
-    }
-
     fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.table.format))
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.store.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let (Record { key: Some(key), value, timestamp, headers }, Some(store)) = (record, &self.store)
-        else {
+        let Record { key: Some(key), value, timestamp, headers } = record else {
             context.run.drop_record(DropReason::NullKey);
             return Ok(());
         };
-        self.observed = context.run.observe(self.clock, timestamp);
+        let store = &self.store;
         let SessionWindows { gap, grace } = self.windows;
-        let close = self.observed - grace - gap;
+        let close = context.run.clocks.observe(self.clock, timestamp) - grace - gap;
         let keyed = store.format.keyed(&key)?;
         let mut changed =
             self.changed.as_mut().map(|changed| (changed.index(context.run, &keyed.bytes), changed));
@@ -210,10 +197,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         if window.end < close {
             context.run.drop_record(DropReason::Late);
         } else if let Some((index, changed)) = changed {
-            let new = call(|| match value {
-                Some(value) => Some(self.fold.add(&key, value, aggregate)),
-                None => self.fold.add_null(aggregate),
-            })?;
+            let new = self.fold.add_nullable(&key, value, aggregate)?;
             for (session, _) in found {
                 if !changed.remove(context.run, index, Suffix::session(session.start, session.end)) {
                     store.put(context.run, &keyed, session, None)?;
@@ -233,10 +217,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                     self.update(context, Windowed { key: key.clone(), window: session }, Some(value), None)?;
                 }
             }
-            let new = call(|| match value {
-                Some(value) => Some(self.fold.add(&key, value, aggregate)),
-                None => self.fold.add_null(aggregate),
-            })?;
+            let new = self.fold.add_nullable(&key, value, aggregate)?;
             store.put(context.run, &keyed, window, new.as_ref())?;
             self.update(context, Windowed { key, window }, old, new)?;
         }
@@ -244,9 +225,8 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        let (Some(store), Some((key, start, end))) = (&self.store, split_session_key(&entry.key)) else {
-            return Ok(());
-        };
+        let Some((key, start, end)) = split_session_key(&entry.key) else { return Ok(()) };
+        let store = &self.store;
         let read = |value: Option<Bytes>| value.map(|value| store.format.read_value(&value)).transpose();
         let value = Change::latest(read(entry.new)?, read(entry.old.filter(|_| self.old_values))?);
         let key = Windowed { key: store.format.read_key(&key)?, window: Window { start, end } };
@@ -254,10 +234,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
     }
 
     fn catch_up(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        if !self.closing.as_mut().is_some_and(FinalResults::hurry) {
+        if !self.closing.throttle.admit_deferred() {
             return Ok(());
         }
         let SessionWindows { gap, grace } = self.windows;
-        self.send_closed(context, self.observed - grace - gap, &Headers::default())
+        let close = context.run.clocks.get(self.clock).stream_time - grace - gap;
+        self.send_closed(context, close, &Headers::default())
     }
 }

@@ -76,19 +76,12 @@ impl<K: Datum, V: Datum> StoredTable<K, V> {
         if self.stored.load(Ordering::Relaxed) { vec![self.spec.clone()] } else { Vec::new() }
     }
 
-    pub(crate) fn wants_old_values(&self) -> bool {
-        self.old_values.load(Ordering::Relaxed)
-    }
-
-    /// The store with the duty to send on what is written to it; `None` if the table is not stored.
-    pub(crate) fn open(&self, opening: &mut InitContext<'_>) -> Result<Option<TableStore<K, V>>, Error> {
-        if !self.stored.load(Ordering::Relaxed) {
-            return Ok(None);
-        }
+    /// The store with the duty to send on what is written to it.
+    pub(crate) fn open(&self, opening: &mut InitContext<'_>) -> Result<TableStore<K, V>, Error> {
         let store = KeyValues::open(opening, &self.format)?;
         let cached = opening.own(store.id);
-        let feeds_regroup = opening.plan.feeds_regroup;
-        Ok(Some(TableStore { store, cached, old_values: self.wants_old_values(), feeds_regroup }))
+        let feeds_regroup = opening.traits.feeds_regroup;
+        Ok(TableStore { store, cached, old_values: self.old_values.load(Ordering::Relaxed), feeds_regroup })
     }
 }
 
@@ -136,7 +129,7 @@ impl<K: Datum, V: Datum> Getter<K, V> for KeyValues<K, V> {
 
     fn is_pending(&self, run: &Run, key: &K) -> Result<bool, Failure> {
         Ok(run.stores.is_cached(self.id)
-            && (run.flushing == Some(self.id) || run.stores.is_dirty(self.id, &self.format.key(key)?)))
+            && (run.held.flushing == Some(self.id) || run.stores.is_dirty(self.id, &self.format.key(key)?)))
     }
 }
 
@@ -169,14 +162,10 @@ impl<K: Datum, V: Datum> TableStore<K, V> {
         if self.cached {
             return Ok(());
         }
-        context.forward(self.without_unwanted(record))
-    }
-
-    fn without_unwanted(&self, mut record: TableRecord<K, V>) -> TableRecord<K, V> {
         if !self.old_values {
             record.value.old = None;
         }
-        record
+        context.forward(record)
     }
 
     pub(crate) fn flushed(
@@ -185,37 +174,28 @@ impl<K: Datum, V: Datum> TableStore<K, V> {
         entry: FlushedEntry,
     ) -> Result<(), Failure> {
         let format = &self.store.format;
-        let new = entry.new.map(|new| format.read_stamped(&new)).transpose()?;
-        let old = entry.old.filter(|_| self.old_values).map(|old| format.read_stamped(&old)).transpose()?;
-        let timestamp = new.as_ref().map_or(entry.timestamp, |new| new.timestamp);
-        let value = Change::latest(new.map(|new| new.value), old.map(|old| old.value));
-        context.forward(Record {
-            key: format.read_key(&entry.key)?,
-            value,
-            timestamp,
-            headers: entry.headers,
-        })
+        let (value, timestamp) = format.read_change(&entry, self.old_values)?;
+        let key = format.read_key(&entry.key)?;
+        context.forward(Record { key, value, timestamp, headers: entry.headers })
     }
 }
 
 /// Makes changes of a table from the records of a stream.
 struct TableSource<K, V> {
-    table: Arc<StoredTable<K, V>>,
+    /// `None` if nobody needs the values of the table.
     store: Option<TableStore<K, V>>,
 }
 
 pub(crate) fn table_source<K: Datum, V: Datum>(table: Arc<StoredTable<K, V>>) -> NodeFactory {
-    factory(move || TableSource { table: Arc::clone(&table), store: None })
+    factory(move |opening| {
+        let store = if table.stored.load(Ordering::Relaxed) { Some(table.open(opening)?) } else { None };
+        Ok(TableSource { store })
+    })
 }
 
 impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
     type In = StreamRecord<K, V>;
     type Out = TableRecord<K, V>;
-
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.store = self.table.open(opening)?;
-        Ok(())
-    }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Record { key: Some(key), value: new, timestamp, headers } = record else {
@@ -232,7 +212,7 @@ impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.iter().try_for_each(|store| store.flushed(context, entry.clone()))
+        self.store.as_ref().map_or(Ok(()), |store| store.flushed(context, entry))
     }
 }
 
@@ -355,20 +335,16 @@ struct DeriveOperator<K, V, V2> {
 }
 
 pub(crate) fn deriving<K: Datum, V: Datum, V2: Datum>(table: Arc<DerivedTable<K, V, V2>>) -> NodeFactory {
-    factory(move || DeriveOperator { table: Arc::clone(&table), store: None, old_values: false })
+    factory(move |opening| {
+        let store = table.store.as_ref().map(|store| store.open(opening)).transpose()?;
+        let old_values = table.old_values.load(Ordering::Relaxed);
+        Ok(DeriveOperator { table: Arc::clone(&table), store, old_values })
+    })
 }
 
 impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
     type In = TableRecord<K, V>;
     type Out = TableRecord<K, V2>;
-
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.old_values = self.table.old_values.load(Ordering::Relaxed);
-        if let Some(store) = &self.table.store {
-            self.store = store.open(opening)?;
-        }
-        Ok(())
-    }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Record { key, value: change, timestamp, headers } = record;
@@ -402,6 +378,6 @@ impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.iter().try_for_each(|store| store.flushed(context, entry.clone()))
+        self.store.as_ref().map_or(Ok(()), |store| store.flushed(context, entry))
     }
 }

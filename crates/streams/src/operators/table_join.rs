@@ -11,8 +11,8 @@ use super::{
 use crate::{
     drops::DropReason,
     error::{Error, Failure, call},
-    record::{Change, Datum, Record, TableRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Origin, Release, Run, factory},
+    record::{Change, Datum, Origin, Record, TableRecord},
+    run::{Context, InitContext, NodeFactory, Operator, Release, Run, factory},
     store::{FlushedEntry, StoreSpec, ValueAndTimestamp},
 };
 use bytes::Bytes;
@@ -172,8 +172,7 @@ struct Held<K, A, B> {
 
 /// Joins the changes of both sides, and stores the result if it has a store.
 struct Join<K, A, B, R> {
-    table: Arc<JoinedTable<K, A, B, R>>,
-    sides: Option<JoinedGetter<K, A, B, R>>,
+    sides: JoinedGetter<K, A, B, R>,
     store: Option<TableStore<K, R>>,
     old_values: bool,
     /// Until when every change waits, because one record may change both sides.
@@ -188,27 +187,33 @@ struct Join<K, A, B, R> {
 pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
     table: Arc<JoinedTable<K, A, B, R>>,
 ) -> NodeFactory {
-    factory(move || Join {
-        table: Arc::clone(&table),
-        sides: None,
-        store: None,
-        old_values: false,
-        waits: None,
-        is_eager: false,
-        held: HashMap::new(),
-        until_end_of_record: VecDeque::new(),
-        until_commit: VecDeque::new(),
+    factory(move |opening| {
+        let traits = opening.traits;
+        let old_values = table.old_values.load(Ordering::Relaxed);
+        // An outer join over other joins of the same table keeps Java's results, one for each side. Its last row is right
+        // all the same, and nothing subtracts the others.
+        let is_outer = !table.needs.this && !table.needs.other;
+        let is_eager =
+            traits.rejoins && is_outer && !old_values && (table.left.is_join() || table.right.is_join());
+        // Behind async calls, the changes that one record causes do not come together.
+        let moment = if traits.stage == 0 { Release::EndOfRecord } else { Release::Commit };
+        Ok(Join {
+            sides: table.sides(opening)?,
+            store: table.store.as_ref().map(|store| store.open(opening)).transpose()?,
+            old_values,
+            waits: traits.rejoins.then_some(moment),
+            is_eager,
+            held: HashMap::new(),
+            until_end_of_record: VecDeque::new(),
+            until_commit: VecDeque::new(),
+        })
     })
 }
 
 impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
-    fn sides(&self) -> &JoinedGetter<K, A, B, R> {
-        self.sides.as_ref().expect("a task opens its operators first")
-    }
-
     /// Whether a side that has no change here may have one in a cache.
     fn lacks_a_change(&self, run: &Run, record: &Record<K, Changes<A, B>>) -> Result<bool, Failure> {
-        let (sides, changes) = (self.sides(), &record.value);
+        let (sides, changes) = (&self.sides, &record.value);
         Ok((changes.left.is_none() && sides.left.is_pending(run, &record.key)?)
             || (changes.right.is_none() && sides.right.is_pending(run, &record.key)?))
     }
@@ -225,7 +230,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
         record: Record<K, Changes<A, B>>,
     ) -> Result<(), Failure> {
         let Record { key, value: Changes { left, right }, mut timestamp, headers } = record;
-        let JoinedGetter { left: left_table, right: right_table, joiner, needs } = self.sides();
+        let JoinedGetter { left: left_table, right: right_table, joiner, needs } = &self.sides;
         let left = Values::of(left, || left_table.get(context.run, &key), &mut timestamp)?;
         let right = Values::of(right, || right_table.get(context.run, &key), &mut timestamp)?;
         if left.rules_out(needs.this, &right) || right.rules_out(needs.other, &left) {
@@ -234,7 +239,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
         let new = needs.join(joiner, left.current(), right.current())?;
         let old = if self.old_values { needs.join(joiner, left.old(), right.old())? } else { None };
         // A store logs a deletion with the time at hand.
-        context.run.timestamp = timestamp;
+        context.run.current.timestamp = timestamp;
         let record = Record { key, value: Change::latest(new, old), timestamp, headers };
         match &self.store {
             Some(store) => store.put(context, record),
@@ -289,24 +294,6 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
     type In = Record<K, Changes<A, B>>;
     type Out = TableRecord<K, R>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        let (table, plan) = (&self.table, opening.plan);
-        self.sides = Some(table.sides(opening)?);
-        self.old_values = table.old_values.load(Ordering::Relaxed);
-        if let Some(store) = &table.store {
-            self.store = store.open(opening)?;
-        }
-        // An outer join over other joins of the same table keeps Java's results, one for each side. Its last row is right
-        // all the same, and nothing subtracts the others.
-        let is_outer = !table.needs.this && !table.needs.other;
-        self.is_eager =
-            plan.rejoins && is_outer && !self.old_values && (table.left.is_join() || table.right.is_join());
-        // Behind async calls, the changes that one record causes do not come together.
-        let moment = if plan.stage == 0 { Release::EndOfRecord } else { Release::Commit };
-        self.waits = plan.rejoins.then_some(moment);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, mut record: Self::In) -> Result<(), Failure> {
         if self.is_eager {
             return self.send(context, record);
@@ -316,7 +303,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
         if waits.is_none() && self.held.is_empty() {
             return self.send(context, record);
         }
-        let key = self.sides().identify(&record.key)?;
+        let key = self.sides.identify(&record.key)?;
         if let Some(held) = self.held.get_mut(&key) {
             let (first, then) = (&mut held.record, record.value);
             let left = followed_by(first.value.left.take(), then.left);
@@ -354,6 +341,6 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.iter().try_for_each(|store| store.flushed(context, entry.clone()))
+        self.store.as_ref().map_or(Ok(()), |store| store.flushed(context, entry))
     }
 }

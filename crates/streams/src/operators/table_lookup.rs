@@ -1,7 +1,7 @@
 //! Joins of a stream with a table: each record of the stream is joined with what the table says at that moment.
 
 use super::{
-    suppress::BufferedChange,
+    buffered_change::BufferedChange,
     table::{Getter, View},
 };
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
     drops::DropReason,
     error::{Error, Failure, call},
     record::{Datum, Record, StreamRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Run, factory},
+    run::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
     store::{Format, StoreId, ValueAndTimestamp},
 };
 use bytes::Bytes;
@@ -27,12 +27,6 @@ pub(crate) struct Grace<K, V> {
     pub(crate) format: Format<K, V>,
 }
 
-impl<K, V> Clone for Grace<K, V> {
-    fn clone(&self) -> Self {
-        Self { millis: self.millis, format: self.format.clone() }
-    }
-}
-
 /// What a join with a table is told.
 pub(crate) struct LookupPlan<K, V, K2, T, R> {
     pub(crate) table: Arc<dyn View<K2, T>>,
@@ -45,23 +39,65 @@ pub(crate) struct LookupPlan<K, V, K2, T, R> {
 
 struct Lookup<K, V, K2, T, R> {
     plan: Arc<LookupPlan<K, V, K2, T, R>>,
-    getter: Option<Box<dyn Getter<K2, T>>>,
-    waiting: Option<StoreId>,
-    sequence: i32,
-    /// Largest timestamp of any record that has waited.
-    clock: usize,
+    getter: Box<dyn Getter<K2, T>>,
+    buffer: Option<GraceBuffer>,
 }
 
 pub(crate) fn lookup<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum>(
     plan: LookupPlan<K, V, K2, T, R>,
 ) -> NodeFactory {
     let plan = Arc::new(plan);
-    factory(move || Lookup { plan: Arc::clone(&plan), getter: None, waiting: None, sequence: 0, clock: 0 })
+    factory(move |opening| {
+        let buffer =
+            plan.grace.as_ref().map(|grace| GraceBuffer::open(opening, &grace.format.name, grace.millis));
+        Ok(Lookup {
+            plan: Arc::clone(&plan),
+            getter: plan.table.getter(opening)?,
+            buffer: buffer.transpose()?,
+        })
+    })
 }
 
-/// Kafka's key of a record that waits: a zero, the time, the key and a number.
-fn waiting_key(time: i64, key: &[u8], sequence: i32) -> Bytes {
-    [&[0][..], &time.to_be_bytes(), key, &sequence.to_be_bytes()].concat().into()
+/// The records that wait for the end of the grace period, under Kafka's keys: `0 | time i64 | key | sequence number i32`.
+struct GraceBuffer {
+    store: StoreId,
+    grace: i64,
+    sequence: i32,
+    clock: ClockId,
+}
+
+impl GraceBuffer {
+    fn open(opening: &mut InitContext<'_>, name: &Arc<str>, grace: i64) -> Result<Self, Error> {
+        let (store, clock) = (opening.store(name)?, opening.clocks.register(name));
+        let mut sequence = i32::try_from(opening.stores.mark(store).unwrap_or(0)).unwrap_or(0);
+        for entry in opening.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
+            let (place, _) = entry.map_err(Error::State)?;
+            sequence = sequence.max(place.last_chunk().copied().map_or(0, i32::from_be_bytes));
+            // The offsets that Java or an earlier release has committed do not have this clock.
+            let time = place.get(1..9).and_then(|time| time.try_into().ok());
+            opening.clocks.observe(clock, time.map_or(-1, i64::from_be_bytes));
+        }
+        Ok(Self { store, grace, sequence, clock })
+    }
+
+    /// Advances the clock. Returns whether a record with this time is recent enough to wait.
+    fn accepts(&self, run: &mut Run, time: i64) -> bool {
+        time >= run.clocks.observe(self.clock, time) - self.grace
+    }
+
+    /// Adds the current record, and returns the entries that are due.
+    fn push(&mut self, run: &mut Run, key: &[u8], value: Bytes) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+        self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
+        run.stores.set_mark(self.store, i64::from(self.sequence));
+        let time = run.current.timestamp;
+        let place = [&[0][..], &time.to_be_bytes(), key, &self.sequence.to_be_bytes()].concat().into();
+        let held = BufferedChange::new(run, time, run.current.headers.clone(), [None, None, Some(value)], 0);
+        run.put(self.store, &place, Some(held.write()))?;
+        let first_kept = (run.clocks.get(self.clock).stream_time - self.grace).saturating_add(1).max(0);
+        let end = [&[0][..], &first_kept.to_be_bytes()].concat().into();
+        let due = run.stores.scan(self.store, &Bytes::new(), Some(&end), Order::Ascending);
+        Ok(due.collect::<Result<_, _>>().map_err(Error::State)?)
+    }
 }
 
 impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
@@ -71,8 +107,8 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
         record: StreamRecord<K, V>,
         key: Option<K2>,
     ) -> Result<Option<StreamRecord<K, R>>, Failure> {
-        let (Some(getter), Some(value)) = (&self.getter, &record.value) else { return Ok(None) };
-        let found = key.map(|key| getter.get_at(run, &key, record.timestamp)).transpose()?.flatten();
+        let Some(value) = &record.value else { return Ok(None) };
+        let found = key.map(|key| self.getter.get_at(run, &key, record.timestamp)).transpose()?.flatten();
         if found.is_none() && !self.plan.left {
             return Ok(None);
         }
@@ -88,41 +124,14 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
             .map_or(Ok(None), |value| call(|| (self.plan.key_of)(record.key.as_ref(), value)))
     }
 
-    /// Lets a record wait. Gives it back if it has come too late for that.
-    fn hold(
-        &mut self,
-        run: &mut Run,
-        store: StoreId,
-        grace: &Grace<K, V>,
-        record: StreamRecord<K, V>,
-    ) -> Result<Option<StreamRecord<K, V>>, Failure> {
-        let (Some(key), Some(value)) = (&record.key, &record.value) else { return Ok(Some(record)) };
-        if run.observe(self.clock, record.timestamp) - grace.millis > record.timestamp {
-            return Ok(Some(record));
-        }
-        self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
-        run.stores.set_mark(store, i64::from(self.sequence));
-        let place = waiting_key(record.timestamp, &grace.format.key(key)?, self.sequence);
-        let new = Some(grace.format.value(value)?);
-        let held = BufferedChange::new(run, record.timestamp, record.headers.clone(), [None, None, new], 0);
-        run.put(store, &place, Some(held.write()))?;
-        Ok(None)
-    }
-
     fn send_due(
         &self,
         context: &mut Context<'_, StreamRecord<K, R>>,
         store: StoreId,
         grace: &Grace<K, V>,
+        due: Vec<(Bytes, Bytes)>,
     ) -> Result<(), Failure> {
-        let end = waiting_key(
-            (context.run.observe(self.clock, -1) - grace.millis).saturating_add(1).max(0),
-            &[],
-            0,
-        );
-        let entries = context.run.stores.scan(store, &Bytes::new(), Some(&end.slice(..9)), Order::Ascending);
-        let due: Result<Vec<_>, Error> = entries.map(|entry| entry.map_err(Error::State)).collect();
-        for (place, bytes) in due? {
+        for (place, bytes) in due {
             let held = BufferedChange::read(&bytes)?;
             let key = place.slice(9..place.len() - 4);
             let value = held.new.as_ref().map(|value| grace.format.read_value(value)).transpose()?;
@@ -151,40 +160,20 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, R>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.getter = Some(self.plan.table.getter(opening)?);
-        if let Some(grace) = &self.plan.grace {
-            let store = opening.store(&grace.format.name)?;
-            self.sequence = i32::try_from(opening.stores.mark(store).unwrap_or(0)).unwrap_or(0);
-            self.clock = opening.join_clock(&grace.format.name);
-            for entry in opening.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
-                let (place, _) = entry.map_err(Error::State)?;
-                self.sequence = self.sequence.max(place.last_chunk().copied().map_or(0, i32::from_be_bytes));
-                let time = place.get(1..9).and_then(|time| time.try_into().ok());
-                opening.join_clocks[self.clock].1.observe(time.map_or(-1, i64::from_be_bytes));
-            }
-            self.waiting = Some(store);
-        }
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let key = self.key_of(&record)?;
         if record.value.is_none() || (key.is_none() && !self.plan.left) {
-            context.run.drop_record(if record.value.is_none() {
-                DropReason::NullValue
-            } else {
-                DropReason::NullKey
-            });
+            context.run.drop_record(DropReason::null(record.value.is_none()));
             return Ok(());
         }
-        let record = match (self.plan.grace.clone(), self.waiting) {
-            (Some(grace), Some(store)) => match self.hold(context.run, store, &grace, record)? {
-                Some(late) => late,
-                None => return self.send_due(context, store, &grace),
-            },
-            _ => record,
-        };
+        if let (Some(grace), Some(buffer)) = (&self.plan.grace, &mut self.buffer)
+            && let (Some(key), Some(value)) = (&record.key, &record.value)
+            && buffer.accepts(context.run, record.timestamp)
+        {
+            let due = buffer.push(context.run, &grace.format.key(key)?, grace.format.value(value)?)?;
+            let store = buffer.store;
+            return self.send_due(context, store, grace, due);
+        }
         self.join(context.run, record, key)?.map_or(Ok(()), |joined| context.forward(joined))
     }
 }

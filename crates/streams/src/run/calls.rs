@@ -87,6 +87,7 @@ impl Concurrency {
 /// Starts the calls of one operator.
 pub(crate) struct Caller {
     pub(super) node: usize,
+    pub(super) stage: usize,
     pub(super) limits: Concurrency,
     shared: Arc<Shared>,
     /// By the hash of the key. Keys with the same hash only wait longer than they must.
@@ -151,10 +152,10 @@ impl Drop for Ending {
 }
 
 impl Caller {
-    pub(super) fn new(node: usize, limits: Concurrency) -> Self {
+    pub(super) fn new(node: usize, stage: usize, limits: Concurrency) -> Self {
         let permits = Semaphore::new(limits.calls as usize);
         let shared = Arc::new(Shared { permits, unfinished: 0.into(), micros: 0.into() });
-        Self { node, limits, shared, keys: HashMap::new(), last_key: None }
+        Self { node, stage, limits, shared, keys: HashMap::new(), last_key: None }
     }
 
     /// Whether another record should come.

@@ -6,17 +6,33 @@
 //! blocked the task.
 
 use super::{
-    Batch, Origin, Run,
+    Batch, Callback, Run,
     calls::{BoxFuture, Call, Caller, Concurrency, Results},
 };
 use crate::{
     error::{BoxError, Failure},
+    record::Origin,
     time::punctuation::Clock,
 };
 use std::collections::VecDeque;
 
+/// The async operators of a task, and the queues behind them.
+pub(crate) struct Stages {
+    /// The stage of the current operator.
+    pub(super) current: usize,
+    /// Largest timestamp of any input so far; -1 before the first.
+    stream_time: i64,
+    /// What waits behind each stage but the last.
+    queues: Vec<Queue>,
+    callers: Vec<Caller>,
+    /// Later records do not leave the last queue, so that the task stays aligned with others.
+    pub(crate) result_limit: Option<i64>,
+    /// The last stage that has a user's processor, which may look at stream time.
+    pub(crate) last_timed_stage: usize,
+}
+
 /// What waits between a stage and the next.
-pub(super) struct Queue {
+struct Queue {
     entries: VecDeque<Delayed>,
     bytes: usize,
     /// Stream time as the next stage knows it.
@@ -47,10 +63,26 @@ enum Work {
     Tick,
 }
 
-impl Run {
+impl Stages {
+    pub(super) fn new() -> Self {
+        Self {
+            current: 0,
+            stream_time: -1,
+            queues: Vec::new(),
+            callers: Vec::new(),
+            result_limit: None,
+            last_timed_stage: 0,
+        }
+    }
+
+    /// Advances the stream time of the first stage.
+    pub(super) fn observe(&mut self, time: i64) {
+        self.stream_time = self.stream_time.max(time);
+    }
+
     /// Stream time as the operator at hand knows it.
     pub(crate) fn stream_time(&self) -> i64 {
-        self.stage.checked_sub(1).map_or(self.stream_time, |before| self.queues[before].stream_time)
+        self.current.checked_sub(1).map_or(self.stream_time, |before| self.queues[before].stream_time)
     }
 
     /// Takes over the stream time of an earlier task.
@@ -62,63 +94,14 @@ impl Run {
     }
 
     /// Makes an operator an async one.
-    pub(crate) fn add_caller(&mut self, node: usize, limits: Concurrency) {
-        self.callers.push(Caller::new(node, limits));
-        let stages = self.queues.len().max(self.nodes[node].stage + 1);
+    pub(crate) fn add_caller(&mut self, node: usize, stage: usize, limits: Concurrency) {
+        self.callers.push(Caller::new(node, stage, limits));
+        let stages = self.queues.len().max(stage + 1);
         self.queues.resize_with(stages, Queue::default);
     }
 
-    pub(crate) fn has_stages(&self) -> bool {
+    pub(crate) fn has_callers(&self) -> bool {
         !self.queues.is_empty()
-    }
-
-    /// Starts a call of the operator at hand. Calls with the same `key` run one after the other.
-    pub(crate) fn start_call(
-        &mut self,
-        key: Option<u64>,
-        work: BoxFuture<Result<Results, BoxError>>,
-    ) -> Result<(), Failure> {
-        let caller = self.callers.iter().position(|caller| caller.node == self.node);
-        let caller = caller.expect("the plan marks every async operator");
-        let call = self.callers[caller].start(caller, &self.host, key, work)?;
-        self.delay(Work::Call(call));
-        Ok(())
-    }
-
-    /// Puts a batch for an operator of a later stage behind the calls in progress.
-    pub(super) fn deliver_later(&mut self, to: usize, batch: Box<dyn Batch>) {
-        self.delay(Work::Deliver { to, batch });
-    }
-
-    fn delay(&mut self, work: Work) {
-        let (origin, size) = match work {
-            Work::Tick => (None, 0),
-            _ => (self.keep_origin(), self.input_size()),
-        };
-        let delayed =
-            Delayed { work, origin, size, timestamp: self.timestamp, stream_time: self.stream_time() };
-        let queue = &mut self.queues[self.stage];
-        queue.bytes += size;
-        queue.entries.push_back(delayed);
-    }
-
-    /// Runs the timers on stream time of the stage at hand, and tells the later stages if they have processors.
-    pub(crate) fn tick(&mut self) -> Result<(), Failure> {
-        let (stage, now) = (self.stage, self.stream_time());
-        if now < 0 {
-            return Ok(());
-        }
-        while let Some((node, timer)) =
-            self.punctuations.next_due_of(Clock::StreamTime, now, |node| self.nodes[node].stage == stage)
-        {
-            self.with_node(node, |run, operator| operator.punctuate(run, node, timer, now))?;
-            self.settle()?;
-        }
-        if self.last_timed_stage > stage {
-            self.timestamp = now;
-            self.delay(Work::Tick);
-        }
-        Ok(())
     }
 
     /// How many entries wait between stages.
@@ -151,22 +134,80 @@ impl Run {
     /// Whether the async operators of this stage and of the later ones take more records.
     pub(crate) fn has_room(&self, from_stage: usize) -> bool {
         self.callers.iter().all(|caller| {
-            let stage = self.nodes[caller.node].stage;
+            let stage = caller.stage;
             let (queue, limits) = (&self.queues[stage], caller.limits);
             let is_full = queue.entries.len() >= limits.max_records || queue.bytes >= limits.max_bytes;
             stage < from_stage || queue.entries.is_empty() || (!is_full && caller.has_room())
         })
     }
+}
+
+impl Run {
+    /// Starts a call of the operator at hand. Calls with the same `key` run one after the other.
+    pub(crate) fn start_call(
+        &mut self,
+        key: Option<u64>,
+        work: BoxFuture<Result<Results, BoxError>>,
+    ) -> Result<(), Failure> {
+        let caller = self.stages.callers.iter().position(|caller| caller.node == self.node);
+        let caller = caller.expect("the plan marks every async operator");
+        let call = self.stages.callers[caller].start(caller, &self.host, key, work)?;
+        self.delay(Work::Call(call));
+        Ok(())
+    }
+
+    /// Puts a batch for an operator of a later stage behind the calls in progress.
+    pub(super) fn deliver_later(&mut self, to: usize, batch: Box<dyn Batch>) {
+        self.delay(Work::Deliver { to, batch });
+    }
+
+    fn delay(&mut self, work: Work) {
+        let (origin, size) = match work {
+            Work::Tick => (None, 0),
+            _ => (self.keep_origin(), self.current.size()),
+        };
+        let delayed = Delayed {
+            work,
+            origin,
+            size,
+            timestamp: self.current.timestamp,
+            stream_time: self.stages.stream_time(),
+        };
+        let queue = &mut self.stages.queues[self.stages.current];
+        queue.bytes += size;
+        queue.entries.push_back(delayed);
+    }
+
+    /// Runs the timers on stream time of the stage at hand, and tells the later stages if they have processors.
+    pub(crate) fn tick(&mut self) -> Result<(), Failure> {
+        let (stage, now) = (self.stages.current, self.stages.stream_time());
+        if now < 0 {
+            return Ok(());
+        }
+        while let Some((node, timer)) = self
+            .clocks
+            .punctuations
+            .next_due_of(Clock::StreamTime, now, |node| self.nodes[node].stage == stage)
+        {
+            self.call(node, Callback::Punctuate(timer, now))?;
+            self.settle()?;
+        }
+        if self.stages.last_timed_stage > stage {
+            self.current.timestamp = now;
+            self.delay(Work::Tick);
+        }
+        Ok(())
+    }
 
     /// Hands on one entry that is ready. Returns whether there was one.
     pub(crate) fn resume(&mut self) -> Result<bool, Failure> {
-        for stage in (0..self.queues.len()).rev() {
-            if !self.has_room(stage + 1) {
+        for stage in (0..self.stages.queues.len()).rev() {
+            if !self.stages.has_room(stage + 1) {
                 break;
             }
-            self.stage = stage + 1;
+            self.stages.current = stage + 1;
             let resumed = self.resume_first(stage);
-            self.stage = 0;
+            self.stages.current = 0;
             if resumed? {
                 return Ok(true);
             }
@@ -175,8 +216,9 @@ impl Run {
     }
 
     fn resume_first(&mut self, stage: usize) -> Result<bool, Failure> {
-        let limit = self.result_limit.filter(|_| stage + 1 == self.queues.len()).unwrap_or(i64::MAX);
-        let queue = &mut self.queues[stage];
+        let limit =
+            self.stages.result_limit.filter(|_| stage + 1 == self.stages.queues.len()).unwrap_or(i64::MAX);
+        let queue = &mut self.stages.queues[stage];
         if queue.entries.front().is_some_and(|first| first.timestamp > limit) {
             return Ok(false);
         }
@@ -192,10 +234,11 @@ impl Run {
         };
         queue.bytes -= size;
         queue.stream_time = queue.stream_time.max(stream_time);
-        (self.carried, self.carried_size, self.timestamp) = (origin, size, timestamp);
+        self.current.carry(origin, size);
+        self.current.timestamp = timestamp;
         match (work, outcome) {
             (Work::Call(call), Some(outcome)) => {
-                let caller = &mut self.callers[call.caller];
+                let caller = &mut self.stages.callers[call.caller];
                 caller.finish(&call);
                 let node = caller.node;
                 match outcome.result {
@@ -216,11 +259,11 @@ impl Run {
 
     /// Cancels the calls and closes the operators. Returns the async part of that, which has been started.
     pub(crate) fn close(&mut self) -> Vec<tokio::task::JoinHandle<()>> {
-        self.queues.iter_mut().for_each(|queue| queue.entries.clear());
+        self.stages.queues.iter_mut().for_each(|queue| queue.entries.clear());
         let mut closing = Vec::new();
         for (at, slot) in self.nodes.iter_mut().enumerate() {
             let Some(close) = slot.node.take().and_then(|mut node| node.close()) else { continue };
-            let idle = self.callers.iter().find(|caller| caller.node == at).map(Caller::idle);
+            let idle = self.stages.callers.iter().find(|caller| caller.node == at).map(Caller::idle);
             let close = async move {
                 if let Some(idle) = idle {
                     idle.await;

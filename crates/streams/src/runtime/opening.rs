@@ -2,7 +2,6 @@
 
 use super::{
     logs::offsets,
-    positions::Position,
     restoring,
     shared::{Ownership, Shared, now_ms},
 };
@@ -76,10 +75,7 @@ pub(crate) async fn open(
     let mut task = Task::open(&shared.current_topology(), part, id.partition, options)?;
     let mut starts = Vec::with_capacity(first_offsets.len());
     for (at, start) in first_offsets {
-        let position = Position::decode(committed.get(&at).map_or("", |committed| &committed.metadata));
-        task.seek(&at, start, position.time)?;
-        task.set_closed(&position.closed);
-        task.set_clocks(&position.clocks);
+        task.resume_at(&at, start, committed.get(&at).map_or("", |committed| &committed.metadata))?;
         let start = start.or_else(|| log_starts.get(&at).copied());
         starts.push((at, start.map_or(Start::Earliest, Start::Offset)));
     }

@@ -2,7 +2,7 @@
 //! the backend.
 
 use super::{
-    Cause, DirtyEntry, Origin, Store, StoreId, Stores,
+    Cause, DirtyEntry, Store, StoreId, Stores,
     groups::{UnsentChange, UnsentEntry},
     kind::StoreKind,
     layout::{self, MetaRow},
@@ -11,7 +11,7 @@ use super::{
 use crate::{
     backend::WriteBatch,
     error::Error,
-    record::{Headers, OutputRecord},
+    record::{Headers, Origin, OutputRecord},
 };
 use bytes::Bytes;
 

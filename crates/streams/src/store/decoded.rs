@@ -64,7 +64,7 @@ impl<A: Datum> ChangedAggregates<A> {
     /// Returns `None` if anybody could see the store between two flushes, or if the serde does not allow it.
     pub(crate) fn open<K>(opening: &InitContext<'_>, store: StoreId, format: &Format<K, A>) -> Option<Self> {
         let is_versioned = matches!(opening.stores.kind(store), StoreKind::Versioned { .. });
-        let is_private = opening.stores.is_cached(store) && !is_versioned && !opening.plan.shares_stores;
+        let is_private = opening.stores.is_cached(store) && !is_versioned && !opening.traits.shares_stores;
         let size_of = format.values.size_in_memory().filter(|_| is_private)?;
         Some(Self {
             store,

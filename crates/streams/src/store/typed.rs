@@ -1,9 +1,9 @@
 //! Stores as operators see them, with keys and values of their types.
 
-use super::{Cause, Put, StoreId, StoreKind, Stores, Version, groups::Suffix, layout};
+use super::{Cause, FlushedEntry, Put, StoreId, StoreKind, Stores, Version, groups::Suffix, layout};
 use crate::{
     error::{BoxError, Error, ErrorKind, Failure, guard},
-    record::{Datum, Headers},
+    record::{Change, Datum, Headers},
     run::{InitContext, Run},
     serde::DynSerde,
     time::windows::{Window, Windowed},
@@ -23,9 +23,13 @@ impl Run {
     pub(super) fn cause(&mut self, store: StoreId) -> Cause {
         // An uncached store has already forwarded the change.
         if !self.stores.is_cached(store) {
-            return Cause { timestamp: self.timestamp, headers: Headers::default(), origin: None };
+            return Cause { timestamp: self.current.timestamp, headers: Headers::default(), origin: None };
         }
-        Cause { timestamp: self.timestamp, headers: self.headers.clone(), origin: self.keep_origin() }
+        Cause {
+            timestamp: self.current.timestamp,
+            headers: self.current.headers.clone(),
+            origin: self.keep_origin(),
+        }
     }
 
     /// Writes bytes to a store without windows.
@@ -81,6 +85,23 @@ impl<K: 'static, V: 'static> Format<K, V> {
 
     pub(crate) fn stamped(&self, value: ValueAndTimestamp<&V>) -> Result<Bytes, Failure> {
         Ok(layout::stamped(value.timestamp, &self.value(value.value)?))
+    }
+
+    /// Returns the change that a flushed entry stands for, and its time.
+    pub(crate) fn read_change(
+        &self,
+        entry: &FlushedEntry,
+        with_old: bool,
+    ) -> Result<(Change<V>, i64), Failure> {
+        let (mut change, mut timestamp) = (Change::latest(None, None), entry.timestamp);
+        if let Some(new) = &entry.new {
+            let new = self.read_stamped(new)?;
+            (change.new, timestamp) = (Some(new.value), new.timestamp);
+        }
+        if with_old && let Some(old) = &entry.old {
+            change.old = Some(self.read_stamped(old)?.value);
+        }
+        Ok((change, timestamp))
     }
 
     pub(crate) fn read_stamped(&self, bytes: &Bytes) -> Result<ValueAndTimestamp<V>, Failure> {

@@ -50,7 +50,7 @@ impl Task {
         assert!(!self.committing, "a task has one commit at a time");
         self.limit_results(None);
         let mut records = Vec::new();
-        while let Progress::AwaitsCalls { .. } = self.drain(self.run.wall_time, None, &mut records)? {
+        while let Progress::AwaitsCalls { .. } = self.drain(self.run.clocks.wall_time, None, &mut records)? {
             self.run.host.wait();
         }
         self.committing = true;
@@ -90,7 +90,7 @@ impl Task {
         for (name, topic) in self.run.stores.changelogs() {
             if let Some(end) = changelog_ends.get(topic) {
                 let row = MetaRow::Changelog { name, partition: self.partition };
-                rows.push((row.key(), Some(layout::row([*end, self.run.wall_time]))));
+                rows.push((row.key(), Some(layout::row([*end, self.run.clocks.wall_time]))));
             }
         }
         layout::add_rows(&mut writes, rows);
@@ -105,7 +105,7 @@ impl Task {
             if let Some([position, time]) = found.and_then(|row| layout::numbers(&row)) {
                 partition.position = Some(position);
                 (partition.time, partition.processed_time) = (time, time);
-                self.run.restore_stream_time(time);
+                self.run.stages.restore_stream_time(time);
             }
         }
         Ok(())

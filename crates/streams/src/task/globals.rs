@@ -1,10 +1,10 @@
 //! Fills global tables, by the rules of every other input.
 
 use crate::{
-    drops::{DropReason, Drops},
+    drops::DropReason,
     error::{Error, ErrorKind, ErrorPolicy, Failure},
     record::{InputRecord, OutputRecord},
-    run::Subject,
+    run::{ErrorHandler, Subject},
     store::{Globals, State},
     time::windows::LONGEST,
     topology::{GlobalSource, Topology},
@@ -16,8 +16,7 @@ use std::{fmt, sync::Arc};
 pub struct GlobalTables {
     pub(super) globals: Globals,
     tables: Vec<GlobalTable>,
-    policy: ErrorPolicy,
-    drops: Drops,
+    errors: ErrorHandler,
 }
 
 struct GlobalTable {
@@ -37,13 +36,14 @@ impl GlobalTables {
             Ok(GlobalTable { source: source.clone(), store: globals.find(&source.store)?, time: -1 })
         };
         let tables: Result<_, Error> = sources.iter().map(table).collect();
-        Ok(Self { tables: tables?, globals, policy: ErrorPolicy::default(), drops: Drops::default() })
+        Ok(Self { tables: tables?, globals, errors: ErrorHandler::default() })
     }
 
     /// Lets a policy decide about records that cannot be read. Without this call they are errors.
     #[must_use]
-    pub fn with_errors(self, policy: ErrorPolicy) -> Self {
-        Self { policy, ..self }
+    pub fn with_errors(mut self, policy: ErrorPolicy) -> Self {
+        self.errors.policy = policy;
+        self
     }
 
     /// Takes a record of a topic into the tables that are made from it. Returns how many these are.
@@ -70,7 +70,7 @@ impl GlobalTables {
         wall_time: i64,
         dead_letters: &mut Vec<OutputRecord>,
     ) -> Result<usize, Error> {
-        self.drops.report(wall_time);
+        self.errors.drops.report(wall_time);
         let mut updated = 0;
         for table in self.tables.iter_mut().filter(|table| table.source.topic == at.topic) {
             updated += 1;
@@ -79,10 +79,8 @@ impl GlobalTables {
             let subject = Subject { node: &table.source.store, position, record: Some(record), timestamp };
             match outcome {
                 Ok(None) => {}
-                Ok(Some(reason)) => self.drops.add(reason, wall_time, format_args!("{subject}")),
-                Err(failure) => {
-                    dead_letters.extend(subject.judge(failure, &self.policy, &mut self.drops, wall_time)?);
-                }
+                Ok(Some(reason)) => self.errors.drops.add(reason, wall_time, format_args!("{subject}")),
+                Err(failure) => dead_letters.extend(self.errors.handle(subject, failure, wall_time)?),
             }
         }
         Ok(updated)
@@ -90,7 +88,7 @@ impl GlobalTables {
 
     /// How many records were dropped since the previous call, by reason. They have been logged.
     pub fn take_drops(&mut self) -> Vec<(DropReason, u64)> {
-        self.drops.take()
+        self.errors.drops.take()
     }
 }
 

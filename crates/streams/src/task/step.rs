@@ -4,7 +4,7 @@ use super::{Task, fatal};
 use crate::{
     error::{Error, Failure},
     record::OutputRecord,
-    run::Release,
+    run::{Callback, Release},
     store::FlushedEntry,
     time::{punctuation::Clock, windows::LONGEST},
 };
@@ -148,32 +148,32 @@ impl Task {
 
     /// Whether the task has an async operator.
     pub(crate) fn makes_calls(&self) -> bool {
-        self.run.has_stages()
+        self.run.stages.has_callers()
     }
 
     /// The time up to which the results of its calls are ready. `i64::MAX` if no others are on their way.
     pub(crate) fn ready_up_to(&mut self) -> i64 {
-        self.run.ready_up_to()
+        self.run.stages.ready_up_to()
     }
 
     /// Holds results of calls back that are later than `limit`. Each step then hands on all the others, whatever its
     /// deadline is, so that tasks with the same limit stay together.
     pub(crate) fn limit_results(&mut self, limit: Option<i64>) {
-        self.run.result_limit = limit;
+        self.run.stages.result_limit = limit;
     }
 
     fn begin(&mut self, wall_time: i64) -> Result<(), Error> {
         assert!(!self.committing, "a task takes no step before its commit has ended");
-        self.run.wall_time = wall_time;
-        self.run.drops.report(wall_time);
-        while self.run.result_limit.is_some() && self.run.resume().map_err(fatal)? {}
+        self.run.clocks.wall_time = wall_time;
+        self.run.errors.drops.report(wall_time);
+        while self.run.stages.result_limit.is_some() && self.run.resume().map_err(fatal)? {}
         Ok(())
     }
 
     fn run_timers(&mut self) -> Result<(), Failure> {
-        let now = self.run.wall_time;
-        while let Some((node, timer)) = self.run.punctuations.next_due(Clock::WallTime, now) {
-            self.run.with_node(node, |run, operator| operator.punctuate(run, node, timer, now))?;
+        let now = self.run.clocks.wall_time;
+        while let Some((node, timer)) = self.run.clocks.punctuations.next_due(Clock::WallTime, now) {
+            self.run.call(node, Callback::Punctuate(timer, now))?;
             self.run.settle()?;
         }
         Ok(())
@@ -185,29 +185,34 @@ impl Task {
         let mut began = limit.deadline.map(|_| Instant::now());
         loop {
             if !self.send_next()? {
-                let until = self.run.punctuations.next_wall_time();
+                let until = self.run.clocks.punctuations.next_wall_time();
                 if self.inputs.is_empty() && self.flush.entries.is_empty() {
                     return Ok(Progress::NeedsInput { until });
                 }
-                if !self.run.has_room(0) {
+                if !self.run.stages.has_room(0) {
                     return Ok(Progress::AwaitsCalls { until });
                 }
                 let size = if self.one_by_one { 1 } else { batch }.min(left);
-                let run = if size == 0 { None } else { self.inputs.next(size, limit.up_to)? };
-                let Some(run) = run else { return Ok(Progress::Again) };
-                left -= run.records.len();
-                let partition = &mut self.inputs.partitions[run.partition];
-                partition.position = run.records.last().map(|record| record.offset + 1);
+                let input = if size == 0 { None } else { self.inputs.next(size, limit.up_to)? };
+                let Some(input) = input else { return Ok(Progress::Again) };
+                left -= input.records.len();
+                let partition = &mut self.inputs.partitions[input.partition];
+                partition.position = input.records.last().map(|record| record.offset + 1);
                 if partition.waiting.is_empty() {
                     // Its next record may have to come before those of the others. The owner knows whether there is one.
                     left = 0;
                 }
                 // A time beyond all windows is a failure of its record. It must not stop every clock.
-                let times = run.records.iter().map(|record| record.timestamp);
+                let times = input.records.iter().map(|record| record.timestamp);
                 let newest = times.filter(|time| *time <= LONGEST).max().unwrap_or(-1);
                 partition.processed_time = partition.processed_time.max(newest);
-                self.run.decoded = run.decoded;
-                self.run.process(partition.source, partition.at.clone(), run.records, newest)?;
+                self.run.process(
+                    partition.source,
+                    partition.at.clone(),
+                    input.records,
+                    input.decoded,
+                    newest,
+                )?;
             }
             if let (Some(deadline), Some(began)) = (limit.deadline, &mut began) {
                 let now = Instant::now();
@@ -223,16 +228,17 @@ impl Task {
     fn send_held(&mut self, deadline: Option<Instant>) -> Result<Progress, Failure> {
         loop {
             if !self.send_next()? {
-                if self.run.delayed() > 0 {
+                if self.run.stages.delayed() > 0 {
                     return Ok(Progress::AwaitsCalls { until: None });
                 }
                 if !self.take_held()? {
-                    return Ok(Progress::NeedsInput { until: self.run.punctuations.next_wall_time() });
+                    return Ok(Progress::NeedsInput { until: self.run.clocks.punctuations.next_wall_time() });
                 }
             }
             // Looking for more is no work, or a deadline that has passed would never let the task finish.
-            let has_work =
-                !self.flush.entries.is_empty() || self.flush.releasing.is_some() || self.run.delayed() > 0;
+            let has_work = !self.flush.entries.is_empty()
+                || self.flush.releasing.is_some()
+                || self.run.stages.delayed() > 0;
             if has_work && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Ok(Progress::Again);
             }
@@ -244,17 +250,16 @@ impl Task {
         if self.run.resume()? {
             return Ok(true);
         }
-        if !self.run.has_room(0) {
+        if !self.run.stages.has_room(0) {
             return Ok(false);
         }
         if let Some(entry) = self.flush.entries.pop_front() {
-            let owner = self.flush.owner;
-            self.run.with_node(owner, |run, node| node.flushed(run, owner, entry))?;
+            self.run.call(self.flush.owner, Callback::Flushed(entry))?;
             if self.flush.entries.is_empty() {
-                self.run.flushing = None;
+                self.run.held.flushing = None;
             }
         } else if let Some(at) = self.flush.releasing {
-            if !self.run.release(at, Release::Commit)? {
+            if !self.run.call(at, Callback::Release(Release::Commit))? {
                 self.flush.releasing = None;
             }
         } else {
@@ -270,29 +275,29 @@ impl Task {
         if flush.next_store == 0 {
             // The state may forget final results with the commit.
             for at in 0..run.nodes.len() {
-                run.with_node(at, |run, node| node.catch_up(run, at))?;
+                run.call(at, Callback::CatchUp)?;
                 run.settle()?;
             }
         }
         for (store, owner) in run.stores.cached().into_iter().skip(flush.next_store) {
             flush.next_store += 1;
             if let Some(owner) = owner {
-                run.with_node(owner, |run, node| node.write_back(run))?;
+                run.call(owner, Callback::WriteBack)?;
             }
             let entries = run.stores.flush(store)?;
             flush.has_sent |= !entries.is_empty();
             if let Some(owner) = owner.filter(|_| !entries.is_empty()) {
                 (flush.entries, flush.owner) = (entries.into(), owner);
-                run.flushing = run.has_stages().then_some(store);
+                run.held.flushing = run.stages.has_callers().then_some(store);
                 return Ok(true);
             }
         }
         flush.next_store = 0;
-        if std::mem::take(&mut flush.has_sent) || run.delayed() > 0 {
+        if std::mem::take(&mut flush.has_sent) || run.stages.delayed() > 0 {
             return Ok(true);
         }
         for at in 0..run.nodes.len() {
-            if run.release(at, Release::Commit)? {
+            if run.call(at, Callback::Release(Release::Commit))? {
                 flush.releasing = Some(at);
                 return run.settle().map(|()| true);
             }

@@ -4,7 +4,7 @@ use super::{TopicPattern, describe, stretches, timing};
 use crate::{
     error::{Error, Failure},
     record::{Decoded, InputRecord},
-    run::{Concurrency, NodeFactory},
+    run::{Concurrency, NodeFactory, NodeTraits},
     store::StoreSpec,
 };
 use std::{
@@ -64,16 +64,7 @@ pub(crate) struct PlanNode {
     pub(crate) make: Option<NodeFactory>,
     /// The sub-topology that it belongs to.
     pub(crate) group: usize,
-    /// Whether records must go through one by one. See `stretches`.
-    pub(crate) by_record: bool,
-    /// How many async operators its records wait for. See `timing`.
-    pub(crate) stage: usize,
-    /// Whether it is a join of tables whose sides can both change with one record.
-    pub(crate) rejoins: bool,
-    /// Whether an aggregate behind it subtracts its old values.
-    pub(crate) feeds_regroup: bool,
-    /// Whether another operator uses one of its stores.
-    pub(crate) shares_stores: bool,
+    pub(crate) traits: NodeTraits,
 }
 
 /// What planning must know of an operator besides its stores.
@@ -191,13 +182,9 @@ impl Builder {
             stores: Vec::new(),
             make,
             group: 0,
-            by_record: false,
             owned: Vec::new(),
             role: Role::Plain,
-            stage: 0,
-            rejoins: false,
-            feeds_regroup: false,
-            shares_stores: false,
+            traits: NodeTraits::default(),
         };
         self.nodes.push(node);
     }

@@ -45,7 +45,7 @@ pub(super) fn mark(plan: &mut Plan) {
                 *known = (*known + count).min(2);
             }
         }
-        plan.nodes[at].by_record = places.values().any(|count| *count > 1);
+        plan.nodes[at].traits.by_record = places.values().any(|count| *count > 1);
         paths[at] = places;
     }
 }

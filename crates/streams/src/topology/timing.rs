@@ -8,14 +8,14 @@ pub(super) fn mark(plan: &mut Plan) {
     remove_caches_before_lookups(plan, &ancestors);
     for at in 0..plan.nodes.len() {
         let users = |store| plan.nodes.iter().filter(|node| node.stores.contains(store)).count();
-        plan.nodes[at].shares_stores = plan.nodes[at].stores.iter().any(|store| users(store) > 1);
+        plan.nodes[at].traits.shares_stores = plan.nodes[at].stores.iter().any(|store| users(store) > 1);
         match (plan.nodes[at].role, &plan.nodes[at].parents[..]) {
             (Role::TableJoin, &[left, right]) => {
-                plan.nodes[at].rejoins = !ancestors[left].is_disjoint(&ancestors[right]);
+                plan.nodes[at].traits.rejoins = !ancestors[left].is_disjoint(&ancestors[right]);
             }
             (Role::Regroup, _) => {
                 for ancestor in &ancestors[at] {
-                    plan.nodes[*ancestor].feeds_regroup = true;
+                    plan.nodes[*ancestor].traits.feeds_regroup = true;
                 }
             }
             _ => {}
@@ -24,7 +24,7 @@ pub(super) fn mark(plan: &mut Plan) {
     if plan.nodes.iter().any(|node| matches!(node.role, Role::Async(_))) {
         let stages = stages(plan);
         for (node, stage) in plan.nodes.iter_mut().zip(stages) {
-            node.stage = stage;
+            node.traits.stage = stage;
         }
     }
 }

@@ -162,7 +162,7 @@ impl<K: Datum, V: Datum> Store<K, V> {
                 let value = value.map(|value| format.value(value)).transpose()?;
                 return run.put(id, &format.key(key)?, value);
             }
-            let (table, timestamp) = (KeyValues { id, format: format.clone() }, run.timestamp);
+            let (table, timestamp) = (KeyValues { id, format: format.clone() }, run.current.timestamp);
             if table.put(run, key, value, timestamp)? == Put::TooLate {
                 run.drop_record(DropReason::Late);
             }
@@ -251,7 +251,7 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
     ) -> Result<(), BoxError> {
         context.write(|run| {
             check(Window { start, end: start })?;
-            let (store, timestamp) = (self.open(run)?, run.timestamp);
+            let (store, timestamp) = (self.open(run)?, run.current.timestamp);
             let key = store.format.keyed(key)?;
             store.put(run, &key, start, value.map(|value| ValueAndTimestamp { value, timestamp }))?;
             if value.is_some() && run.stores.window(store.id, &key.bytes, Suffix::window(start, 0))?.is_none()

@@ -12,7 +12,6 @@ use crate::{
         layout::Layout,
         monitor,
         outputs::{self, LastLogged},
-        positions::Position,
         shared::{Shared, now_ms},
     },
     task::Commit,
@@ -150,9 +149,7 @@ impl StreamThread {
                 // With its offsets, the group checks that the stream thread still has the tasks. So a transaction commits
                 // all of them.
                 if is_exactly_once || running.committed.get(at) != Some(&offset) {
-                    let task = &running.task;
-                    let (time, closed, clocks) = (task.partition_time(at), task.closed(), task.clocks());
-                    let metadata = Position { time, closed, clocks }.encode();
+                    let metadata = running.task.offset_metadata(at);
                     pending
                         .offsets
                         .insert(at.clone(), CommittedOffset { offset, leader_epoch: -1, metadata });

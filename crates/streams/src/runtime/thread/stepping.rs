@@ -250,7 +250,7 @@ impl StreamThread {
                 running.until_timer(began)
             }
             Progress::Again => {
-                running.set_timer(running.task.run().punctuations.next_wall_time(), wall_time, began);
+                running.set_timer(running.task.run().clocks.punctuations.next_wall_time(), wall_time, began);
                 if size > 0 { Duration::ZERO } else { retry.min(running.until_timer(began)) }
             }
         };

@@ -12,7 +12,7 @@ const CLOCK: char = '@';
 const MAX_BYTES: usize = 4096 / 4 * 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
+pub(crate) struct OffsetMetadata {
     /// -1 if it is not known.
     pub(crate) time: i64,
     /// The stores whose closed windows are sent, with the time before which all have been.
@@ -21,7 +21,7 @@ pub(crate) struct Position {
     pub(crate) clocks: Vec<(String, i64)>,
 }
 
-impl Position {
+impl OffsetMetadata {
     pub(crate) fn encode(&self) -> String {
         let mut entries = self.closed.clone();
         let size = |name: &str| 4 + name.len() + 8;
@@ -71,17 +71,20 @@ fn read_entry(bytes: &mut &[u8]) -> Option<(String, i64)> {
 mod tests {
     use super::*;
 
-    fn position(time: i64, closed: Vec<(String, i64)>) -> Position {
-        Position { time, closed, clocks: Vec::new() }
+    fn position(time: i64, closed: Vec<(String, i64)>) -> OffsetMetadata {
+        OffsetMetadata { time, closed, clocks: Vec::new() }
     }
 
     #[test]
     fn clocks_are_kept_as_far_as_a_broker_takes_them() {
         let clocks: Vec<_> = (0..200).map(|number| (format!("store-{number:03}"), number)).collect();
         let closed = vec![("store-000".to_owned(), 7)];
-        let text = Position { time: 9, closed: closed.clone(), clocks: clocks.clone() }.encode();
+        let text = OffsetMetadata { time: 9, closed: closed.clone(), clocks: clocks.clone() }.encode();
         assert!(text.len() <= 4096);
-        assert_eq!(Position::decode(&text), Position { time: 9, closed, clocks: clocks[..138].to_vec() });
+        assert_eq!(
+            OffsetMetadata::decode(&text),
+            OffsetMetadata { time: 9, closed, clocks: clocks[..138].to_vec() }
+        );
     }
 
     #[test]
@@ -90,16 +93,20 @@ mod tests {
         for time in [-1, 0, 1_700_000_000_000] {
             for closed in [Vec::new(), vec![("minutes".to_owned(), 7), ("hours".to_owned(), time)]] {
                 let position = position(time, closed);
-                assert_eq!(Position::decode(&position.encode()), position);
+                assert_eq!(OffsetMetadata::decode(&position.encode()), position);
             }
         }
         for text in ["", "?", "Ag==", "CQAAAAAAAAAB"] {
-            assert_eq!(Position::decode(text), position(-1, Vec::new()), "{text}");
+            assert_eq!(OffsetMetadata::decode(text), position(-1, Vec::new()), "{text}");
         }
         // The second entry is missing, and the length of the first is wrong.
         let [cut, long] =
             [&[0, 0, 0, 2, 0, 0, 0, 1, b'a', 0, 0, 0, 0, 0, 0, 0, 5][..], &[0, 0, 0, 1, 9, 9, 9, 9]].map(
-                |rest| Position::decode(&STANDARD.encode([&[2, 0, 0, 0, 0, 0, 0, 0, 3][..], rest].concat())),
+                |rest| {
+                    OffsetMetadata::decode(
+                        &STANDARD.encode([&[2, 0, 0, 0, 0, 0, 0, 0, 3][..], rest].concat()),
+                    )
+                },
             );
         assert_eq!(cut, position(3, vec![("a".to_owned(), 5)]));
         assert_eq!(long, position(3, Vec::new()));
