@@ -4,8 +4,11 @@
 mod builder;
 mod calls;
 mod cogrouped;
+mod foreign_join;
 mod grouped;
 mod joined;
+mod repartition;
+mod table_lookup;
 
 mod options;
 mod records;

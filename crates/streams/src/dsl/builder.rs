@@ -3,14 +3,13 @@
 use super::{
     options::{Consumed, Materialized},
     stream::KStream,
-    table::{GlobalTable, KTable},
+    table::{GlobalTable, KTable, write_table_source},
 };
 use crate::{
     error::{Error, Failure},
     operators::{
         edges,
         processor::{SessionStore, Store, WindowStore},
-        table,
         table_lookup::GlobalView,
     },
     record::{Datum, InputRecord},
@@ -85,28 +84,12 @@ impl StreamsBuilder {
         pattern: Option<String>,
         consumed: Consumed<K, V>,
     ) -> KStream<K, V> {
-        let name = self.graph.name(consumed.name.as_deref(), "KSTREAM-SOURCE-");
-        let mut sorted: Vec<String> = topics.iter().map(|topic| (*topic).to_owned()).collect();
-        sorted.sort();
-        sorted.dedup();
-        let source = StreamSource { topics: sorted, types: (TypeId::of::<K>(), TypeId::of::<V>()) };
-        let topics = source_topics(topics);
-        let make = edges::source(
-            Arc::clone(&consumed.keys),
-            Arc::clone(&consumed.values),
-            consumed.timestamps.is_some(),
-        );
-        let (keys, values) = (Arc::clone(&consumed.keys), Arc::clone(&consumed.values));
-        let node = self.graph.add_stream(&name, source, {
-            let name = name.clone();
-            move |builder, _| {
-                let (timestamps, make) = (consumed.timestamps.clone(), Arc::clone(&make));
-                match &pattern {
-                    Some(pattern) => builder.pattern_source(&name, pattern, timestamps, make),
-                    None => builder.source(&name, topics.clone(), timestamps, make),
-                }
-            }
-        });
+        let Consumed { name, keys, values, timestamps } = consumed;
+        let name = self.graph.name(name.as_deref(), "KSTREAM-SOURCE-");
+        let topics = topics.iter().copied().map(str::to_owned).collect();
+        let source = StreamSource { topics, types: (TypeId::of::<K>(), TypeId::of::<V>()) };
+        let make = edges::source(Arc::clone(&keys), Arc::clone(&values), timestamps.is_some());
+        let node = self.graph.add_stream(&name, source, pattern, timestamps, make);
         KStream::new(&self.graph, name, node, Some(keys), Some(values))
     }
 
@@ -115,37 +98,24 @@ impl StreamsBuilder {
         &self,
         topic: &str,
         consumed: Consumed<K, V>,
-        materialized: Materialized<K, V>,
+        mut materialized: Materialized<K, V>,
     ) -> KTable<K, V> {
         let graph = &self.graph;
         let Consumed { name: given, keys, values, timestamps } = consumed;
         let stored = materialized.name.is_some();
         // Java numbers the store first.
-        let mut materialized = materialized;
-        if !stored {
-            materialized.name = Some(graph.generate(&format!("{topic}-STATE-STORE-")));
-        }
+        materialized.name.get_or_insert_with(|| graph.generate(&format!("{topic}-STATE-STORE-")));
         materialized.keys.get_or_insert_with(|| Arc::clone(&keys));
         materialized.values.get_or_insert_with(|| Arc::clone(&values));
         let source = graph.suffixed(given.as_deref(), "-source", "KSTREAM-SOURCE-");
         let name = graph.name(given.as_deref(), "KTABLE-SOURCE-");
-        let table = table::StoredTable::new(
-            materialized.format(graph),
-            materialized.spec(graph, StoreKind::KeyValue),
-            stored,
-        );
-        let topics = source_topics(&[topic]);
-        let make = edges::source(Arc::clone(&keys), Arc::clone(&values), timestamps.is_some());
-        let node = graph.add(&name, &[], {
-            let (name, table) = (name.clone(), Arc::clone(&table));
-            move |builder, _| {
-                builder.source(&source, topics.clone(), timestamps.clone(), Arc::clone(&make));
-                let make = table::table_source(Arc::clone(&table));
-                builder.processor(&name, make, std::slice::from_ref(&source), table.specs());
-                if !stored && !table.specs().is_empty() {
-                    builder.unnamed(&format!("the store {}", table.spec.name), "Materialized::named");
-                }
-            }
+        let table = materialized.table(graph, stored);
+        let topics = vec![SourceTopic::outside(topic)];
+        let make = edges::source(keys, values, timestamps.is_some());
+        let written = Arc::clone(&table);
+        let node = graph.add(&name, &[], move |builder, site| {
+            builder.source(&source, topics, timestamps, make);
+            write_table_source(builder, &site.name, &[source], written, stored);
         });
         KTable::new(graph, name, node, materialized.keys, materialized.values, table)
     }
@@ -191,7 +161,7 @@ impl StreamsBuilder {
             timestamps,
             check: Arc::new(check),
         };
-        graph.add(&name.clone(), &[], move |builder, _| builder.global(&source, &name, &spec, table.clone()));
+        graph.add(&name, &[], move |builder, site| builder.global(&source, &site.name, &spec, table));
         GlobalTable { view: Arc::new(GlobalView { store, format }) }
     }
 
@@ -220,8 +190,4 @@ impl fmt::Debug for StreamsBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("StreamsBuilder")
     }
-}
-
-fn source_topics(topics: &[&str]) -> Vec<SourceTopic> {
-    topics.iter().map(|topic| SourceTopic::outside(topic)).collect()
 }

@@ -176,7 +176,7 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
 }
 
 impl<K, V> KStream<K, V> {
-    fn with_keys_of<V0>(mut self, before: &KStream<K, V0>) -> Self {
+    pub(super) fn with_keys_of<V0>(mut self, before: &KStream<K, V0>) -> Self {
         self.keys.clone_from(&before.keys);
         self
     }

@@ -17,7 +17,7 @@ use crate::{
     record::{Datum, TableRecord},
     run::NodeFactory,
     serde::DynSerde,
-    store::{StoreKind, StoreSpec},
+    store::StoreSpec,
     time::windows::{SessionWindows, SlidingWindows, TimeWindows, Windowed},
     topology::graph::{Graph, GraphId},
 };
@@ -91,10 +91,8 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
     ) -> KTable<K, A> {
         let graph = &self.graph;
         let (named, materialized) = self.resolve(materialized);
-        let table =
-            StoredTable::new(materialized.format(graph), materialized.spec(graph, StoreKind::KeyValue), true);
-        let (name, node) =
-            self.write::<K>(Arc::new(start), &Target::Plain(Arc::clone(&table)), &table.spec, named);
+        let table = materialized.table(graph, true);
+        let (name, node) = self.write::<K>(start, &Target::Plain(Arc::clone(&table)), &table.spec, named);
         KTable::new(graph, name, node, materialized.keys, materialized.values, table)
     }
 
@@ -137,29 +135,21 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
     /// Adds an operator for each stream, and the one that merges their changes, whose keys are `Key`.
     fn write<Key: Datum>(
         &self,
-        start: Start<A>,
+        start: impl Fn() -> A + Send + Sync + 'static,
         target: &Target<K, A>,
         store: &StoreSpec,
         named: bool,
     ) -> (String, GraphId) {
         let graph = &self.graph;
         let places: Vec<GraphId> = self.members.iter().map(|(place, _)| place(&store.name, named)).collect();
+        let start: Start<A> = Arc::new(start);
         let mut nodes = Vec::new();
-        for ((_, member), (parent, start)) in
-            self.members.iter().zip(places.into_iter().zip(std::iter::repeat(start)))
-        {
-            let (name, make, store) = (graph.generate(PREFIX), member(start, target), store.clone());
-            nodes.push(graph.add(&name.clone(), &[parent], move |builder, site| {
-                builder.processor(&name, Arc::clone(&make), &site.parents, vec![store.clone()]);
-            }));
+        for ((_, member), parent) in self.members.iter().zip(places) {
+            let make = member(Arc::clone(&start), target);
+            nodes.push(graph.processor(&graph.generate(PREFIX), &[parent], make, vec![store.clone()]));
         }
         let name = graph.generate("COGROUPKSTREAM-MERGE-");
-        let node = graph.add(&name, &nodes, {
-            let name = name.clone();
-            move |builder, site| {
-                builder.processor(&name, pass_through::<TableRecord<Key, A>>(), &site.parents, Vec::new());
-            }
-        });
+        let node = graph.processor(&name, &nodes, pass_through::<TableRecord<Key, A>>(), Vec::new());
         (name, node)
     }
 }
@@ -216,7 +206,7 @@ impl<K: Datum, A: Datum> CogroupedWindows<K, A> {
         let (named, materialized) = streams.resolve(materialized);
         let table = windows.table(graph, &materialized, Emit::OnUpdate);
         let target = Target::Windows(windows, Arc::clone(&table));
-        let (name, node) = streams.write::<Windowed<K>>(Arc::new(start), &target, &table.spec, named);
+        let (name, node) = streams.write::<Windowed<K>>(start, &target, &table.spec, named);
         graph.set_grace(node, windows.grace());
         KTable::new(graph, name, node, window_keys(materialized.keys, table.size), materialized.values, table)
     }
@@ -243,7 +233,7 @@ impl<K: Datum, A: Datum> CogroupedSessions<K, A> {
         let (named, materialized) = streams.resolve(materialized);
         let table = session_table(graph, windows, &materialized, Emit::OnUpdate);
         let target = Target::Sessions(windows, Arc::clone(&table), merging(merge));
-        let (name, node) = streams.write::<Windowed<K>>(Arc::new(start), &target, &table.spec, named);
+        let (name, node) = streams.write::<Windowed<K>>(start, &target, &table.spec, named);
         graph.set_grace(node, windows.gap + windows.grace);
         KTable::new(graph, name, node, session_keys(materialized.keys), materialized.values, table)
     }

@@ -3,20 +3,19 @@
 use super::{
     cogrouped::CogroupedStream,
     options::{Grouped, Materialized},
-    stream::{KStream, repartition},
+    repartition::{add_topic, repartition},
+    stream::KStream,
     table::KTable,
 };
 use crate::{
     operators::{
         aggregate::{self, Counter, Fold, FunctionAggregator, InPlaceAggregator, Reducer, Subtract},
-        edges::{self, Target},
-        table::StoredTable,
+        edges::Placement,
     },
     record::{Change, Datum},
     serde::{ChangeSerde, DynSerde, I64},
-    store::StoreKind,
     topology::{
-        SinkTopic, SourceTopic,
+        SourceTopic,
         graph::{Graph, GraphId},
     },
 };
@@ -82,11 +81,21 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         node
     }
 
+    /// Returns the name of an aggregate's operator, the node before it, and its store with a name and keys.
+    pub(super) fn begin_aggregate<A: Datum>(
+        &self,
+        prefix: &str,
+        materialized: Materialized<K, A>,
+    ) -> (String, GraphId, Materialized<K, A>) {
+        let named = materialized.name.is_some();
+        let mut materialized = materialized.resolve(self.graph(), prefix);
+        materialized.keys.get_or_insert_with(|| Arc::clone(&self.keys));
+        (self.graph().generate(prefix), self.in_place(materialized.store_name(), named), materialized)
+    }
+
     /// Counts the records of each key.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<K, i64> {
-        let materialized =
-            if materialized.values.is_none() { materialized.values(I64) } else { materialized };
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), materialized)
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), materialized.or_values(I64))
     }
 
     /// Combines the values of each key into one of the same type.
@@ -140,20 +149,10 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         materialized: Materialized<K, A>,
     ) -> KTable<K, A> {
         let graph = self.graph();
-        let named = materialized.name.is_some();
-        let mut materialized = materialized.resolve(graph, prefix);
-        materialized.keys.get_or_insert_with(|| Arc::clone(&self.keys));
-        let name = graph.generate(prefix);
-        let table =
-            StoredTable::new(materialized.format(graph), materialized.spec(graph, StoreKind::KeyValue), true);
-        let parent = self.in_place(&table.spec.name, named);
-        let node = graph.add(&name, &[parent], {
-            let (name, table) = (name.clone(), Arc::clone(&table));
-            move |builder, site| {
-                let make = aggregate::stream_aggregate(Arc::clone(&table), Arc::clone(&fold));
-                builder.processor(&name, make, &site.parents, table.specs());
-            }
-        });
+        let (name, parent, materialized) = self.begin_aggregate(prefix, materialized);
+        let table = materialized.table(graph, true);
+        let make = aggregate::stream_aggregate(Arc::clone(&table), fold);
+        let node = graph.processor(&name, &[parent], make, table.specs());
         KTable::new(graph, name, node, materialized.keys, materialized.values, table)
     }
 
@@ -183,9 +182,12 @@ impl<K, V> fmt::Debug for GroupedTable<K, V> {
 impl<K: Datum, V: Datum> GroupedTable<K, V> {
     /// Counts the rows of each key.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<K, i64> {
-        let materialized =
-            if materialized.values.is_none() { materialized.values(I64) } else { materialized };
-        self.fold("KTABLE-AGGREGATE-", Arc::new(Counter), Arc::new(|_, _, count| count - 1), materialized)
+        self.fold(
+            "KTABLE-AGGREGATE-",
+            Arc::new(Counter),
+            Arc::new(|_, _, count| count - 1),
+            materialized.or_values(I64),
+        )
     }
 
     /// Combines the values of each key into one of the same type. `subtract` takes out the value that a row had before.
@@ -227,17 +229,10 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         let sink = graph.generate("KSTREAM-SINK-");
         let source = graph.generate("KSTREAM-SOURCE-");
         let name = graph.generate(prefix);
-        let table =
-            StoredTable::new(materialized.format(graph), materialized.spec(graph, StoreKind::KeyValue), true);
+        let table = materialized.table(graph, true);
         let parent = self.in_place(&sink, &source, &table.spec.name, named);
-        let node = graph.add(&name, &[parent], {
-            let (name, table) = (name.clone(), Arc::clone(&table));
-            move |builder, site| {
-                let make =
-                    aggregate::table_aggregate(Arc::clone(&table), Arc::clone(&fold), Arc::clone(&subtract));
-                builder.processor(&name, make, &site.parents, table.specs());
-            }
-        });
+        let make = aggregate::table_aggregate(Arc::clone(&table), fold, subtract);
+        let node = graph.processor(&name, &[parent], make, table.specs());
         KTable::new(graph, name, node, materialized.keys, materialized.values, table)
     }
 
@@ -254,18 +249,8 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         let topic = SourceTopic::inside(topic);
         let keys = Arc::clone(&self.grouped.keys);
         let values: DynSerde<Change<V>> = Arc::new(ChangeSerde(Arc::clone(&self.grouped.values)));
-        let (sink, source) = (sink.to_owned(), source.to_owned());
-        let node = self.graph.add(&source.clone(), &[self.node], move |builder, site| {
-            let make = edges::sink(
-                Target::One(topic.clone()),
-                Arc::clone(&keys),
-                Arc::clone(&values),
-                edges::Placement::ByKey,
-            );
-            builder.sink(&sink, SinkTopic::One(topic.clone()), make, &site.parents);
-            let make = edges::source(Arc::clone(&keys), Arc::clone(&values), false);
-            builder.source(&source, vec![topic.clone()], None, make);
-        });
+        let node =
+            add_topic(&self.graph, &[self.node], [sink, source], topic, (keys, values), Placement::ByKey);
         *shared = Some(node);
         node
     }

@@ -7,9 +7,11 @@ use crate::{
         stream_join::{SidePlan, StreamJoiner, keep, side},
     },
     record::{Datum, StreamRecord},
+    run::NodeFactory,
     serde::{DynSerde, Serde},
     store::{Format, StoreKind, StoreSpec},
     time::windows::JoinWindows,
+    topology::graph::{Graph, GraphId},
 };
 use std::{fmt, sync::Arc};
 
@@ -134,24 +136,60 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         joiner: StreamJoiner<K, A, B, R>,
         outer: Outer,
     ) -> KStream<K, R> {
-        let graph = self.graph.clone();
+        let graph = &self.graph;
         let StreamJoined { name: given, store_number, keys, values, others } = joined;
         let given = given.as_deref();
-        let prefix = |suffix: &str, name: &str| {
-            given.map_or_else(|| name.to_owned(), |given| format!("{given}{suffix}"))
+        let unnamed = given.is_none().then_some("StreamJoined::name");
+        let prefix = suffixed_or(given, "-left", &self.name);
+        let this = self.in_place(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&values)));
+        let prefix = suffixed_or(given, "-right", &other.name);
+        let other = other.in_place(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&others)));
+        let layout = JoinLayout::new(graph, given, store_number, windows, outer);
+        let left = SidePlan {
+            join: layout.name.as_str().into(),
+            is_left: true,
+            windows,
+            this: Format { name: Arc::clone(&layout.stores[0].name), keys: Arc::clone(&keys), values },
+            other: Format {
+                name: Arc::clone(&layout.stores[1].name),
+                keys: Arc::clone(&keys),
+                values: others,
+            },
+            unmatched: layout.unmatched.as_ref().map(|store| Arc::clone(&store.name)),
+            outer: outer.left,
+            other_is_outer: outer.right,
+            joiner,
         };
-        let this = self.in_place(
-            &prefix("-left", &self.name),
-            given.is_none().then_some("StreamJoined::name"),
-            Some(Arc::clone(&keys)),
-            Some(Arc::clone(&values)),
-        );
-        let other = other.in_place(
-            &prefix("-right", &other.name),
-            given.is_none().then_some("StreamJoined::name"),
-            Some(Arc::clone(&keys)),
-            Some(Arc::clone(&others)),
-        );
+        let (name, right) = (layout.name.clone(), left.mirrored());
+        let writers = [keep(left.this.clone()), keep(right.this.clone())];
+        let merge = pass_through::<StreamRecord<K, R>>();
+        let node = layout.add(graph, [this.node, other.node], writers, [side(left), side(right)], merge);
+        graph.note_grace(windows.grace);
+        if outer.left || outer.right {
+            graph.keep_null_keys(node);
+        }
+        KStream::new(graph, name, node, Some(keys), None)
+    }
+}
+
+/// The operators and stores of a join, with Java's names. The left side is the first of each pair.
+struct JoinLayout {
+    name: String,
+    /// The operators that write the records of each side to its store.
+    writers: [String; 2],
+    sides: [String; 2],
+    stores: [StoreSpec; 2],
+    unmatched: Option<StoreSpec>,
+}
+
+impl JoinLayout {
+    fn new(
+        graph: &Graph,
+        given: Option<&str>,
+        store_number: Option<u32>,
+        windows: JoinWindows,
+        outer: Outer,
+    ) -> Self {
         let this_suffix = if outer.right { "-outer-this-join" } else { "-this-join" };
         let other_suffix = if outer.left { "-outer-other-join" } else { "-other-join" };
         let this_kept = graph.suffixed(given, "-this-windowed", "KSTREAM-WINDOWED-");
@@ -159,8 +197,8 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         let this_prefix = if outer.right { "KSTREAM-OUTERTHIS-" } else { "KSTREAM-JOINTHIS-" };
         let other_prefix = if outer.left { "KSTREAM-OUTEROTHER-" } else { "KSTREAM-JOINOTHER-" };
         let (this_generated, other_generated) = (graph.generate(this_prefix), graph.generate(other_prefix));
-        let this_name = prefix(this_suffix, &this_generated);
-        let other_name = prefix(other_suffix, &other_generated);
+        let this_name = suffixed_or(given, this_suffix, &this_generated);
+        let other_name = suffixed_or(given, other_suffix, &other_generated);
         let name = graph.suffixed(given, "-merge", "KSTREAM-MERGE-");
         let store = |name: String, kind: StoreKind| {
             if given.is_none() && store_number.is_none() {
@@ -176,7 +214,7 @@ impl<K: Datum, A: Datum> KStream<K, A> {
             store(numbered(this_prefix, 0).unwrap_or_else(|| this_name.clone()) + "-store", kind);
         let other_store =
             store(numbered(other_prefix, 1).unwrap_or_else(|| other_name.clone()) + "-store", kind);
-        let waiting_store = (outer.left && !windows.is_eager).then(|| {
+        let unmatched = (outer.left && !windows.is_eager).then(|| {
             let name = match given {
                 Some(given) if outer.right => format!("{given}-outer-shared-join"),
                 Some(given) => format!("{given}-left-shared-join"),
@@ -187,74 +225,34 @@ impl<K: Datum, A: Datum> KStream<K, A> {
             };
             store(numbered("KSTREAM-OUTERSHARED-", 0).unwrap_or(name) + "-store", StoreKind::Plain)
         });
-        let this_format = Format {
-            name: Arc::clone(&this_store.name),
-            keys: Arc::clone(&keys),
-            values: Arc::clone(&values),
-        };
-        let other_format = Format {
-            name: Arc::clone(&other_store.name),
-            keys: Arc::clone(&keys),
-            values: Arc::clone(&others),
-        };
-
-        // Both sides keep their records before anything is joined.
-        graph.add(&this_kept, &[this.node], {
-            let (name, format, store) = (this_kept.clone(), this_format.clone(), this_store.clone());
-            move |builder, site| {
-                builder.processor(&name, keep(format.clone()), &site.parents, vec![store.clone()]);
-            }
-        });
-        graph.add(&other_kept, &[other.node], {
-            let (name, format, store) = (other_kept.clone(), other_format.clone(), other_store.clone());
-            move |builder, site| {
-                builder.processor(&name, keep(format.clone()), &site.parents, vec![store.clone()]);
-            }
-        });
-        let join: Arc<str> = name.as_str().into();
-        let node = graph.add(&name, &[this.node, other.node], {
-            let name = name.clone();
-            move |builder, _| {
-                let unmatched = waiting_store.as_ref().map(|store| Arc::clone(&store.name));
-                let left = SidePlan {
-                    join: Arc::clone(&join),
-                    is_left: true,
-                    windows,
-                    other: other_format.clone(),
-                    this: this_format.clone(),
-                    unmatched: unmatched.clone(),
-                    outer: outer.left,
-                    other_is_outer: outer.right,
-                    joiner: Arc::clone(&joiner),
-                };
-                let mut stores = vec![other_store.clone()];
-                stores.extend(waiting_store.clone());
-                builder.processor(&this_name, side(left), std::slice::from_ref(&this_kept), stores);
-                let joiner = Arc::clone(&joiner);
-                let right = SidePlan {
-                    join: Arc::clone(&join),
-                    is_left: false,
-                    windows,
-                    other: this_format.clone(),
-                    this: other_format.clone(),
-                    unmatched,
-                    outer: outer.right,
-                    other_is_outer: outer.left,
-                    joiner: Arc::new(move |key: Option<&K>, right: Option<&B>, left: Option<&A>| {
-                        joiner(key, left, right)
-                    }),
-                };
-                let mut stores = vec![this_store.clone()];
-                stores.extend(waiting_store.clone());
-                builder.processor(&other_name, side(right), std::slice::from_ref(&other_kept), stores);
-                let parents = [this_name.clone(), other_name.clone()];
-                builder.processor(&name, pass_through::<StreamRecord<K, R>>(), &parents, Vec::new());
-            }
-        });
-        graph.note_grace(windows.grace);
-        if outer.left || outer.right {
-            graph.keep_null_keys(node);
-        }
-        KStream::new(&graph, name, node, Some(keys), None)
+        let (writers, sides) = ([this_kept, other_kept], [this_name, other_name]);
+        Self { name, writers, sides, stores: [this_store, other_store], unmatched }
     }
+
+    /// Adds the operators, and returns the one that merges the results.
+    fn add(
+        self,
+        graph: &Graph,
+        parents: [GraphId; 2],
+        writers: [NodeFactory; 2],
+        sides: [NodeFactory; 2],
+        merge: NodeFactory,
+    ) -> GraphId {
+        // Both sides keep their records before anything is joined.
+        for (side, make) in writers.into_iter().enumerate() {
+            graph.processor(&self.writers[side], &[parents[side]], make, vec![self.stores[side].clone()]);
+        }
+        graph.add(&self.name, &parents, move |builder, site| {
+            for (side, make) in sides.into_iter().enumerate() {
+                let mut stores = vec![self.stores[1 - side].clone()];
+                stores.extend(self.unmatched.clone());
+                builder.processor(&self.sides[side], make, &self.writers[side..=side], stores);
+            }
+            builder.processor(&site.name, merge, &self.sides, Vec::new());
+        })
+    }
+}
+
+fn suffixed_or(given: Option<&str>, suffix: &str, default: &str) -> String {
+    given.map_or_else(|| default.to_owned(), |given| format!("{given}{suffix}"))
 }

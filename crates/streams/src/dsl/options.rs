@@ -2,7 +2,7 @@
 
 use crate::{
     error::{Failure, call},
-    operators::edges::Partitioner,
+    operators::{edges::Partitioner, table::StoredTable},
     record::{Datum, Decoded, InputRecord, Record, StreamRecord},
     serde::{DynSerde, MissingSerde, Serde},
     store::{Format, StoreKind, StoreSpec, decode},
@@ -50,13 +50,6 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
     /// Uses these serdes for keys and values.
     pub fn with(keys: impl Serde<K>, values: impl Serde<V>) -> Self {
         Self { name: None, keys: Arc::new(keys), values: Arc::new(values), timestamps: None }
-    }
-
-    /// Names the source in descriptions of the topology.
-    #[must_use]
-    pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = Some(name.into());
-        self
     }
 
     /// Takes the time of a record from its content. The second argument is the largest time of the partition so far.
@@ -112,11 +105,10 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
     }
 }
 
-impl<K, V> fmt::Debug for Consumed<K, V> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Consumed").field("name", &self.name).finish_non_exhaustive()
-    }
-}
+named!(
+    /// Names the source in descriptions of the topology.
+    Consumed
+);
 
 /// How records are written to a topic.
 pub struct Produced<K, V> {
@@ -263,10 +255,7 @@ pub struct Materialized<K, V> {
     pub(super) name: Option<String>,
     pub(super) keys: Option<DynSerde<K>>,
     pub(super) values: Option<DynSerde<V>>,
-    pub(super) logged: bool,
-    pub(super) cached: bool,
-    retention: Option<Duration>,
-    history: Option<Duration>,
+    pub(super) options: StoreOptions,
 }
 
 impl<K: Datum, V: Datum> Materialized<K, V> {
@@ -278,15 +267,8 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
     /// A store with a generated name, which
     /// [`StreamsBuilder::generated_names`](crate::StreamsBuilder::generated_names) must allow.
     pub fn unnamed() -> Self {
-        Self {
-            name: None,
-            keys: None,
-            values: None,
-            logged: true,
-            cached: true,
-            retention: None,
-            history: None,
-        }
+        let options = StoreOptions { logged: true, cached: true, retention: None, history: None };
+        Self { name: None, keys: None, values: None, options }
     }
 
     /// How keys are written.
@@ -306,14 +288,14 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
     /// Keeps no changelog. The state is lost with the machine.
     #[must_use]
     pub fn without_changelog(mut self) -> Self {
-        self.logged = false;
+        self.options.logged = false;
         self
     }
 
     /// Sends every change on at once, even if the task has caches.
     #[must_use]
     pub fn without_cache(mut self) -> Self {
-        self.cached = false;
+        self.options.cached = false;
         self
     }
 
@@ -340,54 +322,39 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
     /// ```
     #[must_use]
     pub fn versioned(mut self, history: Duration) -> Self {
-        self.history = Some(history);
+        self.options.history = Some(history);
         self
     }
 
     /// How long windows are kept, counted from their start. At least as long as they can still change.
     #[must_use]
     pub fn retention(mut self, retention: Duration) -> Self {
-        self.retention = Some(retention);
+        self.options.retention = Some(retention);
         self
     }
 
     /// Gives the store its name. A number is used up if there was none, as in Java.
     pub(super) fn resolve(mut self, graph: &Graph, prefix: &str) -> Self {
-        if self.name.is_none() {
-            let name = graph.generate(&format!("{prefix}STATE-STORE-"));
-            graph.unnamed(&format!("the store {name}"), "Materialized::named");
-            self.name = Some(name);
-        }
+        self.name.get_or_insert_with(|| generate_store_name(graph, prefix));
         self
     }
 
-    /// Returns the retention of a store whose windows can change for `needed` milliseconds.
-    pub(super) fn retention_of_at_least(&self, needed: i64) -> i64 {
-        let retention = self.retention.map_or(needed, millis);
-        if retention < needed {
-            let name = self.name.as_deref().unwrap_or_default();
-            tracing::warn!(
-                "the retention of store {name} has no effect: its windows are needed for {needed} ms"
-            );
-        }
-        retention.max(needed)
+    pub(super) fn store_name(&self) -> &str {
+        self.name.as_deref().unwrap_or_default()
     }
 
     pub(super) fn spec(&self, graph: &Graph, kind: StoreKind) -> StoreSpec {
-        let name: Arc<str> = self.name.as_deref().unwrap_or_default().into();
-        if kind == StoreKind::KeyValue && self.retention.is_some() {
-            tracing::warn!("the retention of store {name} has no effect: it has no windows");
-        }
-        if kind != StoreKind::KeyValue && self.history.is_some() {
-            graph.problem(format!("the store {name} has windows, so it cannot be versioned"));
-        }
-        let (kind, cached) = match self.history {
-            Some(history) if kind == StoreKind::KeyValue => {
-                (StoreKind::Versioned { history: millis(history) }, false)
-            }
-            _ => (kind, self.cached),
-        };
-        StoreSpec { name, kind, logged: self.logged, cached }
+        self.options.spec(graph, self.store_name(), kind)
+    }
+
+    /// Returns the table with this store. If it is not `stored`, it keeps values only when a later operator needs them.
+    pub(super) fn table(&self, graph: &Graph, stored: bool) -> Arc<StoredTable<K, V>> {
+        StoredTable::new(self.format(graph), self.spec(graph, StoreKind::KeyValue), stored)
+    }
+
+    /// Uses this serde for values, unless the program has given one.
+    pub(super) fn or_values(self, serde: impl Serde<V>) -> Self {
+        if self.values.is_none() { self.values(serde) } else { self }
     }
 
     pub(super) fn format(&self, graph: &Graph) -> Format<K, V> {
@@ -403,3 +370,46 @@ named!(
     /// Names the store.
     Materialized
 );
+
+/// The part of [`Materialized`] that has no types.
+pub(super) struct StoreOptions {
+    logged: bool,
+    pub(super) cached: bool,
+    retention: Option<Duration>,
+    history: Option<Duration>,
+}
+
+impl StoreOptions {
+    /// Returns the retention of a store whose windows can change for `needed` milliseconds.
+    pub(super) fn retention_of_at_least(&self, name: &str, needed: i64) -> i64 {
+        let retention = self.retention.map_or(needed, millis);
+        if retention < needed {
+            tracing::warn!(
+                "the retention of store {name} has no effect: its windows are needed for {needed} ms"
+            );
+        }
+        retention.max(needed)
+    }
+
+    pub(super) fn spec(&self, graph: &Graph, name: &str, kind: StoreKind) -> StoreSpec {
+        if kind == StoreKind::KeyValue && self.retention.is_some() {
+            tracing::warn!("the retention of store {name} has no effect: it has no windows");
+        }
+        if kind != StoreKind::KeyValue && self.history.is_some() {
+            graph.problem(format!("the store {name} has windows, so it cannot be versioned"));
+        }
+        let (kind, cached) = match self.history {
+            Some(history) if kind == StoreKind::KeyValue => {
+                (StoreKind::Versioned { history: millis(history) }, false)
+            }
+            _ => (kind, self.cached),
+        };
+        StoreSpec { name: name.into(), kind, logged: self.logged, cached }
+    }
+}
+
+fn generate_store_name(graph: &Graph, prefix: &str) -> String {
+    let name = graph.generate(&format!("{prefix}STATE-STORE-"));
+    graph.unnamed(&format!("the store {name}"), "Materialized::named");
+    name
+}

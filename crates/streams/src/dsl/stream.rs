@@ -2,27 +2,23 @@
 
 use super::{
     grouped::GroupedStream,
-    options::{Grouped, Joined, Materialized, Produced, Repartitioned, needed},
-    table::{GlobalTable, KTable},
+    options::{Grouped, Materialized, Produced, Repartitioned, needed},
+    repartition::{Spread, repartition},
+    table::{KTable, write_table_source},
 };
 use crate::{
-    drops::DropReason,
     error::{BoxError, Failure, call},
     operators::{
-        edges::{self, Partitioner, Placement, Target},
+        edges::{self, Placement, Target},
         processor::{self, Processor},
         stateless::{pass_through, stateless},
-        table::{self, StoredTable},
-        table_lookup::{self, Grace, LookupPlan},
     },
     record::{Datum, Record, StreamRecord},
     run::{Context, NodeFactory},
     serde::DynSerde,
-    store::{Format, StoreKind, StoreSpec},
-    time::windows::millis,
     topology::{
-        Builder, Role, SinkTopic, SourceTopic,
-        graph::{Graph, GraphId, Site},
+        Role, SinkTopic, SourceTopic,
+        graph::{Graph, GraphId},
     },
 };
 use std::{
@@ -98,7 +94,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     }
 
     /// Adds one operator behind this stream.
-    fn then<K2: Datum, V2: Datum>(&self, prefix: &str, make: NodeFactory) -> KStream<K2, V2> {
+    pub(super) fn then<K2: Datum, V2: Datum>(&self, prefix: &str, make: NodeFactory) -> KStream<K2, V2> {
         self.then_as(prefix, make, Role::Plain)
     }
 
@@ -109,13 +105,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         role: Role,
     ) -> KStream<K2, V2> {
         let name = self.graph.name(self.next_name.as_deref(), prefix);
-        let node = self.graph.add(&name, &[self.node], {
-            let name = name.clone();
-            move |builder, site| {
-                builder.processor(&name, Arc::clone(&make), &site.parents, Vec::new());
-                builder.set_role(&name, role);
-            }
-        });
+        let node = self.graph.processor(&name, &[self.node], make, Vec::new());
+        self.graph.set_role(node, role);
         KStream { moved: self.moved, ..KStream::new(&self.graph, name, node, None, None) }
     }
 
@@ -293,12 +284,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     /// once.
     pub fn merge(&self, other: &Self) -> Self {
         let name = self.graph.name(self.next_name.as_deref(), "KSTREAM-MERGE-");
-        let node = self.graph.add(&name, &[self.node, other.node], {
-            let name = name.clone();
-            move |builder, site| {
-                builder.processor(&name, pass_through::<StreamRecord<K, V>>(), &site.parents, Vec::new());
-            }
-        });
+        let make = pass_through::<StreamRecord<K, V>>();
+        let node = self.graph.processor(&name, &[self.node, other.node], make, Vec::new());
         Self {
             moved: self.moved || other.moved,
             // Java forgets the serdes here. They are those of both streams, so ours does not.
@@ -403,41 +390,27 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         if topic == SinkTopic::Chosen && produced.partitioner.is_some() {
             self.graph.problem(format!("`{name}` chooses its topics, so it cannot have a partitioner"));
         }
-        let role = sink_role(produced.partitioner.as_ref());
-        let make = edges::sink(target, produced.keys, produced.values, produced.partitioner.into());
-        self.graph.add(&name.clone(), &[self.node], move |builder, site| {
-            builder.sink(&name, topic.clone(), Arc::clone(&make), &site.parents);
-            builder.set_role(&name, role);
-        });
+        let placement = Placement::from(produced.partitioner);
+        let role = placement.role();
+        let make = edges::sink(target, produced.keys, produced.values, placement);
+        let node = self.graph.sink(&name, &[self.node], topic, make);
+        self.graph.set_role(node, role);
     }
 
     /// Makes a table of the last values.
-    pub fn to_table(&self, materialized: Materialized<K, V>) -> KTable<K, V> {
+    pub fn to_table(&self, mut materialized: Materialized<K, V>) -> KTable<K, V> {
         let graph = &self.graph;
         let given = self.next_name.as_deref();
         let name = graph.name(given, "KSTREAM-TOTABLE-");
         let stored = materialized.name.is_some();
-        let mut materialized = materialized;
-        if !stored {
-            materialized.name = Some(graph.generate("KSTREAM-TOTABLE-STATE-STORE-"));
-        }
+        materialized.name.get_or_insert_with(|| graph.generate("KSTREAM-TOTABLE-STATE-STORE-"));
         let unnamed = given.is_none().then_some("KStream::named");
         let source = self.in_place(&name, unnamed, materialized.keys.take(), materialized.values.take());
         (materialized.keys, materialized.values) = (source.keys, source.values);
-        let table = StoredTable::new(
-            materialized.format(graph),
-            materialized.spec(graph, StoreKind::KeyValue),
-            stored,
-        );
-        let node = graph.add(&name, &[source.node], {
-            let (name, table) = (name.clone(), Arc::clone(&table));
-            move |builder, site| {
-                let make = table::table_source(Arc::clone(&table));
-                builder.processor(&name, make, &site.parents, table.specs());
-                if !stored && !table.specs().is_empty() {
-                    builder.unnamed(&format!("the store {}", table.spec.name), "Materialized::named");
-                }
-            }
+        let table = materialized.table(graph, stored);
+        let written = Arc::clone(&table);
+        let node = graph.add(&name, &[source.node], move |builder, site| {
+            write_table_source(builder, &site.name, &site.parents, written, stored);
         });
         KTable::new(graph, name, node, materialized.keys, materialized.values, table)
     }
@@ -485,200 +458,12 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         make: NodeFactory,
     ) -> KStream<K2, V2> {
         let name = self.graph.name(self.next_name.as_deref(), prefix);
-        let node = self.graph.add(&name, &[self.node], {
-            let name = name.clone();
-            let stores: Vec<String> = stores.iter().map(|store| (*store).to_owned()).collect();
-            move |builder, site| builder.free_processor(&name, Arc::clone(&make), &site.parents, &stores)
+        let node = self.graph.add(&name, &[self.node], move |builder, site| {
+            builder.free_processor(&site.name, make, &site.parents);
         });
+        self.graph.connect(node, stores.iter().copied().map(str::to_owned).collect());
         KStream::new(&self.graph, name, node, None, None)
     }
-
-    /// Joins each record with the table's value of its key. Records without one are dropped.
-    pub fn join<T: Datum, R: Datum>(
-        &self,
-        table: &KTable<K, T>,
-        joined: Joined<K, V>,
-        join: impl Fn(Option<&K>, &V, &T) -> R + Send + Sync + 'static,
-    ) -> KStream<K, R> {
-        let joiner = move |key: Option<&K>, value: &V, found: Option<&T>| {
-            join(key, value, found.expect("an inner join has both sides"))
-        };
-        self.join_table(table, joined, Arc::new(joiner), false)
-    }
-
-    /// Joins each record with the table's value of its key, if there is one.
-    pub fn left_join<T: Datum, R: Datum>(
-        &self,
-        table: &KTable<K, T>,
-        joined: Joined<K, V>,
-        join: impl Fn(Option<&K>, &V, Option<&T>) -> R + Send + Sync + 'static,
-    ) -> KStream<K, R> {
-        self.join_table(table, joined, Arc::new(join), true)
-    }
-
-    fn join_table<T: Datum, R: Datum>(
-        &self,
-        table: &KTable<K, T>,
-        joined: Joined<K, V>,
-        joiner: table_lookup::LookupJoiner<K, V, T, R>,
-        left: bool,
-    ) -> KStream<K, R> {
-        let graph = &self.graph;
-        let prefix = joined.name.as_deref().unwrap_or(&self.name);
-        let unnamed = joined.name.is_none().then_some("Joined::name");
-        let stream = self.in_place(prefix, unnamed, joined.keys, joined.values);
-        let name =
-            graph.name(joined.name.as_deref(), if left { "KSTREAM-LEFTJOIN-" } else { "KSTREAM-JOIN-" });
-        let view = Arc::clone(&table.view);
-        let stores = view.stores();
-        let grace = joined.grace.map(|grace| {
-            if !view.is_versioned() {
-                graph.problem(format!("`{name}` has a grace period, for which its table must be versioned"));
-            }
-            if joined.name.is_none() {
-                graph.unnamed(&format!("the store {name}-Buffer"), "Joined::name");
-            }
-            Grace {
-                millis: millis(grace),
-                format: Format {
-                    keys: needed(graph, stream.keys.clone(), &format!("the key of `{name}`")),
-                    values: needed(graph, stream.values.clone(), &format!("the value of `{name}`")),
-                    name: format!("{name}-Buffer").into(),
-                },
-            }
-        });
-        let buffer = grace.as_ref().map(|grace| StoreSpec {
-            name: Arc::clone(&grace.format.name),
-            kind: StoreKind::Plain,
-            logged: true,
-            cached: false,
-        });
-        let key_of = Arc::new(|key: Option<&K>, _: &V| key.cloned());
-        let make = table_lookup::lookup(LookupPlan { table: view, key_of, joiner, left, grace });
-        let node = graph.add(&name, &[stream.node], {
-            let name = name.clone();
-            move |builder: &mut Builder, site: &Site| {
-                builder.processor(&name, Arc::clone(&make), &site.parents, buffer.iter().cloned().collect());
-                builder.connect(&name, &stores);
-                builder.set_role(&name, Role::Lookup);
-            }
-        });
-        if left {
-            graph.keep_null_keys(node);
-        }
-        KStream::new(graph, name, node, stream.keys, None)
-    }
-
-    /// Joins each record with the value of a global table, whose key a function finds. Records without one are dropped.
-    pub fn join_global<K2: Datum, T: Datum, R: Datum>(
-        &self,
-        table: &GlobalTable<K2, T>,
-        key_of: impl Fn(Option<&K>, &V) -> Option<K2> + Send + Sync + 'static,
-        join: impl Fn(Option<&K>, &V, &T) -> R + Send + Sync + 'static,
-    ) -> KStream<K, R> {
-        let joiner = move |key: Option<&K>, value: &V, found: Option<&T>| {
-            join(key, value, found.expect("an inner join has both sides"))
-        };
-        self.look_up(table, Arc::new(key_of), Arc::new(joiner), false)
-    }
-
-    /// Joins each record with the value of a global table, if there is one.
-    pub fn left_join_global<K2: Datum, T: Datum, R: Datum>(
-        &self,
-        table: &GlobalTable<K2, T>,
-        key_of: impl Fn(Option<&K>, &V) -> Option<K2> + Send + Sync + 'static,
-        join: impl Fn(Option<&K>, &V, Option<&T>) -> R + Send + Sync + 'static,
-    ) -> KStream<K, R> {
-        self.look_up(table, Arc::new(key_of), Arc::new(join), true)
-    }
-
-    fn look_up<K2: Datum, T: Datum, R: Datum>(
-        &self,
-        table: &GlobalTable<K2, T>,
-        key_of: table_lookup::KeyOf<K, V, K2>,
-        joiner: table_lookup::LookupJoiner<K, V, T, R>,
-        left: bool,
-    ) -> KStream<K, R> {
-        let view = Arc::clone(&table.view);
-        // Java names both kinds so.
-        let joined = self.then(
-            "KSTREAM-LEFTJOIN-",
-            table_lookup::lookup(LookupPlan { table: view, key_of, joiner, left, grace: None }),
-        );
-        if left {
-            self.graph.keep_null_keys(joined.node);
-        }
-        KStream { keys: self.keys.clone(), ..joined }
-    }
-}
-
-fn sink_role<K, V>(partitioner: Option<&Partitioner<K, V>>) -> Role {
-    partitioner.map_or(Role::Plain, |_| Role::Partitioner)
-}
-
-/// How a user wants records to be spread over a repartition topic.
-pub(super) struct Spread<K, V> {
-    partitions: Option<u32>,
-    partitioner: Option<Partitioner<K, V>>,
-}
-
-/// Adds the topic through which records move to other partitions. Returns the source behind it.
-///
-/// If the topic has a generated name, `unnamed` is the call that gives it one.
-pub(super) fn repartition<K: Datum, V: Datum>(
-    graph: &Graph,
-    parent: GraphId,
-    prefix: &str,
-    unnamed: Option<&'static str>,
-    (keys, values): (DynSerde<K>, DynSerde<V>),
-    spread: Option<Spread<K, V>>,
-) -> (String, GraphId) {
-    const SUFFIX: &str = "-repartition";
-    let (partitions, partitioner) =
-        spread.map_or((None, None), |spread| (spread.partitions, spread.partitioner));
-    let topic = if prefix.ends_with(SUFFIX) { prefix.to_owned() } else { format!("{prefix}{SUFFIX}") };
-    if let Some(call) = unnamed {
-        graph.unnamed(&format!("the topic {topic}"), call);
-    }
-    let generated =
-        ["KSTREAM-SINK-", "KSTREAM-FILTER-", "KSTREAM-SOURCE-"].map(|prefix| graph.generate(prefix));
-    let [sink, filter, source] = if is_generated(prefix) {
-        generated
-    } else {
-        ["sink", "filter", "source"].map(|part| format!("{topic}-{part}"))
-    };
-    let topic = SourceTopic { partitions, ..SourceTopic::inside(topic) };
-    let node = graph.add(&source.clone(), &[parent], {
-        let source = source.clone();
-        move |builder, site| {
-            let drops_null_keys = site.drops_null_keys;
-            let check = stateless(
-                move |context: &mut Context<'_, StreamRecord<K, V>>, record: StreamRecord<K, V>| {
-                    if drops_null_keys && record.key.is_none() {
-                        context.run.drop_record(DropReason::NullKey);
-                        return Ok(());
-                    }
-                    context.forward(record)
-                },
-            );
-            builder.processor(&filter, check, &site.parents, Vec::new());
-            let placement = Placement::from(partitioner.clone());
-            let make =
-                edges::sink(Target::One(topic.clone()), Arc::clone(&keys), Arc::clone(&values), placement);
-            builder.sink(&sink, SinkTopic::One(topic.clone()), make, std::slice::from_ref(&filter));
-            builder.set_role(&sink, sink_role(partitioner.as_ref()));
-            let make = edges::source(Arc::clone(&keys), Arc::clone(&values), false);
-            builder.source(&source, vec![topic.clone()], None, make);
-        }
-    });
-    (source, node)
-}
-
-/// Whether Java has made this name: `KSTREAM.*-[0-9]{10}`.
-fn is_generated(name: &str) -> bool {
-    name.strip_prefix("KSTREAM")
-        .and_then(|rest| rest.rsplit_once('-'))
-        .is_some_and(|(_, number)| number.len() == 10 && number.bytes().all(|digit| digit.is_ascii_digit()))
 }
 
 type Condition<K, V> = Arc<dyn Fn(Option<&K>, &V) -> bool + Send + Sync>;
@@ -737,12 +522,8 @@ impl<K: Datum, V: Datum> Branches<K, V> {
         let splitter = &self.stream;
         let name = format!("{}{number}", splitter.name);
         splitter.graph.skip_names(1);
-        let node = splitter.graph.add(&name, &[splitter.node], {
-            let name = name.clone();
-            move |builder, site| {
-                builder.processor(&name, pass_through::<StreamRecord<K, V>>(), &site.parents, Vec::new());
-            }
-        });
+        let make = pass_through::<StreamRecord<K, V>>();
+        let node = splitter.graph.processor(&name, &[splitter.node], make, Vec::new());
         let (keys, values) = (splitter.keys.clone(), splitter.values.clone());
         KStream { moved: splitter.moved, ..KStream::new(&splitter.graph, name, node, keys, values) }
     }

@@ -71,13 +71,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         let spec = StoreSpec { name: store.into(), kind: StoreKind::Buffer, logged: true, cached: true };
         let table =
             Arc::new(SuppressedTable { parent: Arc::clone(&self.view), format, spec, time_of, limits });
-        let node = graph.add(name, &[self.node], {
-            let (name, table) = (name.to_owned(), Arc::clone(&table));
-            move |builder, site| {
-                let stores = vec![table.spec.clone()];
-                builder.processor(&name, suppress::suppress(Arc::clone(&table)), &site.parents, stores);
-            }
-        });
+        let make = suppress::suppress(Arc::clone(&table));
+        let node = graph.processor(name, &[self.node], make, vec![table.spec.clone()]);
         Self::new(graph, name.to_owned(), node, self.keys.clone(), self.values.clone(), table)
     }
 }

@@ -2,26 +2,23 @@
 
 use super::{
     grouped::GroupedTable,
-    options::{Grouped, Materialized, needed},
+    options::{Grouped, Materialized},
     stream::KStream,
 };
 use crate::{
     drops::DropReason,
     error::call,
     operators::{
-        edges::{self, Placement, Target},
-        foreign_join::{self, ResponseSerde, Subscription, SubscriptionResponse, SubscriptionSerde},
         stateless::stateless,
         table::{self, DerivedTable, StoredTable, Tombstones, View},
         table_join::{self, JoinedTable, Joiner, RequiredSides},
         table_lookup::GlobalView,
     },
     record::{Change, Datum, Record, StreamRecord, TableRecord},
-    run::{Context, NodeFactory},
-    serde::{DynSerde, Raw},
-    store::{Format, StoreKind, StoreSpec},
+    run::Context,
+    serde::DynSerde,
     topology::{
-        Role, SinkTopic, SourceTopic,
+        Builder, Role,
         graph::{Graph, GraphId},
     },
 };
@@ -38,7 +35,7 @@ pub struct KTable<K, V> {
     pub(super) keys: Option<DynSerde<K>>,
     pub(super) values: Option<DynSerde<V>>,
     pub(super) view: Arc<dyn View<K, V>>,
-    next_name: Option<String>,
+    pub(super) next_name: Option<String>,
 }
 
 impl<K, V> Clone for KTable<K, V> {
@@ -104,10 +101,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             let Record { key, value, timestamp, headers } = record;
             context.forward(Record { key: Some(key), value: value.new, timestamp, headers })
         });
-        let node = self.graph.add(&name, &[self.node], {
-            let name = name.clone();
-            move |builder, site| builder.processor(&name, Arc::clone(&make), &site.parents, Vec::new())
-        });
+        let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         KStream::new(&self.graph, name, node, self.keys.clone(), self.values.clone())
     }
 
@@ -182,16 +176,9 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             materialized.resolve(graph, prefix)
         });
         let name = graph.name(self.next_name.as_deref(), prefix);
-        let store = materialized.as_ref().map(|materialized| {
-            StoredTable::new(materialized.format(graph), materialized.spec(graph, StoreKind::KeyValue), true)
-        });
+        let store = materialized.as_ref().map(|materialized| materialized.table(graph, true));
         let view = DerivedTable::new(Arc::clone(&self.view), derive, store, tombstones);
-        let node = graph.add(&name, &[self.node], {
-            let (name, view) = (name.clone(), Arc::clone(&view));
-            move |builder, site| {
-                builder.processor(&name, table::deriving(Arc::clone(&view)), &site.parents, view.specs());
-            }
-        });
+        let node = graph.processor(&name, &[self.node], table::deriving(Arc::clone(&view)), view.specs());
         let values = materialized.and_then(|materialized| materialized.values);
         KTable::new(graph, name, node, self.keys.clone(), values, view)
     }
@@ -232,10 +219,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                     }
                 }
             });
-        let node = self.graph.add(&name.clone(), &[self.node], move |builder, site| {
-            builder.processor(&name, Arc::clone(&make), &site.parents, Vec::new());
-            builder.set_role(&name, Role::Regroup);
-        });
+        let node = self.graph.processor(&name, &[self.node], make, Vec::new());
+        self.graph.set_role(node, Role::Regroup);
         self.view.send_old_values(true);
         GroupedTable { graph: self.graph.clone(), node, grouped, repartitioned: Mutex::default() }
     }
@@ -297,176 +282,6 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         self.join_with(other, Arc::new(join), OUTER, Some(materialized))
     }
 
-    /// Joins each row with the row of another table whose key it names. Rows that name none, or one that does not exist, are
-    /// not in the result.
-    ///
-    /// ```
-    /// use mainstem_streams::{prelude::*, serde::Str, TestDriver};
-    ///
-    /// let builder = StreamsBuilder::new().generated_names();
-    /// let cities = builder.table("cities", Consumed::with(Str, Str), Materialized::named("cities"));
-    /// let people = builder.table("people", Consumed::with(Str, Str), Materialized::named("people"));
-    /// people
-    ///     .join_foreign(
-    ///         &cities,
-    ///         |_, city| Some(city.clone()),
-    ///         Materialized::named("homes").values(Str),
-    ///         |city, country| format!("{city}, {country}"),
-    ///     )
-    ///     .to_stream()
-    ///     .to("homes", Produced::with(Str, Str));
-    ///
-    /// let mut driver = TestDriver::new(&builder.build()?)?;
-    /// driver.input("people", Str, Str).send("ann", "Oslo", 0)?;
-    /// driver.input("cities", Str, Str).send("Oslo", "Norway", 1)?;
-    /// assert_eq!(driver.output("homes", Str, Str).values()?, ["Oslo, Norway"]);
-    /// # Ok::<(), mainstem_streams::Error>(())
-    /// ```
-    pub fn join_foreign<K2: Datum, V2: Datum, R: Datum>(
-        &self,
-        other: &KTable<K2, V2>,
-        foreign_key: impl Fn(&K, &V) -> Option<K2> + Send + Sync + 'static,
-        materialized: Materialized<K, R>,
-        join: impl Fn(&V, &V2) -> R + Send + Sync + 'static,
-    ) -> KTable<K, R> {
-        let joiner =
-            move |left: &V, right: Option<&V2>| join(left, right.expect("an inner join has both sides"));
-        self.join_by(other, Arc::new(foreign_key), materialized, Arc::new(joiner), false)
-    }
-
-    /// Joins each row with the row of another table whose key it names, if there is one.
-    pub fn left_join_foreign<K2: Datum, V2: Datum, R: Datum>(
-        &self,
-        other: &KTable<K2, V2>,
-        foreign_key: impl Fn(&K, &V) -> Option<K2> + Send + Sync + 'static,
-        materialized: Materialized<K, R>,
-        join: impl Fn(&V, Option<&V2>) -> R + Send + Sync + 'static,
-    ) -> KTable<K, R> {
-        self.join_by(other, Arc::new(foreign_key), materialized, Arc::new(join), true)
-    }
-
-    fn join_by<K2: Datum, V2: Datum, R: Datum>(
-        &self,
-        other: &KTable<K2, V2>,
-        foreign_key: foreign_join::ForeignKey<K, V, K2>,
-        materialized: Materialized<K, R>,
-        joiner: foreign_join::ForeignJoiner<V, V2, R>,
-        left: bool,
-    ) -> KTable<K, R> {
-        const REGISTRATION: &str = "KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-";
-        const PROCESSOR: &str = "KTABLE-FK-JOIN-SUBSCRIPTION-PROCESSOR-";
-        let graph = &self.graph;
-        let given = self.next_name.as_deref();
-        other.view.send_old_values(true);
-        self.view.send_old_values(true);
-        let name = |suffix: &str, prefix: &str| graph.suffixed(given, suffix, prefix);
-        let topic = |name: String| {
-            if given.is_none() {
-                graph.unnamed(&format!("the topic {name}-topic"), "KTable::named");
-            }
-            SourceTopic::inside(format!("{name}-topic"))
-        };
-        let keys = needed(graph, self.keys.clone(), "the key of a table that is joined by a foreign key");
-        let values =
-            needed(graph, self.values.clone(), "the value of a table that is joined by a foreign key");
-        let other_keys =
-            needed(graph, other.keys.clone(), "the key of a table that is named by a foreign key");
-        let other_values =
-            needed(graph, other.values.clone(), "the value of a table that is named by a foreign key");
-        let responses: DynSerde<SubscriptionResponse<V2>> = Arc::new(ResponseSerde(other_values));
-
-        // From here to the partition of the foreign key.
-        let registration = topic(name("-subscription-registration", REGISTRATION));
-        let own_keys = Arc::new(SubscriptionSerde {
-            keys: Arc::clone(&keys),
-            topic: format!("{}-pk", registration.name).into(),
-        });
-        let subscriptions: DynSerde<Subscription<K>> = Arc::<SubscriptionSerde<K>>::clone(&own_keys);
-        let send = name("-subscription-registration-processor", REGISTRATION);
-        let subscriber = Arc::new(foreign_join::Subscriber {
-            foreign_key,
-            foreign_keys: Arc::clone(&other_keys),
-            values,
-            values_topic: format!("{}-vh", registration.name),
-            subscriptions: Arc::clone(&subscriptions),
-            topic: registration.clone(),
-            left,
-        });
-        let make = foreign_join::subscribe(Arc::clone(&subscriber));
-        let node = add_processor(graph, &send, &[self.node], make, Vec::new(), Vec::new());
-        let sink = name("-subscription-registration-sink", "KTABLE-SINK-");
-        let source = name("-subscription-registration-source", "KTABLE-SOURCE-");
-        let node = add_topic(graph, node, [&sink, &source], &registration, &other_keys, &subscriptions, None);
-
-        // What happens there.
-        let store = name("-subscription-store", "KTABLE-FK-JOIN-SUBSCRIPTION-STATE-STORE-");
-        if given.is_none() {
-            graph.unnamed(&format!("the store {store}"), "KTable::named");
-        }
-        let format = Format { name: store.as_str().into(), keys: Arc::new(Raw), values: subscriptions };
-        let spec = StoreSpec { name: store.into(), kind: StoreKind::KeyValue, logged: true, cached: false };
-        let receive = name("-subscription-receive", PROCESSOR);
-        let make = foreign_join::register(
-            format.clone(),
-            Arc::clone(&other_keys),
-            own_keys,
-            Arc::clone(&other.view),
-        );
-        let node = add_processor(graph, &receive, &[node], make, vec![spec.clone()], Vec::new());
-        let responder = name("-subscription-join-foreign", PROCESSOR);
-        let make = foreign_join::respond_to_subscription::<K, K2, V2>(Arc::clone(&other.view));
-        let new_responses = add_processor(graph, &responder, &[node], make, Vec::new(), other.view.stores());
-        let changed = name("-foreign-join-subscription", PROCESSOR);
-        let make = foreign_join::notify_subscribers::<K, K2, V2>(format, Arc::clone(&other_keys));
-        let changed = add_processor(graph, &changed, &[other.node], make, vec![spec], Vec::new());
-
-        // And back.
-        let response = topic(name("-subscription-response", "KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"));
-        let sink = name("-subscription-response-sink", "KTABLE-SINK-");
-        let source = name("-subscription-response-source", "KTABLE-SOURCE-");
-        let partition: edges::ChoosePartition<SubscriptionResponse<V2>> = SubscriptionResponse::partition;
-        let node = add_topic(
-            graph,
-            new_responses,
-            [&sink, &source],
-            &response,
-            &keys,
-            &responses,
-            Some((partition, changed)),
-        );
-        let resolver = name(
-            "-subscription-response-resolver",
-            "KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-RESOLVER-PROCESSOR-",
-        );
-        let make = foreign_join::resolve(Arc::clone(&self.view), subscriber, joiner);
-        let node = add_processor(graph, &resolver, &[node], make, Vec::new(), self.view.stores());
-
-        let result = name("-result", "KTABLE-FK-JOIN-OUTPUT-");
-        let stored = materialized.name.is_some();
-        let mut materialized = materialized;
-        if !stored {
-            materialized.name = Some(graph.generate("KTABLE-FK-JOIN-OUTPUT-STATE-STORE-"));
-        }
-        materialized.keys.get_or_insert(keys);
-        let table = StoredTable::new(
-            materialized.format(graph),
-            materialized.spec(graph, StoreKind::KeyValue),
-            stored,
-        );
-        let node = graph.add(&result, &[node], {
-            let (name, table) = (result.clone(), Arc::clone(&table));
-            move |builder, site| {
-                builder.processor(
-                    &name,
-                    table::table_source(Arc::clone(&table)),
-                    &site.parents,
-                    table.specs(),
-                );
-            }
-        });
-        KTable::new(graph, result, node, materialized.keys, materialized.values, table)
-    }
-
     fn join_with<V2: Datum, R: Datum>(
         &self,
         other: &KTable<K, V2>,
@@ -490,9 +305,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         let this_name = graph.suffixed(given, "-join-this", "KTABLE-JOINTHIS-");
         let other_name = graph.suffixed(given, "-join-other", "KTABLE-JOINOTHER-");
         let (this_stores, other_stores) = (self.view.stores(), other.view.stores());
-        let store = materialized.as_ref().map(|materialized| {
-            StoredTable::new(materialized.format(graph), materialized.spec(graph, StoreKind::KeyValue), true)
-        });
+        let store = materialized.as_ref().map(|materialized| materialized.table(graph, true));
         let table = Arc::new(JoinedTable {
             left: Arc::clone(&self.view),
             right: Arc::clone(&other.view),
@@ -502,68 +315,34 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             old_values: false.into(),
         });
         let parents = [self.name.clone(), other.name.clone()];
-        let node = graph.add(&name, &[self.node, other.node], {
-            let (name, table) = (name.clone(), Arc::clone(&table));
-            move |builder, _| {
-                builder.processor(&this_name, table_join::left_side::<K, V, V2>(), &parents[..1], Vec::new());
-                builder.processor(
-                    &other_name,
-                    table_join::right_side::<K, V, V2>(),
-                    &parents[1..],
-                    Vec::new(),
-                );
-                let make = table_join::join(Arc::clone(&table));
-                builder.processor(&name, make, &[this_name.clone(), other_name.clone()], table.specs());
-                builder.set_role(&name, Role::TableJoin);
-                builder.connect(&this_name, &other_stores);
-                builder.connect(&other_name, &this_stores);
-            }
+        let (left, right) = (table_join::left_side::<K, V, V2>(), table_join::right_side::<K, V, V2>());
+        let (join, stores) = (table_join::join(Arc::clone(&table)), table.specs());
+        let node = graph.add(&name, &[self.node, other.node], move |builder, site| {
+            builder.processor(&this_name, left, &parents[..1], Vec::new());
+            builder.connect(&this_name, &other_stores);
+            builder.processor(&other_name, right, &parents[1..], Vec::new());
+            builder.connect(&other_name, &this_stores);
+            builder.processor(&site.name, join, &[this_name, other_name], stores);
         });
+        graph.set_role(node, Role::TableJoin);
         let values = materialized.and_then(|materialized| materialized.values);
         KTable::new(graph, name, node, self.keys.clone(), values, table)
     }
 }
 
-/// Adds one operator with its own stores, and those of others that it reads.
-fn add_processor(
-    graph: &Graph,
+/// Writes out the operator that makes a table of a stream. Only now is it known whether anybody needs its store.
+pub(super) fn write_table_source<K: Datum, V: Datum>(
+    builder: &mut Builder,
     name: &str,
-    parents: &[GraphId],
-    make: NodeFactory,
-    own: Vec<StoreSpec>,
-    others: Vec<String>,
-) -> GraphId {
-    let written = name.to_owned();
-    graph.add(name, parents, move |builder, site| {
-        builder.processor(&written, Arc::clone(&make), &site.parents, own.clone());
-        builder.connect(&written, &others);
-    })
-}
-
-/// Adds a topic between two operators: the names are those of its sink and its source. A second operator may write to it, too.
-fn add_topic<K: Datum, V: Datum>(
-    graph: &Graph,
-    parent: GraphId,
-    [sink, source]: [&str; 2],
-    topic: &SourceTopic,
-    keys: &DynSerde<K>,
-    values: &DynSerde<V>,
-    second: Option<(edges::ChoosePartition<V>, GraphId)>,
-) -> GraphId {
-    let placement = second.map_or(Placement::ByKey, |(partition, _)| Placement::ByValue(partition));
-    let make = edges::sink(Target::One(topic.clone()), Arc::clone(keys), Arc::clone(values), placement);
-    let parents: Vec<GraphId> = [parent].into_iter().chain(second.map(|(_, parent)| parent)).collect();
-    let sink_node = graph.add(sink, &parents, {
-        let (name, topic) = (sink.to_owned(), topic.clone());
-        move |builder, site| {
-            builder.sink(&name, SinkTopic::One(topic.clone()), Arc::clone(&make), &site.parents);
-        }
-    });
-    let make = edges::source(Arc::clone(keys), Arc::clone(values), false);
-    graph.add(source, &[sink_node], {
-        let (name, topic) = (source.to_owned(), topic.clone());
-        move |builder, _| builder.source(&name, vec![topic.clone()], None, Arc::clone(&make))
-    })
+    parents: &[String],
+    table: Arc<StoredTable<K, V>>,
+    is_name_accepted: bool,
+) {
+    let stores = table.specs();
+    if !is_name_accepted && !stores.is_empty() {
+        builder.unnamed(&format!("the store {}", table.spec.name), "Materialized::named");
+    }
+    builder.processor(name, table::table_source(table), parents, stores);
 }
 
 /// A change on its way to another key.

@@ -54,7 +54,7 @@ impl FixedWindows {
         emit: Emit,
     ) -> Arc<WindowedTable<K, A>> {
         let (size, _, needed) = self.times();
-        let retention = materialized.retention_of_at_least(needed);
+        let retention = materialized.options.retention_of_at_least(materialized.store_name(), needed);
         let (format, spec) =
             (materialized.format(graph), materialized.spec(graph, StoreKind::Window { retention }));
         Arc::new(WindowedTable { format, spec, size, emit, old_values: false.into() })
@@ -78,7 +78,8 @@ pub(super) fn session_table<K: Datum, A: Datum>(
     materialized: &Materialized<K, A>,
     emit: Emit,
 ) -> Arc<SessionTable<K, A>> {
-    let retention = materialized.retention_of_at_least(windows.gap + windows.grace);
+    let retention =
+        materialized.options.retention_of_at_least(materialized.store_name(), windows.gap + windows.grace);
     let (format, spec) =
         (materialized.format(graph), materialized.spec(graph, StoreKind::Session { retention }));
     Arc::new(SessionTable { format, spec, emit, old_values: false.into() })
@@ -176,9 +177,7 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
 
     /// Counts the records of each key and window.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<Windowed<K>, i64> {
-        let materialized =
-            if materialized.values.is_none() { materialized.values(I64) } else { materialized };
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), materialized)
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), materialized.or_values(I64))
     }
 
     /// Combines the values of each key and window into one of the same type.
@@ -219,25 +218,14 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
         let graph = self.grouped.graph();
-        let named = materialized.name.is_some();
-        let mut materialized = materialized.resolve(graph, prefix);
-        materialized.keys.get_or_insert_with(|| Arc::clone(&self.grouped.keys));
-        let name = graph.generate(prefix);
+        let (name, parent, mut materialized) = self.grouped.begin_aggregate(prefix, materialized);
         if matches!(self.windows, FixedWindows::Sliding(_)) && self.emit == Emit::OnClose {
-            materialized.cached = false;
+            materialized.options.cached = false;
         }
         let table = self.windows.table(graph, &materialized, self.emit);
-        let windows = self.windows;
-        let parent = self.grouped.in_place(&table.spec.name, named);
-        let node = graph.add(&name, &[parent], {
-            let (name, table) = (name.clone(), Arc::clone(&table));
-            move |builder, site| {
-                let (table, fold) = (Arc::clone(&table), Arc::clone(&fold));
-                let stores = vec![table.spec.clone()];
-                builder.processor(&name, windows.operator(table, fold), &site.parents, stores);
-            }
-        });
-        graph.set_grace(node, windows.grace());
+        let make = self.windows.operator(Arc::clone(&table), fold);
+        let node = graph.processor(&name, &[parent], make, vec![table.spec.clone()]);
+        graph.set_grace(node, self.windows.grace());
         let keys = window_keys(materialized.keys, table.size);
         KTable::new(graph, name, node, keys, materialized.values, table)
     }
@@ -265,10 +253,8 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
 
     /// Counts the records of each session.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<Windowed<K>, i64> {
-        let materialized =
-            if materialized.values.is_none() { materialized.values(I64) } else { materialized };
         let merge = |_: &K, one: Option<i64>, other: i64| one.unwrap_or_default() + other;
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), Arc::new(merge), materialized)
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), Arc::new(merge), materialized.or_values(I64))
     }
 
     /// Combines the values of each session into one of the same type.
@@ -279,15 +265,10 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
     ) -> KTable<Windowed<K>, V> {
         materialized.values.get_or_insert_with(|| Arc::clone(&self.grouped.values));
         let reduce = Arc::new(reduce);
-        let merge = {
-            let reduce = Arc::clone(&reduce);
-            move |_: &K, one: Option<V>, other: V| match one {
-                Some(one) => reduce(one, &other),
-                None => other,
-            }
-        };
+        let shared = Arc::clone(&reduce);
+        let merge = merging(move |_: &K, one: V, other: V| shared(one, &other));
         let reduce = move |one: V, other: &V| reduce(one, other);
-        self.fold("KSTREAM-REDUCE-", Arc::new(Reducer(reduce)), Arc::new(merge), materialized)
+        self.fold("KSTREAM-REDUCE-", Arc::new(Reducer(reduce)), merge, materialized)
     }
 
     /// Combines the values of each session into an aggregate that begins with `start`. `merge` makes one aggregate of two
@@ -315,28 +296,13 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
         let graph = self.grouped.graph();
-        let named = materialized.name.is_some();
-        let mut materialized = materialized.resolve(graph, prefix);
-        materialized.keys.get_or_insert_with(|| Arc::clone(&self.grouped.keys));
-        let name = graph.generate(prefix);
+        let (name, parent, mut materialized) = self.grouped.begin_aggregate(prefix, materialized);
         let windows = self.windows;
         let needed = windows.gap + windows.grace;
-        materialized.cached &= self.emit == Emit::OnUpdate;
+        materialized.options.cached &= self.emit == Emit::OnUpdate;
         let table = session_table(graph, windows, &materialized, self.emit);
-        let parent = self.grouped.in_place(&table.spec.name, named);
-        let node = graph.add(&name, &[parent], {
-            let (name, table) = (name.clone(), Arc::clone(&table));
-            move |builder, site| {
-                let (table, fold, merge) = (Arc::clone(&table), Arc::clone(&fold), Arc::clone(&merge));
-                let stores = vec![table.spec.clone()];
-                builder.processor(
-                    &name,
-                    session::sessions(windows, table, fold, merge),
-                    &site.parents,
-                    stores,
-                );
-            }
-        });
+        let make = session::sessions(windows, Arc::clone(&table), fold, merge);
+        let node = graph.processor(&name, &[parent], make, vec![table.spec.clone()]);
         graph.set_grace(node, needed);
         let keys = session_keys(materialized.keys);
         KTable::new(graph, name, node, keys, materialized.values, table)

@@ -7,7 +7,7 @@ use crate::{
     run::{Arrival, Context, NodeFactory, Operator, TaskHost, factory},
     serde::{DynSerde, Unavailable},
     store::{decode, encode},
-    topology::SourceTopic,
+    topology::{Role, SourceTopic},
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -84,6 +84,12 @@ pub(crate) enum Placement<K, V> {
     ByKey,
     ByValue(ChoosePartition<V>),
     Custom(Partitioner<K, V>),
+}
+
+impl<K, V> Placement<K, V> {
+    pub(crate) fn role(&self) -> Role {
+        if matches!(self, Self::Custom(_)) { Role::Partitioner } else { Role::Plain }
+    }
 }
 
 impl<K, V> From<Option<Partitioner<K, V>>> for Placement<K, V> {

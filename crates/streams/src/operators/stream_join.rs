@@ -70,6 +70,24 @@ pub(crate) struct SidePlan<K, A, B, R> {
     pub(crate) joiner: StreamJoiner<K, A, B, R>,
 }
 
+impl<K: Datum, A: Datum, B: Datum, R: Datum> SidePlan<K, A, B, R> {
+    /// Returns the plan of the other side.
+    pub(crate) fn mirrored(&self) -> SidePlan<K, B, A, R> {
+        let joiner = Arc::clone(&self.joiner);
+        SidePlan {
+            join: Arc::clone(&self.join),
+            is_left: !self.is_left,
+            windows: self.windows,
+            this: self.other.clone(),
+            other: self.this.clone(),
+            unmatched: self.unmatched.clone(),
+            outer: self.other_is_outer,
+            other_is_outer: self.outer,
+            joiner: Arc::new(move |key, this, other| joiner(key, other, this)),
+        }
+    }
+}
+
 struct Side<K, A, B, R> {
     plan: Arc<SidePlan<K, A, B, R>>,
     other: Windows<K, B>,

@@ -4,8 +4,8 @@
 //! are given when a method is called, by one counter, and operators are written in the order of the calls; both decide
 //! about names of topics, so they follow Java's `InternalStreamsBuilder`.
 
-use super::{Builder, Plan};
-use crate::error::Error;
+use super::{Builder, Plan, Role, SinkTopic, SourceTopic, Timestamps};
+use crate::{error::Error, run::NodeFactory, store::StoreSpec};
 use std::{
     any::TypeId,
     cmp::Reverse,
@@ -17,10 +17,11 @@ use std::{
 pub(crate) type GraphId = usize;
 
 /// Writes a node out. It gets the names of the operators before it.
-pub(crate) type Write = Box<dyn Fn(&mut Builder, &Site) + Send>;
+pub(crate) type Write = Box<dyn FnOnce(&mut Builder, &Site) + Send>;
 
 /// Where a node is written.
 pub(crate) struct Site {
+    pub(crate) name: String,
     pub(crate) parents: Vec<String>,
     /// Whether a repartition may drop null keys, because nothing behind it has a use for them.
     pub(crate) drops_null_keys: bool,
@@ -31,14 +32,17 @@ struct GraphNode {
     priority: u32,
     parents: Vec<GraphId>,
     children: Vec<GraphId>,
-    write: Write,
+    /// `None` when it has been written.
+    write: Option<Write>,
+    role: Option<Role>,
+    /// The stores of other operators that it reads.
+    reads: Vec<String>,
     /// What a stream's source reads: two calls with the same topics share one source.
     stream: Option<StreamSource>,
     /// How long its windows still take records in after their end.
     grace: Option<i64>,
     /// A join that has a use for null keys.
     keeps_null_keys: bool,
-    written: bool,
 }
 
 /// The topics of a source, and the types that it makes of them.
@@ -63,7 +67,7 @@ struct Inner {
     /// Stores and topics that got a generated name, with the calls that would have given one.
     unnamed: BTreeMap<String, &'static str>,
     /// Stores that belong to no operator.
-    free_stores: Vec<crate::store::StoreSpec>,
+    free_stores: Vec<StoreSpec>,
 }
 
 impl Graph {
@@ -105,16 +109,53 @@ impl Graph {
         self.lock().unnamed.insert(what.to_owned(), call);
     }
 
-    pub(crate) fn add_store(&self, store: crate::store::StoreSpec) {
+    pub(crate) fn add_store(&self, store: StoreSpec) {
         self.lock().free_stores.push(store);
     }
 
+    /// Adds one operator with its own stores.
+    pub(crate) fn processor(
+        &self,
+        name: &str,
+        parents: &[GraphId],
+        make: NodeFactory,
+        stores: Vec<StoreSpec>,
+    ) -> GraphId {
+        self.add(name, parents, move |builder, site| {
+            builder.processor(&site.name, make, &site.parents, stores)
+        })
+    }
+
+    pub(crate) fn sink(
+        &self,
+        name: &str,
+        parents: &[GraphId],
+        topic: SinkTopic,
+        make: NodeFactory,
+    ) -> GraphId {
+        self.add(name, parents, move |builder, site| builder.sink(&site.name, topic, make, &site.parents))
+    }
+
+    pub(crate) fn set_role(&self, id: GraphId, role: Role) {
+        self.lock().nodes[id].role = Some(role);
+    }
+
+    /// Lets an operator read the stores of others.
+    pub(crate) fn connect(&self, id: GraphId, stores: Vec<String>) {
+        self.lock().nodes[id].reads = stores;
+    }
+
+    /// Adds a node that is several operators, or that depends on later calls of the DSL.
     pub(crate) fn add(
         &self,
         name: &str,
         parents: &[GraphId],
-        write: impl Fn(&mut Builder, &Site) + Send + 'static,
+        write: impl FnOnce(&mut Builder, &Site) + Send + 'static,
     ) -> GraphId {
+        self.add_boxed(name, parents, Box::new(write))
+    }
+
+    fn add_boxed(&self, name: &str, parents: &[GraphId], write: Write) -> GraphId {
         let mut inner = self.lock();
         let id = inner.nodes.len();
         // Java counts once for each parent.
@@ -124,11 +165,12 @@ impl Graph {
             priority: inner.next_priority,
             parents: Vec::new(),
             children: Vec::new(),
-            write: Box::new(write),
+            write: Some(write),
+            role: None,
+            reads: Vec::new(),
             stream: None,
             grace: None,
             keeps_null_keys: false,
-            written: false,
         };
         inner.nodes.push(node);
         if parents.is_empty() {
@@ -144,10 +186,18 @@ impl Graph {
     pub(crate) fn add_stream(
         &self,
         name: &str,
-        stream: StreamSource,
-        write: impl Fn(&mut Builder, &Site) + Send + 'static,
+        mut stream: StreamSource,
+        pattern: Option<String>,
+        timestamps: Timestamps,
+        make: NodeFactory,
     ) -> GraphId {
-        let id = self.add(name, &[], write);
+        let topics = stream.topics.iter().map(|topic| SourceTopic::outside(topic)).collect();
+        let id = self.add(name, &[], move |builder, site| match pattern {
+            Some(pattern) => builder.pattern_source(&site.name, &pattern, timestamps, make),
+            None => builder.source(&site.name, topics, timestamps, make),
+        });
+        stream.topics.sort();
+        stream.topics.dedup();
         self.lock().nodes[id].stream = Some(stream);
         id
     }
@@ -244,17 +294,17 @@ impl Inner {
         let mut next: BinaryHeap<Reverse<(u32, GraphId)>> = BinaryHeap::new();
         next.extend(self.root_children.iter().map(|id| Reverse((self.nodes[*id].priority, *id))));
         while let Some(Reverse((_, id))) = next.pop() {
-            let ready = self.nodes[id].parents.iter().all(|parent| self.nodes[*parent].written);
-            if ready && !self.nodes[id].written {
-                let parents =
-                    self.nodes[id].parents.iter().map(|parent| self.nodes[*parent].name.clone()).collect();
-                let site = Site { parents, drops_null_keys: !self.null_keys_are_kept_behind(id) };
-                (self.nodes[id].write)(builder, &site);
-                self.nodes[id].written = true;
-                next.extend(
-                    self.nodes[id].children.iter().map(|id| Reverse((self.nodes[*id].priority, *id))),
-                );
+            let ready = self.nodes[id].parents.iter().all(|parent| self.nodes[*parent].write.is_none());
+            let Some(write) = self.nodes[id].write.take_if(|_| ready) else { continue };
+            let GraphNode { name, parents, children, role, reads, .. } = &self.nodes[id];
+            let parents = parents.iter().map(|parent| self.nodes[*parent].name.clone()).collect();
+            let drops_null_keys = !self.null_keys_are_kept_behind(id);
+            write(builder, &Site { name: name.clone(), parents, drops_null_keys });
+            builder.connect(name, reads);
+            if let Some(role) = role {
+                builder.set_role(name, *role);
             }
+            next.extend(children.iter().map(|id| Reverse((self.nodes[*id].priority, *id))));
         }
     }
 

@@ -227,16 +227,9 @@ impl Builder {
     }
 
     /// A processor that a user has written.
-    pub(crate) fn free_processor(
-        &mut self,
-        name: &str,
-        make: NodeFactory,
-        parents: &[String],
-        stores: &[String],
-    ) {
+    pub(crate) fn free_processor(&mut self, name: &str, make: NodeFactory, parents: &[String]) {
         self.add(name, PlanKind::Processor { sees_time: true }, Some(make), parents);
         self.set_role(name, Role::Lookup);
-        self.connect(name, stores);
     }
 
     pub(crate) fn sink(&mut self, name: &str, topic: SinkTopic, make: NodeFactory, parents: &[String]) {
