@@ -95,6 +95,10 @@ impl Config {
         })
     }
 
+    pub(crate) fn is_exactly_once(&self) -> bool {
+        self.guarantee == Guarantee::ExactlyOnce
+    }
+
     pub(crate) fn commit_interval(&self) -> Duration {
         self.commit_interval.unwrap_or(match self.guarantee {
             Guarantee::AtLeastOnce => Duration::from_secs(30),

@@ -6,7 +6,6 @@
 use super::{
     instance::link_serdes,
     logs,
-    opening::input,
     shared::{Shared, now_ms},
 };
 use crate::{
@@ -142,7 +141,7 @@ impl GlobalReader {
                 self.add_partitions(&logs, &BTreeMap::new(), time).await?;
             }
             polled = self.consumer.poll(timeout) => match polled {
-                Ok(Some(batch)) => self.apply(batch)?,
+                Ok(Some(batch)) => self.apply(&batch)?,
                 Ok(None) => {}
                 Err(error) => return Err(self.give_up_position(error)),
             },
@@ -153,11 +152,11 @@ impl GlobalReader {
         Ok(())
     }
 
-    fn apply(&mut self, batch: FetchedBatch) -> Result<(), Error> {
+    fn apply(&mut self, batch: &FetchedBatch) -> Result<(), Error> {
         link_serdes(&self.shared);
         let (at, now) = (batch.at.clone(), now_ms());
-        let applied = batch.into_records().try_for_each(|record| {
-            let record = input(record?);
+        let applied = batch.records().try_for_each(|record| {
+            let record = logs::input(&batch, record?);
             if let Err(error) = self.tables.update_from(&at, &record, now, &mut self.dead_letters) {
                 // After an outage the record is read again.
                 self.consumer.seek(&at, record.offset)?;

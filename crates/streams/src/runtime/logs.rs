@@ -9,7 +9,8 @@ use bytes::Bytes;
 use client::{
     Error, OnUnknownTopic, TopicPartition,
     admin::{DescribeConfigsOptions, IsolationLevel, ListedOffset, OffsetSpec, Resource},
-    consumer::Record,
+    consumer::{FetchedBatch, Record},
+    producer::Header,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,4 +95,15 @@ pub(super) fn copy(record: &Record<'_>) -> InputRecord {
         value,
         headers: Headers::default(),
     }
+}
+
+/// A record as tasks take it. It shares the memory of its batch.
+#[inline]
+pub(super) fn input(batch: &FetchedBatch, record: Record<'_>) -> InputRecord {
+    let shared = |part: Option<&[u8]>| part.map(|part| batch.shared(part));
+    let header = |it: Header<'_>| (String::from_utf8_lossy(it.key).into_owned(), shared(it.value));
+    let headers =
+        if record.headers.is_empty() { Headers::default() } else { record.headers.map(header).collect() };
+    let (key, value) = (shared(record.key), shared(record.value));
+    InputRecord { offset: record.offset.0, timestamp: record.timestamp, key, value, headers }
 }

@@ -8,14 +8,13 @@ use super::{
 use crate::{
     assign::TaskId,
     error::Error,
-    record::InputRecord,
     restore,
     task::{Part, Task, TaskOptions},
 };
 use client::{
     TopicPartition,
     admin::{CommittedOffset, IsolationLevel, OffsetSpec, OffsetsOf},
-    consumer::{self, ConsumedRecord, Start},
+    consumer::Start,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -202,17 +201,4 @@ async fn forget_inputs(
         restore::clear_unlogged(&shared.topology, id, state)?;
     }
     Ok(())
-}
-
-/// A record as tasks take it. It shares the memory of its batch.
-pub(crate) fn input(record: ConsumedRecord) -> InputRecord {
-    let header =
-        |header: consumer::ConsumedHeader| (String::from_utf8_lossy(&header.key).into_owned(), header.value);
-    InputRecord {
-        offset: record.offset,
-        timestamp: record.timestamp,
-        key: record.key,
-        value: record.value,
-        headers: record.headers.into_iter().map(header).collect(),
-    }
 }

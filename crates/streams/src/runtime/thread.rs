@@ -12,43 +12,47 @@
 //! transactions, comes again.
 
 mod active;
+mod aligner;
 mod assignment;
 mod circles;
 mod committing;
 mod fetching;
+mod group;
+mod histories;
 mod idling;
+mod purger;
+mod reporting;
+mod retry;
 mod step_size;
 mod stepping;
+mod tasks;
 
 use super::{
-    health::Activity,
-    layout::Layout,
     membership::Membership,
     outputs::{self, Outputs, is_about_membership},
-    shared::{Shared, now_ms},
+    shared::Shared,
     standbys::Standbys,
 };
-use crate::{
-    assign::{TaskId, Tasks},
-    drops::Drops,
-    error::Error,
-};
-use active::ActiveTask;
-use assignment::{History, NextRound, Opened};
-use circles::Span;
-use client::{Consumer, TopicPartition, group::Session};
-use committing::{Pending, Scope};
+use crate::error::Error;
+use aligner::Aligner;
+use circles::CycleSlices;
+use committing::{CommitSchedule, Scope};
+use fetching::Inputs;
+use group::{GroupPhase, GroupState};
+use histories::Histories;
+use purger::RepartitionPurger;
+use reporting::ThreadStatus;
+use retry::{RESTART_PAUSE, RetryCause, RetryState};
 use std::{
-    collections::{BTreeMap, HashMap},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
+use tasks::TaskSet;
 use tokio::{
     sync::{Notify, watch},
-    task::{AbortHandle, JoinSet},
     time::{sleep, timeout},
 };
 
@@ -58,74 +62,27 @@ const PAUSE: Duration = Duration::from_millis(100);
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
 /// How long an idle stream thread sleeps at most.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
-/// Pause before a stream thread begins again after an error.
-const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct StreamThread {
     shared: Arc<Shared>,
-    number: usize,
     name: String,
     control: Arc<Control>,
     stop: watch::Receiver<bool>,
     /// Tells that an async call has ended, or that something in `shared` has changed.
     wake: Arc<Notify>,
-    /// The layout that the tasks were opened for.
-    layout: Arc<Layout>,
-    member: Membership,
-    session: Session,
-    consumer: Consumer,
-    outputs: Outputs,
-    tasks: BTreeMap<TaskId, ActiveTask>,
-    readers: HashMap<TopicPartition, TaskId>,
-    /// What the group has given to this stream thread, and in which generation.
-    assigned: (Tasks, i32),
-    /// The part of it that the layout has.
-    given: Tasks,
-    opening: JoinSet<Opened>,
-    aborts: BTreeMap<TaskId, AbortHandle>,
-    /// Processors of tasks that have ended, while they close.
-    closing: JoinSet<()>,
-    standbys: Standbys,
-    /// The units whose tasks stay together here until they have read their history.
-    histories: BTreeMap<i32, History>,
-    /// A commit that is sent, but not confirmed by the group. The tasks rest until it is.
-    pending: Option<Pending>,
-    /// The bytes of all changes that wait for a commit.
-    uncommitted: usize,
-    /// Tells the other applications in the same state about these bytes.
-    budget: crate::ChangeBudget,
-    commit_at: Instant,
-    /// When tasks that others wait for commit next.
-    progress_at: Instant,
-    report_at: Instant,
-    /// Since when tasks of a unit wait for one of them.
-    waiting_since: HashMap<i32, Instant>,
-    /// How far the tasks of each circle may go.
-    spans: HashMap<i32, Span>,
-    has_joined: bool,
-    is_rejoining: bool,
     is_paused: bool,
-    next_round: NextRound,
-    trouble: Option<Trouble>,
-    /// Since when the session is not alive, although the group has not said that it rebalances.
-    lapsed_since: Option<Instant>,
-    activity: Activity,
-    /// Offsets before which nobody needs the records of repartition topics.
-    processed: BTreeMap<TopicPartition, i64>,
-    purge_at: Instant,
-    /// When it last had something to do or to watch.
-    busy_at: Instant,
-    drops: Drops,
-}
-
-/// Errors that may pass, without progress between them.
-#[derive(Clone, Copy)]
-struct Trouble {
-    since: Instant,
-    /// When the stream thread began again last.
-    restarted: Instant,
-    /// Whether something was away, as opposed to a rebalance or a refused record.
-    is_outage: bool,
+    group: GroupState,
+    tasks: TaskSet,
+    standbys: Standbys,
+    inputs: Inputs,
+    outputs: Outputs,
+    aligner: Aligner,
+    cycles: CycleSlices,
+    histories: Histories,
+    commits: CommitSchedule,
+    purger: RepartitionPurger,
+    retry: RetryState,
+    status: ThreadStatus,
 }
 
 /// Lets a stop be bounded in time, from outside the stream thread.
@@ -162,46 +119,24 @@ impl StreamThread {
             // The first assignment ends them.
             standbys.keep(&super::member::offset_sums(&shared).into_keys().collect());
         }
-        let now = Instant::now();
         Ok(Self {
-            number,
             name,
             control: Arc::default(),
             stop: shared.stop_signal(),
             wake: Arc::clone(&shared.wakers[number]),
-            layout: shared.layout(),
-            session: member.session(),
-            member,
-            consumer: idling::consumer(&shared),
-            outputs,
-            tasks: BTreeMap::new(),
-            readers: HashMap::new(),
-            assigned: (Tasks::new(), -1),
-            given: Tasks::new(),
-            opening: JoinSet::new(),
-            aborts: BTreeMap::new(),
-            closing: JoinSet::new(),
-            standbys,
-            histories: BTreeMap::new(),
-            pending: None,
-            uncommitted: 0,
-            budget: shared.config.state.change_budget(),
-            commit_at: now + config.commit_interval(),
-            progress_at: now,
-            report_at: now,
-            waiting_since: HashMap::new(),
-            spans: HashMap::new(),
-            has_joined: false,
-            is_rejoining: false,
             is_paused: false,
-            next_round: NextRound::Never,
-            trouble: None,
-            lapsed_since: None,
-            activity: Activity::Rebalancing,
-            processed: BTreeMap::new(),
-            purge_at: now + shared.tuning.purge_interval,
-            busy_at: now,
-            drops: Drops::default(),
+            group: GroupState::new(member),
+            tasks: TaskSet::new(&shared),
+            standbys,
+            inputs: Inputs::new(&shared),
+            outputs,
+            aligner: Aligner::new(&shared),
+            cycles: CycleSlices::default(),
+            histories: Histories::default(),
+            commits: CommitSchedule::new(config.commit_interval()),
+            purger: RepartitionPurger::new(),
+            retry: RetryState::Healthy,
+            status: ThreadStatus::new(number),
             shared,
         })
     }
@@ -223,15 +158,13 @@ impl StreamThread {
         let outcome = match ended {
             Some(Err(_)) if *cancelled.borrow() => Err(not_committed(limit)),
             Some(outcome) => outcome,
-            None if self.has_uncommitted_work() => Err(not_committed(limit)),
+            None if self.tasks.has_uncommitted_work() => Err(not_committed(limit)),
             None => Ok(()),
         };
         self.shared.request_stop();
         self.drop_tasks();
-        let Self { member, mut standbys, mut opening, closing, .. } = self;
-        let cleanup = async {
-            tokio::join!(member.leave(), standbys.shut_down(), opening.shutdown(), closing.join_all())
-        };
+        let Self { group, mut standbys, tasks, .. } = self;
+        let cleanup = async { tokio::join!(group.member.leave(), standbys.shut_down(), tasks.shut_down()) };
         let overdue = async {
             let _ = cancelled.wait_for(|cancelled| *cancelled).await;
             sleep(limit / 20).await;
@@ -248,7 +181,11 @@ impl StreamThread {
         let outcome = self.work_until_stop().await;
         // The transaction was aborted, so the next owner of the tasks does that work, and only once.
         let is_taken_over = matches!(&outcome, Err(Error::Client(error)) if is_about_membership(error));
-        if is_taken_over && self.is_exactly_once() && self.is_stopping() { Ok(()) } else { outcome }
+        if is_taken_over && self.shared.config.is_exactly_once() && self.is_stopping() {
+            Ok(())
+        } else {
+            outcome
+        }
     }
 
     async fn work_until_stop(&mut self) -> Result<(), Error> {
@@ -268,7 +205,7 @@ impl StreamThread {
     async fn turn(&mut self) -> Result<(), Error> {
         self.follow_layout().await?;
         self.follow_pause();
-        self.fetch().await?;
+        self.inputs.fetch(&mut self.tasks).await?;
         let is_idle = self.is_idle();
         let mut pause = PAUSE;
         if self.check_session()? {
@@ -285,12 +222,15 @@ impl StreamThread {
         tokio::select! {
             biased;
             _ = self.stop.changed() => {}
-            event = self.member.next() => self.follow(event).await?,
-            Some(opened) = self.opening.join_next_with_id() => self.begin(opened).await?,
+            event = self.group.member.next() => self.follow(event).await?,
+            opened = self.tasks.next_open() => {
+                let (id, opened) = opened?;
+                self.begin(id, opened).await?;
+            }
             error = self.standbys.failure() => return Err(error),
             () = self.wake.notified() => {}
-            polled = self.consumer.poll(pause) => {
-                self.take(polled)?;
+            polled = self.inputs.consumer.poll(pause) => {
+                self.inputs.take(&mut self.tasks, polled)?;
             }
         }
         Ok(())
@@ -299,94 +239,41 @@ impl StreamThread {
     fn follow_pause(&mut self) {
         let was_paused = std::mem::replace(&mut self.is_paused, self.shared.is_paused());
         if self.is_paused && !was_paused {
-            self.commit_at = Instant::now();
+            self.commits.due_at = Instant::now();
         }
     }
 
     /// Returns whether the tasks are certainly still those of this stream thread. Fails if that has been in doubt for
     /// `task.timeout.ms`.
     fn check_session(&mut self) -> Result<bool, Error> {
-        let is_alive = self.session.is_alive();
-        if is_alive || !self.has_joined || self.is_rejoining {
-            self.lapsed_since = None;
-            return Ok(is_alive);
-        }
-        let since = *self.lapsed_since.get_or_insert_with(|| {
-            tracing::warn!(
-                "{}: no heartbeat was accepted for a session timeout; the tasks rest until one is",
-                self.name
-            );
-            Instant::now()
-        });
+        let is_alive = self.group.check_session(&self.name);
+        let GroupPhase::SessionLapsed(since) = self.group.phase else { return Ok(is_alive) };
         if since.elapsed() <= self.shared.config.patience {
             return Ok(false);
         }
         // The time for retries is used up.
-        self.trouble = Some(Trouble { since, restarted: since, is_outage: true });
+        self.retry = RetryState::Retrying { since, restarted: since, cause: RetryCause::Outage };
         Err(client::Error::GaveUp { after: since.elapsed(), last: Box::new(outputs::lapsed()) }.into())
-    }
-
-    /// Tells the instance and the group how far this stream thread is. Returns when to do that again.
-    fn report(&mut self) -> Duration {
-        /// Standbys and histories are looked at this often while tasks wait for them to move.
-        const INTERVAL: Duration = Duration::from_millis(100);
-        let now = Instant::now();
-        self.follow_histories();
-        if now >= self.report_at {
-            self.report_at = now + if self.next_round == NextRound::Never { MAX_SLEEP / 2 } else { INTERVAL };
-            for (id, running) in &self.tasks {
-                self.shared.metrics.set_task(*id, running.gauges(&self.consumer));
-            }
-            while self.closing.try_join_next().is_some() {}
-            self.drops.report(now_ms());
-            self.request_round_if_due(now);
-        }
-        self.report_activity();
-        if self.next_round == NextRound::Never {
-            MAX_SLEEP
-        } else {
-            self.report_at.saturating_duration_since(now)
-        }
-    }
-
-    fn report_activity(&mut self) {
-        let activity = if self.lapsed_since.is_some() || self.trouble.is_some_and(|trouble| trouble.is_outage)
-        {
-            Activity::Unavailable
-        } else if !self.is_settled() {
-            Activity::Rebalancing
-        } else if self.tasks.len() < self.given.len() {
-            Activity::Restoring
-        } else {
-            Activity::Running
-        };
-        if std::mem::replace(&mut self.activity, activity) != activity {
-            self.shared.report(|reports| reports.threads[self.number] = activity);
-        }
     }
 
     /// Opens all tasks again from the last commit, if the error may pass. Else returns it.
     async fn start_over(&mut self, mut error: Error) -> Result<(), Error> {
         loop {
-            let (is_refused, is_rebalance, may_pass) = match &error {
-                Error::Client(error) => {
-                    (self.outputs.suspect(error), is_about_membership(error), is_transient(error))
-                }
-                error => (false, false, error.is_outage()),
+            let cause = match &error {
+                Error::Client(error) if self.outputs.suspect(error) => RetryCause::RefusedRecord,
+                Error::Client(error) if is_about_membership(error) => RetryCause::Rebalance,
+                Error::Client(error) if is_transient(error) => RetryCause::Outage,
+                error if error.is_outage() => RetryCause::Outage,
+                _ => return Err(error),
             };
-            let now = Instant::now();
-            let since = self.trouble.map_or(now, |trouble| trouble.since);
-            if !(may_pass || is_refused) || now - since > self.shared.config.patience {
+            let Some(pause) = self.retry.on_error(Instant::now(), cause, self.shared.config.patience) else {
                 return Err(error);
-            }
+            };
             tracing::warn!(
                 "{}: beginning again from the last commit: {}",
                 self.name,
                 transport::Chain(&error)
             );
-            let pause = if is_refused { Duration::ZERO } else { RESTART_PAUSE };
-            self.trouble =
-                Some(Trouble { since, restarted: now + pause, is_outage: !is_refused && !is_rebalance });
             self.shared.metrics.restarts.increment();
             self.shared.look_at_topics.notify_one();
             self.drop_tasks();
@@ -399,10 +286,10 @@ impl StreamThread {
                 Err(again) => error = again.into(),
             }
         }
-        for id in self.given.keys().copied().collect::<Vec<_>>() {
-            self.open_task(id);
+        for id in self.tasks.runnable.keys().copied().collect::<Vec<_>>() {
+            self.tasks.open(id);
         }
-        self.commit_at = self.commit_at.min(Instant::now() + RESTART_PAUSE);
+        self.commits.due_at = self.commits.due_at.min(Instant::now() + RESTART_PAUSE);
         Ok(())
     }
 
@@ -411,7 +298,7 @@ impl StreamThread {
     async fn finish(&mut self) -> Result<(), Error> {
         while self.commit(Scope::All).await?.is_some() {
             // When the group has given the tasks to others, they do this work again.
-            if let Ok(event) = timeout(PAUSE, self.member.next()).await
+            if let Ok(event) = timeout(PAUSE, self.group.member.next()).await
                 && event.takes_tasks()
             {
                 return self.follow(event).await;

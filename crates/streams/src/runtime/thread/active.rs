@@ -3,7 +3,7 @@
 use super::{MAX_SLEEP, step_size::StepSize};
 use crate::{
     record::InputRecord,
-    runtime::{marks::Mark, metrics::TaskGauges, shared::Ownership},
+    runtime::{marks::Mark, metrics::TaskGauges, opening::OpenTask, shared::Ownership},
     task::Task,
 };
 use client::{Consumer, TopicPartition};
@@ -69,6 +69,21 @@ impl Feed {
 }
 
 impl ActiveTask {
+    pub(super) fn new(OpenTask { task, starts, has_new_start, committed, ownership }: OpenTask) -> Self {
+        Self {
+            task,
+            inputs: starts.into_iter().map(|(at, _)| (at, Feed::default())).collect(),
+            committed,
+            // The first step finds out when the timers are due.
+            timer: Some(Instant::now()),
+            has_worked: has_new_start,
+            uncommitted: 0,
+            step_size: StepSize::new(),
+            idle_since: None,
+            _ownership: ownership,
+        }
+    }
+
     /// The inputs of which no record waits.
     pub(super) fn empty_inputs(&self) -> impl Iterator<Item = &TopicPartition> {
         self.inputs.keys().filter(|at| self.task.waiting_in(at) == 0)

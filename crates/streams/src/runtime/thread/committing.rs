@@ -1,14 +1,17 @@
 //! Commits the work of a stream thread: waits for async calls, sends results and changelogs, commits the offsets, and
 //! writes the state.
 
-use super::{PAUSE, RESTART_PAUSE, StreamThread, step_size::STEP_TIME};
+use super::{
+    PAUSE, StreamThread,
+    retry::{RESTART_PAUSE, RetryState},
+    step_size::STEP_TIME,
+};
 use crate::{
     Progress,
     assign::TaskId,
     backend::WriteBatch,
     error::Error,
     runtime::{
-        Guarantee,
         layout::Layout,
         monitor,
         outputs::{self, LastLogged},
@@ -39,6 +42,22 @@ pub(super) enum Scope {
     Awaited,
 }
 
+/// When a stream thread commits next.
+pub(super) struct CommitSchedule {
+    pub(super) due_at: Instant,
+    /// When the tasks commit that others wait for.
+    progress_at: Instant,
+    /// A commit that is sent, but not confirmed by the group. The tasks rest until it is.
+    pub(super) pending: Option<Pending>,
+}
+
+impl CommitSchedule {
+    pub(super) fn new(interval: Duration) -> Self {
+        let now = Instant::now();
+        Self { due_at: now + interval, progress_at: now, pending: None }
+    }
+}
+
 pub(super) struct Pending {
     scope: Scope,
     commits: Vec<(TaskId, Commit, LastLogged)>,
@@ -46,68 +65,54 @@ pub(super) struct Pending {
 }
 
 impl StreamThread {
-    pub(super) fn is_over_budget(&self) -> bool {
-        let budget = self
-            .shared
-            .config
-            .state
-            .uncommitted_budget()
-            .min(self.shared.tuning.cache_bytes.unwrap_or(usize::MAX));
-        self.budget.set(self.uncommitted) || self.uncommitted > budget / self.shared.wakers.len()
-    }
-
-    pub(super) fn has_uncommitted_work(&self) -> bool {
-        self.tasks.values().any(|running| running.has_worked)
-    }
-
     fn is_awaited(&self, id: &TaskId) -> bool {
         self.shared.flow.awaited.contains(&id.subtopology)
     }
 
     pub(super) fn due_commit(&self) -> Option<Scope> {
         let now = Instant::now();
-        if self.is_rejoining {
+        if self.group.is_rebalancing() {
             return None;
         }
-        if now >= self.commit_at {
+        if now >= self.commits.due_at {
             return Some(Scope::All);
         }
         let has_news = || {
-            self.tasks.iter().any(|(id, running)| self.is_awaited(id) && running.needs_commit(&self.consumer))
+            self.tasks
+                .active
+                .iter()
+                .any(|(id, running)| self.is_awaited(id) && running.needs_commit(&self.inputs.consumer))
         };
         // A transaction has the records of all tasks.
-        let scope = if self.is_exactly_once() { Scope::All } else { Scope::Awaited };
-        (self.pending.is_none() && now >= self.progress_at && has_news()).then_some(scope)
+        let scope = if self.shared.config.is_exactly_once() { Scope::All } else { Scope::Awaited };
+        (self.commits.pending.is_none() && now >= self.commits.progress_at && has_news()).then_some(scope)
     }
 
     pub(super) fn until_commit(&self) -> Duration {
-        let is_awaited = || self.tasks.iter().any(|(id, running)| running.has_worked && self.is_awaited(id));
-        let due = if !self.is_rejoining && is_awaited() {
-            self.commit_at.min(self.progress_at)
+        let is_awaited =
+            || self.tasks.active.iter().any(|(id, running)| running.has_worked && self.is_awaited(id));
+        let due = if !self.group.is_rebalancing() && is_awaited() {
+            self.commits.due_at.min(self.commits.progress_at)
         } else {
-            self.commit_at
+            self.commits.due_at
         };
         due.saturating_duration_since(Instant::now())
-    }
-
-    pub(super) fn is_exactly_once(&self) -> bool {
-        self.shared.config.guarantee == Guarantee::ExactlyOnce
     }
 
     /// Commits what the tasks have done. If that is not possible for now, returns why, and the tasks rest until it is
     /// repeated.
     pub(super) async fn commit(&mut self, scope: Scope) -> Result<Option<client::Error>, Error> {
-        if !self.session.is_alive() {
-            return Ok(self.has_uncommitted_work().then(outputs::lapsed));
+        if !self.group.session.is_alive() {
+            return Ok(self.tasks.has_uncommitted_work().then(outputs::lapsed));
         }
-        if let Some(earlier) = self.pending.as_ref().map(|pending| pending.scope) {
+        if let Some(earlier) = self.commits.pending.as_ref().map(|pending| pending.scope) {
             let postponed = self.complete(Instant::now()).await?;
             if postponed.is_some() || earlier == Scope::All {
                 return Ok(postponed);
             }
         }
         let began = Instant::now();
-        self.pending = Some(Box::pin(self.prepare(scope)).await?);
+        self.commits.pending = Some(Box::pin(self.prepare(scope)).await?);
         self.complete(began).await
     }
 
@@ -126,15 +131,16 @@ impl StreamThread {
 
     /// Collects what has changed since the last commit, and sends it.
     async fn prepare(&mut self, scope: Scope) -> Result<Pending, Error> {
-        let mut ids = self.in_units();
+        let mut ids = self.tasks.in_units();
         ids.retain(|id| {
-            (scope == Scope::All || self.is_awaited(id)) && self.tasks[id].needs_commit(&self.consumer)
+            (scope == Scope::All || self.is_awaited(id))
+                && self.tasks.active[id].needs_commit(&self.inputs.consumer)
         });
         self.drain(ids.clone()).await?;
         let mut pending = Pending { scope, commits: Vec::new(), offsets: BTreeMap::new() };
-        let is_exactly_once = self.is_exactly_once();
+        let is_exactly_once = self.shared.config.is_exactly_once();
         for id in ids {
-            let running = self.tasks.get_mut(&id).expect("it was there a moment ago");
+            let running = self.tasks.active.get_mut(&id).expect("it was there a moment ago");
             let commit = running.task.prepare_commit();
             self.shared.metrics.count_drops(running.task.take_drops());
             let mut commit = commit?;
@@ -145,7 +151,9 @@ impl StreamThread {
             for at in running.inputs.keys() {
                 let processed =
                     commit.offsets.iter().find(|(known, _)| known == at).map(|(_, offset)| *offset);
-                let Some(offset) = processed.max(running.drained_to(at, &self.consumer)) else { continue };
+                let Some(offset) = processed.max(running.drained_to(at, &self.inputs.consumer)) else {
+                    continue;
+                };
                 // With its offsets, the group checks that the stream thread still has the tasks. So a transaction commits
                 // all of them.
                 if is_exactly_once || running.committed.get(at) != Some(&offset) {
@@ -164,13 +172,14 @@ impl StreamThread {
     async fn drain(&mut self, mut ids: Vec<TaskId>) -> Result<(), Error> {
         while !ids.is_empty() {
             let (mut left, mut has_more) = (Vec::new(), false);
-            let groups: Vec<&[TaskId]> = ids.chunk_by(|one, next| self.keep_pace(*one, *next)).collect();
+            let groups: Vec<&[TaskId]> =
+                ids.chunk_by(|one, next| self.tasks.keep_pace(*one, *next)).collect();
             for group in groups {
-                self.align_results(group);
+                self.tasks.align_results(group);
                 let mut outputs = Vec::with_capacity(group.len());
                 for id in group {
                     let (task, mut records) =
-                        (&mut self.tasks.get_mut(id).expect("the task runs").task, Vec::new());
+                        (&mut self.tasks.active.get_mut(id).expect("the task runs").task, Vec::new());
                     let progress = task.drain(now_ms(), Some(Instant::now() + STEP_TIME), &mut records);
                     self.shared.metrics.count_drops(task.take_drops());
                     let progress = progress?;
@@ -178,7 +187,7 @@ impl StreamThread {
                     left.extend((!matches!(progress, Progress::NeedsInput { .. })).then_some(*id));
                     outputs.push(records);
                 }
-                self.send_joined(self.unit(group[0]), outputs).await?;
+                self.send_joined(self.tasks.unit(group[0]), outputs).await?;
             }
             if has_more {
                 // A stop that has run out of time ends the commit here.
@@ -193,100 +202,83 @@ impl StreamThread {
 
     /// Commits the offsets of the pending commit, and writes the state.
     async fn complete(&mut self, began: Instant) -> Result<Option<client::Error>, Error> {
-        if self.pending.as_ref().is_some_and(|pending| !pending.commits.is_empty()) {
+        if self.commits.pending.as_ref().is_some_and(|pending| !pending.commits.is_empty()) {
             if let Some(reason) = self.commit_offsets().await? {
-                self.commit_at = Instant::now() + PAUSE;
+                self.commits.due_at = Instant::now() + PAUSE;
                 return Ok(Some(reason));
             }
             self.shared.metrics.committed(began.elapsed());
         }
-        let Some(Pending { scope, commits, offsets }) = self.pending.take() else { return Ok(None) };
+        let Some(Pending { scope, commits, offsets }) = self.commits.pending.take() else { return Ok(None) };
         let mut has_advanced = false;
         for (at, CommittedOffset { offset, .. }) in offsets {
-            let Some(running) = self.readers.get(&at).and_then(|id| self.tasks.get_mut(id)) else { continue };
+            let Some(running) = self.inputs.readers.get(&at).and_then(|id| self.tasks.active.get_mut(id))
+            else {
+                continue;
+            };
             has_advanced |= running.committed.insert(at.clone(), offset).unwrap_or(0) < offset;
-            if self.shared.repartitions.contains(&at.topic) {
-                self.processed.insert(at, offset);
-            }
+            self.purger.note_committed(&self.shared, at, offset);
         }
         let mut batches = Vec::with_capacity(commits.len());
         for (id, commit, logged) in commits {
-            let Some(running) = self.tasks.get_mut(&id) else { continue };
+            let Some(running) = self.tasks.active.get_mut(&id) else { continue };
             let ends = logged.into_iter().filter_map(|(topic, last)| {
                 // Without an offset, the state just says less than it has.
                 Some((topic, last.outcome()?.ok()?.offset? + 1))
             });
             batches.push(running.task.end_commit(commit, &ends.collect()));
             running.has_worked = false;
-            self.uncommitted -= std::mem::take(&mut running.uncommitted);
+            self.tasks.uncommitted -= std::mem::take(&mut running.uncommitted);
         }
         if !batches.is_empty() {
             // One large batch becomes a file at once. Several smaller ones would take the way through the journal.
             self.shared.config.state.write(WriteBatch::merge(batches))?;
         }
-        self.budget.set(self.uncommitted);
+        self.tasks.budget.set(self.tasks.uncommitted);
         self.schedule(scope, has_advanced);
-        self.purge();
+        self.purger.purge_if_due(&self.shared);
         Ok(None)
     }
 
     /// Returns why the offsets of the pending commit must be committed again later, if they must.
     async fn commit_offsets(&mut self) -> Result<Option<client::Error>, Error> {
-        let Some(Pending { offsets, .. }) = &mut self.pending else { return Ok(None) };
+        let Some(Pending { offsets, .. }) = &mut self.commits.pending else { return Ok(None) };
         // A topic that a pattern has matched can be deleted at any time. The group refuses its offsets from then on.
         let layout = self.shared.layout();
         offsets.retain(|at, _| layout.inputs.contains(&at.topic));
         check_topics(&self.shared, &layout, offsets)?;
         let is_outdated = |layout: &Layout| offsets.keys().any(|at| !layout.inputs.contains(&at.topic));
-        let member = self.member.metadata();
+        let member = self.group.member.metadata();
         tokio::select! {
             biased;
             committed = self.outputs.commit(&member, offsets) => return Ok(committed?),
             () = self.shared.wait_for_layout(is_outdated) => {}
         }
         let reason = client::Error::Awaited { what: "a commit without the deleted topic".to_owned() };
-        if self.is_exactly_once() { Err(reason.into()) } else { Ok(Some(reason)) }
+        if self.shared.config.is_exactly_once() { Err(reason.into()) } else { Ok(Some(reason)) }
     }
 
-    /// Sets the times of the next commits, and ends the trouble if the tasks get on again.
+    /// Sets the times of the next commits, and ends the retries if the tasks make progress again.
     fn schedule(&mut self, scope: Scope, has_advanced: bool) {
         let now = Instant::now();
         let has_state = self.shared.flow.awaits_state;
-        self.progress_at = now + if has_state { PROGRESS_INTERVAL_WITH_STATE } else { PROGRESS_INTERVAL };
+        self.commits.progress_at =
+            now + if has_state { PROGRESS_INTERVAL_WITH_STATE } else { PROGRESS_INTERVAL };
         if scope == Scope::Awaited {
             return;
         }
         let is_idle = || {
             self.tasks
+                .active
                 .values()
-                .all(|running| running.task.waiting() == 0 && !running.expects_records(&self.consumer))
+                .all(|running| running.task.waiting() == 0 && !running.expects_records(&self.inputs.consumer))
         };
-        let gets_on = self.trouble.is_some_and(|trouble| {
-            now >= trouble.restarted + RESTART_PAUSE
-                && self.aborts.is_empty()
-                && (has_advanced || self.is_paused || is_idle())
-        });
-        if gets_on {
-            self.trouble = None;
+        if self.tasks.opening().next().is_none() && (has_advanced || self.is_paused || is_idle()) {
+            self.retry.on_progress(now);
         }
         let interval = self.shared.config.commit_interval();
-        self.commit_at = now + if self.trouble.is_some() { interval.min(RESTART_PAUSE) } else { interval };
-    }
-
-    /// Deletes records of repartition topics that were processed.
-    fn purge(&mut self) {
-        if Instant::now() < self.purge_at || self.processed.is_empty() {
-            return;
-        }
-        self.purge_at = Instant::now() + self.shared.tuning.purge_interval;
-        let (admin, processed) = (self.shared.admin.clone(), std::mem::take(&mut self.processed));
-        tokio::spawn(async move {
-            for (at, deleted) in admin.delete_records(&processed).await {
-                if let Err(error) = deleted {
-                    tracing::debug!("cannot delete processed records of {at}: {error}");
-                }
-            }
-        });
+        self.commits.due_at =
+            now + if self.retry == RetryState::Healthy { interval } else { interval.min(RESTART_PAUSE) };
     }
 }
 

@@ -1,15 +1,19 @@
 //! Gives fetched records to their tasks, and pauses inputs of which enough waits.
 
-use super::StreamThread;
+use super::{active::ActiveTask, idling, tasks::TaskSet};
 use crate::{
     DropReason,
     assign::TaskId,
+    drops::Drops,
     error::{BoxError, Decision, Error, ErrorKind, FailedRecord},
-    record::{Headers, InputRecord},
-    runtime::shared::now_ms,
+    record::InputRecord,
+    runtime::{
+        logs,
+        shared::{Shared, now_ms},
+    },
 };
-use client::consumer::FetchedBatch;
-use std::{slice, time::Duration};
+use client::{Consumer, TopicPartition, consumer::FetchedBatch};
+use std::{collections::HashMap, slice, sync::Arc, time::Duration};
 
 /// How many batches are taken between two steps.
 const BATCHES: usize = 64;
@@ -18,12 +22,33 @@ const MAX_EXPECTED_RECORDS: usize = 4096;
 /// How many bytes of records wait in all tasks of an instance. Each input can have one batch more than its share.
 const INPUT_MEMORY: usize = 8 << 20;
 
-impl StreamThread {
+/// The consumer of a stream thread.
+pub(super) struct Inputs {
+    shared: Arc<Shared>,
+    pub(super) consumer: Consumer,
+    /// The active task of each assigned partition.
+    pub(super) readers: HashMap<TopicPartition, TaskId>,
+    pub(super) drops: Drops,
+}
+
+impl Inputs {
+    pub(super) fn new(shared: &Arc<Shared>) -> Self {
+        let consumer = idling::consumer(shared);
+        Self { shared: Arc::clone(shared), consumer, readers: HashMap::new(), drops: Drops::default() }
+    }
+
+    pub(super) fn unassign(&mut self, running: &ActiveTask) {
+        for at in running.inputs.keys() {
+            self.consumer.unassign(at);
+            self.readers.remove(at);
+        }
+    }
+
     /// Takes what has arrived.
-    pub(super) async fn fetch(&mut self) -> Result<(), Error> {
+    pub(super) async fn fetch(&mut self, tasks: &mut TaskSet) -> Result<(), Error> {
         for _ in 0..BATCHES {
             let polled = self.consumer.poll(Duration::ZERO).await;
-            if !self.take(polled)? {
+            if !self.take(tasks, polled)? {
                 break;
             }
         }
@@ -33,6 +58,7 @@ impl StreamThread {
     /// Gives a batch to its task. Returns whether there was one.
     pub(super) fn take(
         &mut self,
+        tasks: &mut TaskSet,
         polled: Result<Option<FetchedBatch>, client::Error>,
     ) -> Result<bool, Error> {
         let batch = match polled {
@@ -47,43 +73,26 @@ impl StreamThread {
         let Some(&id) = self.readers.get(&at) else { return Ok(true) };
         let expected = usize::try_from(batch.batch().record_count).unwrap_or(0).min(MAX_EXPECTED_RECORDS);
         let (mut records, mut bytes, mut broken) = (Vec::with_capacity(expected), 0, None);
-        let shared = |part: Option<&[u8]>| part.map(|part| batch.shared(part));
-        let header = |it: client::producer::Header<'_>| {
-            (String::from_utf8_lossy(it.key).into_owned(), shared(it.value))
-        };
         for record in batch.records() {
             match record {
                 Ok(record) => {
-                    let headers = if record.headers.is_empty() {
-                        Headers::default()
-                    } else {
-                        record.headers.map(header).collect()
-                    };
-                    let (key, value) = (shared(record.key), shared(record.value));
-                    let record = InputRecord {
-                        offset: record.offset.0,
-                        timestamp: record.timestamp,
-                        key,
-                        value,
-                        headers,
-                    };
-                    bytes += size(&record);
+                    let record = logs::input(&batch, record);
+                    bytes += size_of::<InputRecord>() + record.size();
                     records.push(record);
                 }
                 Err(error) => broken = Some(error),
             }
         }
         self.shared.metrics.polled.add(records.len() as u64);
-        let running = self.tasks.get_mut(&id).expect("only a task that runs is a reader");
+        let running = tasks.active.get_mut(&id).expect("only a task that runs is a reader");
         running.inputs.entry(at.clone()).or_default().add(&records, bytes);
         running.task.offer(&at, records)?;
-        self.regulate(id)?;
+        self.regulate(running)?;
         broken.map_or(Ok(true), |error| self.judge(error).map(|()| true))
     }
 
     /// Pauses the inputs of a task of which enough waits, and resumes the others.
-    pub(super) fn regulate(&mut self, id: TaskId) -> Result<(), Error> {
-        let Some(running) = self.tasks.get_mut(&id) else { return Ok(()) };
+    pub(super) fn regulate(&mut self, running: &mut ActiveTask) -> Result<(), Error> {
         let share = INPUT_MEMORY / self.shared.wakers.len() / self.readers.len().max(1);
         for (at, feed) in &mut running.inputs {
             let waiting = running.task.waiting_in(at);
@@ -119,10 +128,4 @@ impl StreamThread {
             }
         }
     }
-}
-
-fn size(record: &InputRecord) -> usize {
-    let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);
-    let headers = record.headers.iter().map(|(name, value)| name.len() + length(value));
-    size_of::<InputRecord>() + length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }

@@ -2,7 +2,7 @@
 //!
 //! Records, the group and a stop still wake them at once.
 
-use super::{StreamThread, assignment::NextRound};
+use super::{StreamThread, group::NextRound, retry::RetryState};
 use crate::runtime::{health::Activity, shared::Shared};
 use client::{Consumer, consumer};
 use std::time::{Duration, Instant};
@@ -27,20 +27,20 @@ impl StreamThread {
         if self.shared.tuning.pool.is_none() {
             return false;
         }
-        let is_calm = self.activity == Activity::Running
-            && self.next_round == NextRound::Never
-            && self.pending.is_none()
-            && self.trouble.is_none()
-            && self.histories.is_empty()
-            && self.tasks.values().all(|running| {
+        let is_calm = self.status.activity == Activity::Running
+            && self.group.next_round == NextRound::Never
+            && self.commits.pending.is_none()
+            && self.retry == RetryState::Healthy
+            && self.histories.units().is_empty()
+            && self.tasks.active.values().all(|running| {
                 running.task.waiting() + running.task.pending_calls() == 0
                     && running.timer.is_none()
-                    && !running.needs_commit(&self.consumer)
+                    && !running.needs_commit(&self.inputs.consumer)
             });
         let now = Instant::now();
         if !is_calm {
-            self.busy_at = now;
+            self.status.busy_at = now;
         }
-        now - self.busy_at >= IDLE_AFTER
+        now - self.status.busy_at >= IDLE_AFTER
     }
 }

@@ -1,0 +1,119 @@
+//! Decides how far tasks may go in their next step, so that they get ahead neither of each other nor of the writers of
+//! their repartition topics.
+use super::{active::ActiveTask, tasks::TaskSet};
+use crate::{
+    assign::TaskId,
+    error::Error,
+    runtime::{
+        pace::{self, Input},
+        shared::Shared,
+    },
+};
+use client::Consumer;
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// How long tasks wait for one that should keep pace with them.
+const MAX_PACE_WAIT: Duration = Duration::from_secs(10);
+
+/// A mark that is not reached after this time is taken again, because the log may have been truncated.
+const MAX_MARK_WAIT: Duration = Duration::from_secs(5);
+
+/// How far the tasks of a group may go in their next steps.
+#[derive(Clone, Copy)]
+pub(super) struct StepBound {
+    /// For each input. With 0, only timers fire and finished calls are handed on.
+    pub(super) records: usize,
+    /// The time that all tasks go up to, if there are several.
+    pub(super) up_to: Option<i64>,
+}
+
+pub(super) struct Aligner {
+    shared: Arc<Shared>,
+    /// Since when the tasks of a unit wait for one of them.
+    waiting_since: HashMap<i32, Instant>,
+}
+
+impl Aligner {
+    pub(super) fn new(shared: &Arc<Shared>) -> Self {
+        Self { shared: Arc::clone(shared), waiting_since: HashMap::new() }
+    }
+
+    pub(super) fn bound(
+        &mut self,
+        tasks: &mut TaskSet,
+        consumer: &Consumer,
+        group: &[TaskId],
+        now: Instant,
+    ) -> Result<StepBound, Error> {
+        const CLOSED: Result<StepBound, Error> = Ok(StepBound { records: 0, up_to: None });
+        let unit = tasks.unit(group[0]);
+        // Opening a task ends by itself. Whoever went ahead meanwhile would make its records late.
+        if tasks.writes_for_others(unit) && tasks.opening().any(|id| tasks.unit(*id) == unit) {
+            return CLOSED;
+        }
+        if group.iter().all(|id| tasks.active[id].task.waiting() == 0) {
+            self.waiting_since.remove(&unit);
+            return CLOSED;
+        }
+        let records = self.covered(tasks, consumer, group);
+        if records == 0 {
+            return CLOSED;
+        }
+        let (max_idle, mut inputs) = (self.shared.tuning.max_task_idle, Vec::new());
+        for id in group {
+            let running = tasks.active.get_mut(id).expect("the group is made of running tasks");
+            let waits = running.waits_for_others(consumer, max_idle, now);
+            if group.len() == 1 {
+                return if waits { CLOSED } else { Ok(StepBound { records, up_to: None }) };
+            }
+            // A task whose calls are at their limit takes nothing, and the others must not get ahead of it.
+            let step = if running.task.makes_calls() { 1 } else { running.step_size.records().min(records) };
+            inputs.push(match running.task.reach(step)? {
+                Some(up_to) if !waits => Input::Waits { up_to },
+                None if !running.expects_records(consumer) => Input::Ended,
+                _ => Input::Comes,
+            });
+        }
+        if let Some(up_to) = pace::up_to(inputs.iter().copied()) {
+            self.waiting_since.remove(&unit);
+            return Ok(StepBound { records, up_to: Some(up_to) });
+        }
+        // A partition without a leader must not stop the others for ever.
+        if now.saturating_duration_since(*self.waiting_since.entry(unit).or_insert(now)) < MAX_PACE_WAIT {
+            return CLOSED;
+        }
+        Ok(StepBound {
+            records,
+            up_to: pace::up_to(inputs.into_iter().filter(|input| *input != Input::Comes)),
+        })
+    }
+
+    /// How many records each task of a group can take without running ahead of the writers of an empty input.
+    fn covered(&self, tasks: &TaskSet, consumer: &Consumer, group: &[TaskId]) -> usize {
+        let unit = tasks.unit(group[0]);
+        let Some(reader) = self.shared.flow.readers.get(&unit) else { return usize::MAX };
+        let tasks = || group.iter().map(|id| &tasks.active[id]);
+        let mut empty = tasks()
+            .flat_map(ActiveTask::empty_inputs)
+            .filter(|at| reader.topics.contains(&at.topic))
+            .peekable();
+        if empty.peek().is_none() {
+            return usize::MAX;
+        }
+        let Some(mark) = self.shared.marks.last(unit) else {
+            self.shared.marks.request(unit);
+            return 0;
+        };
+        let is_reached =
+            empty.all(|at| consumer.position(at).map(|next| next.offset) >= mark.after.get(at).copied());
+        let covered = tasks().map(|running| running.covered_by(&mark)).min().unwrap_or(0);
+        if covered == 0 || (!is_reached && mark.began.elapsed() > MAX_MARK_WAIT) {
+            self.shared.marks.request(unit);
+        }
+        if is_reached { covered } else { 0 }
+    }
+}

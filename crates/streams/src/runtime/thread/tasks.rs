@@ -1,0 +1,136 @@
+//! The tasks of a stream thread while they open, run and close, and the memory of their uncommitted changes.
+use super::active::ActiveTask;
+use crate::{
+    ChangeBudget,
+    assign::{TaskId, Tasks},
+    error::Error,
+    runtime::{
+        layout::Layout,
+        opening::{self, OpenTask},
+        shared::Shared,
+    },
+};
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::task::{AbortHandle, JoinSet};
+
+type OpenResult = (TaskId, Result<OpenTask, Error>);
+
+pub(super) struct TaskSet {
+    shared: Arc<Shared>,
+    /// The layout that the tasks were opened for.
+    pub(super) layout: Arc<Layout>,
+    /// The part of the assignment that the layout has.
+    pub(super) runnable: Tasks,
+    pub(super) active: BTreeMap<TaskId, ActiveTask>,
+    opening: BTreeMap<TaskId, AbortHandle>,
+    open_jobs: JoinSet<OpenResult>,
+    /// Processors of tasks that have ended, while they close.
+    pub(super) closing: JoinSet<()>,
+    /// The bytes of all changes that wait for a commit.
+    pub(super) uncommitted: usize,
+    /// Tells the other applications in the same state about these bytes.
+    pub(super) budget: ChangeBudget,
+}
+
+impl TaskSet {
+    pub(super) fn new(shared: &Arc<Shared>) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            layout: shared.layout(),
+            runnable: Tasks::new(),
+            active: BTreeMap::new(),
+            opening: BTreeMap::new(),
+            open_jobs: JoinSet::new(),
+            closing: JoinSet::new(),
+            uncommitted: 0,
+            budget: shared.config.state.change_budget(),
+        }
+    }
+
+    /// Begins to open a task in the background.
+    pub(super) fn open(&mut self, id: TaskId) {
+        let Some(inputs) = self.runnable.get(&id).cloned() else { return };
+        let shared = Arc::clone(&self.shared);
+        let job = self.open_jobs.spawn(async move { (id, opening::open(shared, id, inputs).await) });
+        self.opening.insert(id, job);
+    }
+
+    pub(super) fn opening(&self) -> impl Iterator<Item = &TaskId> {
+        self.opening.keys()
+    }
+
+    /// Waits until a task is open, or has failed to open. If this call is dropped, nothing is lost.
+    pub(super) async fn next_open(&mut self) -> Result<OpenResult, Error> {
+        while let Some(ended) = self.open_jobs.join_next_with_id().await {
+            match ended {
+                // It may have been given to others meanwhile, and come back.
+                Ok((job, (id, opened))) if self.opening.get(&id).map(AbortHandle::id) == Some(job) => {
+                    self.opening.remove(&id);
+                    return Ok((id, opened));
+                }
+                Err(error) if !error.is_cancelled() => return Err(Error::Thread(error.into())),
+                _ => {}
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Removes a task. Returns it if it was active, and otherwise stops opening it.
+    pub(super) fn take(&mut self, id: TaskId) -> Option<ActiveTask> {
+        if let Some(job) = self.opening.remove(&id) {
+            job.abort();
+        }
+        let running = self.active.remove(&id)?;
+        self.uncommitted -= running.uncommitted;
+        self.budget.set(self.uncommitted);
+        Some(running)
+    }
+
+    /// Waits until the removed tasks have released their state and closed their processors.
+    pub(super) async fn shut_down(mut self) {
+        self.open_jobs.shutdown().await;
+        self.closing.join_all().await;
+    }
+
+    pub(super) fn is_over_budget(&self) -> bool {
+        let Shared { config, tuning, wakers, .. } = &*self.shared;
+        let budget = config.state.uncommitted_budget().min(tuning.cache_bytes.unwrap_or(usize::MAX));
+        self.budget.set(self.uncommitted) || self.uncommitted > budget / wakers.len()
+    }
+
+    /// The tasks, with those of each unit next to each other.
+    pub(super) fn in_units(&self) -> Vec<TaskId> {
+        let mut ids: Vec<TaskId> = self.active.keys().copied().collect();
+        if !self.shared.flow.circles.is_empty() {
+            ids.sort_by_key(|id| self.unit(*id));
+        }
+        ids
+    }
+
+    pub(super) fn unit(&self, id: TaskId) -> i32 {
+        self.shared.flow.unit(id.subtopology)
+    }
+
+    /// Whether two tasks write to the same topics of the application.
+    pub(super) fn keep_pace(&self, one: TaskId, other: TaskId) -> bool {
+        self.unit(one) == self.unit(other) && self.writes_for_others(one.subtopology)
+    }
+
+    pub(super) fn writes_for_others(&self, subtopology: i32) -> bool {
+        self.layout.part(subtopology).is_some_and(|part| !part.repartition_sinks.is_empty())
+    }
+
+    /// Lets the results of async calls go on only as far as all tasks of a group have them. A slow call would else make the
+    /// records of its task late behind a repartition.
+    pub(super) fn align_results(&mut self, group: &[TaskId]) {
+        let ready = group.iter().filter_map(|id| Some(self.active.get_mut(id)?.task.ready_up_to()));
+        let limit = ready.min().filter(|_| group.len() > 1);
+        for id in group {
+            self.active.get_mut(id).expect("the group is made of running tasks").task.limit_results(limit);
+        }
+    }
+
+    pub(super) fn has_uncommitted_work(&self) -> bool {
+        self.active.values().any(|running| running.has_worked)
+    }
+}
