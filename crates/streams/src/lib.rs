@@ -61,6 +61,7 @@ mod run;
 mod runtime;
 pub mod serde;
 mod store;
+mod sync;
 mod task;
 mod time;
 mod topics;

@@ -9,7 +9,6 @@ pub(crate) use trust::{Log, Verdict, judge};
 
 use crate::{
     assign::TaskId,
-    backend::WriteBatch,
     error::Error,
     record::InputRecord,
     store::{Checkpoint, MetaRow, State, StoreId, StoreKind, StoreSpec, Stores, changelog_topic, layout},
@@ -106,7 +105,7 @@ impl Restoration {
             _ => Uuid::max(),
         };
         let identity = Log { topic_id, ..*log }.identity(self.stores.kind(follower.store));
-        write_rows(self.stores.state(), vec![identity.row(&follower.name, at.partition)])
+        self.stores.state().write_rows(vec![identity.row(&follower.name, at.partition)])
     }
 
     /// Clears the stores that cannot go on from their checkpoints. `now` is from before the changelogs were looked up.
@@ -128,7 +127,7 @@ impl Restoration {
                         clear_stores(&state, task, &self.unlogged, "the application was reset")?;
                     }
                     self.stores.clear(follower.store)?;
-                    write_rows(&state, vec![log.identity(kind).row(name, at.partition)])?;
+                    state.write_rows(vec![log.identity(kind).row(name, at.partition)])?;
                     Checkpoint { offset: log.first, written: now }
                 }
             };
@@ -182,7 +181,7 @@ impl Restoration {
         let row = |follower: &Follower| {
             (MetaRow::Changelog { name: &follower.name, partition: at.partition }.key(), None)
         };
-        write_rows(self.stores.state(), followers.map(row).collect())
+        self.stores.state().write_rows(followers.map(row).collect())
     }
 
     fn follower(&mut self, at: &TopicPartition) -> Option<&mut Follower> {
@@ -226,15 +225,6 @@ impl Restoration {
     }
 }
 
-/// Writes rows that are not part of a store, in any order.
-pub(crate) fn write_rows(
-    state: &State,
-    mut entries: Vec<(bytes::Bytes, Option<bytes::Bytes>)>,
-) -> Result<(), Error> {
-    entries.sort();
-    state.write(WriteBatch { cleared: Vec::new(), entries })
-}
-
 /// Returns the offset up to which this state has processed an input, and forgets the time that it had reached there.
 ///
 /// The group's committed offsets carry that time, too. Only theirs is right after the offsets were reset.
@@ -244,7 +234,7 @@ pub(crate) fn take_input_position(state: &State, at: &TopicPartition) -> Result<
         return Ok(None);
     };
     if time >= 0 {
-        write_rows(state, vec![(row, Some(layout::row([position, -1])))])?;
+        state.write_rows(vec![(row, Some(layout::row([position, -1])))])?;
     }
     Ok(Some(position))
 }

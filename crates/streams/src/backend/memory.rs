@@ -53,27 +53,21 @@ impl Backend for Memory {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        Box::new(MemorySnapshot(self.0.read().unwrap_or_else(PoisonError::into_inner).clone()))
+        let map = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
+        Box::new(MemorySnapshot(Self(RwLock::new(map))))
     }
 }
 
 /// A copy of the map. The bytes are shared with it.
-struct MemorySnapshot(BTreeMap<Bytes, Bytes>);
+struct MemorySnapshot(Memory);
 
 impl Snapshot for MemorySnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
-        Ok(self.0.get(key).cloned())
+        self.0.get(key)
     }
 
     fn scan(&self, from: Bytes, to: Bytes, order: Order) -> Box<dyn Iterator<Item = Entry> + '_> {
-        if from >= to {
-            return Box::new(std::iter::empty());
-        }
-        let entries = self.0.range(from..to).map(|(key, value)| Ok((key.clone(), value.clone())));
-        match order {
-            Order::Ascending => Box::new(entries),
-            Order::Descending => Box::new(entries.rev()),
-        }
+        self.0.scan(from, to, order)
     }
 }
 

@@ -14,6 +14,7 @@ use crate::{
     },
     record::{Change, Datum},
     serde::{ChangeSerde, DynSerde, I64},
+    sync::lock,
     topology::{
         SourceTopic,
         graph::{Graph, GraphId},
@@ -21,7 +22,7 @@ use crate::{
 };
 use std::{
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// A stream whose records are aggregated by key.
@@ -67,7 +68,7 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         if !self.stream.moved {
             return self.stream.node;
         }
-        let mut shared = self.repartitioned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = lock(&self.repartitioned);
         if let Some(node) = shared.filter(|_| self.name.is_some()) {
             // Java uses the numbers of the names up all the same.
             self.graph().skip_names(3);
@@ -238,7 +239,7 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
 
     /// The source behind the repartition topic.
     fn in_place(&self, sink: &str, source: &str, store: &str, store_is_named: bool) -> GraphId {
-        let mut shared = self.repartitioned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = lock(&self.repartitioned);
         if let Some(node) = shared.filter(|_| self.grouped.name.is_some()) {
             return node;
         }

@@ -16,6 +16,7 @@ use crate::{
     record::{Datum, Record, StreamRecord},
     run::{Context, NodeFactory},
     serde::DynSerde,
+    sync::lock,
     topology::{
         Role, SinkTopic, SourceTopic,
         graph::{Graph, GraphId},
@@ -23,7 +24,7 @@ use crate::{
 };
 use std::{
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// A stream of records with keys of type `K` and values of type `V`.
@@ -312,7 +313,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let node = self.graph.add(&name, &[self.node], {
             let (name, conditions) = (name.clone(), Arc::clone(&conditions));
             move |builder, site| {
-                let conditions = conditions.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                let conditions = lock(&conditions).clone();
                 builder.processor(&name, branching(conditions), &site.parents, Vec::new());
             }
         });
@@ -349,7 +350,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         }
         let keys = needed(&self.graph, keys, &format!("the key of the repartition topic {prefix}"));
         let values = needed(&self.graph, values, &format!("the value of the repartition topic {prefix}"));
-        let mut shared = self.repartitioned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = lock(&self.repartitioned);
         let (name, node) = match &*shared {
             Some((name, node)) if prefix == self.name => {
                 // Java uses the numbers of the names up all the same.
@@ -506,7 +507,7 @@ impl<K: Datum, V: Datum> Branches<K, V> {
         &mut self,
         condition: impl Fn(Option<&K>, &V) -> bool + Send + Sync + 'static,
     ) -> KStream<K, V> {
-        let mut conditions = self.conditions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut conditions = lock(&self.conditions);
         conditions.push(Arc::new(condition));
         let number = conditions.len();
         drop(conditions);

@@ -93,7 +93,6 @@ fn missed(Checkpoint { offset, written }: Checkpoint, log: &Log, now: i64) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::restore::write_rows;
 
     const KIND: StoreKind = StoreKind::Window { retention: 600_000 };
     const LOG: Log = Log { topic_id: Uuid::from_u128(7), first: 0, end: 20, deletions_kept_ms: Some(1000) };
@@ -103,7 +102,7 @@ mod tests {
         let state = State::default();
         assert_eq!(judge(&state, ("a", 0), kind, &log, now).unwrap(), Verdict::Rebuild(Reason::NoCheckpoint));
         let rows = vec![Checkpoint { offset: 10, written: 0 }.row("a", 0), LOG.identity(KIND).row("a", 0)];
-        write_rows(&state, rows).unwrap();
+        state.write_rows(rows).unwrap();
         match judge(&state, ("a", 0), kind, &log, now).unwrap() {
             Verdict::Resume(_) => None,
             Verdict::Rebuild(reason) => Some(reason),

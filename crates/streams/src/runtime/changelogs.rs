@@ -2,7 +2,7 @@
 //! connections and fetch buffers.
 
 use super::shared::ConnectedClient;
-use crate::assign::TaskId;
+use crate::{assign::TaskId, sync::lock};
 use client::{
     Cluster, Consumer, Error, TopicPartition,
     admin::IsolationLevel,
@@ -10,7 +10,7 @@ use client::{
 };
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, OnceLock},
     time::{Duration, Instant},
 };
 use tokio::sync::mpsc;
@@ -85,7 +85,7 @@ impl ChangelogReader {
 
     /// How many records the saved state of a task lacks. `None` unless it has followed its changelogs a moment ago.
     pub(super) fn lag(&self, task: TaskId) -> Option<u64> {
-        self.lags()
+        lock(&self.lags)
             .get(&task)
             .filter(|(_, confirmed)| confirmed.elapsed() < LAG_LIFETIME)
             .map(|(lag, _)| *lag)
@@ -93,16 +93,12 @@ impl ChangelogReader {
 
     /// Returns whether the lag counts as known.
     pub(super) fn set_lag(&self, task: TaskId, lag: u64, confirmed: Instant) -> bool {
-        self.lags().insert(task, (lag, confirmed));
+        lock(&self.lags).insert(task, (lag, confirmed));
         confirmed.elapsed() < LAG_LIFETIME
     }
 
     pub(super) fn forget_lag(&self, task: TaskId) {
-        self.lags().remove(&task);
-    }
-
-    fn lags(&self) -> MutexGuard<'_, HashMap<TaskId, (u64, Instant)>> {
-        self.lags.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.lags).remove(&task);
     }
 }
 

@@ -5,7 +5,7 @@
 
 use super::{
     instance::link_serdes,
-    logs,
+    logs, outputs,
     shared::{Shared, now_ms},
 };
 use crate::{
@@ -18,7 +18,6 @@ use crate::{
 use client::{
     Consumer, OnUnknownTopic, Producer, TopicPartition,
     consumer::{self, End, FetchedBatch, OnOutOfRange, Start},
-    producer::{Header, Record},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -172,12 +171,8 @@ impl GlobalReader {
     async fn send_dead_letters(&mut self) -> Result<(), client::Error> {
         let producer = Producer::new(&self.shared.producer.cluster, self.shared.producer.config.clone());
         let mut deliveries = Vec::new();
-        for OutputRecord { topic, timestamp, key, value, headers, .. } in &self.dead_letters {
-            let headers =
-                headers.iter().map(|(name, value)| Header { key: name.as_bytes(), value: value.as_deref() });
-            let (key, value, headers) = (key.as_deref(), value.as_deref(), &headers.collect::<Vec<_>>());
-            let record = Record { topic, partition: None, timestamp: Some(*timestamp), key, value, headers };
-            deliveries.push(producer.send(record).await?);
+        for letter in &self.dead_letters {
+            deliveries.push(producer.send(outputs::to_send(letter, &outputs::headers(letter), None)).await?);
         }
         producer.flush().await?;
         for delivery in deliveries {
@@ -222,7 +217,7 @@ impl GlobalReader {
             added.push((at.clone(), Progress { log: *log, looked_up: time, checkpoint, is_saved: true }));
         }
         if !added.is_empty() {
-            restore::write_rows(&self.shared.config.state, rows)?;
+            self.shared.config.state.write_rows(rows)?;
             self.consumer.assign(&starts, End::Never).await?;
             self.partitions.extend(added);
         }
@@ -259,7 +254,7 @@ impl GlobalReader {
             );
             progress.is_saved = true;
         }
-        if rows.is_empty() { Ok(()) } else { restore::write_rows(&self.shared.config.state, rows) }
+        if rows.is_empty() { Ok(()) } else { self.shared.config.state.write_rows(rows) }
     }
 
     /// If the error says that a log has lost the position, makes the next start rebuild the tables.
@@ -268,10 +263,8 @@ impl GlobalReader {
             return explain(error);
         };
         let row = |name| (MetaRow::Changelog { name, partition: at.partition }.key(), None);
-        let forgotten = restore::write_rows(
-            &self.shared.config.state,
-            stores(&self.shared, &at.topic).map(row).collect(),
-        );
+        let forgotten =
+            self.shared.config.state.write_rows(stores(&self.shared, &at.topic).map(row).collect());
         forgotten.err().unwrap_or_else(|| needs_restart(&error.to_string()))
     }
 }
@@ -340,8 +333,8 @@ fn resume_or_clear(
         let row = |(at, _): (&TopicPartition, _)| {
             (MetaRow::Changelog { name, partition: at.partition }.key(), None)
         };
-        restore::write_rows(state, logs().map(row).collect())?;
-        let spec = StoreSpec { name: name.into(), kind: KIND, logged: false, cached: false };
+        state.write_rows(logs().map(row).collect())?;
+        let spec = StoreSpec::global(name);
         let mut table = Stores::open(state.clone(), "", -1, &[spec], false)?;
         let store = table.find(name)?;
         if !table.is_empty(store) {

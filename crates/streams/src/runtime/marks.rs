@@ -11,12 +11,8 @@
 //! Whoever has read a repartition topic up to (3) has everything that comes from records which existed at (1). So it may
 //! process its other inputs up to (1). Writers never wait for readers, and marks are taken only while a task needs one.
 
-use super::{
-    flow::Flow,
-    layout::Layout,
-    shared::{Shared, lock},
-};
-use crate::error::Error;
+use super::{flow::Flow, layout::Layout, logs, shared::Shared};
+use crate::{error::Error, sync::lock};
 use client::{
     TopicPartition,
     admin::{IsolationLevel, OffsetSpec, OffsetsOf},
@@ -123,13 +119,9 @@ async fn ends(shared: &Shared, partitions: &[TopicPartition]) -> Result<Offsets,
     };
     let mut ends = Offsets::new();
     for isolation in [IsolationLevel::ReadCommitted, IsolationLevel::ReadUncommitted] {
-        let alike = partitions.iter().filter(|at| isolation_of(at) == isolation);
-        let requested: BTreeMap<_, _> = alike.map(|at| (at.clone(), OffsetSpec::Latest)).collect();
-        if requested.is_empty() {
-            continue;
-        }
-        for (at, listed) in shared.admin.list_offsets(&requested, isolation).await {
-            ends.insert(at, listed?.offset.unwrap_or(0));
+        let alike: Vec<_> = partitions.iter().filter(|at| isolation_of(at) == isolation).cloned().collect();
+        if !alike.is_empty() {
+            ends.extend(logs::offsets(shared, &alike, OffsetSpec::Latest, isolation).await?);
         }
     }
     Ok(ends)

@@ -1,8 +1,8 @@
 //! The metrics of an application. Those that Kafka Streams has go by its names, as the usual rules of the JMX exporter
 //! spell them. The others begin with `mainstem_streams_`.
 
-use super::{Health, RestoreEvent, Status, shared::lock};
-use crate::{DropReason, TaskId};
+use super::{Health, RestoreEvent, Status};
+use crate::{DropReason, TaskId, sync::lock};
 use client::TopicPartition;
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 use telemetry::{Counter, Encoder, Kind, Number};

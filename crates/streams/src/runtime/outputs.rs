@@ -7,7 +7,7 @@
 mod channel;
 mod limits;
 
-pub(super) use channel::lapsed;
+pub(super) use channel::{headers, lapsed, to_send};
 
 use super::{
     Guarantee,

@@ -4,13 +4,13 @@
 //! of the runtime's blocking pool whenever it has been woken. So it may compute or block without holding up anybody else,
 //! and has no thread while it waits.
 
-use crate::error::Error;
+use crate::{error::Error, sync::lock};
 use std::{
     fmt,
     future::Future,
     pin::Pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
     },
     task::{Context, Wake, Waker},
@@ -114,8 +114,7 @@ struct OnDemand {
 
 impl OnDemand {
     fn poll(self: Arc<Self>) {
-        let (waker, slot) =
-            (Waker::from(Arc::clone(&self)), || self.future.lock().unwrap_or_else(PoisonError::into_inner));
+        let (waker, slot) = (Waker::from(Arc::clone(&self)), || lock(&self.future));
         loop {
             let wakes = self.wakes.load(Ordering::Acquire);
             let Some(mut future) = slot().take() else { return };

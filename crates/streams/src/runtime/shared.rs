@@ -19,13 +19,14 @@ use crate::{
         messages::{Hosts, PartitionsByHost},
     },
     error::Error,
+    sync::lock,
     topology::Topology,
 };
 use client::{Admin, Cluster, TopicPartition, consumer, group::Session, producer};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicI64, Ordering},
         mpsc,
     },
@@ -349,10 +350,6 @@ impl Shared {
 
 fn known_lag(lag: &AtomicI64) -> Option<u64> {
     u64::try_from(lag.load(Ordering::Relaxed)).ok()
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The wall-clock time in milliseconds since 1970.

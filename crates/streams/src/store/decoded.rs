@@ -8,12 +8,13 @@ use crate::{
     record::Datum,
     run::{InitContext, Run},
     serde::Serde,
+    sync::lock,
 };
 use bytes::Bytes;
 use std::{
     any::Any,
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, PoisonError},
 };
 
 /// What an entry takes besides its key and value, here or later in its store.
@@ -239,21 +240,17 @@ impl LookupCache {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Lookups> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn clear(&self) {
-        let mut lookups = self.lock();
+        let mut lookups = lock(&self.0);
         lookups.values = HashMap::new();
         lookups.room.give_back();
     }
 
     /// A full cache begins anew.
     fn insert(&self, key: &[u8], value: Box<dyn Any + Send>, size: usize) {
-        let has_room = self.lock().room.take(ENTRY_SIZE / 2 + key.len() + size);
+        let has_room = lock(&self.0).room.take(ENTRY_SIZE / 2 + key.len() + size);
         if has_room {
-            self.lock().values.insert(Bytes::copy_from_slice(key), value);
+            lock(&self.0).values.insert(Bytes::copy_from_slice(key), value);
         } else {
             self.clear();
         }
@@ -284,7 +281,7 @@ impl Stores {
         let cache = &self.stores[id.0].lookups;
         let read = || self.get(id, key)?.map(|bytes| format.read_stamped(&bytes)).transpose();
         let Some(size_of) = format.values.size_in_memory() else { return read() };
-        let known = cache.lock().values.get(key).and_then(|known| known.downcast_ref().cloned());
+        let known = lock(&cache.0).values.get(key).and_then(|known| known.downcast_ref().cloned());
         if known.is_some() {
             return Ok(known);
         }

@@ -1,7 +1,7 @@
 //! Pure: a range of keys, in the order of their bytes.
 
 use bytes::Bytes;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 /// The keys with `from <= key < to`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,19 @@ impl KeyRange {
             Bound::Unbounded => None,
         };
         Self { from, to }
+    }
+
+    /// Encodes the bounds of a range of typed keys.
+    pub(crate) fn encode<K, E>(
+        keys: &impl RangeBounds<K>,
+        to_bytes: impl Fn(&K) -> Result<Bytes, E>,
+    ) -> Result<Self, E> {
+        let bound = |bound: Bound<&K>| match bound {
+            Bound::Included(key) => to_bytes(key).map(Bound::Included),
+            Bound::Excluded(key) => to_bytes(key).map(Bound::Excluded),
+            Bound::Unbounded => Ok(Bound::Unbounded),
+        };
+        Ok(Self::new(bound(keys.start_bound())?, bound(keys.end_bound())?))
     }
 
     pub(crate) fn all() -> Self {

@@ -15,6 +15,13 @@ pub(crate) struct StoreSpec {
     pub(crate) cached: bool,
 }
 
+impl StoreSpec {
+    /// The store of a global table.
+    pub(crate) fn global(name: &str) -> Self {
+        Self { name: name.into(), kind: StoreKind::KeyValue, logged: false, cached: false }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StoreKind {
     /// One value for each key, with its timestamp.

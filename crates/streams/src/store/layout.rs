@@ -34,36 +34,18 @@ pub(crate) enum MetaRow<'a> {
 
 impl MetaRow<'_> {
     pub(crate) fn key(&self) -> Bytes {
-        let mut key = BytesMut::new();
-        key.put_u32(META);
-        let mut part = |text: &str| {
-            key.put_slice(text.as_bytes());
-            key.put_u8(0);
+        let text = match self {
+            Self::NextStore => "next".to_owned(),
+            Self::NextNamespace => "next namespace".to_owned(),
+            Self::Namespace { name } => format!("namespace\0{name}"),
+            Self::Store { name, partition } => format!("store\0{name}\0{partition}"),
+            Self::Changelog { name, partition } => format!("changelog\0{name}\0{partition}"),
+            Self::Identity { name, partition } => format!("identity\0{name}\0{partition}"),
+            Self::Observed { name, partition } => format!("observed\0{name}\0{partition}"),
+            Self::Mark { name, partition } => format!("mark\0{name}\0{partition}"),
+            Self::Input { topic, partition } => format!("input\0{topic}\0{partition}"),
         };
-        match self {
-            Self::NextStore => part("next"),
-            Self::NextNamespace => part("next namespace"),
-            Self::Namespace { name } => ["namespace", name].into_iter().for_each(part),
-            Self::Store { name, partition } => {
-                ["store", name, &partition.to_string()].into_iter().for_each(part);
-            }
-            Self::Changelog { name, partition } => {
-                ["changelog", name, &partition.to_string()].into_iter().for_each(part);
-            }
-            Self::Identity { name, partition } => {
-                ["identity", name, &partition.to_string()].into_iter().for_each(part);
-            }
-            Self::Observed { name, partition } => {
-                ["observed", name, &partition.to_string()].into_iter().for_each(part);
-            }
-            Self::Mark { name, partition } => {
-                ["mark", name, &partition.to_string()].into_iter().for_each(part);
-            }
-            Self::Input { topic, partition } => {
-                ["input", topic, &partition.to_string()].into_iter().for_each(part);
-            }
-        }
-        key.freeze()
+        [&META.to_be_bytes(), text.as_bytes(), &[0]].concat().into()
     }
 }
 

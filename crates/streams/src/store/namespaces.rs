@@ -7,9 +7,10 @@ use super::{
 use crate::{
     backend::{Backend, Order, Prefix, Prefixed, WriteBatch},
     error::Error,
+    sync::lock,
 };
 use std::sync::{
-    Arc, PoisonError,
+    Arc,
     atomic::{AtomicUsize, Ordering},
 };
 
@@ -26,7 +27,7 @@ impl State {
     /// # Ok::<(), mainstem_streams::Error>(())
     /// ```
     pub fn namespace(&self, name: &str) -> Result<Self, Error> {
-        let _guard = self.numbering.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = lock(&self.numbering);
         let row = MetaRow::Namespace { name }.key();
         let number = match self.namespace_number(&row)? {
             Some(number) => number,
@@ -35,9 +36,7 @@ impl State {
                 let next_row = MetaRow::NextNamespace.key();
                 let number = self.namespace_number(&next_row)?.unwrap_or(0);
                 let value = |number: u32| Some(layout::row([number.into()]));
-                let mut entries = vec![(row, value(number)), (next_row, value(number + 1))];
-                entries.sort();
-                self.write(WriteBatch { cleared: Vec::new(), entries })?;
+                self.write_rows(vec![(row, value(number)), (next_row, value(number + 1))])?;
                 number
             }
         };
@@ -58,12 +57,11 @@ impl State {
     /// Gives a namespace another name, which no other may have. It takes no time, so the old name is free for a new
     /// namespace while this one is removed. Returns whether it exists.
     pub fn rename_namespace(&self, name: &str, new_name: &str) -> Result<bool, Error> {
-        let _guard = self.numbering.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = lock(&self.numbering);
         let row = MetaRow::Namespace { name }.key();
         let Some(number) = self.get(&row)? else { return Ok(false) };
-        let mut entries = vec![(row, None), (MetaRow::Namespace { name: new_name }.key(), Some(number))];
-        entries.sort();
-        self.write(WriteBatch { cleared: Vec::new(), entries }).map(|()| true)
+        self.write_rows(vec![(row, None), (MetaRow::Namespace { name: new_name }.key(), Some(number))])
+            .map(|()| true)
     }
 
     /// Deletes a namespace with all its stores, if it exists. Nobody may use it any more. It blocks for a time that grows

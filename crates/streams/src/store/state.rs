@@ -9,12 +9,13 @@ use super::{
 use crate::{
     backend::{Backend, WriteBatch},
     error::Error,
+    sync::lock,
 };
 use bytes::Bytes;
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, AtomicUsize},
     },
 };
@@ -98,7 +99,7 @@ impl State {
 
     /// The number of a store's partition. It gets one when it is opened for the first time.
     pub(super) fn number(&self, name: &str, partition: i32, kind: StoreKind) -> Result<u32, Error> {
-        let _guard = self.numbering.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = lock(&self.numbering);
         let row = MetaRow::Store { name, partition }.key();
         let number = |bytes: Option<Bytes>| {
             bytes.and_then(|bytes| Some(u32::from_be_bytes(bytes.as_ref().try_into().ok()?)))
@@ -116,17 +117,15 @@ impl State {
         }
         let next_row = MetaRow::NextStore.key();
         let number = number(self.get(&next_row)?).unwrap_or(layout::META + 1);
-        let mut entries = vec![
+        self.write_rows(vec![
             (row, Some([&[kind.form()][..], &number.to_be_bytes()].concat().into())),
             (next_row, Some(Bytes::copy_from_slice(&(number + 1).to_be_bytes()))),
-        ];
-        entries.sort();
-        self.write(WriteBatch { cleared: Vec::new(), entries })?;
+        ])?;
         Ok(number)
     }
 
     fn store_row(&self, key: &Bytes) -> Result<Option<Bytes>, Error> {
-        let mut known = self.store_rows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.store_rows);
         if let Some(row) = known.get(key) {
             return Ok(Some(row.clone()));
         }
@@ -168,6 +167,12 @@ impl State {
 
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), Error> {
         self.backend.write(batch).map_err(Error::State)
+    }
+
+    /// Writes rows that are not part of a store, in any order.
+    pub(crate) fn write_rows(&self, mut entries: Vec<(Bytes, Option<Bytes>)>) -> Result<(), Error> {
+        entries.sort();
+        self.write(WriteBatch { cleared: Vec::new(), entries })
     }
 
     /// As [`write`](Self::write), for large batches that nobody reads soon.

@@ -1,6 +1,10 @@
 //! Windows and their bounds. All times are milliseconds.
 
-use std::{fmt, time::Duration};
+use std::{
+    fmt,
+    ops::{Bound, RangeBounds, RangeInclusive},
+    time::Duration,
+};
 
 /// A span of time. Whether `end` belongs to it depends on its kind: not for tumbling and hopping windows, but for
 /// sliding windows and sessions.
@@ -190,6 +194,21 @@ impl JoinWindows {
     pub(crate) fn size(self) -> i64 {
         self.before + self.after
     }
+}
+
+/// Returns the same times as an inclusive range.
+pub(crate) fn inclusive(times: &impl RangeBounds<i64>) -> RangeInclusive<i64> {
+    let first = match times.start_bound() {
+        Bound::Included(time) => *time,
+        Bound::Excluded(time) => time.saturating_add(1),
+        Bound::Unbounded => i64::MIN,
+    };
+    let last = match times.end_bound() {
+        Bound::Included(time) => *time,
+        Bound::Excluded(time) => time.saturating_sub(1),
+        Bound::Unbounded => i64::MAX,
+    };
+    first..=last
 }
 
 #[cfg(test)]

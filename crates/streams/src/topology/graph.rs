@@ -5,12 +5,12 @@
 //! about names of topics, so they follow Java's `InternalStreamsBuilder`.
 
 use super::{Builder, Plan, Role, SinkTopic, SourceTopic, Timestamps};
-use crate::{error::Error, run::NodeFactory, store::StoreSpec};
+use crate::{error::Error, run::NodeFactory, store::StoreSpec, sync::lock};
 use std::{
     any::TypeId,
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, BinaryHeap},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 /// A node of the graph.
@@ -72,7 +72,7 @@ struct Inner {
 
 impl Graph {
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// The next generated name.

@@ -117,23 +117,16 @@ fn subtopology(plan: &Plan, id: usize, application_id: &str) -> Subtopology {
         PlanKind::Sink(SinkTopic::One(topic)) if topic.internal => Some(full(topic)),
         _ => None,
     });
-    let stores = plan.stores.iter().filter(|store| {
-        store.logged && members.iter().any(|at| plan.nodes[*at].stores.contains(&store.name))
-    });
+    let stores = plan.stores_of(&members).into_iter().filter(|store| store.logged);
+    let extended = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0)) + ADDITIONAL_RETENTION;
     let changelogs = stores.map(|store| Changelog {
         topic: changelog_topic(application_id, &store.name),
         retention: match store.kind {
-            StoreKind::Window { retention } | StoreKind::Session { retention } => {
-                let retention = Duration::from_millis(u64::try_from(retention).unwrap_or(0));
-                Some(retention.saturating_add(ADDITIONAL_RETENTION))
-            }
+            StoreKind::Window { retention } | StoreKind::Session { retention } => Some(extended(retention)),
             _ => None,
         },
         compaction_lag: match store.kind {
-            StoreKind::Versioned { history } => {
-                let history = Duration::from_millis(u64::try_from(history).unwrap_or(0));
-                Some(history.saturating_add(ADDITIONAL_RETENTION))
-            }
+            StoreKind::Versioned { history } => Some(extended(history)),
             _ => None,
         },
     });

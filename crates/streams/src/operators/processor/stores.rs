@@ -12,12 +12,12 @@ use crate::{
         Cursor, Format, KeyRange, KeyValues, Put, Sessions, StoreId, StoreKind, StoreSpec, StoredEntry,
         Suffix, ValueAndTimestamp, Windows,
     },
-    time::windows::{LONGEST, Window, Windowed, millis},
+    time::windows::{LONGEST, Window, Windowed, inclusive, millis},
 };
 use bytes::Bytes;
 use std::{
     fmt,
-    ops::{Bound, RangeBounds, RangeInclusive},
+    ops::{RangeBounds, RangeInclusive},
     sync::Arc,
     time::Duration,
 };
@@ -195,16 +195,7 @@ impl<K: Datum, V: Datum> Store<K, V> {
     /// Iterates over the entries in a range of keys. Keys are compared by their bytes, so with
     /// [`I64`](crate::serde::I64) negative numbers come last.
     pub fn range(&self, keys: impl RangeBounds<K>) -> Entries<(K, V)> {
-        let encode = |bound: Bound<&K>| -> Result<Bound<Bytes>, Failure> {
-            Ok(match bound {
-                Bound::Included(key) => Bound::Included(self.0.format.key(key)?),
-                Bound::Excluded(key) => Bound::Excluded(self.0.format.key(key)?),
-                Bound::Unbounded => Bound::Unbounded,
-            })
-        };
-        self.select(
-            encode(keys.start_bound()).and_then(|from| Ok(KeyRange::new(from, encode(keys.end_bound())?))),
-        )
+        self.select(KeyRange::encode(&keys, |key| self.0.format.key(key)))
     }
 
     /// Iterates over the entries whose serialized keys begin with these bytes.
@@ -351,20 +342,6 @@ fn check(Window { start, end }: Window) -> Result<(), Failure> {
     Err(Failure::process(format!(
         "a window from {start} to {end} cannot be stored: its times must be in order, and between 0 and {LONGEST}"
     )))
-}
-
-fn inclusive(times: &impl RangeBounds<i64>) -> RangeInclusive<i64> {
-    let first = match times.start_bound() {
-        Bound::Included(time) => *time,
-        Bound::Excluded(time) => time.saturating_add(1),
-        Bound::Unbounded => i64::MIN,
-    };
-    let last = match times.end_bound() {
-        Bound::Included(time) => *time,
-        Bound::Excluded(time) => time.saturating_sub(1),
-        Bound::Unbounded => i64::MAX,
-    };
-    first..=last
 }
 
 /// Reads entries of a store, a small page at a time.

@@ -200,16 +200,20 @@ impl Channel {
 }
 
 /// Why nothing is written while the session of a stream thread is not alive.
-pub(in crate::runtime) fn lapsed() -> client::Error {
+pub(crate) fn lapsed() -> client::Error {
     client::Error::Awaited { what: "a heartbeat that the group's coordinator accepts".to_owned() }
 }
 
-fn headers(record: &OutputRecord) -> Vec<Header<'_>> {
+pub(crate) fn headers(record: &OutputRecord) -> Vec<Header<'_>> {
     let headers = record.headers.iter();
     headers.map(|(name, value)| Header { key: name.as_bytes(), value: value.as_deref() }).collect()
 }
 
-fn to_send<'a>(record: &'a OutputRecord, headers: &'a [Header<'a>], partition: Option<i32>) -> Record<'a> {
+pub(crate) fn to_send<'a>(
+    record: &'a OutputRecord,
+    headers: &'a [Header<'a>],
+    partition: Option<i32>,
+) -> Record<'a> {
     Record {
         topic: &record.topic,
         partition,

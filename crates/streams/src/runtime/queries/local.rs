@@ -46,15 +46,7 @@ pub(super) enum PageResponse {
 impl QueriedStore {
     pub(super) fn find(shared: &Shared, name: &str) -> Result<Self, QueryError> {
         let plan = &shared.topology.0;
-        let global = |table: &GlobalSource| {
-            let spec = StoreSpec {
-                name: table.store.clone(),
-                kind: StoreKind::KeyValue,
-                logged: false,
-                cached: false,
-            };
-            Self { spec, subtopology: None }
-        };
+        let global = |table: &GlobalSource| Self { spec: StoreSpec::global(&table.store), subtopology: None };
         let of_tasks = |spec: &StoreSpec| {
             let user = plan.nodes.iter().find(|node| node.stores.contains(&spec.name))?;
             let subtopology = Some(i32::try_from(user.group).ok()?);

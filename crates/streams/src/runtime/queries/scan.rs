@@ -10,12 +10,13 @@ use crate::{
     record::Datum,
     serde::waiting::without_waiting,
     store::{Format, KeyRange, Page, Selection, StoreKind, StoredEntry, decode},
+    time::windows::inclusive,
 };
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
-    ops::{Bound, RangeBounds},
+    ops::RangeBounds,
     pin::Pin,
 };
 use tokio::task::JoinSet;
@@ -91,21 +92,11 @@ impl<K: Datum, V: Datum> Scan<K, V> {
     /// Selects the windows that start in this range, or the sessions or versions that overlap it. Times are milliseconds
     /// since 1970. Without it, a scan has all windows and sessions, and the latest versions. The scan begins anew.
     pub fn times(self, times: impl RangeBounds<i64>) -> Self {
-        let from = match times.start_bound() {
-            Bound::Included(time) => *time,
-            Bound::Excluded(time) => time.saturating_add(1),
-            Bound::Unbounded => i64::MIN,
-        };
-        let to = match times.end_bound() {
-            Bound::Included(time) => *time,
-            Bound::Excluded(time) => time.saturating_sub(1),
-            Bound::Unbounded => i64::MAX,
-        };
         self.select(|selection, store| match store.spec.kind {
             StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer => {
                 Err(store.invalid("it has neither windows nor versions, so it cannot be read by time"))
             }
-            _ => Ok(Selection { times: from..=to, ..selection }),
+            _ => Ok(Selection { times: inclusive(&times), ..selection }),
         })
     }
 

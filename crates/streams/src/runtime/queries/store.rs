@@ -12,10 +12,7 @@ use crate::{
     store::{Format, KeyRange, StoreKind, encode},
 };
 use bytes::Bytes;
-use std::{
-    fmt,
-    ops::{Bound, RangeBounds},
-};
+use std::{fmt, ops::RangeBounds};
 
 /// A store of the application, wherever its partitions are. Made by [`Queries::store`]; clones are cheap.
 ///
@@ -127,16 +124,7 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
 
     /// Scans a range of keys on all instances.
     pub fn range(&self, keys: impl RangeBounds<K>) -> Scan<K, V> {
-        let encode = |bound: Bound<&K>| -> Result<_, QueryError> {
-            Ok(match bound {
-                Bound::Included(key) => Bound::Included(self.encode(key)?),
-                Bound::Excluded(key) => Bound::Excluded(self.encode(key)?),
-                Bound::Unbounded => Bound::Unbounded,
-            })
-        };
-        self.scan(
-            encode(keys.start_bound()).and_then(|from| Ok(KeyRange::new(from, encode(keys.end_bound())?))),
-        )
+        self.scan(KeyRange::encode(&keys, |key| self.encode(key)))
     }
 
     /// Scans the keys whose bytes begin with `prefix`, on all instances.
