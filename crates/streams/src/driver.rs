@@ -9,10 +9,11 @@ use crate::{
     error::{Error, ErrorPolicy, Failure},
     record::{Datum, InputRecord, OutputRecord, Record, StreamRecord},
     serde::{DynSerde, Serde},
-    store::{Format, KeyValues, State, StoreKind, decode, encode},
+    store::{Format, State, StoreKind, decode, encode},
     task::{GlobalTables, Part, Task, TaskOptions},
     time::windows::millis,
     topology::Topology,
+    typed_stores::KeyValues,
 };
 use bytes::Bytes;
 use client::TopicPartition;

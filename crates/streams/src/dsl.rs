@@ -15,7 +15,6 @@ mod records;
 mod stream;
 mod suppressed;
 mod table;
-mod table_reader;
 mod windowed;
 
 pub use builder::StreamsBuilder;
@@ -27,5 +26,4 @@ pub use records::RecordContext;
 pub use stream::{Branches, KStream};
 pub use suppressed::Suppressed;
 pub use table::{GlobalTable, KTable};
-pub use table_reader::TableReader;
 pub use windowed::{SessionStream, WindowedStream, Windowing};

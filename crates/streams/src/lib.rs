@@ -48,12 +48,14 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod aggregate_cache;
 mod assign;
 pub mod backend;
 mod driver;
 mod drops;
 mod dsl;
 mod error;
+mod ids;
 mod operators;
 mod record;
 mod restore;
@@ -66,9 +68,9 @@ mod task;
 mod time;
 mod topics;
 mod topology;
+mod typed_stores;
 
 pub use ::config::policy::{Notice, Refusal, Refusals};
-pub use assign::{Host, InvalidHost, TaskId};
 pub use bytes::Bytes;
 pub use client::{self, Config as ClientConfig, TopicPartition};
 pub use driver::{TestDriver, TestInput, TestOutput};
@@ -76,14 +78,15 @@ pub use drops::DropReason;
 pub use dsl::{
     Branches, CogroupWindowing, CogroupedSessions, CogroupedStream, CogroupedWindows, Consumed, GlobalTable,
     Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized, Produced, RecordContext,
-    Repartitioned, SessionStream, StreamJoined, StreamsBuilder, Suppressed, TableReader, WindowedStream,
-    Windowing,
+    Repartitioned, SessionStream, StreamJoined, StreamsBuilder, Suppressed, WindowedStream, Windowing,
 };
 pub use error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord};
+pub use ids::{Host, InvalidHost, TaskId};
 pub use operators::calls::AsyncProcessor;
 pub use operators::processor::{
     Entries, Processor, ProcessorContext, SessionStore, Setup, Store, WindowStore,
 };
+pub use operators::table_reader::TableReader;
 pub use record::{
     Change, Datum, Header, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord,
 };

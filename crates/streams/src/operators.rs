@@ -14,4 +14,5 @@ pub(crate) mod suppress;
 pub(crate) mod table;
 pub(crate) mod table_join;
 pub(crate) mod table_lookup;
+pub(crate) mod table_reader;
 pub(crate) mod windowed;

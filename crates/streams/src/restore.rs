@@ -8,8 +8,8 @@ mod trust;
 pub(crate) use trust::{Log, Verdict, judge};
 
 use crate::{
-    assign::TaskId,
     error::Error,
+    ids::TaskId,
     record::InputRecord,
     store::{Checkpoint, MetaRow, State, StoreId, StoreKind, StoreSpec, Stores, changelog_topic, layout},
     topology::Topology,

@@ -14,8 +14,7 @@ pub use {
 
 use crate::{
     record::{Change, Datum},
-    store::{session_key, split_session_key},
-    time::windows::{Window, Windowed, millis},
+    time::windows::{Window, Windowed, millis, session_key, split_session_key},
 };
 use ::serde::{Serialize, de::DeserializeOwned};
 use bytes::Bytes;

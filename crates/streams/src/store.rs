@@ -10,32 +10,31 @@
 mod changelog;
 mod commit;
 mod cursor;
-mod decoded;
+mod format;
 mod globals;
 mod groups;
 mod key_range;
 mod key_value;
 mod kind;
 pub(crate) mod layout;
+mod lookup_cache;
 mod namespaces;
 mod segment_keys;
 mod state;
-mod typed;
 mod versioned;
 mod windowed;
 
 pub(crate) use commit::FlushedEntry;
 pub(crate) use cursor::{Cursor, Page, Selection, StoredEntry};
-pub(crate) use decoded::ChangedAggregates;
+pub(crate) use format::{EncodedKey, Format, ValueAndTimestamp, decode, encode, too_short};
 pub(crate) use globals::Globals;
 pub(crate) use groups::Suffix;
 pub(crate) use key_range::KeyRange;
 pub(crate) use kind::{StoreKind, StoreSpec};
-pub(crate) use layout::{MetaRow, session_key, split_session_key, split_window_key};
+pub(crate) use layout::{MetaRow, split_window_key};
 pub use namespaces::ChangeBudget;
 pub use state::State;
 pub(crate) use state::{Checkpoint, LogIdentity};
-pub(crate) use typed::{EncodedKey, Format, KeyValues, Sessions, ValueAndTimestamp, Windows, decode, encode};
 pub(crate) use versioned::{Put, Version};
 
 use crate::{
@@ -45,8 +44,8 @@ use crate::{
 };
 use bytes::Bytes;
 use changelog::PendingLog;
-use decoded::LookupCache;
 use groups::Groups;
+use lookup_cache::LookupCache;
 use segment_keys::SegmentKeys;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -68,7 +67,7 @@ pub(crate) struct Cause {
 impl Cause {
     /// The bytes of the input record that it keeps for a dead letter.
     #[inline]
-    fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.origin.as_ref().map_or(0, RecordOrigin::size)
     }
 }

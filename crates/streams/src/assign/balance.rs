@@ -1,9 +1,7 @@
 //! Divides tasks among members: evenly first, and then so that few tasks leave their state.
 
-use super::{
-    TaskId,
-    messages::{RUNNING, Report},
-};
+use super::messages::{RUNNING, Report};
+use crate::ids::TaskId;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},

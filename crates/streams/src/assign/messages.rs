@@ -4,7 +4,8 @@
 //! Both begin with a version. Kafka Streams 3.0 and later write version 11, which is also what this module writes.
 //! It reads versions 7 (Kafka 2.6) and later.
 
-use super::{Host, TaskId, Tasks};
+use super::Tasks;
+use crate::ids::{Host, TaskId};
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{
     TopicPartition,

@@ -10,10 +10,10 @@
 //! State belongs to a process, so all members of a process have the same lag, and copies go to other processes.
 
 use super::{
-    TaskId,
     balance::{Candidate, balance},
     messages::RUNNING,
 };
+use crate::ids::TaskId;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 

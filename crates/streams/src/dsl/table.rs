@@ -13,6 +13,7 @@ use crate::{
         table::{self, DerivedTable, StoredTable, Tombstones, View},
         table_join::{self, JoinedTable, Joiner, RequiredSides},
         table_lookup::GlobalView,
+        table_reader::TableReader,
     },
     record::{Change, Datum, Record, StreamRecord, TableRecord},
     run::Context,
@@ -90,7 +91,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
 
     /// Returns how queries read this table from a key-value store: its own, or that of the table which it is filtered
     /// and mapped from. `None` for a table with windows, and for the result of a join by key that has no store.
-    pub fn reader(&self) -> Option<super::TableReader<K, V>> {
+    pub fn reader(&self) -> Option<TableReader<K, V>> {
         self.view.reader()
     }
 

@@ -2,11 +2,12 @@
 
 use super::table::{StoredTable, TableStore};
 use crate::{
+    aggregate_cache::ChangedAggregates,
     drops::DropReason,
     error::{Failure, call},
     record::{Change, Datum, Record, StreamRecord, TableRecord},
     run::{Context, NodeFactory, Operator, Run, factory},
-    store::{ChangedAggregates, FlushedEntry, ValueAndTimestamp},
+    store::{FlushedEntry, ValueAndTimestamp},
 };
 use std::sync::Arc;
 

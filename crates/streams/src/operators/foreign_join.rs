@@ -31,8 +31,9 @@ use crate::{
     record::{Datum, Headers, Origin, OutputRecord, Record, StreamRecord, TableRecord},
     run::{Context, Message, NodeFactory, Operator, Release, Run, factory},
     serde::DynSerde,
-    store::{Format, KeyValues, encode},
+    store::{Format, encode},
     topology::SourceTopic,
+    typed_stores::KeyValues,
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use messages::{Hash, Instruction, murmur3};

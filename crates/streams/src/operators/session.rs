@@ -6,15 +6,14 @@ use super::{
     windowed::{Emit, FinalResults, stored},
 };
 use crate::{
+    aggregate_cache::ChangedAggregates,
     drops::DropReason,
     error::{Error, Failure, call},
     record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
     run::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{
-        ChangedAggregates, FlushedEntry, Format, Sessions, StoreSpec, Suffix, ValueAndTimestamp, session_key,
-        split_session_key,
-    },
-    time::windows::{SessionWindows, Window, Windowed},
+    store::{FlushedEntry, Format, StoreSpec, Suffix, ValueAndTimestamp},
+    time::windows::{SessionWindows, Window, Windowed, session_key, split_session_key},
+    typed_stores::Sessions,
 };
 use bytes::Bytes;
 use std::sync::{

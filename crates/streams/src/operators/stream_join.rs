@@ -10,8 +10,9 @@ use crate::{
     error::{Failure, call},
     record::{Datum, Headers, InputRecord, Record, StreamRecord},
     run::{ClockId, Context, NodeFactory, Operator, factory},
-    store::{Format, ValueAndTimestamp, Windows, encode},
+    store::{Format, ValueAndTimestamp, encode},
     time::windows::JoinWindows,
+    typed_stores::Windows,
 };
 use std::sync::Arc;
 use unmatched::{UnmatchedRecords, waiting_key};

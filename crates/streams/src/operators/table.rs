@@ -4,13 +4,14 @@
 //! change, is known when the last method of the DSL has been called; so both are switches that the operators read when a
 //! task starts.
 
+use super::table_reader::TableReader;
 use crate::{
-    TableReader,
     drops::DropReason,
     error::{Error, Failure, call},
     record::{Change, Datum, Record, StreamRecord, TableRecord},
     run::{Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{FlushedEntry, Format, KeyValues, Put, StoreKind, StoreSpec, ValueAndTimestamp},
+    store::{FlushedEntry, Format, Put, StoreKind, StoreSpec, ValueAndTimestamp},
+    typed_stores::KeyValues,
 };
 use bytes::Bytes;
 use std::sync::{

@@ -5,15 +5,17 @@ use super::{
     table::{Getter, View},
 };
 use crate::{
+    aggregate_cache::ChangedAggregates,
     drops::DropReason,
     error::{Error, Failure, call},
     record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
     run::{ClockId, Context, EmitThrottle, InitContext, NodeFactory, Operator, Run, factory},
     store::{
-        ChangedAggregates, EncodedKey, FlushedEntry, Format, StoreId, StoreSpec, Stores, Suffix,
-        ValueAndTimestamp, Windows, split_window_key,
+        EncodedKey, FlushedEntry, Format, StoreId, StoreSpec, Stores, Suffix, ValueAndTimestamp,
+        split_window_key,
     },
     time::windows::{TimeWindows, Window, Windowed},
+    typed_stores::Windows,
 };
 use bytes::Bytes;
 use std::{

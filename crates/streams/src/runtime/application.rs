@@ -1,11 +1,11 @@
 //! Runs a topology on a cluster.
 
 use super::{
-    Config, Handle, Settings, Status,
+    Config, Handle, Settings, Status, failures,
     instance::{self, Ending},
     queries::LocalStore,
 };
-use crate::{Host, error::Error, record::Datum, serde::Serde, topology::Topology};
+use crate::{error::Error, ids::Host, record::Datum, serde::Serde, topology::Topology};
 use std::{fmt, future::Future, ops::Deref};
 
 /// An instance of an application: it shares the work with all others that have the same id.
@@ -54,7 +54,7 @@ impl Application {
     /// Works until `end` is there, and stops then. Returns earlier if the application fails, or if a handle stops it.
     pub async fn run_until(mut self, end: impl Future) -> Result<(), Error> {
         tokio::select! {
-            outcome = &mut self.ending => return instance::finished(outcome),
+            outcome = &mut self.ending => return failures::finished(outcome),
             _ = end => {}
         }
         self.stop().await
@@ -64,8 +64,8 @@ impl Application {
     ///
     /// See [`Settings::stop_timeout`] for how long it takes at most.
     pub async fn stop(self) -> Result<(), Error> {
-        self.handle.shared.request_stop();
-        instance::finished(self.ending.await)
+        self.handle.shared.lifecycle.request_stop();
+        failures::finished(self.ending.await)
     }
 
     /// What the application does at present. [`Handle::health`] tells more.

@@ -1,8 +1,8 @@
 //! One consumer reads the changelogs for all restores and standbys of an instance, so that their number does not multiply
 //! connections and fetch buffers.
 
-use super::shared::ConnectedClient;
-use crate::{assign::TaskId, sync::lock};
+use super::connections::ConnectedClient;
+use crate::{ids::TaskId, sync::lock};
 use client::{
     Cluster, Consumer, Error, TopicPartition,
     admin::IsolationLevel,

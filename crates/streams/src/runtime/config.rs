@@ -1,6 +1,6 @@
 //! The settings of an application.
 
-use crate::{Host, error::ErrorPolicy, store::State};
+use crate::{error::ErrorPolicy, ids::Host, store::State};
 use client::IntoConfig;
 use std::{collections::BTreeMap, time::Duration};
 

@@ -4,8 +4,8 @@
 //! replaced or has lost records that it never read, it fails, because tasks would join with a table that is being rebuilt.
 
 use super::{
-    instance::link_serdes,
-    logs, outputs,
+    failures, logs, outputs,
+    serde_link::link_serdes,
     shared::{Shared, now_ms},
 };
 use crate::{
@@ -124,7 +124,8 @@ impl GlobalReader {
 
     /// Whether an error is an outage that has not lasted too long. Meanwhile tasks join with what the tables have.
     fn may_pass(&mut self, error: &Error) -> bool {
-        let is_outage = error.is_outage() || matches!(error, Error::Client(error) if logs::is_outage(error));
+        let is_outage =
+            error.is_outage() || matches!(error, Error::Client(error) if failures::is_outage(error));
         is_outage
             && self.failing_since.get_or_insert_with(Instant::now).elapsed() < self.shared.config.patience
     }
@@ -152,7 +153,7 @@ impl GlobalReader {
     }
 
     fn apply(&mut self, batch: &FetchedBatch) -> Result<(), Error> {
-        link_serdes(&self.shared);
+        link_serdes(Arc::downgrade(&self.shared));
         let (at, now) = (batch.at.clone(), now_ms());
         let applied = batch.records().try_for_each(|record| {
             let record = logs::input(&batch, record?);
@@ -259,7 +260,7 @@ impl GlobalReader {
 
     /// If the error says that a log has lost the position, makes the next start rebuild the tables.
     fn give_up_position(&self, error: client::Error) -> Error {
-        let Some(at) = self.partitions.keys().find(|at| logs::has_lost_position(&error, at)) else {
+        let Some(at) = self.partitions.keys().find(|at| failures::has_lost_position(&error, at)) else {
             return explain(error);
         };
         let row = |name| (MetaRow::Changelog { name, partition: at.partition }.key(), None);

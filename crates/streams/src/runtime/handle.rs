@@ -1,7 +1,17 @@
 //! Observes and controls a running instance.
 
-use super::{ApplicationFailure, Health, Status, instance::Instance, queries::LocalStore, shared::Shared};
-use crate::{Host, TaskId, error::Error, record::Datum, serde::Serde};
+use super::{
+    ApplicationFailure, Health, Status,
+    instance::Instance,
+    queries::{LocalStore, Queries},
+    shared::Shared,
+};
+use crate::{
+    error::Error,
+    ids::{Host, TaskId},
+    record::Datum,
+    serde::Serde,
+};
 use std::{fmt, sync::Arc};
 
 /// Observes and controls an [`Application`](super::Application). Clones are cheap, so each request handler of a web
@@ -39,29 +49,29 @@ impl Handle {
 
     /// Returns what the instance does.
     pub fn health(&self) -> Health {
-        self.shared.health()
+        self.shared.lifecycle.health()
     }
 
     /// Waits until the health is another than `known`, and returns it.
     pub async fn health_changed(&self, known: Health) -> Health {
-        self.shared.wait_for_health(|health| health != known).await
+        self.shared.lifecycle.wait_for_health(|health| health != known).await
     }
 
     /// Waits until this instance has all tasks that it is to have, with their state, or until it has ended.
     pub async fn running(&self) {
-        self.shared.wait_for_health(|health| health.status() != Status::Rebalancing).await;
+        self.shared.lifecycle.wait_for_health(|health| health.status() != Status::Rebalancing).await;
     }
 
     /// Waits until the instance has stopped or failed.
     pub async fn wait(&self) -> Result<(), ApplicationFailure> {
-        self.shared.wait_for_health(|health| health.status() == Status::NotRunning).await;
-        self.shared.outcome().expect("an instance that has ended has an outcome")
+        self.shared.lifecycle.wait_for_health(|health| health.status() == Status::NotRunning).await;
+        self.shared.lifecycle.outcome().expect("an instance that has ended has an outcome")
     }
 
     /// Commits what was processed, leaves the group, and waits for the end. If this call is dropped, the instance still
     /// stops. See [`Settings::stop_timeout`](super::Settings::stop_timeout) for how long it takes at most.
     pub async fn stop(&self) -> Result<(), ApplicationFailure> {
-        self.shared.request_stop();
+        self.shared.lifecycle.request_stop();
         self.wait().await
     }
 
@@ -79,13 +89,13 @@ impl Handle {
 
     /// Returns the tasks that run in this instance, with their state up to date.
     pub fn active_tasks(&self) -> Vec<TaskId> {
-        self.shared.running().into_iter().collect()
+        self.shared.local_tasks.running().into_iter().collect()
     }
 
     /// Returns the standby and warm-up tasks of this instance, each with the number of changelog records that it lacks.
     /// That is `None` while it is not known.
     pub fn standby_tasks(&self) -> Vec<(TaskId, Option<u64>)> {
-        self.shared.standby_lags()
+        self.shared.local_tasks.standby_lags()
     }
 
     /// Returns a store of this instance. See [`Application::store`](super::Application::store).
@@ -96,6 +106,11 @@ impl Handle {
         values: impl Serde<V>,
     ) -> Result<LocalStore<K, V>, Error> {
         LocalStore::open(&self.shared, name, keys, values)
+    }
+
+    /// Returns the interactive queries of the application.
+    pub fn queries(&self) -> Queries {
+        Queries::new(Arc::downgrade(&self.shared))
     }
 
     /// Returns all instances that have given an address ([`Config::host`](super::Config::host)).

@@ -6,22 +6,24 @@
 
 use super::{
     ApplicationFailure, Handle, Settings,
+    failures::finished,
     globals::GlobalReader,
-    marks, monitor,
+    mark_lookup, monitor,
     pool::Workers,
+    serde_link::link_serdes,
     shared::Shared,
     thread::{Control, StreamThread},
 };
-use crate::{error::Error, serde::waiting, topology::Topology};
+use crate::{error::Error, topology::Topology};
 use std::{
     future::{Future, poll_fn},
     pin::Pin,
-    sync::{Arc, Weak},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
     sync::oneshot,
-    task::{JoinError, JoinHandle, JoinSet},
+    task::{JoinHandle, JoinSet},
     time::{sleep, timeout},
 };
 
@@ -39,7 +41,7 @@ pub(super) struct Instance {
 
 impl Drop for Instance {
     fn drop(&mut self) {
-        self.shared.abort();
+        self.shared.lifecycle.abort();
     }
 }
 
@@ -64,10 +66,6 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Handle, Endi
     })
 }
 
-pub(super) fn finished<T>(outcome: Result<Result<T, Error>, JoinError>) -> Result<T, Error> {
-    outcome.map_err(|error| Error::Thread(error.into()))?
-}
-
 /// An instance whose stream threads are still to be started.
 struct Begun {
     shared: Arc<Shared>,
@@ -81,11 +79,19 @@ async fn begin(topology: Topology, settings: Settings) -> Result<Begun, Error> {
     let mut work = JoinSet::new();
     if !shared.topology.0.globals.is_empty() {
         let reader = GlobalReader::fill(&shared).await?;
-        work.spawn(until_stop(&shared, shared.tuning.stop_timeout / 2, reader.follow(shared.stop_signal())));
+        work.spawn(until_stop(
+            &shared,
+            shared.tuning.stop_timeout / 2,
+            reader.follow(shared.lifecycle.stop_signal()),
+        ));
     }
     work.spawn(until_stop(&shared, Duration::ZERO, monitor::watch(Arc::clone(&shared))));
     for unit in shared.marks.units() {
-        work.spawn(until_stop(&shared, Duration::ZERO, marks::take_on_request(Arc::clone(&shared), unit)));
+        work.spawn(until_stop(
+            &shared,
+            Duration::ZERO,
+            mark_lookup::take_on_request(Arc::clone(&shared), unit),
+        ));
     }
     let mut threads = Vec::new();
     for number in 0..shared.config.threads.max(1) {
@@ -100,7 +106,7 @@ fn until_stop(
     grace: Duration,
     job: impl Future<Output = Result<(), Error>> + Send + 'static,
 ) -> Job<()> {
-    let mut stop = shared.stop_signal();
+    let mut stop = shared.lifecycle.stop_signal();
     let overdue = async move {
         let _ = stop.wait_for(|stop| *stop).await;
         sleep(grace).await;
@@ -125,7 +131,7 @@ fn start_thread(
     let run = Box::pin(async move {
         let mut run = Box::pin(thread.run());
         let linked = poll_fn(|context| {
-            waiting::set_owner(Box::new(SerdeOwner(owner.clone())));
+            link_serdes(owner.clone());
             run.as_mut().poll(context)
         });
         let outcome = linked.await;
@@ -143,31 +149,6 @@ fn start_thread(
     Ok(Box::pin(wait_for_thread(Arc::clone(shared), control, outcome)))
 }
 
-/// Lets serdes on this thread report their outages to the instance, and notice its stop.
-pub(super) fn link_serdes(shared: &Arc<Shared>) {
-    waiting::set_owner(Box::new(SerdeOwner(Arc::downgrade(shared))));
-}
-
-/// The instance as the serdes of its threads see it. It does not keep the state open while a thread ends.
-struct SerdeOwner(Weak<Shared>);
-
-impl waiting::Owner for SerdeOwner {
-    fn set_waiting(&self, is_waiting: bool) {
-        let Some(shared) = self.0.upgrade() else { return };
-        shared.report(|reports| {
-            if is_waiting {
-                reports.waiting_serdes += 1;
-            } else {
-                reports.waiting_serdes -= 1;
-            }
-        });
-    }
-
-    fn is_stopping(&self) -> bool {
-        self.0.upgrade().is_none_or(|shared| *shared.stop_signal().borrow())
-    }
-}
-
 /// Waits for a stream thread, but after a stop only for the stop timeout.
 async fn wait_for_thread(
     shared: Arc<Shared>,
@@ -176,7 +157,7 @@ async fn wait_for_thread(
 ) -> Result<(), Error> {
     let limit = shared.tuning.stop_timeout;
     let overdue = async {
-        let _ = shared.stop_signal().wait_for(|stop| *stop).await;
+        let _ = shared.lifecycle.stop_signal().wait_for(|stop| *stop).await;
         while control.is_in_record() {
             sleep(Duration::from_millis(10)).await;
         }
@@ -203,11 +184,11 @@ async fn supervise(shared: Arc<Shared>, mut work: JoinSet<Result<(), Error>>) ->
     while let Some(ended) = work.join_next().await {
         let ended = finished(ended);
         if ended.is_err() {
-            shared.request_stop();
+            shared.lifecycle.request_stop();
             outcome = outcome.and(ended);
         }
     }
     let failure = |error: &Error| ApplicationFailure(transport::Chain(error).to_string().into());
-    shared.end(outcome.as_ref().copied().map_err(failure));
+    shared.lifecycle.end(outcome.as_ref().copied().map_err(failure));
     outcome
 }

@@ -5,8 +5,9 @@
 //! offsets and state belong to the old one.
 
 use crate::{
-    assign::{self, SAME_TOPOLOGY, TaskId, Tasks},
+    assign::{self, SAME_TOPOLOGY, Tasks},
     error::Error,
+    ids::TaskId,
     topics::{self, OwnTopic},
     topology::{Subtopology, Topology},
 };

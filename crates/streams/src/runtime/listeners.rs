@@ -1,7 +1,7 @@
 //! Calls the program's listeners, on a thread of their own and in the order of the events.
 
 use super::Health;
-use crate::{Error, TaskId};
+use crate::{Error, ids::TaskId};
 use std::{
     fmt,
     panic::{self, AssertUnwindSafe},

@@ -1,6 +1,6 @@
 //! Looks up the topics that state is built from: their ids, their offsets, and how long they keep deletions.
 
-use super::shared::Shared;
+use super::{failures::is_outage, shared::Shared};
 use crate::{
     record::{Headers, InputRecord},
     restore::Log,
@@ -73,16 +73,6 @@ pub(super) async fn offsets(
     let offset =
         |(at, listed): (TopicPartition, Result<ListedOffset, Error>)| Ok((at, listed?.offset.unwrap_or(0)));
     listed.into_iter().map(offset).collect()
-}
-
-/// Whether a later attempt may succeed.
-pub(super) fn is_outage(error: &Error) -> bool {
-    error.is_retriable() || error.is_connection() || error.is_timeout()
-}
-
-/// Whether an error says that the log of a partition no longer has the consumer's position.
-pub(super) fn has_lost_position(error: &Error, at: &TopicPartition) -> bool {
-    matches!(error, Error::OffsetOutOfRange { partition, .. } | Error::LogTruncated { partition, .. } if *partition == at.to_string())
 }
 
 /// Copies a record of a changelog, because the state would keep the whole response of the broker.

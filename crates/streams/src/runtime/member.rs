@@ -6,10 +6,11 @@ use super::{
 };
 use crate::{
     assign::{
-        self, Leader, TaskId,
+        self, Leader,
         messages::{MemberInfo, RUNNING, Report},
         placement::Rules,
     },
+    ids::TaskId,
     restore,
 };
 use bytes::Bytes;

@@ -7,8 +7,8 @@ use super::{
     shared::Shared,
 };
 use crate::{
-    Host,
-    assign::{self, SAME_TOPOLOGY, TaskAssignment, TaskId, messages::Hosts},
+    assign::{self, SAME_TOPOLOGY, TaskAssignment, messages::Hosts},
+    ids::{Host, TaskId},
     topics::OwnTopic,
     topology::Subtopology,
 };
@@ -197,7 +197,7 @@ impl Membership {
 
 /// How far the state of this instance is. The broker knows that an active task is up to date.
 fn progress(shared: &Shared, lags: &BTreeMap<TaskId, i64>) -> Vec<TaskProgress> {
-    let resting = offset_sums(shared).into_iter().filter(|(task, _)| !shared.is_running(*task));
+    let resting = offset_sums(shared).into_iter().filter(|(task, _)| !shared.local_tasks.is_running(*task));
     let progress = resting.map(|(task, offset_sum)| TaskProgress {
         subtopology: task.subtopology.to_string(),
         partition: task.partition,

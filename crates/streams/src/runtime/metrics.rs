@@ -2,7 +2,7 @@
 //! spell them. The others begin with `mainstem_streams_`.
 
 use super::{Health, RestoreEvent, Status};
-use crate::{DropReason, TaskId, sync::lock};
+use crate::{DropReason, ids::TaskId, sync::lock};
 use client::TopicPartition;
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 use telemetry::{Counter, Encoder, Kind, Number};

@@ -102,7 +102,7 @@ impl Monitor<'_> {
             tracing::warn!("{application}: {at} has no leader, so its task cannot go on");
         }
         self.leaderless = found.leaderless;
-        shared.report(|reports| reports.is_cluster_unavailable = self.leaderless.is_some());
+        shared.lifecycle.report(|reports| reports.is_cluster_unavailable = self.leaderless.is_some());
         let missing_since = self.missing_since.take();
         let (topic, how) = match layout.change(&shared.topology, application, &found.shapes)? {
             Change::None => return Ok(()),
@@ -117,7 +117,7 @@ impl Monitor<'_> {
             }
         };
         // Offsets of the old topic must not be committed for a new one.
-        shared.abort();
+        shared.lifecycle.abort();
         Err(gone(&topic, how))
     }
 
@@ -146,11 +146,11 @@ impl Monitor<'_> {
             );
             Instant::now()
         });
-        self.shared.report(|reports| reports.is_cluster_unavailable = true);
+        self.shared.lifecycle.report(|reports| reports.is_cluster_unavailable = true);
         if since.elapsed() <= limit {
             return Ok(());
         }
-        self.shared.abort();
+        self.shared.lifecycle.abort();
         Err(client::Error::GaveUp { after: since.elapsed(), last: Box::new(error) }.into())
     }
 }

@@ -1,13 +1,14 @@
 //! Opens a task: finds where the group is, brings the state up to date, and makes the operators.
 
 use super::{
+    local_tasks::Ownership,
     logs::offsets,
     restoring,
-    shared::{Ownership, Shared, now_ms},
+    shared::{Shared, now_ms},
 };
 use crate::{
-    assign::TaskId,
     error::Error,
+    ids::TaskId,
     restore,
     task::{Part, Task, TaskOptions},
 };
@@ -46,7 +47,7 @@ pub(crate) async fn open(
     id: TaskId,
     inputs: BTreeSet<TopicPartition>,
 ) -> Result<OpenTask, Error> {
-    let ownership = shared.own(id).await;
+    let ownership = shared.local_tasks.own(id).await;
     // The offsets come first: what belongs to them is in the changelogs then.
     let committed = committed_while_following(&shared, id, &inputs).await?;
     Box::pin(restoring::restore(&shared, id)).await?;
@@ -141,7 +142,7 @@ pub(crate) async fn follow_standby(
     let _ownership = tokio::select! {
         biased;
         _ = stop.changed() => return Ok(()),
-        ownership = shared.own(id) => ownership,
+        ownership = shared.local_tasks.own(id) => ownership,
     };
     let stopped = async {
         let _ = stop.changed().await;

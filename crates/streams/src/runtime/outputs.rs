@@ -322,17 +322,6 @@ impl Outputs {
     }
 }
 
-/// Whether the group refuses a commit because it rebalances, or does not know this member any more.
-pub(super) fn is_about_membership(error: &client::Error) -> bool {
-    let codes = [
-        ErrorCode::REBALANCE_IN_PROGRESS,
-        ErrorCode::ILLEGAL_GENERATION,
-        ErrorCode::UNKNOWN_MEMBER_ID,
-        ErrorCode::STALE_MEMBER_EPOCH,
-    ];
-    error.code().is_some_and(|code| codes.contains(&code))
-}
-
 /// The bytes of a record's key, value and headers.
 pub(super) fn size(record: &OutputRecord) -> usize {
     let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);

@@ -24,7 +24,7 @@ pub use local_store::LocalStore;
 pub use scan::{Scan, StoreEntry};
 pub use store::{KeyLocation, QueryStore, StoreType};
 
-use super::{Handle, Status, shared::Shared};
+use super::{Status, shared::Shared};
 use crate::{
     record::Datum,
     serde::{Raw, Serde},
@@ -38,7 +38,7 @@ use std::{
     time::Duration,
 };
 
-/// Reads the stores of all instances of an application. Made by [`Handle::queries`]; clones are cheap.
+/// Reads the stores of all instances of an application. Made by [`Handle::queries`](crate::Handle::queries); clones are cheap.
 ///
 /// A query sees what was committed, so it is up to a commit interval behind. To be reached by the others, an instance
 /// needs [`Config::host`](crate::Config::host), and must [`serve`](Self::serve) or mount the [`router`](Self::router) there.
@@ -67,20 +67,11 @@ pub struct Queries {
     transport: Option<Arc<dyn PageTransport>>,
 }
 
-impl Handle {
-    /// Returns the interactive queries of the application.
-    pub fn queries(&self) -> Queries {
-        Queries {
-            shared: Arc::downgrade(&self.shared),
-            timeout: Duration::from_secs(10),
-            secret: None,
-            tls: None,
-            transport: None,
-        }
-    }
-}
-
 impl Queries {
+    pub(crate) fn new(shared: Weak<Shared>) -> Self {
+        Self { shared, timeout: Duration::from_secs(10), secret: None, tls: None, transport: None }
+    }
+
     /// Sets how long a read waits for a partition that no instance serves, as during a rebalance. It then fails with
     /// [`QueryError::Unavailable`]. The default is 10 seconds; zero makes one attempt.
     #[must_use]
@@ -130,7 +121,7 @@ impl Queries {
     }
 
     fn shared(&self) -> Result<Arc<Shared>, QueryError> {
-        let runs = |shared: &Arc<Shared>| shared.health().status() != Status::NotRunning;
+        let runs = |shared: &Arc<Shared>| shared.lifecycle.health().status() != Status::NotRunning;
         self.shared.upgrade().filter(runs).ok_or(QueryError::Stopped)
     }
 }

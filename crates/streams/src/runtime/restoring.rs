@@ -5,13 +5,13 @@
 use super::{
     RestoreEvent,
     changelogs::{Event, Subscription},
-    logs,
+    failures, logs,
     shared::{Shared, now_ms},
 };
 use crate::{
     ChangeBudget,
-    assign::TaskId,
     error::Error,
+    ids::TaskId,
     record::InputRecord,
     restore::{Log, Restoration},
 };
@@ -225,7 +225,7 @@ impl<'a> Reading<'a> {
     fn recover(self, error: Error) -> Result<(), Error> {
         let Error::Client(cause) = &error else { return Err(error) };
         let changelogs = self.restoration.changelogs();
-        let Some(at) = changelogs.iter().find(|at| logs::has_lost_position(cause, at)) else {
+        let Some(at) = changelogs.iter().find(|at| failures::has_lost_position(cause, at)) else {
             return Err(error);
         };
         tracing::warn!("task {}: {cause}", self.id);

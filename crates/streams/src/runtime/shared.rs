@@ -1,38 +1,36 @@
 //! What all parts of an instance use.
 
 use super::{
-    ApplicationFailure, Config, GroupProtocol, Health, RestoreEvent, Settings,
+    Config, GroupProtocol, RestoreEvent, Settings,
     changelogs::ChangelogReader,
+    connections::{ConnectedClient, Connector},
     flow::Flow,
-    health::{Activity, Reports},
     layout::Layout,
+    lifecycle::Lifecycle,
     listeners::Event,
+    local_tasks::LocalTasks,
     marks::Marks,
     metrics::{Metrics, Overview},
     own_topics,
-    settings::{Client, Clients, Tuning},
+    settings::{Clients, Tuning},
 };
 use crate::{
-    Host,
     assign::{
-        TaskId, Tasks,
+        Tasks,
         messages::{Hosts, PartitionsByHost},
     },
     error::Error,
+    ids::{Host, TaskId},
     sync::lock,
     topology::Topology,
 };
-use client::{Admin, Cluster, TopicPartition, consumer, group::Session, producer};
+use client::{Admin, TopicPartition, consumer, producer};
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicI64, Ordering},
-        mpsc,
-    },
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
     time::{SystemTime, UNIX_EPOCH},
 };
-use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 pub(crate) struct Shared {
@@ -61,44 +59,10 @@ pub(crate) struct Shared {
     layout: watch::Sender<Arc<Layout>>,
     /// The input partitions that were there at the start.
     first_inputs: BTreeSet<TopicPartition>,
-    /// Held by who has the state of a task.
-    owners: Mutex<HashMap<TaskId, Arc<tokio::sync::Mutex<()>>>>,
-    /// Each task with the session of its stream thread.
-    running: Mutex<BTreeMap<TaskId, Session>>,
-    /// The lag of each standby; -1 while it is not known.
-    standbys: Mutex<BTreeMap<TaskId, Arc<AtomicI64>>>,
+    pub(crate) local_tasks: LocalTasks,
     hosts: Mutex<Hosts>,
-    reports: watch::Sender<Reports>,
-    stop: watch::Sender<bool>,
-    abort: watch::Sender<bool>,
-    listeners: Option<mpsc::Sender<Event>>,
+    pub(crate) lifecycle: Lifecycle,
 }
-
-/// The settings of a client, and its connections.
-pub(crate) struct ConnectedClient<C> {
-    pub(crate) cluster: Cluster,
-    pub(crate) config: C,
-}
-
-/// Connects clients. Those without connection settings of their own share one [`Cluster`].
-struct Connector {
-    config: client::Config,
-    shared: Option<Cluster>,
-}
-
-impl Connector {
-    async fn connect<C>(&mut self, client: Client<C>) -> Result<ConnectedClient<C>, Error> {
-        let cluster = match (client.cluster, &self.shared) {
-            (Some(own), _) => Cluster::connect(own).await?,
-            (None, Some(shared)) => shared.clone(),
-            (None, None) => self.shared.insert(Cluster::connect(self.config.clone()).await?).clone(),
-        };
-        Ok(ConnectedClient { cluster, config: client.config })
-    }
-}
-
-/// The right to use the state of a task.
-pub(crate) type Ownership = OwnedMutexGuard<()>;
 
 impl Shared {
     /// Connects to the cluster and creates missing topics.
@@ -110,8 +74,8 @@ impl Shared {
                 "topic patterns need `group.protocol=classic`; set it, or name the topics".to_owned();
             return Err(Error::Group { application: config.application_id, reason });
         }
-        let mut connector = Connector { config: cluster, shared: None };
-        let admin = Admin::new(&connector.connect(admin).await?.cluster);
+        let mut connector = Connector::new(cluster);
+        let admin = Admin::new(&connector.connect(admin.cluster).await?);
         let layout = own_topics::prepare(&admin, &topology, &config, None).await?;
         let repartitions = layout.parts.iter().flat_map(|part| &part.repartition_sources);
         let flow = match tuning.max_task_idle {
@@ -119,7 +83,6 @@ impl Shared {
             None => Flow::default(),
         };
         let threads = config.threads.max(1);
-        let reports = Reports { threads: vec![Activity::Rebalancing; threads], ..Reports::default() };
         Ok(Self {
             process: Uuid::new_v4(),
             repartitions: repartitions.map(|repartition| Arc::clone(&repartition.topic)).collect(),
@@ -131,21 +94,29 @@ impl Shared {
             wakers: (0..threads).map(|_| Arc::default()).collect(),
             first_inputs: layout.tasks.values().flatten().cloned().collect(),
             layout: watch::Sender::new(Arc::new(layout)),
-            owners: Mutex::default(),
-            running: Mutex::default(),
-            standbys: Mutex::default(),
+            local_tasks: LocalTasks::default(),
             hosts: Mutex::default(),
-            reports: watch::Sender::new(reports),
-            stop: watch::Sender::new(false),
-            abort: watch::Sender::new(false),
-            listeners: std::mem::take(&mut tuning.listeners).start()?,
+            lifecycle: Lifecycle::new(
+                &config.application_id,
+                threads,
+                std::mem::take(&mut tuning.listeners),
+            )?,
             config,
             topology,
             tuning,
-            producer: connector.connect(producer).await?,
-            main: connector.connect(main).await?,
-            restore: connector.connect(restore).await?,
-            global: connector.connect(global).await?,
+            producer: ConnectedClient {
+                cluster: connector.connect(producer.cluster).await?,
+                config: producer.config,
+            },
+            main: ConnectedClient { cluster: connector.connect(main.cluster).await?, config: main.config },
+            restore: ConnectedClient {
+                cluster: connector.connect(restore.cluster).await?,
+                config: restore.config,
+            },
+            global: ConnectedClient {
+                cluster: connector.connect(global.cluster).await?,
+                config: global.config,
+            },
             admin,
         })
     }
@@ -187,49 +158,6 @@ impl Shared {
     pub(super) fn wake_threads(&self) {
         self.wakers.iter().for_each(|waker| waker.notify_one());
     }
-}
-
-/// Which tasks are where.
-impl Shared {
-    /// Waits until nobody else in this program uses the state of a task.
-    pub(crate) async fn own(&self, task: TaskId) -> Ownership {
-        let owner = Arc::clone(lock(&self.owners).entry(task).or_default());
-        owner.lock_owned().await
-    }
-
-    pub(super) fn started(&self, task: TaskId, session: Session) {
-        lock(&self.running).insert(task, session);
-    }
-
-    pub(super) fn ended(&self, task: TaskId) {
-        lock(&self.running).remove(&task);
-    }
-
-    /// The tasks that run in this program, and that no other instance can have taken over.
-    pub(crate) fn running(&self) -> BTreeSet<TaskId> {
-        lock(&self.running).iter().filter(|(_, session)| session.is_alive()).map(|(task, _)| *task).collect()
-    }
-
-    /// Whether a task is among those of [`running`](Self::running).
-    pub(crate) fn is_running(&self, task: TaskId) -> bool {
-        lock(&self.running).get(&task).is_some_and(Session::is_alive)
-    }
-
-    pub(super) fn standby_started(&self, task: TaskId, lag: Arc<AtomicI64>) {
-        lock(&self.standbys).insert(task, lag);
-    }
-
-    /// Another stream thread may have started a standby of the same task meanwhile.
-    pub(super) fn standby_ended(&self, task: TaskId, lag: &Arc<AtomicI64>) {
-        let mut standbys = lock(&self.standbys);
-        if standbys.get(&task).is_some_and(|known| Arc::ptr_eq(known, lag)) {
-            standbys.remove(&task);
-        }
-    }
-
-    pub(super) fn standby_lags(&self) -> Vec<(TaskId, Option<u64>)> {
-        lock(&self.standbys).iter().map(|(task, lag)| (*task, known_lag(lag))).collect()
-    }
 
     pub(super) fn set_hosts(&self, hosts: Hosts) {
         *lock(&self.hosts) = hosts;
@@ -256,100 +184,27 @@ impl Shared {
     pub(crate) fn hosts(&self) -> Vec<Host> {
         lock(&self.hosts).active.keys().cloned().collect()
     }
-}
-
-/// The health of the instance, and its end.
-impl Shared {
-    pub(super) fn health(&self) -> Health {
-        self.reports.borrow().health()
-    }
-
-    pub(super) async fn wait_for_health(&self, is_wanted: impl Fn(Health) -> bool) -> Health {
-        let mut reports = self.reports.subscribe();
-        let found = reports.wait_for(|reports| is_wanted(reports.health())).await;
-        found.expect("the sender is in this struct").health()
-    }
-
-    /// Changes the reports, and tells the listeners if the health has changed.
-    pub(super) fn report(&self, change: impl FnOnce(&mut Reports)) {
-        self.reports.send_if_modified(|reports| {
-            let old = reports.health();
-            change(reports);
-            let new = reports.health();
-            if old != new {
-                tracing::info!("{}: {old} -> {new}", self.config.application_id);
-                self.tell(Event::Health { old, new });
-            }
-            old != new
-        });
-    }
 
     pub(crate) fn restore_event(&self, event: RestoreEvent) {
         self.metrics.restoring(event);
-        self.tell(Event::Restore(event));
-    }
-
-    fn tell(&self, event: Event) {
-        if let Some(listeners) = &self.listeners {
-            // The thread of the listeners outlives the sender.
-            let _ = listeners.send(event);
-        }
-    }
-
-    pub(super) fn is_paused(&self) -> bool {
-        self.reports.borrow().is_paused
+        self.lifecycle.tell(Event::Restore(event));
     }
 
     pub(super) fn set_paused(&self, is_paused: bool) {
-        self.report(|reports| reports.is_paused = is_paused);
+        self.lifecycle.report(|reports| reports.is_paused = is_paused);
         self.wake_threads();
-    }
-
-    /// Lets all parts commit and end.
-    pub(super) fn request_stop(&self) {
-        self.report(|reports| reports.is_stopping = true);
-        self.stop.send_replace(true);
-    }
-
-    /// Lets all parts end without a commit.
-    pub(super) fn abort(&self) {
-        self.abort.send_replace(true);
-        self.request_stop();
-    }
-
-    pub(super) fn stop_signal(&self) -> watch::Receiver<bool> {
-        self.stop.subscribe()
-    }
-
-    pub(super) fn abort_signal(&self) -> watch::Receiver<bool> {
-        self.abort.subscribe()
-    }
-
-    pub(super) fn end(&self, outcome: Result<(), ApplicationFailure>) {
-        if let Err(failure) = &outcome {
-            tracing::error!("{}: the instance has failed: {failure}", self.config.application_id);
-        }
-        self.report(|reports| reports.outcome = Some(outcome));
-    }
-
-    pub(super) fn outcome(&self) -> Option<Result<(), ApplicationFailure>> {
-        self.reports.borrow().outcome.clone()
     }
 
     pub(super) fn metrics_page(&self) -> String {
         self.metrics.encode(&Overview {
             application: &self.config.application_id,
-            health: self.health(),
+            health: self.lifecycle.health(),
             threads: self.wakers.len(),
-            active: self.running().len(),
-            standbys: self.standby_lags(),
+            active: self.local_tasks.running().len(),
+            standbys: self.local_tasks.standby_lags(),
             state_bytes: self.config.state.size_bytes(),
         })
     }
-}
-
-fn known_lag(lag: &AtomicI64) -> Option<u64> {
-    u64::try_from(lag.load(Ordering::Relaxed)).ok()
 }
 
 /// The wall-clock time in milliseconds since 1970.

@@ -3,8 +3,12 @@
 //! A standby writes into the same state that the task would use. To promote it, it is stopped, and the task opens as any
 //! other does: it finds only the last few records missing.
 
-use super::{instance::finished, opening, shared::Shared, thread::is_transient};
-use crate::{assign::TaskId, error::Error};
+use super::{
+    failures::{finished, is_transient},
+    opening,
+    shared::Shared,
+};
+use crate::{error::Error, ids::TaskId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
@@ -38,14 +42,14 @@ impl Standbys {
     pub(super) fn keep(&mut self, wanted: &BTreeSet<TaskId>) {
         for (task, standby) in self.following.extract_if(.., |task, _| !wanted.contains(task)) {
             standby.stop.send_replace(true);
-            self.shared.standby_ended(task, &standby.lag);
+            self.shared.local_tasks.standby_ended(task, &standby.lag);
         }
         for task in wanted {
             self.following.entry(*task).or_insert_with(|| {
                 tracing::info!("{}: a standby of task {task} begins", self.shared.config.application_id);
                 let (stop, stopped) = watch::channel(false);
                 let lag = Arc::new(AtomicI64::new(UNKNOWN_LAG));
-                self.shared.standby_started(*task, Arc::clone(&lag));
+                self.shared.local_tasks.standby_started(*task, Arc::clone(&lag));
                 self.jobs.spawn(follow(Arc::clone(&self.shared), *task, stopped, Arc::clone(&lag)));
                 Standby { stop, lag }
             });

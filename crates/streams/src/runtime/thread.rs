@@ -28,8 +28,9 @@ mod stepping;
 mod tasks;
 
 use super::{
+    failures::{is_about_membership, is_transient},
     membership::Membership,
-    outputs::{self, Outputs, is_about_membership},
+    outputs::{self, Outputs},
     shared::Shared,
     standbys::Standbys,
 };
@@ -122,7 +123,7 @@ impl StreamThread {
         Ok(Self {
             name,
             control: Arc::default(),
-            stop: shared.stop_signal(),
+            stop: shared.lifecycle.stop_signal(),
             wake: Arc::clone(&shared.wakers[number]),
             is_paused: false,
             group: GroupState::new(member),
@@ -147,7 +148,8 @@ impl StreamThread {
 
     /// Works until the instance stops, or until something fails permanently.
     pub(super) async fn run(mut self) -> Result<(), Error> {
-        let (mut cancelled, mut aborted) = (self.control.cancelled.subscribe(), self.shared.abort_signal());
+        let (mut cancelled, mut aborted) =
+            (self.control.cancelled.subscribe(), self.shared.lifecycle.abort_signal());
         let limit = self.shared.tuning.stop_timeout;
         let ended = tokio::select! {
             biased;
@@ -161,7 +163,7 @@ impl StreamThread {
             None if self.tasks.has_uncommitted_work() => Err(not_committed(limit)),
             None => Ok(()),
         };
-        self.shared.request_stop();
+        self.shared.lifecycle.request_stop();
         self.drop_tasks();
         let Self { group, mut standbys, tasks, .. } = self;
         let cleanup = async { tokio::join!(group.member.leave(), standbys.shut_down(), tasks.shut_down()) };
@@ -237,7 +239,7 @@ impl StreamThread {
     }
 
     fn follow_pause(&mut self) {
-        let was_paused = std::mem::replace(&mut self.is_paused, self.shared.is_paused());
+        let was_paused = std::mem::replace(&mut self.is_paused, self.shared.lifecycle.is_paused());
         if self.is_paused && !was_paused {
             self.commits.due_at = Instant::now();
         }
@@ -315,17 +317,4 @@ pub(super) fn not_committed(limit: Duration) -> Error {
          `Settings::stop_timeout` allows more time"
     );
     Error::Thread(reason.into())
-}
-
-/// Whether the same work can succeed later.
-pub(super) fn is_transient(error: &client::Error) -> bool {
-    use client::Error::{ProducerFailed, ProducerFenced, TransactionAborted, UnknownTopic};
-    // The monitor decides what a missing topic means.
-    matches!(
-        error,
-        TransactionAborted { .. } | ProducerFenced { .. } | ProducerFailed { .. } | UnknownTopic(_)
-    ) || error.is_retriable()
-        || error.is_connection()
-        || error.is_timeout()
-        || is_about_membership(error)
 }

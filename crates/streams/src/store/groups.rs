@@ -22,8 +22,8 @@ use std::{
 pub(crate) struct Suffix(pub(super) u64, pub(super) u64);
 
 impl Suffix {
-    pub(crate) fn window(start: i64, sequence: i32) -> Self {
-        Self(start.cast_unsigned(), u64::from(sequence.cast_unsigned()))
+    pub(crate) const fn window(start: i64, sequence: i32) -> Self {
+        Self(start.cast_unsigned(), sequence.cast_unsigned() as u64)
     }
 
     pub(crate) fn session(start: i64, end: i64) -> Self {

@@ -39,7 +39,7 @@ pub(crate) enum StoreKind {
 }
 
 impl StoreKind {
-    pub(super) fn retention(self) -> Option<i64> {
+    pub(crate) fn retention(self) -> Option<i64> {
         match self {
             Self::KeyValue | Self::Plain | Self::Buffer | Self::Versioned { .. } => None,
             Self::Window { retention } | Self::Session { retention } => Some(retention),
@@ -57,7 +57,7 @@ impl StoreKind {
     }
 
     /// Whether values have their timestamp before them.
-    pub(super) fn is_stamped(self) -> bool {
+    pub(crate) fn is_stamped(self) -> bool {
         matches!(self, Self::KeyValue | Self::Window { .. })
     }
 

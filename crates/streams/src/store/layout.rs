@@ -85,23 +85,6 @@ pub(crate) fn split_window_key(bytes: &Bytes) -> Option<(Bytes, i64)> {
     Some((bytes.slice(..end), start))
 }
 
-/// The key of a session: `key | end i64 | start i64`.
-pub(crate) fn session_key(key: &[u8], start: i64, end: i64) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(key.len() + 16);
-    bytes.put_slice(key);
-    bytes.put_i64(end);
-    bytes.put_i64(start);
-    bytes.freeze()
-}
-
-/// Key, start and end of a session.
-pub(crate) fn split_session_key(bytes: &Bytes) -> Option<(Bytes, i64, i64)> {
-    let split = bytes.len().checked_sub(16)?;
-    let end = i64::from_be_bytes(bytes[split..split + 8].try_into().ok()?);
-    let start = i64::from_be_bytes(bytes[split + 8..].try_into().ok()?);
-    Some((bytes.slice(..split), start, end))
-}
-
 /// A value with its timestamp before it, as timestamped stores keep it.
 pub(crate) fn stamped(timestamp: i64, value: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(8 + value.len());

@@ -1,5 +1,6 @@
 //! Windows and their bounds. All times are milliseconds.
 
+use bytes::{BufMut as _, Bytes, BytesMut};
 use std::{
     fmt,
     ops::{Bound, RangeBounds, RangeInclusive},
@@ -209,6 +210,23 @@ pub(crate) fn inclusive(times: &impl RangeBounds<i64>) -> RangeInclusive<i64> {
         Bound::Unbounded => i64::MAX,
     };
     first..=last
+}
+
+/// The key of a session: `key | end i64 | start i64`.
+pub(crate) fn session_key(key: &[u8], start: i64, end: i64) -> Bytes {
+    let mut bytes = BytesMut::with_capacity(key.len() + 16);
+    bytes.put_slice(key);
+    bytes.put_i64(end);
+    bytes.put_i64(start);
+    bytes.freeze()
+}
+
+/// Key, start and end of a session.
+pub(crate) fn split_session_key(bytes: &Bytes) -> Option<(Bytes, i64, i64)> {
+    let split = bytes.len().checked_sub(16)?;
+    let end = i64::from_be_bytes(bytes[split..split + 8].try_into().ok()?);
+    let start = i64::from_be_bytes(bytes[split + 8..].try_into().ok()?);
+    Some((bytes.slice(..split), start, end))
 }
 
 #[cfg(test)]

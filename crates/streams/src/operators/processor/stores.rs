@@ -9,10 +9,10 @@ use crate::{
     run::Run,
     serde::Serde,
     store::{
-        Cursor, Format, KeyRange, KeyValues, Put, Sessions, StoreId, StoreKind, StoreSpec, StoredEntry,
-        Suffix, ValueAndTimestamp, Windows,
+        Cursor, Format, KeyRange, Put, StoreId, StoreKind, StoreSpec, StoredEntry, Suffix, ValueAndTimestamp,
     },
     time::windows::{LONGEST, Window, Windowed, inclusive, millis},
+    typed_stores::{KeyValues, Sessions, Windows},
 };
 use bytes::Bytes;
 use std::{

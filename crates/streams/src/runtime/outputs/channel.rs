@@ -2,7 +2,7 @@
 
 use crate::{
     record::{OutputRecord, Partitioning},
-    runtime::{Guarantee, shared::Shared},
+    runtime::{Guarantee, failures, shared::Shared},
 };
 use client::{
     Admin, Cluster, GroupMetadata, OnUnknownTopic, Producer, TopicPartition,
@@ -164,7 +164,7 @@ impl Channel {
                 .map(|each| each.all::<Vec<_>>())
             {
                 Ok(Ok(_)) => Ok(None),
-                Ok(Err(error)) if !super::is_about_membership(&error) => Err(error),
+                Ok(Err(error)) if !failures::is_about_membership(&error) => Err(error),
                 Ok(Err(reason)) | Err(reason) => Ok(Some(reason)),
             };
         }

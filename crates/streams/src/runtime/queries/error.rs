@@ -1,8 +1,8 @@
 //! Why a query has no result.
 
 use crate::{
-    Host,
     error::{BoxError, Failure, is_outage},
+    ids::Host,
 };
 
 /// Why a query has no result.

@@ -9,8 +9,8 @@ use super::{
     routing,
 };
 use crate::{
-    Host,
     backend::Order,
+    ids::Host,
     store::{KeyRange, Page, Selection, StoredEntry},
 };
 use axum::{

@@ -2,8 +2,8 @@
 
 use super::QueryError;
 use crate::{
-    assign::TaskId,
     error::Error,
+    ids::TaskId,
     runtime::shared::Shared,
     store::{Page, Selection, StoreKind, StoreSpec},
     topology::GlobalSource,
@@ -94,7 +94,8 @@ impl PageRequest {
 
     /// Returns the lag of this instance's replica, `None` if that is the active one, or why it must not be read.
     pub(super) fn replica(&self, shared: &Shared) -> Result<Option<u64>, String> {
-        let Some(task) = self.store.task(self.partition).filter(|task| !shared.is_running(*task)) else {
+        let Some(task) = self.store.task(self.partition).filter(|task| !shared.local_tasks.is_running(*task))
+        else {
             return Ok(None);
         };
         // A standby has only the stores with a changelog.

@@ -8,7 +8,7 @@ use super::{
     local::{PageRequest, PageResponse},
 };
 use crate::{
-    Host,
+    ids::Host,
     runtime::shared::Shared,
     store::{Page, StoreKind},
 };

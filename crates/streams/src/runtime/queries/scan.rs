@@ -272,7 +272,7 @@ impl Source {
             }
             (Partitions::Local, _) => {
                 all.retain(|partition| {
-                    self.store.task(*partition).is_none_or(|task| shared.is_running(task))
+                    self.store.task(*partition).is_none_or(|task| shared.local_tasks.is_running(task))
                 });
             }
         }

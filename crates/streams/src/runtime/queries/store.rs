@@ -6,7 +6,7 @@ use super::{
     scan::{Partitions, Source},
 };
 use crate::{
-    Host,
+    ids::Host,
     record::Datum,
     serde::waiting::without_waiting,
     store::{Format, KeyRange, StoreKind, encode},

@@ -3,7 +3,7 @@
 use super::{MAX_SLEEP, step_size::StepSize};
 use crate::{
     record::InputRecord,
-    runtime::{marks::Mark, metrics::TaskGauges, opening::OpenTask, shared::Ownership},
+    runtime::{local_tasks::Ownership, marks::Mark, metrics::TaskGauges, opening::OpenTask},
     task::Task,
 };
 use client::{Consumer, TopicPartition};

@@ -2,8 +2,8 @@
 //! their repartition topics.
 use super::{active::ActiveTask, tasks::TaskSet};
 use crate::{
-    assign::TaskId,
     error::Error,
+    ids::TaskId,
     runtime::{
         pace::{self, Input},
         shared::Shared,

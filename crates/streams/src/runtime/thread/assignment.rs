@@ -3,8 +3,9 @@
 use super::{StreamThread, active::ActiveTask, committing::Scope, group::GroupPhase};
 use crate::{
     TaskHost,
-    assign::{TaskAssignment, TaskId, Tasks},
+    assign::{TaskAssignment, Tasks},
     error::Error,
+    ids::TaskId,
     runtime::{layout::Layout, membership::GroupEvent, opening::OpenTask},
 };
 use client::{OnUnknownTopic, consumer::End};
@@ -148,7 +149,7 @@ impl StreamThread {
         // The task may be behind the span of its circle.
         self.cycles.reset(self.shared.flow.unit(id.subtopology));
         self.group.member.runs(id, true);
-        self.shared.started(id, self.group.session.clone());
+        self.shared.local_tasks.started(id, self.group.session.clone());
         self.shared.metrics.created.increment();
         tracing::info!("{}: task {id} begins", self.name);
         Ok(())
@@ -172,7 +173,7 @@ impl StreamThread {
         let Some(running) = self.tasks.take(id) else { return };
         self.inputs.unassign(&running);
         self.group.member.runs(id, false);
-        self.shared.ended(id);
+        self.shared.local_tasks.ended(id);
         self.shared.metrics.closed.increment();
         self.tasks.closing.spawn(running.task.close());
     }

@@ -6,8 +6,8 @@
 
 use super::{StreamThread, committing::Scope};
 use crate::{
-    assign::TaskId,
     error::Error,
+    ids::TaskId,
     record::OutputRecord,
     runtime::{flow::Flow, logs},
 };

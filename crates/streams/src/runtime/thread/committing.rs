@@ -8,9 +8,9 @@ use super::{
 };
 use crate::{
     Progress,
-    assign::TaskId,
     backend::WriteBatch,
     error::Error,
+    ids::TaskId,
     runtime::{
         layout::Layout,
         monitor,

@@ -3,9 +3,9 @@
 use super::{active::ActiveTask, idling, tasks::TaskSet};
 use crate::{
     DropReason,
-    assign::TaskId,
     drops::Drops,
     error::{BoxError, Decision, Error, ErrorKind, FailedRecord},
+    ids::TaskId,
     record::InputRecord,
     runtime::{
         logs,

@@ -68,7 +68,7 @@ impl StreamThread {
             GroupPhase::Stable => Activity::Running,
         };
         if std::mem::replace(&mut self.status.activity, activity) != activity {
-            self.shared.report(|reports| reports.threads[self.status.number] = activity);
+            self.shared.lifecycle.report(|reports| reports.threads[self.status.number] = activity);
         }
     }
 }

@@ -6,8 +6,8 @@ use super::{
 };
 use crate::{
     Progress, StepLimit,
-    assign::TaskId,
     error::Error,
+    ids::TaskId,
     record::OutputRecord,
     runtime::{outputs, pace, shared::now_ms},
 };

@@ -2,8 +2,9 @@
 use super::active::ActiveTask;
 use crate::{
     ChangeBudget,
-    assign::{TaskId, Tasks},
+    assign::Tasks,
     error::Error,
+    ids::TaskId,
     runtime::{
         layout::Layout,
         opening::{self, OpenTask},

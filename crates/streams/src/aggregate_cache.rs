@@ -1,21 +1,15 @@
-//! Keeps values decoded in front of a store, if their serde allows it ([`Serde::size_in_memory`]).
+//! Keeps aggregates decoded in front of their store, if their serde allows it ([`Serde::size_in_memory`]).
 //!
-//! An aggregate that changes often is then encoded once for each commit, and a row that is looked up often is decoded once.
-
-use super::{Cause, Format, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp, groups::ReadCacheBudget};
+//! An aggregate that changes often is then encoded once for each commit. The stored bytes are the same.
 use crate::{
     error::{Failure, call},
     record::Datum,
     run::{InitContext, Run},
     serde::Serde,
-    sync::lock,
+    store::{Cause, Format, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp},
 };
 use bytes::Bytes;
-use std::{
-    any::Any,
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::HashMap;
 
 /// What an entry takes besides its key and value, here or later in its store.
 const ENTRY_SIZE: usize = 300;
@@ -60,7 +54,7 @@ struct Changed<A> {
 
 impl<A: Datum> ChangedAggregates<A> {
     /// The suffix in a store without windows.
-    pub(crate) const NO_WINDOW: Suffix = Suffix(0, 0);
+    pub(crate) const NO_WINDOW: Suffix = Suffix::window(0, 0);
 
     /// Returns `None` if anybody could see the store between two flushes, or if the serde does not allow it.
     pub(crate) fn open<K>(opening: &InitContext<'_>, store: StoreId, format: &Format<K, A>) -> Option<Self> {
@@ -220,43 +214,6 @@ struct Encoded {
     cause: Cause,
 }
 
-/// The values of a store without windows that were looked up. A write takes its key out.
-pub(super) struct LookupCache(Mutex<Lookups>);
-
-struct Lookups {
-    values: HashMap<Bytes, Box<dyn Any + Send>>,
-    room: ReadCacheBudget,
-}
-
-impl LookupCache {
-    pub(super) fn new(room: ReadCacheBudget) -> Self {
-        Self(Mutex::new(Lookups { values: HashMap::new(), room }))
-    }
-
-    pub(super) fn remove(&mut self, key: &[u8]) {
-        let values = &mut self.0.get_mut().unwrap_or_else(PoisonError::into_inner).values;
-        if !values.is_empty() {
-            values.remove(key);
-        }
-    }
-
-    pub(super) fn clear(&self) {
-        let mut lookups = lock(&self.0);
-        lookups.values = HashMap::new();
-        lookups.room.give_back();
-    }
-
-    /// A full cache begins anew.
-    fn insert(&self, key: &[u8], value: Box<dyn Any + Send>, size: usize) {
-        let has_room = lock(&self.0).room.take(ENTRY_SIZE / 2 + key.len() + size);
-        if has_room {
-            lock(&self.0).values.insert(Bytes::copy_from_slice(key), value);
-        } else {
-            self.clear();
-        }
-    }
-}
-
 impl Stores {
     fn put_in_turn(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
         entries.sort_unstable_by_key(|entry| entry.turn);
@@ -269,26 +226,5 @@ impl Stores {
             }
         }
         Ok(())
-    }
-
-    /// Reads the value of a key that will probably be read again before it changes.
-    pub(super) fn look_up<K: 'static, V: Datum>(
-        &self,
-        id: StoreId,
-        key: &[u8],
-        format: &Format<K, V>,
-    ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        let cache = &self.stores[id.0].lookups;
-        let read = || self.get(id, key)?.map(|bytes| format.read_stamped(&bytes)).transpose();
-        let Some(size_of) = format.values.size_in_memory() else { return read() };
-        let known = lock(&cache.0).values.get(key).and_then(|known| known.downcast_ref().cloned());
-        if known.is_some() {
-            return Ok(known);
-        }
-        let found = read()?;
-        if let Some(found) = &found {
-            cache.insert(key, Box::new(found.clone()), size_of(&found.value));
-        }
-        Ok(found)
     }
 }
