@@ -44,66 +44,94 @@
 //! # Names
 //!
 //! State is found by the name of its store, so stores must have one. What lies before or behind them may change.
+//!
+//! # Inside the crate
+//!
+//! | layer | what it has |
+//! |---|---|
+//! | `model` | records, errors, serdes, windows, task ids |
+//! | `state` | backends, and state stores with their caches and changelog records |
+//! | `processing` | the topology, the task, and the engine that takes records through operators |
+//! | `operators` | sources, sinks, aggregates, joins, suppression, processors |
+//! | `api` | the DSL and the test driver |
+//! | `planning` | decisions without I/O: internal topics, task assignment, restores, time alignment |
+//! | `instance` | settings, health, metrics, and the state that threads share |
+//! | `cluster` | group membership, the producer, restores, standbys, global tables, the topic monitor |
+//! | `runtime` | stream threads, start and stop, interactive queries |
+//!
+//! A layer uses only those above it in this table, and its modules form no cycle. `cargo xtask tidy` checks both.
+//!
+//! These invariants hold across the layers:
+//!
+//! - Results are those of Kafka Streams, except where the compatibility page names a fault of it.
+//! - Each dropped record is counted, and logged at a bounded rate.
+//! - State reaches its backend after its changelog and the offsets are committed. The data and positions of all tasks of a
+//!   commit are one atomic write.
+//! - Caches are flushed only before a commit, and a full one causes an early commit. Joins of tables rely on that.
+//! - A checkpoint is stored with the id of its topic. State that came from another topic is rebuilt.
+//! - A stream thread writes only while its session is alive.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-mod aggregate_cache;
-mod assign;
-pub mod backend;
-mod driver;
-mod drops;
-mod dsl;
-mod error;
-mod ids;
+mod api;
+mod cluster;
+mod instance;
+mod model;
 mod operators;
-mod record;
-mod restore;
-mod run;
+mod planning;
+mod processing;
 mod runtime;
-pub mod serde;
-mod store;
-mod sync;
-mod task;
-mod time;
-mod topics;
-mod topology;
-mod typed_stores;
+mod state;
 
 pub use ::config::policy::{Notice, Refusal, Refusals};
+pub use api::{
+    driver::{TestDriver, TestInput, TestOutput},
+    dsl::{
+        Branches, CogroupWindowing, CogroupedSessions, CogroupedStream, CogroupedWindows, Consumed,
+        GlobalTable, Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized, Produced,
+        RecordContext, Repartitioned, SessionStream, StreamJoined, StreamsBuilder, Suppressed,
+        WindowedStream, Windowing,
+    },
+};
 pub use bytes::Bytes;
 pub use client::{self, Config as ClientConfig, TopicPartition};
-pub use driver::{TestDriver, TestInput, TestOutput};
-pub use drops::DropReason;
-pub use dsl::{
-    Branches, CogroupWindowing, CogroupedSessions, CogroupedStream, CogroupedWindows, Consumed, GlobalTable,
-    Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized, Produced, RecordContext,
-    Repartitioned, SessionStream, StreamJoined, StreamsBuilder, Suppressed, WindowedStream, Windowing,
+pub use instance::{
+    config::{Config, GroupProtocol, Guarantee},
+    health::{ApplicationFailure, Health, Status},
+    listeners::RestoreEvent,
+    pool::ThreadPool,
+    settings::Settings,
 };
-pub use error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord};
-pub use ids::{Host, InvalidHost, TaskId};
-pub use operators::calls::AsyncProcessor;
-pub use operators::processor::{
-    Entries, Processor, ProcessorContext, SessionStore, Setup, Store, WindowStore,
-};
-pub use operators::table_reader::TableReader;
-pub use record::{
-    Change, Datum, Header, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord,
-};
-pub use run::{Concurrency, TaskHost};
-pub use runtime::{Application, Config, GroupProtocol, Guarantee, LocalStore, Settings, Status};
-pub use runtime::{ApplicationFailure, Handle, Health, RestoreEvent, shutdown_signal};
-pub use runtime::{KeyLocation, Queries, QueryError, QueryServer, QueryStore, Scan, StoreEntry, StoreType};
-pub use runtime::{PageFuture, PageTransport, ThreadPool};
-pub use store::{ChangeBudget, State};
-pub use task::{Commit, GlobalTables, Part, Progress, Step, StepLimit, Task, TaskOptions};
-pub use time::{
-    punctuation::{Clock, Timer},
+pub use model::{
+    drops::DropReason,
+    error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord},
+    ids::{Host, InvalidHost, TaskId},
+    record::{Change, Datum, Header, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord},
+    serde,
     windows::{
         Hopping, JoinWindows, SessionWindows, SlidingWindows, TimeWindows, Tumbling, Window, Windowed,
     },
 };
-pub use topology::{Changelog, RepartitionTopic, Subtopology, Topology};
+pub use operators::{
+    calls::AsyncProcessor,
+    processor::{Entries, Processor, ProcessorContext, SessionStore, Setup, Store, WindowStore},
+    table_reader::TableReader,
+};
+pub use processing::{
+    engine::{Concurrency, TaskHost},
+    punctuation::{Clock, Timer},
+    task::{Commit, GlobalTables, Part, Progress, Step, StepLimit, Task, TaskOptions},
+    topology::{Changelog, RepartitionTopic, Subtopology, Topology},
+};
+pub use runtime::{
+    Application, Handle, KeyLocation, LocalStore, PageFuture, PageTransport, Queries, QueryError,
+    QueryServer, QueryStore, Scan, StoreEntry, StoreType, shutdown_signal,
+};
+pub use state::{
+    backend,
+    store::{ChangeBudget, State},
+};
 
 /// What most topologies use.
 pub mod prelude {

@@ -2,12 +2,16 @@
 
 use super::table::{StoredTable, TableStore};
 use crate::{
-    aggregate_cache::ChangedAggregates,
-    drops::DropReason,
-    error::{Failure, call},
-    record::{Change, Datum, Record, StreamRecord, TableRecord},
-    run::{Context, NodeFactory, Operator, Run, factory},
-    store::{FlushedEntry, ValueAndTimestamp},
+    model::{
+        drops::DropReason,
+        error::{Failure, call},
+        record::{Change, Datum, Record, StreamRecord, TableRecord},
+    },
+    processing::{
+        aggregate_cache::ChangedAggregates,
+        engine::{Context, NodeFactory, Operator, Run, factory},
+    },
+    state::store::{FlushedEntry, ValueAndTimestamp},
 };
 use std::sync::Arc;
 

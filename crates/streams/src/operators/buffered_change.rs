@@ -1,9 +1,11 @@
 //! The entries in the buffers of suppressions and of joins with a grace period.
 use crate::{
-    error::Error,
-    record::{Headers, InputRecord, Origin, RecordOrigin},
-    run::Run,
-    serde::SerdeError,
+    model::{
+        error::Error,
+        record::{Headers, InputRecord, Origin, RecordOrigin},
+        serde::SerdeError,
+    },
+    processing::engine::Run,
 };
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use client::TopicPartition;

@@ -1,10 +1,12 @@
 //! Async processors: operators that await something for each record. `run::stages` keeps their results in order.
 
 use crate::{
-    error::{BoxError, Failure, call},
-    record::{Datum, StreamRecord},
-    run::{BoxFuture, Context, NodeFactory, Operator, factory},
-    serde::Unavailable,
+    model::{
+        error::{BoxError, Failure, call},
+        record::{Datum, StreamRecord},
+        serde::Unavailable,
+    },
+    processing::engine::{BoxFuture, Context, NodeFactory, Operator, factory},
 };
 use std::{
     hash::{DefaultHasher, Hash, Hasher},

@@ -1,13 +1,17 @@
 //! Where records come in as bytes, and where they leave as bytes.
 
 use crate::{
-    drops::DropReason,
-    error::{ErrorKind, Failure, call, guard},
-    record::{Datum, Headers, OutputRecord, Partitioning, Record, StreamRecord},
-    run::{Arrival, Context, NodeFactory, Operator, TaskHost, factory},
-    serde::{DynSerde, Unavailable},
-    store::{decode, encode},
-    topology::{Role, SourceTopic},
+    model::{
+        drops::DropReason,
+        error::{ErrorKind, Failure, call, guard},
+        record::{Datum, Headers, OutputRecord, Partitioning, Record, StreamRecord},
+        serde::{DynSerde, Unavailable},
+    },
+    processing::{
+        engine::{Arrival, Context, NodeFactory, Operator, TaskHost, factory},
+        topology::{Role, SourceTopic},
+    },
+    state::store::{decode, encode},
 };
 use bytes::Bytes;
 use std::sync::Arc;

@@ -25,15 +25,21 @@ use super::{
     table::{Getter, View},
 };
 use crate::{
-    backend::Order,
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Datum, Headers, Origin, OutputRecord, Record, StreamRecord, TableRecord},
-    run::{Context, Message, NodeFactory, Operator, Release, Run, factory},
-    serde::DynSerde,
-    store::{Format, encode},
-    topology::SourceTopic,
-    typed_stores::KeyValues,
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Datum, Headers, Origin, OutputRecord, Record, StreamRecord, TableRecord},
+        serde::DynSerde,
+    },
+    processing::{
+        engine::{Context, Message, NodeFactory, Operator, Release, Run, factory},
+        topology::SourceTopic,
+        typed_stores::KeyValues,
+    },
+    state::{
+        backend::Order,
+        store::{Format, encode},
+    },
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use messages::{Hash, Instruction, murmur3};

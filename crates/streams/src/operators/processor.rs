@@ -5,10 +5,14 @@ mod stores;
 pub use stores::{Entries, SessionStore, Store, WindowStore};
 
 use crate::{
-    error::{BoxError, Error, ErrorKind, Failure, guard},
-    record::{Datum, Record, StreamRecord},
-    run::{BoxFuture, Context, InitContext, NodeFactory, Operator, Run, factory},
-    time::punctuation::{Clock, Timer},
+    model::{
+        error::{BoxError, Error, ErrorKind, Failure, guard},
+        record::{Datum, Record, StreamRecord},
+    },
+    processing::{
+        engine::{BoxFuture, Context, InitContext, NodeFactory, Operator, Run, factory},
+        punctuation::{Clock, Timer},
+    },
 };
 use client::TopicPartition;
 use std::{cell::OnceCell, fmt, sync::Arc, time::Duration};

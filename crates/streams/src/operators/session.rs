@@ -6,14 +6,18 @@ use super::{
     windowed::{Emit, FinalResults, stored},
 };
 use crate::{
-    aggregate_cache::ChangedAggregates,
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
-    run::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{FlushedEntry, Format, StoreSpec, Suffix, ValueAndTimestamp},
-    time::windows::{SessionWindows, Window, Windowed, session_key, split_session_key},
-    typed_stores::Sessions,
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
+        windows::{SessionWindows, Window, Windowed, session_key, split_session_key},
+    },
+    processing::{
+        aggregate_cache::ChangedAggregates,
+        engine::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
+        typed_stores::Sessions,
+    },
+    state::store::{FlushedEntry, Format, StoreSpec, Suffix, ValueAndTimestamp},
 };
 use bytes::Bytes;
 use std::sync::{

@@ -4,12 +4,14 @@ use super::{
     windowed::{Out, Output, WindowedTable},
 };
 use crate::{
-    drops::DropReason,
-    error::{Failure, call},
-    record::{Datum, Headers, Record, StreamRecord},
-    run::{Context, NodeFactory, Operator, factory},
-    store::{EncodedKey, FlushedEntry, ValueAndTimestamp},
-    time::windows::SlidingWindows,
+    model::{
+        drops::DropReason,
+        error::{Failure, call},
+        record::{Datum, Headers, Record, StreamRecord},
+        windows::SlidingWindows,
+    },
+    processing::engine::{Context, NodeFactory, Operator, factory},
+    state::store::{EncodedKey, FlushedEntry, ValueAndTimestamp},
 };
 use std::sync::Arc;
 

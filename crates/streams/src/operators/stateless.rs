@@ -1,8 +1,8 @@
 //! Operators that look at one record at a time.
 
 use crate::{
-    error::Failure,
-    run::{Context, Message, NodeFactory, Operator, factory},
+    model::error::Failure,
+    processing::engine::{Context, Message, NodeFactory, Operator, factory},
 };
 use std::{marker::PhantomData, sync::Arc};
 

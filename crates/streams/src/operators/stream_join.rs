@@ -6,13 +6,17 @@
 mod unmatched;
 
 use crate::{
-    drops::DropReason,
-    error::{Failure, call},
-    record::{Datum, Headers, InputRecord, Record, StreamRecord},
-    run::{ClockId, Context, NodeFactory, Operator, factory},
-    store::{Format, ValueAndTimestamp, encode},
-    time::windows::JoinWindows,
-    typed_stores::Windows,
+    model::{
+        drops::DropReason,
+        error::{Failure, call},
+        record::{Datum, Headers, InputRecord, Record, StreamRecord},
+        windows::JoinWindows,
+    },
+    processing::{
+        engine::{ClockId, Context, NodeFactory, Operator, factory},
+        typed_stores::Windows,
+    },
+    state::store::{Format, ValueAndTimestamp, encode},
 };
 use std::sync::Arc;
 use unmatched::{UnmatchedRecords, waiting_key};

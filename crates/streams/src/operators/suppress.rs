@@ -5,11 +5,15 @@ use super::{
     table::{Getter, View},
 };
 use crate::{
-    backend::Order,
-    error::{Error, Failure},
-    record::{Change, Datum, Record, TableRecord},
-    run::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{Format, StoreId, StoreSpec, Stores, ValueAndTimestamp},
+    model::{
+        error::{Error, Failure},
+        record::{Change, Datum, Record, TableRecord},
+    },
+    processing::engine::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
+    state::{
+        backend::Order,
+        store::{Format, StoreId, StoreSpec, Stores, ValueAndTimestamp},
+    },
 };
 use bytes::Bytes;
 use std::{collections::BTreeSet, sync::Arc};

@@ -6,12 +6,16 @@
 
 use super::table_reader::TableReader;
 use crate::{
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Change, Datum, Record, StreamRecord, TableRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{FlushedEntry, Format, Put, StoreKind, StoreSpec, ValueAndTimestamp},
-    typed_stores::KeyValues,
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Change, Datum, Record, StreamRecord, TableRecord},
+    },
+    processing::{
+        engine::{Context, InitContext, NodeFactory, Operator, Run, factory},
+        typed_stores::KeyValues,
+    },
+    state::store::{FlushedEntry, Format, Put, StoreKind, StoreSpec, ValueAndTimestamp},
 };
 use bytes::Bytes;
 use std::sync::{

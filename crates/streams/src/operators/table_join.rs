@@ -9,11 +9,13 @@ use super::{
     table::{Getter, StoredTable, TableStore, View},
 };
 use crate::{
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Change, Datum, Origin, Record, TableRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Release, Run, factory},
-    store::{FlushedEntry, StoreSpec, ValueAndTimestamp},
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Change, Datum, Origin, Record, TableRecord},
+    },
+    processing::engine::{Context, InitContext, NodeFactory, Operator, Release, Run, factory},
+    state::store::{FlushedEntry, StoreSpec, ValueAndTimestamp},
 };
 use bytes::Bytes;
 use std::{

@@ -5,12 +5,16 @@ use super::{
     table::{Getter, View},
 };
 use crate::{
-    backend::Order,
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Datum, Record, StreamRecord},
-    run::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{Format, StoreId, ValueAndTimestamp},
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Datum, Record, StreamRecord},
+    },
+    processing::engine::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
+    state::{
+        backend::Order,
+        store::{Format, StoreId, ValueAndTimestamp},
+    },
 };
 use bytes::Bytes;
 use std::sync::Arc;

@@ -1,6 +1,9 @@
 //! Reads the rows of a table from the entries of a store.
 
-use crate::{error::BoxError, record::Datum, serde::DynSerde, store::Format};
+use crate::{
+    model::{error::BoxError, record::Datum, serde::DynSerde},
+    state::store::Format,
+};
 use bytes::Bytes;
 use std::{fmt, sync::Arc};
 

@@ -5,17 +5,21 @@ use super::{
     table::{Getter, View},
 };
 use crate::{
-    aggregate_cache::ChangedAggregates,
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
-    run::{ClockId, Context, EmitThrottle, InitContext, NodeFactory, Operator, Run, factory},
-    store::{
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
+        windows::{TimeWindows, Window, Windowed},
+    },
+    processing::{
+        aggregate_cache::ChangedAggregates,
+        engine::{ClockId, Context, EmitThrottle, InitContext, NodeFactory, Operator, Run, factory},
+        typed_stores::Windows,
+    },
+    state::store::{
         EncodedKey, FlushedEntry, Format, StoreId, StoreSpec, Stores, Suffix, ValueAndTimestamp,
         split_window_key,
     },
-    time::windows::{TimeWindows, Window, Windowed},
-    typed_stores::Windows,
 };
 use bytes::Bytes;
 use std::{

@@ -1,11 +1,15 @@
 //! Runs a topology on a cluster.
 
 use super::{
-    Config, Handle, Settings, Status, failures,
-    instance::{self, Ending},
+    handle::Handle,
     queries::LocalStore,
+    supervisor::{self, Ending},
 };
-use crate::{error::Error, ids::Host, record::Datum, serde::Serde, topology::Topology};
+use crate::{
+    instance::{config::Config, failures, health::Status, settings::Settings},
+    model::{error::Error, ids::Host, record::Datum, serde::Serde},
+    processing::topology::Topology,
+};
 use std::{fmt, future::Future, ops::Deref};
 
 /// An instance of an application: it shares the work with all others that have the same id.
@@ -42,7 +46,7 @@ impl Application {
 
     /// As [`start`](Self::start), with settings that were given as text.
     pub async fn start_with(topology: &Topology, settings: Settings) -> Result<Self, Error> {
-        let (handle, ending) = instance::start(topology.clone(), settings).await?;
+        let (handle, ending) = supervisor::start(topology.clone(), settings).await?;
         Ok(Self { handle, ending })
     }
 

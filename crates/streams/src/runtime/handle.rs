@@ -1,20 +1,24 @@
 //! Observes and controls a running instance.
 
 use super::{
-    ApplicationFailure, Health, Status,
-    instance::Instance,
     queries::{LocalStore, Queries},
-    shared::Shared,
+    supervisor::Instance,
 };
 use crate::{
-    error::Error,
-    ids::{Host, TaskId},
-    record::Datum,
-    serde::Serde,
+    instance::{
+        health::{ApplicationFailure, Health, Status},
+        shared::Shared,
+    },
+    model::{
+        error::Error,
+        ids::{Host, TaskId},
+        record::Datum,
+        serde::Serde,
+    },
 };
 use std::{fmt, sync::Arc};
 
-/// Observes and controls an [`Application`](super::Application). Clones are cheap, so each request handler of a web
+/// Observes and controls an [`Application`](crate::Application). Clones are cheap, so each request handler of a web
 /// service can have one.
 ///
 /// The instance runs until it is stopped or fails, or until the application and all its handles are dropped. Its state
@@ -69,7 +73,7 @@ impl Handle {
     }
 
     /// Commits what was processed, leaves the group, and waits for the end. If this call is dropped, the instance still
-    /// stops. See [`Settings::stop_timeout`](super::Settings::stop_timeout) for how long it takes at most.
+    /// stops. See [`Settings::stop_timeout`](crate::Settings::stop_timeout) for how long it takes at most.
     pub async fn stop(&self) -> Result<(), ApplicationFailure> {
         self.shared.lifecycle.request_stop();
         self.wait().await
@@ -98,7 +102,7 @@ impl Handle {
         self.shared.local_tasks.standby_lags()
     }
 
-    /// Returns a store of this instance. See [`Application::store`](super::Application::store).
+    /// Returns a store of this instance. See [`Application::store`](crate::Application::store).
     pub fn store<K: Datum, V: Datum>(
         &self,
         name: &str,
@@ -113,7 +117,7 @@ impl Handle {
         Queries::new(Arc::downgrade(&self.shared))
     }
 
-    /// Returns all instances that have given an address ([`Config::host`](super::Config::host)).
+    /// Returns all instances that have given an address ([`Config::host`](crate::Config::host)).
     pub fn hosts(&self) -> Vec<Host> {
         self.shared.hosts()
     }

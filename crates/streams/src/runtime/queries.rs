@@ -24,11 +24,13 @@ pub use local_store::LocalStore;
 pub use scan::{Scan, StoreEntry};
 pub use store::{KeyLocation, QueryStore, StoreType};
 
-use super::{Status, shared::Shared};
 use crate::{
-    record::Datum,
-    serde::{Raw, Serde},
-    store::Format,
+    instance::{health::Status, shared::Shared},
+    model::{
+        record::Datum,
+        serde::{Raw, Serde},
+    },
+    state::store::Format,
 };
 use bytes::Bytes;
 use local::QueriedStore;

@@ -27,14 +27,19 @@ mod step_size;
 mod stepping;
 mod tasks;
 
-use super::{
-    failures::{is_about_membership, is_transient},
-    membership::Membership,
-    outputs::{self, Outputs},
-    shared::Shared,
-    standbys::Standbys,
+use crate::{
+    cluster::{
+        classic_protocol::offset_sums,
+        membership::Membership,
+        outputs::{self, Outputs},
+        standbys::Standbys,
+    },
+    instance::{
+        failures::{is_about_membership, is_transient},
+        shared::Shared,
+    },
+    model::error::Error,
 };
-use crate::error::Error;
 use aligner::Aligner;
 use circles::CycleSlices;
 use committing::{CommitSchedule, Scope};
@@ -118,7 +123,7 @@ impl StreamThread {
         let mut standbys = Standbys::new(Arc::clone(&shared));
         if number == 0 && shared.tuning.follows_at_start {
             // The first assignment ends them.
-            standbys.keep(&super::member::offset_sums(&shared).into_keys().collect());
+            standbys.keep(&offset_sums(&shared).into_keys().collect());
         }
         Ok(Self {
             name,

@@ -1,6 +1,6 @@
 //! The messages between the two sides of a foreign-key join, in the bytes of Kafka Streams.
 
-use crate::serde::{DynSerde, Serde, SerdeError};
+use crate::model::serde::{DynSerde, Serde, SerdeError};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::sync::Arc;
 

@@ -2,17 +2,24 @@
 
 use super::ProcessorContext;
 use crate::{
-    backend::Order,
-    drops::DropReason,
-    error::{BoxError, Error, Failure},
-    record::Datum,
-    run::Run,
-    serde::Serde,
-    store::{
-        Cursor, Format, KeyRange, Put, StoreId, StoreKind, StoreSpec, StoredEntry, Suffix, ValueAndTimestamp,
+    model::{
+        drops::DropReason,
+        error::{BoxError, Error, Failure},
+        record::Datum,
+        serde::Serde,
+        windows::{LONGEST, Window, Windowed, inclusive, millis},
     },
-    time::windows::{LONGEST, Window, Windowed, inclusive, millis},
-    typed_stores::{KeyValues, Sessions, Windows},
+    processing::{
+        engine::Run,
+        typed_stores::{KeyValues, Sessions, Windows},
+    },
+    state::{
+        backend::Order,
+        store::{
+            Cursor, Format, KeyRange, Put, StoreId, StoreKind, StoreSpec, StoredEntry, Suffix,
+            ValueAndTimestamp,
+        },
+    },
 };
 use bytes::Bytes;
 use std::{

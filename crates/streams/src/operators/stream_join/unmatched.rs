@@ -1,10 +1,11 @@
 //! The records of a left or outer join that wait for a partner, in the bytes of Kafka Streams.
 use crate::{
-    backend::Order,
-    error::{Error, Failure},
-    run::{ClockId, InitContext, Run},
-    store::StoreId,
-    time::windows::JoinWindows,
+    model::{
+        error::{Error, Failure},
+        windows::JoinWindows,
+    },
+    processing::engine::{ClockId, InitContext, Run},
+    state::{backend::Order, store::StoreId},
 };
 use bytes::{BufMut as _, Bytes, BytesMut};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Why a query has no result.
 
-use crate::{
+use crate::model::{
     error::{BoxError, Failure, is_outage},
     ids::Host,
 };

@@ -9,9 +9,11 @@ use super::{
     routing,
 };
 use crate::{
-    backend::Order,
-    ids::Host,
-    store::{KeyRange, Page, Selection, StoredEntry},
+    model::ids::Host,
+    state::{
+        backend::Order,
+        store::{KeyRange, Page, Selection, StoredEntry},
+    },
 };
 use axum::{
     Json, Router,

@@ -2,11 +2,10 @@
 
 use super::QueryError;
 use crate::{
-    error::Error,
-    ids::TaskId,
-    runtime::shared::Shared,
-    store::{Page, Selection, StoreKind, StoreSpec},
-    topology::GlobalSource,
+    instance::shared::Shared,
+    model::{error::Error, ids::TaskId},
+    processing::topology::GlobalSource,
+    state::store::{Page, Selection, StoreKind, StoreSpec},
 };
 use bytes::Bytes;
 use client::partition_for_key;

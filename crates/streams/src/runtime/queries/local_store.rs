@@ -2,12 +2,16 @@
 
 use super::local::{PageRequest, PageResponse, QueriedStore};
 use crate::{
-    backend::Order,
-    error::{Error, Failure},
-    record::Datum,
-    runtime::shared::Shared,
-    serde::Serde,
-    store::{Format, KeyRange, Selection, StoreKind, decode},
+    instance::shared::Shared,
+    model::{
+        error::{Error, Failure},
+        record::Datum,
+        serde::Serde,
+    },
+    state::{
+        backend::Order,
+        store::{Format, KeyRange, Selection, StoreKind, decode},
+    },
 };
 use std::{fmt, sync::Arc};
 

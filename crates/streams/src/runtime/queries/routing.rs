@@ -8,9 +8,9 @@ use super::{
     local::{PageRequest, PageResponse},
 };
 use crate::{
-    ids::Host,
-    runtime::shared::Shared,
-    store::{Page, StoreKind},
+    instance::shared::Shared,
+    model::ids::Host,
+    state::store::{Page, StoreKind},
 };
 use std::{
     sync::Arc,

@@ -6,11 +6,11 @@ use super::{
     routing,
 };
 use crate::{
-    backend::Order,
-    record::Datum,
-    serde::waiting::without_waiting,
-    store::{Format, KeyRange, Page, Selection, StoreKind, StoredEntry, decode},
-    time::windows::inclusive,
+    model::{record::Datum, serde::waiting::without_waiting, windows::inclusive},
+    state::{
+        backend::Order,
+        store::{Format, KeyRange, Page, Selection, StoreKind, StoredEntry, decode},
+    },
 };
 use bytes::Bytes;
 use std::{

@@ -6,10 +6,8 @@ use super::{
     scan::{Partitions, Source},
 };
 use crate::{
-    ids::Host,
-    record::Datum,
-    serde::waiting::without_waiting,
-    store::{Format, KeyRange, StoreKind, encode},
+    model::{ids::Host, record::Datum, serde::waiting::without_waiting},
+    state::store::{Format, KeyRange, StoreKind, encode},
 };
 use bytes::Bytes;
 use std::{fmt, ops::RangeBounds};

@@ -2,9 +2,10 @@
 
 use super::{MAX_SLEEP, step_size::StepSize};
 use crate::{
-    record::InputRecord,
-    runtime::{local_tasks::Ownership, marks::Mark, metrics::TaskGauges, opening::OpenTask},
-    task::Task,
+    cluster::opening::OpenTask,
+    instance::{barriers::Mark, local_tasks::Ownership, metrics::TaskGauges},
+    model::record::InputRecord,
+    processing::task::Task,
 };
 use client::{Consumer, TopicPartition};
 use std::{

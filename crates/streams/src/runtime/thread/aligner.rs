@@ -2,12 +2,9 @@
 //! their repartition topics.
 use super::{active::ActiveTask, tasks::TaskSet};
 use crate::{
-    error::Error,
-    ids::TaskId,
-    runtime::{
-        pace::{self, Input},
-        shared::Shared,
-    },
+    instance::shared::Shared,
+    model::{error::Error, ids::TaskId},
+    planning::alignment::{self, Input},
 };
 use client::Consumer;
 use std::{
@@ -78,7 +75,7 @@ impl Aligner {
                 _ => Input::Comes,
             });
         }
-        if let Some(up_to) = pace::up_to(inputs.iter().copied()) {
+        if let Some(up_to) = alignment::up_to(inputs.iter().copied()) {
             self.waiting_since.remove(&unit);
             return Ok(StepBound { records, up_to: Some(up_to) });
         }
@@ -88,7 +85,7 @@ impl Aligner {
         }
         Ok(StepBound {
             records,
-            up_to: pace::up_to(inputs.into_iter().filter(|input| *input != Input::Comes)),
+            up_to: alignment::up_to(inputs.into_iter().filter(|input| *input != Input::Comes)),
         })
     }
 

@@ -2,11 +2,13 @@
 
 use super::{StreamThread, active::ActiveTask, committing::Scope, group::GroupPhase};
 use crate::{
-    TaskHost,
-    assign::{TaskAssignment, Tasks},
-    error::Error,
-    ids::TaskId,
-    runtime::{layout::Layout, membership::GroupEvent, opening::OpenTask},
+    cluster::{membership::GroupEvent, opening::OpenTask},
+    model::{error::Error, ids::TaskId},
+    planning::{
+        assign::{TaskAssignment, Tasks},
+        layout::Layout,
+    },
+    processing::engine::TaskHost,
 };
 use client::{OnUnknownTopic, consumer::End};
 use std::{sync::Arc, time::Instant};

@@ -6,10 +6,9 @@
 
 use super::{StreamThread, committing::Scope};
 use crate::{
-    error::Error,
-    ids::TaskId,
-    record::OutputRecord,
-    runtime::{flow::Flow, logs},
+    cluster::logs,
+    model::{error::Error, ids::TaskId, record::OutputRecord},
+    planning::dataflow::Flow,
 };
 use client::{
     TopicPartition,

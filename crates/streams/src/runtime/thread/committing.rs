@@ -7,17 +7,15 @@ use super::{
     step_size::STEP_TIME,
 };
 use crate::{
-    Progress,
-    backend::WriteBatch,
-    error::Error,
-    ids::TaskId,
-    runtime::{
-        layout::Layout,
+    cluster::{
         monitor,
         outputs::{self, LastLogged},
-        shared::{Shared, now_ms},
     },
-    task::Commit,
+    instance::shared::{Shared, now_ms},
+    model::{error::Error, ids::TaskId},
+    planning::layout::Layout,
+    processing::task::{Commit, Progress},
+    state::backend::WriteBatch,
 };
 use client::{TopicPartition, admin::CommittedOffset};
 use std::{

@@ -2,14 +2,13 @@
 
 use super::{active::ActiveTask, idling, tasks::TaskSet};
 use crate::{
-    DropReason,
-    drops::Drops,
-    error::{BoxError, Decision, Error, ErrorKind, FailedRecord},
-    ids::TaskId,
-    record::InputRecord,
-    runtime::{
-        logs,
-        shared::{Shared, now_ms},
+    cluster::logs,
+    instance::shared::{Shared, now_ms},
+    model::{
+        drops::{DropReason, Drops},
+        error::{BoxError, Decision, Error, ErrorKind, FailedRecord},
+        ids::TaskId,
+        record::InputRecord,
     },
 };
 use client::{Consumer, TopicPartition, consumer::FetchedBatch};

@@ -1,9 +1,6 @@
 //! What a stream thread knows of its group: the phase, the assignment, and when to ask for a rebalance.
 
-use crate::{
-    assign::Tasks,
-    runtime::{membership::Membership, shared::now_ms},
-};
+use crate::{cluster::membership::Membership, instance::shared::now_ms, planning::assign::Tasks};
 use client::group::Session;
 use std::time::{Duration, Instant};
 

@@ -2,11 +2,8 @@
 
 use super::tasks::TaskSet;
 use crate::{
-    assign::Tasks,
-    runtime::{
-        flow::Flow,
-        marks::{Mark, Marks},
-    },
+    instance::barriers::{Mark, Marks},
+    planning::{assign::Tasks, dataflow::Flow},
 };
 use client::Consumer;
 use std::{

@@ -3,7 +3,7 @@
 //! Records, the group and a stop still wake them at once.
 
 use super::{StreamThread, group::NextRound, retry::RetryState};
-use crate::runtime::{health::Activity, shared::Shared};
+use crate::instance::{health::Activity, shared::Shared};
 use client::{Consumer, consumer};
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,6 @@
 //! Deletes the records of repartition topics that were processed.
 
-use crate::runtime::shared::Shared;
+use crate::instance::shared::Shared;
 use client::TopicPartition;
 use std::{collections::BTreeMap, time::Instant};
 

@@ -3,7 +3,7 @@ use super::{
     MAX_SLEEP, StreamThread,
     group::{GroupPhase, NextRound},
 };
-use crate::runtime::{health::Activity, shared::now_ms};
+use crate::instance::{health::Activity, shared::now_ms};
 use std::time::{Duration, Instant};
 
 pub(super) struct ThreadStatus {

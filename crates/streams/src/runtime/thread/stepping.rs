@@ -5,11 +5,11 @@ use super::{
     MAX_SLEEP, PAUSE, SHORT_PAUSE, StreamThread, aligner::StepBound, committing::Scope, step_size::STEP_TIME,
 };
 use crate::{
-    Progress, StepLimit,
-    error::Error,
-    ids::TaskId,
-    record::OutputRecord,
-    runtime::{outputs, pace, shared::now_ms},
+    cluster::outputs,
+    instance::shared::now_ms,
+    model::{error::Error, ids::TaskId, record::OutputRecord},
+    planning::alignment,
+    processing::task::{Progress, StepLimit},
 };
 use std::{
     sync::atomic::Ordering,
@@ -86,7 +86,7 @@ impl StreamThread {
         unit: i32,
         outputs: Vec<Vec<OutputRecord>>,
     ) -> Result<(), Error> {
-        let records = pace::joined(outputs);
+        let records = alignment::joined(outputs);
         self.cycles.note_sent(&self.shared.flow, unit, &records);
         self.outputs.send(&records).await
     }

@@ -1,15 +1,11 @@
 //! The tasks of a stream thread while they open, run and close, and the memory of their uncommitted changes.
 use super::active::ActiveTask;
 use crate::{
-    ChangeBudget,
-    assign::Tasks,
-    error::Error,
-    ids::TaskId,
-    runtime::{
-        layout::Layout,
-        opening::{self, OpenTask},
-        shared::Shared,
-    },
+    cluster::opening::{self, OpenTask},
+    instance::shared::Shared,
+    model::{error::Error, ids::TaskId},
+    planning::{assign::Tasks, layout::Layout},
+    state::store::ChangeBudget,
 };
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::{AbortHandle, JoinSet};

@@ -1,0 +1,12 @@
+//! What an instance does with the brokers: its group membership, writes, restores and lookups.
+
+pub(crate) mod barrier_lookup;
+pub(crate) mod classic_protocol;
+pub(crate) mod globals;
+pub(crate) mod logs;
+pub(crate) mod membership;
+pub(crate) mod monitor;
+pub(crate) mod opening;
+pub(crate) mod outputs;
+pub(crate) mod restoring;
+pub(crate) mod standbys;

@@ -1,0 +1,9 @@
+//! The values that all other layers use: records, errors, serdes and windows.
+
+pub(crate) mod drops;
+pub(crate) mod error;
+pub(crate) mod ids;
+pub(crate) mod record;
+pub mod serde;
+pub(crate) mod sync;
+pub(crate) mod windows;

@@ -1,0 +1,273 @@
+//! Pure: the topics and tasks of an application at one time, and what it means when they change.
+//!
+//! A sub-topology without state follows new partitions and new matches of its patterns. With state, a key would come to
+//! another task than the one that has its past, so the application must stop. So it must when a topic is deleted, because
+//! offsets and state belong to the old one.
+
+use super::{
+    assign::{self, SAME_TOPOLOGY, Tasks},
+    topics::{self, OwnTopic},
+};
+use crate::{
+    model::{error::Error, ids::TaskId},
+    processing::topology::{Subtopology, Topology},
+};
+use client::{TopicId, TopicPartition};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// What matters of a topic here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Shape {
+    pub(crate) id: TopicId,
+    pub(crate) partitions: i32,
+}
+
+impl From<&client::Topic> for Shape {
+    fn from(topic: &client::Topic) -> Self {
+        Self { id: topic.id, partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX) }
+    }
+}
+
+impl Shape {
+    /// Old brokers have no ids.
+    pub(crate) fn is_other_topic(self, id: TopicId) -> bool {
+        self.id != id && !self.id.is_none() && !id.is_none()
+    }
+}
+
+pub(crate) type Shapes = BTreeMap<Arc<str>, Shape>;
+
+pub(crate) struct Layout {
+    /// With the topics that its patterns match.
+    pub(crate) topology: Topology,
+    pub(crate) parts: Vec<Subtopology>,
+    pub(crate) own: Vec<OwnTopic>,
+    pub(crate) tasks: Arc<Tasks>,
+    /// The topics that tasks read.
+    pub(crate) inputs: BTreeSet<Arc<str>>,
+    /// Those of them that only a pattern names.
+    pub(crate) matched: BTreeSet<Arc<str>>,
+    /// The inputs and the changelogs, as far as they exist.
+    pub(crate) shapes: Shapes,
+    has_patterns: bool,
+}
+
+/// How the topics of the cluster differ from a layout.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    None,
+    /// Partitions were added, or a pattern matches other topics.
+    Tasks,
+    Deleted(Arc<str>),
+    Recreated(Arc<str>),
+}
+
+impl Layout {
+    /// Plans the layout for the topics that exist. Fails if they do not fit the topology, or the state from `before`.
+    pub(crate) fn plan(
+        written: &Topology,
+        application_id: &str,
+        existing: &Shapes,
+        before: Option<&Self>,
+    ) -> Result<Self, Error> {
+        let topology = resolve(written, application_id, existing)?;
+        let parts = topology.subtopologies(application_id);
+        if let Some(problem) = before.and_then(|before| before.growth_with_state(&parts, existing)) {
+            return Err(Error::Topics(vec![problem]));
+        }
+        let counts = existing.iter().map(|(name, shape)| (Arc::clone(name), shape.partitions)).collect();
+        let topics = topics::plan(&parts, &counts).map_err(Error::Topics)?;
+        let inputs: BTreeSet<Arc<str>> = parts.iter().flat_map(Subtopology::inputs).cloned().collect();
+        let named = written.subtopologies(application_id);
+        let named: BTreeSet<Arc<str>> = named.iter().flat_map(Subtopology::inputs).cloned().collect();
+        let used = inputs.iter().chain(topics.own.iter().map(|topic| &topic.name));
+        Ok(Self {
+            shapes: used.filter_map(|name| Some((Arc::clone(name), *existing.get(name)?))).collect(),
+            tasks: Arc::new(assign::tasks(&parts, &topics.inputs)),
+            matched: inputs.difference(&named).cloned().collect(),
+            own: topics.own,
+            has_patterns: written.has_patterns(),
+            inputs,
+            parts,
+            topology,
+        })
+    }
+
+    /// Names a source with partitions for which a sub-topology with state has no tasks.
+    fn growth_with_state(&self, parts: &[Subtopology], existing: &Shapes) -> Option<String> {
+        parts.iter().filter(|part| self.has_state(id_of(part))).find_map(|part| {
+            let tasks = self.tasks_of(id_of(part)).count();
+            let (topic, partitions) = part.sources.iter().find_map(|topic| {
+                let partitions = usize::try_from(existing.get(topic)?.partitions).ok()?;
+                (tasks > 0 && partitions > tasks).then_some((topic, partitions))
+            })?;
+            Some(format!(
+                "`{topic}` has {partitions} partitions now, but the state that is made from it has {tasks}, so keys would \
+                 lose their past; reset the application with `mainstem streams reset`, or give it another id"
+            ))
+        })
+    }
+
+    /// Compares the layout with the topics that exist. With patterns, these must be all topics of the cluster.
+    pub(crate) fn change(
+        &self,
+        written: &Topology,
+        application_id: &str,
+        existing: &Shapes,
+    ) -> Result<Change, Error> {
+        let mut change = Change::None;
+        for (name, known) in &self.shapes {
+            match existing.get(name) {
+                None if self.matched.contains(name) => change = Change::Tasks,
+                None => return Ok(Change::Deleted(Arc::clone(name))),
+                Some(shape) if known.is_other_topic(shape.id) => {
+                    return Ok(Change::Recreated(Arc::clone(name)));
+                }
+                // Fewer partitions are old news from a broker that lags.
+                Some(shape) if shape.partitions > known.partitions => change = Change::Tasks,
+                Some(_) => {}
+            }
+        }
+        if self.has_patterns
+            && resolve(written, application_id, existing)?.subtopologies(application_id) != self.parts
+        {
+            change = Change::Tasks;
+        }
+        Ok(change)
+    }
+
+    pub(crate) fn part(&self, subtopology: i32) -> Option<&Subtopology> {
+        self.parts.iter().find(|part| id_of(part) == subtopology)
+    }
+
+    pub(crate) fn tasks_of(
+        &self,
+        subtopology: i32,
+    ) -> impl Iterator<Item = (&TaskId, &BTreeSet<TopicPartition>)> {
+        self.tasks.range(TaskId { subtopology, partition: 0 }..=TaskId { subtopology, partition: i32::MAX })
+    }
+
+    pub(crate) fn has_state(&self, subtopology: i32) -> bool {
+        let plan = &self.topology.0;
+        !plan.stores_of(&plan.members(usize::try_from(subtopology).ok())).is_empty()
+    }
+
+    /// Returns those of the assigned tasks and inputs that this layout has. The rest may come with the next one.
+    ///
+    /// Fails if the assignment was made for another topology.
+    pub(crate) fn runnable(&self, assigned: &Tasks) -> Result<Tasks, String> {
+        let mut runnable = Tasks::new();
+        for (id, inputs) in assigned {
+            let known = self.tasks.get(id).cloned().unwrap_or_default();
+            if let Some(difference) = self.difference(*id, inputs, &known) {
+                return Err(format!(
+                    "its instances have different topologies: {difference}; {SAME_TOPOLOGY}"
+                ));
+            }
+            let inputs = if inputs.is_empty() { known } else { &known & inputs };
+            if !inputs.is_empty() {
+                runnable.insert(*id, inputs);
+            }
+        }
+        Ok(runnable)
+    }
+
+    fn difference(
+        &self,
+        id: TaskId,
+        given: &BTreeSet<TopicPartition>,
+        known: &BTreeSet<TopicPartition>,
+    ) -> Option<String> {
+        let Some(part) = self.part(id.subtopology) else {
+            return Some(format!(
+                "the group has a task {id}, and this instance has no sub-topology {}",
+                id.subtopology
+            ));
+        };
+        // The leader may know other matches of a pattern.
+        let may_match = |at: &TopicPartition| self.has_patterns && !self.inputs.contains(&at.topic);
+        if let Some(at) =
+            given.iter().find(|at| !part.inputs().any(|topic| *topic == at.topic) && !may_match(at))
+        {
+            return Some(format!("task {id} reads `{}` in the group, but not in this instance", at.topic));
+        }
+        // Without state, the leader may only not have seen a new partition yet.
+        let lacking = known.difference(given).find(|at| !self.matched.contains(&at.topic))?;
+        (!given.is_empty() && self.has_state(id.subtopology))
+            .then(|| format!("task {id} reads `{}` in this instance, but not in the group", lacking.topic))
+    }
+}
+
+pub(crate) fn id_of(part: &Subtopology) -> i32 {
+    i32::try_from(part.id).unwrap_or(i32::MAX)
+}
+
+fn resolve(written: &Topology, application_id: &str, existing: &Shapes) -> Result<Topology, Error> {
+    if !written.has_patterns() {
+        return Ok(written.clone());
+    }
+    written.matching(application_id, &existing.keys().cloned().collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{prelude::*, serde::Str};
+
+    /// Each topic is its name, its id, and its number of partitions.
+    fn shapes(topics: &[(&str, u128, i32)]) -> Shapes {
+        let shape = |id, partitions| Shape { id: TopicId(uuid::Uuid::from_u128(id)), partitions };
+        topics.iter().map(|(name, id, partitions)| (Arc::from(*name), shape(*id, *partitions))).collect()
+    }
+
+    /// Copies `a`, and keeps `b` in a table.
+    fn layout() -> Layout {
+        let builder = StreamsBuilder::new();
+        builder.stream("a", Consumed::with(Str, Str)).to("out", Produced::with(Str, Str));
+        builder.table("b", Consumed::with(Str, Str), Materialized::named("b"));
+        Layout::plan(&builder.build().unwrap(), "app", &shapes(&[("a", 1, 2), ("b", 2, 2)]), None).unwrap()
+    }
+
+    #[test]
+    fn a_change_of_the_topics_is_named() {
+        let layout = layout();
+        for (topics, expected) in [
+            (&[("a", 1, 2), ("b", 2, 2), ("other", 3, 1)][..], Change::None),
+            (&[("a", 1, 1), ("b", 0, 2)], Change::None),
+            (&[("a", 1, 3), ("b", 2, 2)], Change::Tasks),
+            (&[("a", 1, 3)], Change::Deleted("b".into())),
+            (&[("a", 7, 2), ("b", 2, 2)], Change::Recreated("a".into())),
+        ] {
+            assert_eq!(
+                layout.change(&layout.topology, "app", &shapes(topics)).unwrap(),
+                expected,
+                "{topics:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_topics_without_state_may_grow() {
+        let before = layout();
+        let plan = |topics| Layout::plan(&before.topology, "app", &shapes(topics), Some(&before));
+        assert_eq!(plan(&[("a", 1, 4), ("b", 2, 2)]).unwrap().tasks.len(), 6);
+        let error = plan(&[("a", 1, 2), ("b", 2, 4)]).map(drop).unwrap_err().to_string();
+        assert!(error.contains("`b` has 4 partitions now"), "{error}");
+    }
+
+    #[test]
+    fn an_assignment_for_another_topology_is_refused() {
+        let runnable = |subtopology, topic: &str, partition| {
+            let assigned =
+                [(TaskId { subtopology, partition }, [TopicPartition::new(topic, partition)].into())];
+            layout().runnable(&assigned.into()).map(|tasks| tasks.len())
+        };
+        assert_eq!(runnable(0, "a", 1), Ok(1));
+        assert_eq!(runnable(0, "a", 2), Ok(0));
+        assert!(runnable(0, "b", 1).unwrap_err().contains("different topologies: task 0_1 reads `b`"));
+        assert!(runnable(2, "c", 0).unwrap_err().contains("no sub-topology 2"));
+    }
+}

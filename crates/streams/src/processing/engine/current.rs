@@ -1,0 +1,107 @@
+//! The record that a task is processing, and the input record that has caused it.
+
+use crate::model::{
+    error::ErrorPolicy,
+    record::{Decoded, Headers, InputRecord, Origin, RecordOrigin},
+};
+use bytes::Bytes;
+use client::TopicPartition;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub(crate) struct CurrentRecord {
+    pub(crate) timestamp: i64,
+    pub(crate) headers: Headers,
+    /// The partition of `input`. `None` while something else is processed, such as the entry of a cache.
+    pub(crate) partition: Option<TopicPartition>,
+    input: Vec<InputRecord>,
+    /// The position of the current record in `input` and `decoded`.
+    pub(super) index: usize,
+    decoded: Vec<Decoded>,
+    /// The copy of one input record that caches share, with its index.
+    copied: Option<(usize, Arc<InputRecord>)>,
+    /// Origin and size of what is processed while there is no `partition`.
+    pub(super) carried: Origin,
+    carried_size: usize,
+    /// The position of the latest input record, for the deferred results that it has made due.
+    pub(super) latest: Origin,
+}
+
+impl CurrentRecord {
+    pub(super) fn begin_batch(
+        &mut self,
+        partition: TopicPartition,
+        input: Vec<InputRecord>,
+        decoded: Vec<Decoded>,
+    ) {
+        (self.partition, self.copied) = (Some(partition), None);
+        (self.input, self.decoded) = (input, decoded);
+    }
+
+    pub(super) fn end_batch(&mut self) {
+        let latest = self.partition.take().zip(self.input.last());
+        self.latest =
+            latest.map(|(partition, last)| RecordOrigin { partition, offset: last.offset, record: None });
+        self.input.clear();
+    }
+
+    /// Continues with something that an earlier input record has caused.
+    pub(super) fn carry(&mut self, origin: Origin, size: usize) {
+        (self.carried, self.carried_size) = (origin, size);
+    }
+
+    /// The input record, for its source.
+    #[inline]
+    pub(crate) fn input(&self) -> &InputRecord {
+        &self.input[self.index]
+    }
+
+    /// Takes the decoded form of the input record, if it was kept.
+    #[inline]
+    pub(crate) fn take_decoded<T: 'static>(&mut self) -> Option<T> {
+        Some(*self.decoded.get_mut(self.index)?.take()?.downcast().ok()?)
+    }
+
+    /// Partition and offset of the input record.
+    #[inline]
+    pub(crate) fn position(&self) -> Option<(&TopicPartition, i64)> {
+        match &self.partition {
+            Some(partition) => Some((partition, self.input.get(self.index)?.offset)),
+            None => self.carried.as_ref().map(|origin| (&origin.partition, origin.offset)),
+        }
+    }
+
+    #[inline]
+    pub(super) fn origin(&mut self, policy: &ErrorPolicy) -> Origin {
+        let Some(partition) = &self.partition else { return self.carried.clone() };
+        let input = self.input.get(self.index)?;
+        if policy.reads_records() && self.copied.as_ref().is_none_or(|(at, _)| *at != self.index) {
+            self.copied = Some((self.index, copy_of(input)));
+        }
+        let record = self.copied.as_ref().map(|(_, record)| Arc::clone(record));
+        Some(RecordOrigin { partition: partition.clone(), offset: input.offset, record })
+    }
+
+    /// The size of the input record or cache entry.
+    pub(super) fn size(&self) -> usize {
+        let input = self.partition.as_ref().and_then(|_| self.input.get(self.index));
+        input.map_or(self.carried_size, InputRecord::size)
+    }
+
+    /// Returns as much of the input record as was kept for this policy.
+    pub(super) fn for_policy(&self, policy: &ErrorPolicy) -> Option<InputRecord> {
+        if self.partition.is_some() {
+            return self.input.get(self.index).cloned();
+        }
+        let RecordOrigin { offset, record, .. } = self.carried.as_ref()?;
+        let empty = InputRecord { offset: *offset, timestamp: self.timestamp, ..InputRecord::default() };
+        record.as_deref().cloned().or((!policy.reads_records()).then_some(empty))
+    }
+}
+
+/// A slice would keep the broker's whole response in memory.
+fn copy_of(input: &InputRecord) -> Arc<InputRecord> {
+    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
+    let (key, value, headers) = (copy(&input.key), copy(&input.value), input.headers.clone());
+    Arc::new(InputRecord { key, value, headers, ..*input })
+}

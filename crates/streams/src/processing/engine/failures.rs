@@ -1,0 +1,135 @@
+//! What becomes of a record that fails or is dropped.
+
+use super::Run;
+use crate::model::{
+    drops::{DropReason, Drops},
+    error::{Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, Failure, is_outage},
+    record::{InputRecord, OutputRecord, Partitioning},
+};
+use client::TopicPartition;
+use std::{fmt, sync::Arc};
+
+/// A record that has failed or is dropped, with as much as is known of it.
+#[derive(Clone, Copy)]
+pub(crate) struct Subject<'a> {
+    pub(crate) node: &'a Arc<str>,
+    pub(crate) position: Option<(&'a TopicPartition, i64)>,
+    pub(crate) record: Option<&'a InputRecord>,
+    pub(crate) timestamp: i64,
+}
+
+impl Subject<'_> {
+    fn place(&self) -> String {
+        match self.position {
+            Some((partition, offset)) => format!("{partition} at offset {offset}"),
+            None if self.record.is_some() => "an unknown partition".to_owned(),
+            None => "a timer".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for Subject<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "in `{}`, from {}, with timestamp {}", self.node, self.place(), self.timestamp)
+    }
+}
+
+/// Applies the error policy, and counts the records that give no result.
+#[derive(Default)]
+pub(crate) struct ErrorHandler {
+    pub(crate) policy: ErrorPolicy,
+    pub(crate) drops: Drops,
+}
+
+impl ErrorHandler {
+    /// Asks the policy. Returns the dead letter if there is one, and an error if the task must stop.
+    pub(crate) fn handle(
+        &mut self,
+        subject: Subject<'_>,
+        failure: Failure,
+        wall_time: i64,
+    ) -> Result<Option<OutputRecord>, Error> {
+        let (kind, error) = match failure {
+            Failure::Record(kind, error) => (kind, error),
+            Failure::Fatal(error) => return Err(*error),
+        };
+        let Subject { node, position, record, timestamp } = subject;
+        let partition = position.map(|(partition, _)| partition);
+        let failed = FailedRecord { kind, node, partition, record, error: &error };
+        let decision = if is_outage(&*error) { Decision::Fail } else { self.policy.decide(&failed) };
+        let cause = transport::Chain(&*error);
+        match decision {
+            Decision::Skip => {
+                self.drops.add(kind.into(), wall_time, format_args!("{subject}: {cause}"));
+                Ok(None)
+            }
+            Decision::DeadLetter(topic) => {
+                self.drops.add(kind.into(), wall_time, format_args!("{subject}, sent to `{topic}`: {cause}"));
+                // A producer refuses negative timestamps, which may be what has failed.
+                let timestamp = record.map_or(timestamp, |record| record.timestamp).max(0);
+                Ok(Some(OutputRecord { timestamp, ..dead_letter(topic, &failed) }))
+            }
+            Decision::Fail => {
+                Err(Error::Record { kind, node: Arc::clone(node), place: subject.place(), source: error })
+            }
+        }
+    }
+}
+
+impl Run {
+    /// Counts and logs the current record, which the current operator does not process.
+    pub(crate) fn drop_record(&mut self, reason: DropReason) {
+        let (node, timestamp) = (&self.nodes[self.node].name, self.current.timestamp);
+        let subject = Subject { node, position: self.current.position(), record: None, timestamp };
+        self.errors.drops.add(reason, self.clocks.wall_time, format_args!("{subject}"));
+    }
+
+    /// Asks the policy about the current record, which `at` could not process.
+    pub(super) fn failed(&mut self, at: usize, failure: Failure) -> Result<(), Failure> {
+        let position = self.current.position().map(|(partition, offset)| (partition.clone(), offset));
+        let record = self.current.for_policy(&self.errors.policy);
+        self.failed_record(at, failure, position, record.as_ref())
+    }
+
+    /// Asks the policy about any record, such as one that has waited in a store.
+    pub(crate) fn failed_record(
+        &mut self,
+        at: usize,
+        failure: Failure,
+        position: Option<(TopicPartition, i64)>,
+        record: Option<&InputRecord>,
+    ) -> Result<(), Failure> {
+        let (partition, offset) = position.unzip();
+        let (node, timestamp) = (&self.nodes[at].name, self.current.timestamp);
+        let subject = Subject { node, position: partition.as_ref().zip(offset), record, timestamp };
+        self.outputs.extend(self.errors.handle(subject, failure, self.clocks.wall_time)?);
+        Ok(())
+    }
+}
+
+/// The record as it came in, with the headers of KIP-1034.
+pub(crate) fn dead_letter(topic: Arc<str>, failed: &FailedRecord<'_>) -> OutputRecord {
+    let record = failed.record.cloned().unwrap_or_default();
+    let mut headers = record.headers;
+    let kind = match failed.kind {
+        ErrorKind::Deserialize => "DeserializationException",
+        ErrorKind::Process => "ProcessingException",
+        ErrorKind::Serialize => "SerializationException",
+        ErrorKind::Produce => "RecordTooLargeException",
+    };
+    headers.push("__streams.errors.exception", kind);
+    headers.push("__streams.errors.message", failed.error.to_string());
+    if let Some(partition) = failed.partition {
+        headers.push("__streams.errors.topic", partition.topic.to_string());
+        headers.push("__streams.errors.partition", partition.partition.to_string());
+        headers.push("__streams.errors.offset", record.offset.to_string());
+    }
+    OutputRecord {
+        topic,
+        partition: Partitioning::ByKey,
+        timestamp: record.timestamp,
+        key: record.key,
+        value: record.value,
+        headers,
+    }
+}

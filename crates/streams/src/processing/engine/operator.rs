@@ -1,0 +1,176 @@
+//! Operators, with their types and without.
+//!
+//! Generic code here is compiled for each operator of each program, so all that needs no type is left to [`Run`].
+use super::{
+    BoxFuture, Clocks, Run,
+    context::{Batch, Context, Index, Message},
+};
+use crate::{
+    model::{
+        error::{Error, Failure},
+        windows::LONGEST,
+    },
+    processing::punctuation::Timer,
+    state::store::{FlushedEntry, Globals, StoreId, Stores},
+};
+use std::{any::Any, sync::Arc};
+
+/// An operator that knows its types.
+pub(crate) trait Operator: Send + 'static {
+    type In: Message;
+    type Out: Message;
+
+    fn process(&mut self, context: &mut Context<'_, Self::Out>, message: Self::In) -> Result<(), Failure>;
+
+    /// The cached store that this operator owns is flushed next. Changes that the operator has kept go into it now.
+    fn write_back(&mut self, _run: &mut Run) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// An entry of a cached store that this operator owns has been written, and goes downstream now.
+    fn flushed(
+        &mut self,
+        _context: &mut Context<'_, Self::Out>,
+        _entry: FlushedEntry,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// The task commits. Results that this operator has put off go downstream now.
+    fn catch_up(&mut self, _context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// A timer that it has set is due.
+    fn punctuate(
+        &mut self,
+        _context: &mut Context<'_, Self::Out>,
+        _timer: Timer,
+        _time: i64,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Sends on one of the records that it holds back until this moment. Returns whether there was one.
+    fn release(&mut self, _context: &mut Context<'_, Self::Out>, _moment: Release) -> Result<bool, Failure> {
+        Ok(false)
+    }
+
+    /// The task ends. Returns what remains to be awaited.
+    fn close(&mut self) -> Option<BoxFuture<()>> {
+        None
+    }
+}
+
+/// When an operator sends on what it has held back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    /// The record at hand has gone down all paths.
+    EndOfRecord,
+    /// The task commits, and nothing before the operator holds anything back any more.
+    Commit,
+}
+
+/// Calls the method of an [`Operator`] with the same name.
+pub(crate) enum Callback {
+    WriteBack,
+    Flushed(FlushedEntry),
+    CatchUp,
+    Punctuate(Timer, i64),
+    Release(Release),
+}
+
+/// An operator whose types are not known here.
+pub(crate) trait Node: Send {
+    fn process(&mut self, run: &mut Run, batch: Box<dyn Batch>) -> Result<(), Failure>;
+    /// Returns whether a record was released.
+    fn call(&mut self, run: &mut Run, callback: Callback) -> Result<bool, Failure>;
+    fn close(&mut self) -> Option<BoxFuture<()>>;
+}
+
+impl<O: Operator> Node for O {
+    fn process(&mut self, run: &mut Run, batch: Box<dyn Batch>) -> Result<(), Failure> {
+        let batch = (batch as Box<dyn Any>).downcast::<Vec<(Index, O::In)>>();
+        let batch = batch.expect("the typed streams of the DSL connect only operators that fit");
+        let mut context = Context::new(run, batch.len());
+        for (index, message) in *batch {
+            context.run.enter(index, message.timestamp(), message.headers())?;
+            let processed = match message.timestamp() {
+                ..=LONGEST => Operator::process(self, &mut context, message),
+                time => Err(Failure::invalid_timestamp(time)),
+            };
+            if let Err(failure) = processed {
+                context.run.failed(context.node, failure)?;
+            }
+        }
+        context.finish()
+    }
+
+    fn call(&mut self, run: &mut Run, callback: Callback) -> Result<bool, Failure> {
+        let mut context = Context::new(run, 1);
+        let result = match callback {
+            // No single record is to blame, so the policy is not asked.
+            Callback::WriteBack => return self.write_back(context.run).and(Ok(false)),
+            Callback::Flushed(entry) => self.flushed(&mut context, entry).and(Ok(false)),
+            Callback::CatchUp => self.catch_up(&mut context).and(Ok(false)),
+            Callback::Punctuate(timer, time) => self.punctuate(&mut context, timer, time).and(Ok(false)),
+            Callback::Release(moment) => self.release(&mut context, moment),
+        };
+        let is_released = !matches!(result, Ok(false));
+        if let Err(failure) = result {
+            context.run.failed(context.node, failure)?;
+        }
+        context.finish().and(Ok(is_released))
+    }
+
+    fn close(&mut self) -> Option<BoxFuture<()>> {
+        Operator::close(self)
+    }
+}
+
+/// Opens an operator for each task.
+pub(crate) type NodeFactory = Arc<dyn Fn(&mut InitContext<'_>) -> Result<Box<dyn Node>, Error> + Send + Sync>;
+
+/// A factory for an operator that knows its types.
+pub(crate) fn factory<O: Operator>(
+    open: impl Fn(&mut InitContext<'_>) -> Result<O, Error> + Send + Sync + 'static,
+) -> NodeFactory {
+    Arc::new(move |opening| Ok(Box::new(open(opening)?)))
+}
+
+/// What follows for an operator from the others in its topology.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct NodeTraits {
+    /// Whether records must go through one by one. See `topology::stretches`.
+    pub(crate) by_record: bool,
+    /// How many async operators its records wait for. See `topology::timing`.
+    pub(crate) stage: usize,
+    /// Whether it is a join of tables whose sides can both change with one record.
+    pub(crate) rejoins: bool,
+    /// Whether an aggregate behind it subtracts its old values.
+    pub(crate) feeds_regroup: bool,
+    /// Whether another operator uses one of its stores.
+    pub(crate) shares_stores: bool,
+}
+
+/// What an operator sees of its task while it starts.
+pub(crate) struct InitContext<'a> {
+    pub(crate) stores: &'a mut Stores,
+    pub(crate) globals: &'a Globals,
+    pub(crate) clocks: &'a mut Clocks,
+    pub(crate) application_id: &'a str,
+    pub(crate) node: usize,
+    pub(crate) traits: NodeTraits,
+}
+
+impl InitContext<'_> {
+    pub(crate) fn store(&self, name: &str) -> Result<StoreId, Error> {
+        self.stores.find(name)
+    }
+
+    /// Makes this operator the one that gets the entries of a cached store when they are written.
+    /// Returns whether the store is cached.
+    pub(crate) fn own(&mut self, store: StoreId) -> bool {
+        self.stores.set_owner(store, self.node)
+    }
+}
