@@ -204,7 +204,7 @@ impl TestDriver {
         values: impl Serde<V>,
         key: &K,
     ) -> Result<Option<V>, Error> {
-        let stores = &self.task.run().stores;
+        let stores = &self.task.engine().stores;
         let format = Format { name: store.into(), keys: Arc::new(keys), values: Arc::new(values) };
         let store = KeyValues { id: stores.find(store)?, format };
         if stores.kind(store.id) == StoreKind::Plain {

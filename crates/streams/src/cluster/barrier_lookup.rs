@@ -1,8 +1,8 @@
-//! Sends the requests that make a [`Mark`].
+//! Sends the requests that make a [`Barrier`].
 use super::logs;
 use crate::{
     instance::{
-        barriers::{Mark, Offsets},
+        barriers::{Barrier, Offsets},
         failures,
         shared::Shared,
     },
@@ -25,19 +25,22 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 /// A wait for writers that make no progress is logged after this time.
 const WARNING_AFTER: Duration = Duration::from_secs(60);
 
-/// Takes a mark of a unit each time one is requested.
-pub(crate) async fn take_on_request(shared: Arc<Shared>, unit: i32) -> Result<(), Error> {
+/// Takes a barrier of a component each time one is requested.
+pub(crate) async fn take_on_request(shared: Arc<Shared>, component: i32) -> Result<(), Error> {
     loop {
-        shared.marks.wait_for_request(unit).await;
-        match take(&shared, unit).await {
-            Ok(mark) => {
-                shared.marks.publish(unit, mark);
+        shared.barriers.wait_for_request(component).await;
+        match take(&shared, component).await {
+            Ok(barrier) => {
+                shared.barriers.publish(component, barrier);
                 shared.wake_threads();
                 sleep(MIN_PAUSE).await;
             }
             // The monitor decides when the cluster has been away for too long, and what a missing topic means.
             Err(error) if failures::is_transient(&error) => {
-                tracing::debug!("sub-topology {unit}: cannot look up offsets: {}", transport::Chain(&error));
+                tracing::debug!(
+                    "sub-topology {component}: cannot look up offsets: {}",
+                    transport::Chain(&error)
+                );
                 sleep(MAX_PAUSE).await;
             }
             Err(error) => return Err(error.into()),
@@ -45,20 +48,20 @@ pub(crate) async fn take_on_request(shared: Arc<Shared>, unit: i32) -> Result<()
     }
 }
 
-async fn take(shared: &Shared, unit: i32) -> Result<Mark, client::Error> {
+async fn take(shared: &Shared, component: i32) -> Result<Barrier, client::Error> {
     let (layout, began) = (shared.layout(), Instant::now());
-    let own = inputs_of(&layout, shared.flow.parts(unit));
+    let own = inputs_of(&layout, shared.dataflow.parts(component));
     let before = ends(shared, &own).await?;
-    let Some(reader) = shared.flow.readers.get(&unit) else {
-        return Ok(Mark { began, after: before.clone(), before });
+    let Some(reader) = shared.dataflow.readers.get(&component) else {
+        return Ok(Barrier { began, after: before.clone(), before });
     };
     let mut upstream = inputs_of(&layout, reader.upstream.iter().copied());
     let on_the_way = reader.upstream.iter().filter_map(|part| layout.part(*part));
     for _ in 0..=on_the_way.map(|part| part.repartition_sources.len()).sum() {
-        wait_until_committed(shared, unit, ends(shared, &upstream).await?).await?;
+        wait_until_committed(shared, component, ends(shared, &upstream).await?).await?;
         upstream.retain(|at| shared.repartitions.contains(&at.topic));
     }
-    Ok(Mark { began, before, after: ends(shared, &own).await? })
+    Ok(Barrier { began, before, after: ends(shared, &own).await? })
 }
 
 fn inputs_of(layout: &Layout, subtopologies: impl IntoIterator<Item = i32>) -> Vec<TopicPartition> {

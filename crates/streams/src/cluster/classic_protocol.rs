@@ -24,44 +24,44 @@ use std::{
     sync::Arc,
 };
 
-pub(crate) struct Streams {
+pub(crate) struct ClassicProtocol {
     shared: Arc<Shared>,
     /// The partitions that the stream thread has while it joins.
     pub(crate) owned: BTreeSet<TopicPartition>,
     /// The tasks of these whose state is up to date.
     pub(crate) running: BTreeSet<TaskId>,
-    /// The round in which it got them.
+    /// The rebalance in which it got them.
     pub(crate) generation: i32,
     caught_up: BTreeSet<TaskId>,
-    reads_history: BTreeSet<i32>,
-    /// Whether a standby has caught up or a history was read since the member joined last.
+    reads_backlog: BTreeSet<i32>,
+    /// Whether a standby has caught up or a backlog was read since the member joined last.
     has_advanced: bool,
-    round: u8,
+    rebalance: u8,
 }
 
-impl Streams {
+impl ClassicProtocol {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        let (owned, running, caught_up, reads_history) = Default::default();
+        let (owned, running, caught_up, reads_backlog) = Default::default();
         Self {
             shared,
             owned,
             running,
             generation: -1,
             caught_up,
-            reads_history,
+            reads_backlog,
             has_advanced: false,
-            round: 0,
+            rebalance: 0,
         }
     }
 
-    /// Notes the lags of the standbys, and whose history is being read. Returns whether the leader has yet to learn of
+    /// Notes the lags of the standbys, and whose backlog is being read. Returns whether the leader has yet to learn of
     /// something that lets tasks move.
-    pub(crate) fn advance(&mut self, lags: &BTreeMap<TaskId, i64>, reads_history: BTreeSet<i32>) -> bool {
+    pub(crate) fn advance(&mut self, lags: &BTreeMap<TaskId, i64>, reads_backlog: BTreeSet<i32>) -> bool {
         let acceptable = lags.iter().filter(|(_, lag)| **lag <= self.shared.tuning.acceptable_lag);
         let caught_up: BTreeSet<TaskId> = acceptable.map(|(task, _)| *task).collect();
         self.has_advanced |=
-            !caught_up.is_subset(&self.caught_up) || !self.reads_history.is_subset(&reads_history);
-        (self.caught_up, self.reads_history) = (caught_up, reads_history);
+            !caught_up.is_subset(&self.caught_up) || !self.reads_backlog.is_subset(&reads_backlog);
+        (self.caught_up, self.reads_backlog) = (caught_up, reads_backlog);
         self.has_advanced
     }
 }
@@ -74,25 +74,25 @@ pub(crate) fn offset_sums(shared: &Shared) -> BTreeMap<TaskId, i64> {
     shared.tasks().keys().filter_map(|task| Some((*task, sum(task)?))).collect()
 }
 
-impl Protocol for Streams {
+impl Protocol for ClassicProtocol {
     fn kind(&self) -> &str {
         PROTOCOL_TYPE
     }
 
     fn metadata(&mut self) -> Vec<(String, Bytes)> {
-        (self.round, self.has_advanced) = (self.round.wrapping_add(1), false);
+        (self.rebalance, self.has_advanced) = (self.rebalance.wrapping_add(1), false);
         let mut state = offset_sums(&self.shared);
         let mut ends = BTreeMap::new();
         for task in self.running.iter().filter(|task| restore::is_stateful(&self.shared.topology, **task)) {
             ends.extend(state.insert(*task, RUNNING).map(|end| (*task, end)));
         }
         let report =
-            Report { ends, caught_up: self.caught_up.clone(), reads_history: self.reads_history.clone() };
+            Report { ends, caught_up: self.caught_up.clone(), reads_backlog: self.reads_backlog.clone() };
         let info = MemberInfo {
             process: self.shared.process,
             host: self.shared.config.host.clone(),
             state,
-            round: self.round,
+            rebalance: self.rebalance,
             error: 0,
             report: Some(report),
         };
@@ -108,7 +108,13 @@ impl Protocol for Streams {
             max_warmups: tuning.max_warmups,
             acceptable_lag: tuning.acceptable_lag,
             logged: layout.parts.iter().filter(|part| !part.changelogs.is_empty()).map(id_of).collect(),
-            ordered: self.shared.flow.ordered.iter().map(|unit| self.shared.flow.parts(*unit)).collect(),
+            ordered: self
+                .shared
+                .dataflow
+                .ordered
+                .iter()
+                .map(|component| self.shared.dataflow.parts(*component))
+                .collect(),
         };
         let interval = i64::try_from(tuning.probing_interval.as_millis()).unwrap_or(i64::MAX);
         let leader = Leader {

@@ -1,13 +1,13 @@
 //! A stream thread's membership: in a classic group, where a member decides, or in a streams group, where the brokers do
 //! (KIP-1071).
 
-use super::classic_protocol::{Streams, offset_sums};
+use super::classic_protocol::{ClassicProtocol, offset_sums};
 use crate::{
     instance::{config::GroupProtocol, shared::Shared},
     model::ids::{Host, TaskId},
     planning::{
         assign::{self, SAME_TOPOLOGY, TaskAssignment, messages::Hosts},
-        topics::OwnTopic,
+        topics::InternalTopic,
     },
     processing::topology::Subtopology,
 };
@@ -30,24 +30,24 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 const HEARTBEAT_INTERVAL_WITH_STANDBYS: Duration = Duration::from_millis(250);
 
 pub(crate) enum Membership {
-    Classic(Box<Member<Streams>>),
+    Classic(Box<Member<ClassicProtocol>>),
     Streams { member: StreamsMember, shared: Arc<Shared> },
 }
 
 /// What a stream thread learns of its group.
 pub(crate) enum GroupEvent {
     /// Everything that the stream thread shall have. `generation` is that of a classic group.
-    Given { generation: i32, given: TaskAssignment },
+    Assigned { generation: i32, given: TaskAssignment },
     /// Where the other instances are.
     Hosts(Hosts),
-    /// The group begins a new round, and takes no commits until that has ended.
+    /// The group begins a rebalance, and takes no commits until that has ended.
     Rejoining,
     /// Others may have everything that the stream thread had.
     Lost,
     /// The same, and why. The member tries again.
     Failed(client::Error),
     /// The group cannot go on.
-    Stuck(String),
+    Fatal(String),
 }
 
 impl GroupEvent {
@@ -91,7 +91,7 @@ impl Membership {
             instance_id: tuning.instance_id.as_ref().map(|id| format!("{id}-{}", thread + 1)),
             ..group::Config::new(&config.application_id)
         };
-        let member = Member::join(&shared.main.cluster, membership, Streams::new(Arc::clone(shared)));
+        let member = Member::join(&shared.main.cluster, membership, ClassicProtocol::new(Arc::clone(shared)));
         Self::Classic(Box::new(member))
     }
 
@@ -101,9 +101,9 @@ impl Membership {
             Self::Classic(member) => match member.next().await {
                 Event::Joined { generation, member_id, assignment, .. } => {
                     match assign::given(&member_id, assignment) {
-                        Ok(given) if given.error == 0 => GroupEvent::Given { generation, given },
-                        Ok(given) => GroupEvent::Stuck(assign::meaning(given.error)),
-                        Err(reason) => GroupEvent::Stuck(reason),
+                        Ok(given) if given.error == 0 => GroupEvent::Assigned { generation, given },
+                        Ok(given) => GroupEvent::Fatal(assign::meaning(given.error)),
+                        Err(reason) => GroupEvent::Fatal(reason),
                     }
                 }
                 Event::Rejoining => GroupEvent::Rejoining,
@@ -113,7 +113,7 @@ impl Membership {
             Self::Streams { member, .. } => loop {
                 match member.next().await {
                     StreamsEvent::Tasks(tasks) => {
-                        return GroupEvent::Given { generation: -1, given: given(&tasks) };
+                        return GroupEvent::Assigned { generation: -1, given: given(&tasks) };
                     }
                     StreamsEvent::Lost => return GroupEvent::Lost,
                     StreamsEvent::Failed(error) => return GroupEvent::Failed(error),
@@ -121,7 +121,7 @@ impl Membership {
                     StreamsEvent::Refused(error) => tracing::warn!("the group refuses heartbeats: {error}"),
                     StreamsEvent::Statuses(statuses) => {
                         if let Some(reason) = statuses.iter().find_map(end) {
-                            return GroupEvent::Stuck(reason);
+                            return GroupEvent::Fatal(reason);
                         }
                         for StreamsStatus { kind, detail } in statuses {
                             tracing::warn!("the group waits: {kind:?} {detail}");
@@ -139,11 +139,11 @@ impl Membership {
         }
     }
 
-    /// Tells the group how far the standbys are, and whose history is being read. Returns whether tasks could move in
-    /// another round of a classic group.
-    pub(crate) fn advance(&mut self, lags: &BTreeMap<TaskId, i64>, reads_history: BTreeSet<i32>) -> bool {
+    /// Tells the group how far the standbys are, and whose backlog is being read. Returns whether tasks could move in
+    /// another rebalance of a classic group.
+    pub(crate) fn advance(&mut self, lags: &BTreeMap<TaskId, i64>, reads_backlog: BTreeSet<i32>) -> bool {
         match self {
-            Self::Classic(member) => member.protocol_mut().advance(lags, reads_history),
+            Self::Classic(member) => member.protocol_mut().advance(lags, reads_backlog),
             Self::Streams { member, shared } => {
                 member.report_progress(progress(shared, lags));
                 false
@@ -159,8 +159,8 @@ impl Membership {
         }
     }
 
-    /// Notes what the stream thread has, for the next round.
-    pub(crate) fn has(&mut self, inputs: BTreeSet<TopicPartition>, generation: i32) {
+    /// Notes what the stream thread has, for the next rebalance.
+    pub(crate) fn set_owned(&mut self, inputs: BTreeSet<TopicPartition>, generation: i32) {
         if let Self::Classic(member) = self {
             let protocol = member.protocol_mut();
             (protocol.owned, protocol.generation) = (inputs, generation);
@@ -168,7 +168,7 @@ impl Membership {
     }
 
     /// Notes whether a task runs here.
-    pub(crate) fn runs(&mut self, task: TaskId, is_running: bool) {
+    pub(crate) fn set_running(&mut self, task: TaskId, is_running: bool) {
         if let Self::Classic(member) = self {
             let running = &mut member.protocol_mut().running;
             if is_running {
@@ -179,7 +179,7 @@ impl Membership {
         }
     }
 
-    /// Asks for another round. Returns whether the group is one that has rounds.
+    /// Asks for another rebalance. Returns whether the group is one that has rebalances.
     pub(crate) fn rejoin(&self, reason: &str) -> bool {
         let Self::Classic(member) = self else { return false };
         member.rejoin(reason);
@@ -235,7 +235,7 @@ fn given(tasks: &StreamsTasks) -> TaskAssignment {
     let mut standbys = ids(&tasks.standby);
     standbys.extend(ids(&tasks.warmup));
     let tasks = ids(&tasks.active).into_iter().map(|id| (id, BTreeSet::new())).collect();
-    TaskAssignment { tasks, standbys, hosts: None, error: 0, next_round: i64::MAX }
+    TaskAssignment { tasks, standbys, hosts: None, error: 0, next_rebalance: i64::MAX }
 }
 
 fn hosts(endpoints: Vec<EndpointPartitions>) -> Hosts {
@@ -249,7 +249,7 @@ fn hosts(endpoints: Vec<EndpointPartitions>) -> Hosts {
     hosts
 }
 
-fn subtopology(part: &Subtopology, own: &[OwnTopic], replication_factor: i16) -> group::Subtopology {
+fn subtopology(part: &Subtopology, own: &[InternalTopic], replication_factor: i16) -> group::Subtopology {
     let info = |name: &Arc<str>, partitions: i32| {
         let configs = own.iter().find(|topic| topic.name == *name).map(|topic| &topic.configs);
         TopicInfo {

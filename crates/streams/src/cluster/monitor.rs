@@ -7,7 +7,7 @@ use crate::{
         shared::{Shared, now_ms},
     },
     model::error::Error,
-    planning::layout::{Change, Layout, Shape, Shapes},
+    planning::layout::{Change, Layout, TopicMetadata, TopicsByName},
 };
 use client::{
     ErrorCode, TopicPartition,
@@ -37,18 +37,20 @@ pub(crate) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
     let max_age = shared.admin.cluster().config().metadata_max_age;
     let interval = max_age.clamp(MIN_INTERVAL, INTERVAL);
     let monitors = shared.tuning.pool.as_ref().map(|pool| Arc::clone(&pool.0.monitors));
-    let mut monitor = Monitor { shared: &shared, away_since: None, missing_since: None, leaderless: None };
+    let mut monitor =
+        Monitor { shared: &shared, unavailable_since: None, missing_since: None, leaderless: None };
     loop {
-        let is_calm =
-            monitor.away_since.is_none() && monitor.missing_since.is_none() && monitor.leaderless.is_none();
-        let mut pause = if is_calm { interval } else { interval.min(RETRY_INTERVAL) };
+        let is_steady = monitor.unavailable_since.is_none()
+            && monitor.missing_since.is_none()
+            && monitor.leaderless.is_none();
+        let mut pause = if is_steady { interval } else { interval.min(RETRY_INTERVAL) };
         if let Some(monitors) = monitors.as_ref().filter(|_| pause == INTERVAL) {
             pause = pooled_interval(Arc::strong_count(monitors) - 1).min(max_age);
             // The instances of a pool look at full seconds, so that one wake-up serves many.
             pause -= Duration::from_millis(now_ms().unsigned_abs() % 1000);
         }
         let began = Instant::now();
-        if timeout(pause, shared.look_at_topics.notified()).await.is_ok() {
+        if timeout(pause, shared.check_topics.notified()).await.is_ok() {
             sleep(MIN_INTERVAL.saturating_sub(began.elapsed())).await;
         }
         monitor.check().await?;
@@ -70,15 +72,15 @@ pub(crate) fn gone(topic: &str, how: &str) -> Error {
 
 struct Monitor<'a> {
     shared: &'a Shared,
-    away_since: Option<Instant>,
+    unavailable_since: Option<Instant>,
     /// Since when a topic seems to be deleted. A broker that has just started may only not know it yet.
     missing_since: Option<Instant>,
     leaderless: Option<TopicPartition>,
 }
 
 #[derive(Default)]
-struct Found {
-    shapes: Shapes,
+struct Observation {
+    topics: TopicsByName,
     leaderless: Option<TopicPartition>,
 }
 
@@ -87,17 +89,19 @@ impl Monitor<'_> {
         let (shared, layout) = (self.shared, self.shared.layout());
         let mut looking = Box::pin(look(shared, &layout));
         let found = loop {
-            let limit = if self.away_since.is_some() { RETRY_INTERVAL } else { RESPONSE_TIMEOUT };
+            let limit = if self.unavailable_since.is_some() { RETRY_INTERVAL } else { RESPONSE_TIMEOUT };
             match timeout(limit, &mut looking).await {
                 Ok(Ok(found)) => break found,
-                Ok(Err(error)) => return self.is_away(error),
+                Ok(Err(error)) => return self.on_unavailable(error),
                 Err(_) => {
-                    self.is_away(client::Error::Awaited { what: "a response of the cluster".to_owned() })?;
+                    self.on_unavailable(client::Error::Awaited {
+                        what: "a response of the cluster".to_owned(),
+                    })?;
                 }
             }
         };
         let application = &shared.config.application_id;
-        if self.away_since.take().is_some() {
+        if self.unavailable_since.take().is_some() {
             tracing::info!("{application}: the cluster responds again");
         }
         if let Some(at) = found.leaderless.as_ref().filter(|_| self.leaderless.is_none()) {
@@ -106,7 +110,7 @@ impl Monitor<'_> {
         self.leaderless = found.leaderless;
         shared.lifecycle.report(|reports| reports.is_cluster_unavailable = self.leaderless.is_some());
         let missing_since = self.missing_since.take();
-        let (topic, how) = match layout.change(&shared.topology, application, &found.shapes)? {
+        let (topic, how) = match layout.change(&shared.topology, application, &found.topics)? {
             Change::None => return Ok(()),
             Change::Tasks => return self.follow(&layout).await,
             Change::Recreated(topic) => (topic, RECREATED),
@@ -133,15 +137,15 @@ impl Monitor<'_> {
                 self.shared.set_layout(layout);
                 Ok(())
             }
-            Err(Error::Client(error)) => self.is_away(error),
+            Err(Error::Client(error)) => self.on_unavailable(error),
             Err(error) => Err(error),
         }
     }
 
     /// Notes that the cluster does not respond. Fails if that has lasted for `task.timeout.ms`.
-    fn is_away(&mut self, error: client::Error) -> Result<(), Error> {
+    fn on_unavailable(&mut self, error: client::Error) -> Result<(), Error> {
         let (application, limit) = (&self.shared.config.application_id, self.shared.config.patience);
-        let since = *self.away_since.get_or_insert_with(|| {
+        let since = *self.unavailable_since.get_or_insert_with(|| {
             let error = transport::Chain(&error);
             tracing::warn!(
                 "{application}: the cluster is unavailable, and is tried for {limit:?} more: {error}"
@@ -157,13 +161,14 @@ impl Monitor<'_> {
     }
 }
 
-async fn look(shared: &Shared, layout: &Layout) -> Result<Found, client::Error> {
-    let mut found = Found::default();
+async fn look(shared: &Shared, layout: &Layout) -> Result<Observation, client::Error> {
+    let mut found = Observation::default();
     if shared.topology.has_patterns() {
         let all = shared.admin.list_topics().await?;
-        found.shapes = all.iter().map(|topic| (Arc::clone(&topic.name), Shape::from(&**topic))).collect();
+        found.topics =
+            all.iter().map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic))).collect();
     }
-    let names: Vec<TopicRef> = layout.shapes.keys().map(|name| TopicRef::Name(name.to_string())).collect();
+    let names: Vec<TopicRef> = layout.topics.keys().map(|name| TopicRef::Name(name.to_string())).collect();
     for (_, described) in shared.admin.describe_topics(&names, DescribeTopicsOptions::default()).await {
         let topic = match described {
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => continue,
@@ -173,7 +178,7 @@ async fn look(shared: &Shared, layout: &Layout) -> Result<Found, client::Error> 
             found.leaderless = Some(TopicPartition::new(topic.name.as_str(), partition.index));
         }
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        found.shapes.insert(topic.name.into(), Shape { id: topic.id, partitions });
+        found.topics.insert(topic.name.into(), TopicMetadata { id: topic.id, partitions });
     }
     Ok(found)
 }

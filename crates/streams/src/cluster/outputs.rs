@@ -55,12 +55,12 @@ pub(crate) struct Outputs {
     /// How many more records are sent one by one.
     suspects: usize,
     /// Records that have ended a transaction, by a hash of their content. They come again in the next one.
-    culprits: HashMap<u64, Culprit>,
+    rejections: HashMap<u64, Rejection>,
     hasher: RandomState,
     drops: Drops,
 }
 
-struct Culprit {
+struct Rejection {
     refusal: client::Error,
     /// Whether the policy has decided about it since the last commit.
     is_decided: bool,
@@ -77,7 +77,7 @@ impl Outputs {
             limits: HashMap::new(),
             sent: 0,
             suspects: 0,
-            culprits: HashMap::new(),
+            rejections: HashMap::new(),
             hasher: RandomState::new(),
             drops: Drops::default(),
             shared: Arc::clone(shared),
@@ -93,7 +93,7 @@ impl Outputs {
     pub(crate) fn close(&mut self) {
         self.channel.close();
         self.sent = 0;
-        self.culprits.values_mut().for_each(|culprit| culprit.is_decided = false);
+        self.rejections.values_mut().for_each(|rejection| rejection.is_decided = false);
     }
 
     /// Learns from an error that ends the work since the last commit. Returns whether a broker has refused a record, which
@@ -110,11 +110,11 @@ impl Outputs {
     pub(crate) async fn send(&mut self, records: &[OutputRecord]) -> Result<(), Error> {
         let mut left = records;
         while !left.is_empty() {
-            let (fine, rest) = left.split_at(self.count_fine(left));
+            let (fine, rest) = left.split_at(self.count_acceptable(left));
             self.sent += fine.len();
             self.channel.send_all(fine).await?;
             let Some((next, others)) = rest.split_first() else { break };
-            Box::pin(self.send_with_care(next)).await?;
+            Box::pin(self.send_checked(next)).await?;
             left = others;
         }
         Ok(())
@@ -131,7 +131,7 @@ impl Outputs {
         let (mut logged, mut from) = (LastLogged::new(), 0);
         for end in last.into_values().collect::<BTreeSet<usize>>() {
             self.send(&records[from..end]).await?;
-            let delivery = Box::pin(self.send_with_care(&records[end])).await?;
+            let delivery = Box::pin(self.send_checked(&records[end])).await?;
             logged.extend(delivery.map(|delivery| (Arc::clone(&records[end].topic), delivery)));
             from = end + 1;
         }
@@ -158,13 +158,13 @@ impl Outputs {
         self.drops.report(now_ms());
         if postponed.is_none() {
             self.sent = 0;
-            self.culprits.retain(|_, culprit| !culprit.is_decided);
+            self.rejections.retain(|_, rejection| !rejection.is_decided);
         }
         Ok(postponed)
     }
 
     /// How many records at the beginning need no care.
-    fn count_fine(&self, records: &[OutputRecord]) -> usize {
+    fn count_acceptable(&self, records: &[OutputRecord]) -> usize {
         if self.suspects > 0 {
             return 0;
         }
@@ -172,8 +172,8 @@ impl Outputs {
         for alike in records.chunk_by(|one, next| one.topic == next.topic) {
             let Some((limits, _)) = self.limits.get(&alike[0].topic) else { break };
             let is_fine = |record: &&OutputRecord| {
-                self.judge(record, limits, now) == Verdict::Fine
-                    && (self.culprits.is_empty() || !self.culprits.contains_key(&self.hash(record)))
+                self.judge(record, limits, now) == Verdict::Acceptable
+                    && (self.rejections.is_empty() || !self.rejections.contains_key(&self.hash(record)))
             };
             let fine = alike.iter().take_while(is_fine).count();
             count += fine;
@@ -193,7 +193,7 @@ impl Outputs {
     }
 
     /// Sends a record, or asks the policy if it cannot be written.
-    async fn send_with_care(&mut self, record: &OutputRecord) -> Result<Option<Delivery>, Error> {
+    async fn send_checked(&mut self, record: &OutputRecord) -> Result<Option<Delivery>, Error> {
         let refusal = match self.try_send(record).await? {
             Ok(delivery) => return Ok(Some(delivery)),
             Err(refusal) => refusal,
@@ -241,21 +241,21 @@ impl Outputs {
 
     /// The inner error says why this record cannot be written.
     async fn try_send(&mut self, record: &OutputRecord) -> Result<Result<Delivery, client::Error>, Error> {
-        let hash = (!self.culprits.is_empty()).then(|| self.hash(record));
-        if let Some(culprit) = hash.and_then(|hash| self.culprits.get_mut(&hash)) {
-            culprit.is_decided = true;
-            return Ok(Err(culprit.refusal.clone()));
+        let hash = (!self.rejections.is_empty()).then(|| self.hash(record));
+        if let Some(rejection) = hash.and_then(|hash| self.rejections.get_mut(&hash)) {
+            rejection.is_decided = true;
+            return Ok(Err(rejection.refusal.clone()));
         }
         let verdict = self.verdict(record).await?;
         let is_suspect = self.suspects > 0;
         self.suspects = self.suspects.saturating_sub(1);
         match verdict {
             Verdict::Refused(code) => return Ok(Err(self.refusal(record, code))),
-            Verdict::Fine if !is_suspect => {
+            Verdict::Acceptable if !is_suspect => {
                 self.sent += 1;
                 return Ok(Ok(self.channel.send_one(record).await?));
             }
-            Verdict::Fine | Verdict::Doubtful => self.sent += 1,
+            Verdict::Acceptable | Verdict::Doubtful => self.sent += 1,
         }
         match self.channel.send_alone(record).await? {
             Ok(delivery) => {
@@ -268,8 +268,8 @@ impl Outputs {
             Err(error) if !is_refusal(&error) => Err(error.into()),
             Err(refusal) if self.shared.config.guarantee == Guarantee::AtLeastOnce => Ok(Err(refusal)),
             Err(refusal) => {
-                self.culprits
-                    .insert(self.hash(record), Culprit { refusal: refusal.clone(), is_decided: false });
+                self.rejections
+                    .insert(self.hash(record), Rejection { refusal: refusal.clone(), is_decided: false });
                 // The record is found, so no other one is a suspect.
                 (self.sent, self.suspects) = (0, 0);
                 Err(refusal.into())
@@ -281,7 +281,7 @@ impl Outputs {
     async fn verdict(&mut self, record: &OutputRecord) -> Result<Verdict, client::Error> {
         if let Some((limits, known_at)) = self.limits.get(&record.topic) {
             let verdict = self.judge(record, limits, now_ms());
-            if verdict == Verdict::Fine || known_at.elapsed() < LIMITS_MAX_AGE {
+            if verdict == Verdict::Acceptable || known_at.elapsed() < LIMITS_MAX_AGE {
                 return Ok(verdict);
             }
         }

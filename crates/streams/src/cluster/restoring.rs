@@ -42,7 +42,7 @@ const END: IsolationLevel = IsolationLevel::ReadUncommitted;
 /// Reads what the stores of a task do not have yet of their changelogs.
 pub(crate) async fn restore(shared: &Shared, id: TaskId) -> Result<(), Error> {
     loop {
-        let Some(mut reading) = Reading::begin(shared, id).await? else { return Ok(()) };
+        let Some(mut reading) = ChangelogRestore::begin(shared, id).await? else { return Ok(()) };
         match reading.catch_up().await {
             Ok(()) => return reading.restoration.save(),
             Err(error) => reading.recover(error)?,
@@ -61,7 +61,7 @@ pub(crate) async fn follow(
     loop {
         let begun = tokio::select! {
             () = &mut stop => return Ok(()),
-            begun = Reading::begin(shared, id) => begun?,
+            begun = ChangelogRestore::begin(shared, id) => begun?,
         };
         let Some(mut reading) = begun else {
             lag.store(0, Ordering::Relaxed);
@@ -80,7 +80,7 @@ pub(crate) async fn follow(
 }
 
 /// The stores of a task while their changelogs are read.
-struct Reading<'a> {
+struct ChangelogRestore<'a> {
     shared: &'a Shared,
     id: TaskId,
     restoration: Restoration,
@@ -90,7 +90,7 @@ struct Reading<'a> {
     confirmed: Instant,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> ChangelogRestore<'a> {
     /// Finds out where to read, and clears the stores that must be rebuilt. `None` if the task has no changelogs.
     async fn begin(shared: &'a Shared, id: TaskId) -> Result<Option<Self>, Error> {
         let config = &shared.config;

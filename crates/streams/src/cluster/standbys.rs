@@ -94,8 +94,8 @@ async fn follow(
         {
             // The monitor decides when the cluster has been away for too long.
             Err(Error::Client(error)) if is_transient(&error) => {
-                let had_caught_on = lag.swap(UNKNOWN_LAG, Ordering::Relaxed) != UNKNOWN_LAG;
-                if had_caught_on || !std::mem::replace(&mut has_warned, true) {
+                let was_following = lag.swap(UNKNOWN_LAG, Ordering::Relaxed) != UNKNOWN_LAG;
+                if was_following || !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(
                         "the standby of task {task} cannot follow at present: {}",
                         transport::Chain(&error)

@@ -1,7 +1,7 @@
 //! Finds out when an empty repartition topic is really idle, and not only waiting for its writers.
 //!
 //! A task that joins a source with a repartition topic must not run ahead in the source while older records are still on
-//! their way. The writers may be in any instance, so their committed offsets tell how far they are. A *mark* is taken so:
+//! their way. The writers may be in any instance, so their committed offsets tell how far they are. A *barrier* is taken so:
 //!
 //! 1. Look up the end offsets of the reader's inputs.
 //! 2. Look up the end offsets of all inputs upstream, and wait until they are committed. Repeat that for each
@@ -9,9 +9,9 @@
 //! 3. Look up the end offsets of the reader's inputs again.
 //!
 //! Whoever has read a repartition topic up to (3) has everything that comes from records which existed at (1). So it may
-//! process its other inputs up to (1). Writers never wait for readers, and marks are taken only while a task needs one.
+//! process its other inputs up to (1). Writers never wait for readers, and barriers are taken only while a task needs one.
 
-use crate::{model::sync::lock, planning::dataflow::Flow};
+use crate::{model::sync::lock, planning::dataflow::Dataflow};
 use client::TopicPartition;
 use std::{
     collections::BTreeMap,
@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
 #[derive(Debug)]
-pub(crate) struct Mark {
+pub(crate) struct Barrier {
     pub(crate) began: Instant,
     /// The end offsets of the inputs before the writers were awaited.
     pub(crate) before: Offsets,
@@ -31,38 +31,38 @@ pub(crate) struct Mark {
     pub(crate) after: Offsets,
 }
 
-/// The last mark of each unit that needs marks.
-pub(crate) struct Marks(BTreeMap<i32, Slot>);
+/// The last barrier of each component that needs barriers.
+pub(crate) struct Barriers(BTreeMap<i32, Slot>);
 
 #[derive(Default)]
 struct Slot {
-    last: Mutex<Option<Arc<Mark>>>,
+    last: Mutex<Option<Arc<Barrier>>>,
     wanted: Notify,
 }
 
-impl Marks {
-    pub(crate) fn new(flow: &Flow) -> Self {
-        Self(flow.readers.keys().chain(&flow.ordered).map(|part| (*part, Slot::default())).collect())
+impl Barriers {
+    pub(crate) fn new(dataflow: &Dataflow) -> Self {
+        Self(dataflow.readers.keys().chain(&dataflow.ordered).map(|part| (*part, Slot::default())).collect())
     }
 
-    pub(crate) fn units(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn components(&self) -> impl Iterator<Item = i32> {
         self.0.keys().copied()
     }
 
-    pub(crate) fn last(&self, unit: i32) -> Option<Arc<Mark>> {
-        lock(&self.0[&unit].last).clone()
+    pub(crate) fn last(&self, component: i32) -> Option<Arc<Barrier>> {
+        lock(&self.0[&component].last).clone()
     }
 
-    /// Asks for a new mark. The stream threads are woken when it is there.
-    pub(crate) fn request(&self, unit: i32) {
-        self.0[&unit].wanted.notify_one();
+    /// Asks for a new barrier. The stream threads are woken when it is there.
+    pub(crate) fn request(&self, component: i32) {
+        self.0[&component].wanted.notify_one();
     }
 
-    pub(crate) async fn wait_for_request(&self, unit: i32) {
-        self.0[&unit].wanted.notified().await;
+    pub(crate) async fn wait_for_request(&self, component: i32) {
+        self.0[&component].wanted.notified().await;
     }
 
-    pub(crate) fn publish(&self, unit: i32, mark: Mark) {
-        *lock(&self.0[&unit].last) = Some(Arc::new(mark));
+    pub(crate) fn publish(&self, component: i32, barrier: Barrier) {
+        *lock(&self.0[&component].last) = Some(Arc::new(barrier));
     }
 }

@@ -3,7 +3,7 @@
 use super::config::Config;
 use crate::{
     model::error::Error,
-    planning::layout::{Layout, Shape, Shapes},
+    planning::layout::{Layout, TopicMetadata, TopicsByName},
     processing::topology::Topology,
 };
 use client::{
@@ -52,7 +52,7 @@ pub(crate) async fn prepare(
         .own
         .iter()
         // A pattern without a match has no tasks yet.
-        .filter(|topic| topic.partitions > 0 && !layout.shapes.contains_key(&topic.name))
+        .filter(|topic| topic.partitions > 0 && !layout.topics.contains_key(&topic.name))
         .map(|topic| NewTopic {
             name: topic.name.to_string(),
             partitions: Some(topic.partitions),
@@ -80,16 +80,23 @@ pub(crate) async fn prepare(
         let Ok(topic) = timeout(METADATA_TIMEOUT, spread).await else {
             return Err(client::Error::UnknownTopic(name).into());
         };
-        layout.shapes.insert(Arc::clone(&topic.name), Shape::from(&*topic));
+        layout.topics.insert(Arc::clone(&topic.name), TopicMetadata::from(&*topic));
     }
     Ok(layout)
 }
 
 /// Returns the topics of the topology that exist. Only patterns need all topics, which the client then keeps in memory.
-async fn existing(admin: &Admin, topology: &Topology, application_id: &str) -> Result<Shapes, client::Error> {
+async fn existing(
+    admin: &Admin,
+    topology: &Topology,
+    application_id: &str,
+) -> Result<TopicsByName, client::Error> {
     if topology.has_patterns() {
         let all = admin.list_topics().await?;
-        return Ok(all.iter().map(|topic| (Arc::clone(&topic.name), Shape::from(&**topic))).collect());
+        return Ok(all
+            .iter()
+            .map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic)))
+            .collect());
     }
     let mut names = BTreeSet::new();
     for part in topology.subtopologies(application_id) {
@@ -97,7 +104,7 @@ async fn existing(admin: &Admin, topology: &Topology, application_id: &str) -> R
         let all = part.inputs().chain(&part.repartition_sinks).chain(changelogs);
         names.extend(all.map(|name| TopicRef::Name(name.to_string())));
     }
-    let mut shapes = Shapes::new();
+    let mut topics = TopicsByName::new();
     for (_, described) in
         admin.describe_topics(&Vec::from_iter(names), DescribeTopicsOptions::default()).await
     {
@@ -112,9 +119,9 @@ async fn existing(admin: &Admin, topology: &Topology, application_id: &str) -> R
             described => described?,
         };
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        shapes.insert(topic.name.into(), Shape { id: topic.id, partitions });
+        topics.insert(topic.name.into(), TopicMetadata { id: topic.id, partitions });
     }
-    Ok(shapes)
+    Ok(topics)
 }
 
 #[cfg(test)]

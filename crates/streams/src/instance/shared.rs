@@ -1,7 +1,7 @@
 //! What all parts of an instance use.
 
 use super::{
-    barriers::Marks,
+    barriers::Barriers,
     changelogs::ChangelogReader,
     config::{Config, GroupProtocol},
     connections::{ConnectedClient, Connector},
@@ -23,7 +23,7 @@ use crate::{
             Tasks,
             messages::{Hosts, PartitionsByHost},
         },
-        dataflow::Flow,
+        dataflow::Dataflow,
         layout::Layout,
     },
     processing::topology::Topology,
@@ -54,10 +54,10 @@ pub(crate) struct Shared {
     pub(crate) repartitions: BTreeSet<Arc<str>>,
     pub(crate) metrics: Metrics,
     pub(crate) changelogs: ChangelogReader,
-    pub(crate) flow: Flow,
-    pub(crate) marks: Marks,
+    pub(crate) dataflow: Dataflow,
+    pub(crate) barriers: Barriers,
     /// Lets the monitor look at the topics at once.
-    pub(crate) look_at_topics: Notify,
+    pub(crate) check_topics: Notify,
     /// Each tells a stream thread that something has changed.
     pub(crate) wakers: Vec<Arc<Notify>>,
     layout: watch::Sender<Arc<Layout>>,
@@ -82,9 +82,9 @@ impl Shared {
         let admin = Admin::new(&connector.connect(admin.cluster).await?);
         let layout = internal_topics::prepare(&admin, &topology, &config, None).await?;
         let repartitions = layout.parts.iter().flat_map(|part| &part.repartition_sources);
-        let flow = match tuning.max_task_idle {
-            Some(_) => Flow::of(&layout.topology, &layout.parts),
-            None => Flow::default(),
+        let dataflow = match tuning.max_task_idle {
+            Some(_) => Dataflow::of(&layout.topology, &layout.parts),
+            None => Dataflow::default(),
         };
         let threads = config.threads.max(1);
         Ok(Self {
@@ -92,9 +92,9 @@ impl Shared {
             repartitions: repartitions.map(|repartition| Arc::clone(&repartition.topic)).collect(),
             metrics: Metrics::default(),
             changelogs: ChangelogReader::default(),
-            marks: Marks::new(&flow),
-            flow,
-            look_at_topics: Notify::new(),
+            barriers: Barriers::new(&dataflow),
+            dataflow,
+            check_topics: Notify::new(),
             wakers: (0..threads).map(|_| Arc::default()).collect(),
             first_inputs: layout.tasks.values().flatten().cloned().collect(),
             layout: watch::Sender::new(Arc::new(layout)),

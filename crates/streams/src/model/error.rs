@@ -236,7 +236,7 @@ impl Failure {
         }
     }
 
-    /// Whether the record at hand is not to blame.
+    /// Whether the current record is not to blame.
     pub(crate) fn stops_task(&self) -> bool {
         match self {
             Self::Fatal(_) => true,
@@ -252,7 +252,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Calls a user's function. A panic becomes the failure of the record at hand.
+/// Calls a user's function. A panic becomes the failure of the current record.
 #[inline]
 pub(crate) fn guard<R>(kind: ErrorKind, call: impl FnOnce() -> R) -> Result<R, Failure> {
     match panic::catch_unwind(AssertUnwindSafe(call)) {

@@ -9,7 +9,7 @@ use crate::{
     },
     processing::{
         aggregate_cache::ChangedAggregates,
-        engine::{Context, NodeFactory, Operator, Run, factory},
+        engine::{Context, Engine, NodeFactory, Operator, factory},
     },
     state::store::{FlushedEntry, ValueAndTimestamp},
 };
@@ -141,9 +141,9 @@ pub(crate) fn stream_aggregate<K: Datum, V: Datum, A: Datum>(
     table: Arc<StoredTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        let store = table.open(opening)?;
-        let changed = ChangedAggregates::open(opening, store.store.id, &table.format);
+    factory(move |init| {
+        let store = table.open(init)?;
+        let changed = ChangedAggregates::open(init, store.store.id, &table.format);
         Ok(StreamAggregate { fold: Arc::clone(&fold), store, changed })
     })
 }
@@ -152,28 +152,28 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
     type In = StreamRecord<K, V>;
     type Out = TableRecord<K, A>;
 
-    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.store.store.format))
+    fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(engine, &self.store.store.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let (Some(key), Some(value)) = (record.key, record.value) else {
-            context.run.drop_record(DropReason::null(has_key));
+            context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
         let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.store.store.format);
         let mut changed = match &mut self.changed {
-            Some(changed) => Some((changed.index(context.run, &format.key(&key)?), changed)),
+            Some(changed) => Some((changed.index(context.engine, &format.key(&key)?), changed)),
             None => None,
         };
         let add = |aggregate: &mut A| self.fold.add_to(&key, &value, aggregate);
         if let Some((index, changed)) = &mut changed
-            && changed.update(context.run, (*index, suffix), record.timestamp, add)?
+            && changed.update(context.engine, (*index, suffix), record.timestamp, add)?
         {
             return Ok(());
         }
-        let found = self.store.get(context.run, &key)?;
+        let found = self.store.get(context.engine, &key)?;
         // Java sends the start as the old value of a new key. An aggregate behind it would subtract a row that never was.
         let sends_old = self.store.old_values && (found.is_some() || !self.store.feeds_regroup);
         let (old, timestamp) = match found {
@@ -183,7 +183,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         let sent = old.as_ref().filter(|_| sends_old).cloned();
         let new = call(|| self.fold.add(&key, value, old))?;
         if let Some((index, changed)) = changed {
-            changed.put(context.run, index, suffix, ValueAndTimestamp { value: new, timestamp });
+            changed.put(context.engine, index, suffix, ValueAndTimestamp { value: new, timestamp });
             return Ok(());
         }
         let value = Change::latest(Some(new), sent);
@@ -210,8 +210,8 @@ pub(crate) fn table_aggregate<K: Datum, V: Datum, A: Datum>(
     fold: Arc<dyn Fold<K, V, A>>,
     subtract: Subtract<K, V, A>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        let store = table.open(opening)?;
+    factory(move |init| {
+        let store = table.open(init)?;
         Ok(TableAggregate { fold: Arc::clone(&fold), subtract: Arc::clone(&subtract), store })
     })
 }
@@ -223,10 +223,10 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let (Some(key), Some(change)) = (record.key, record.value) else {
-            context.run.drop_record(DropReason::null(has_key));
+            context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
-        let before = self.store.get(context.run, &key)?;
+        let before = self.store.get(context.engine, &key)?;
         let mut timestamp = record.timestamp;
         let old = before.as_ref().map(|before| before.value.clone());
         let mut aggregate = old.clone();

@@ -5,7 +5,7 @@ use crate::{
         record::{Headers, InputRecord, Origin, RecordOrigin},
         serde::SerdeError,
     },
-    processing::engine::Run,
+    processing::engine::Engine,
 };
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use client::TopicPartition;
@@ -53,13 +53,13 @@ fn take(bytes: &mut Bytes) -> Result<Option<Bytes>, SerdeError> {
 impl BufferedChange {
     /// A record that is held back, with the values before the first and the last change.
     pub(crate) fn new(
-        run: &Run,
+        engine: &Engine,
         timestamp: i64,
         headers: Headers,
         [prior, old, new]: [Option<Bytes>; 3],
         time: i64,
     ) -> Self {
-        let (topic, partition, offset) = match run.current.position() {
+        let (topic, partition, offset) = match engine.current.position() {
             Some((at, offset)) => (at.topic.to_string(), at.partition, offset),
             None => (String::new(), -1, -1),
         };

@@ -1,4 +1,4 @@
-//! Async processors: operators that await something for each record. `run::stages` keeps their results in order.
+//! Async processors: operators that await something for each record. `engine::stages` keeps their results in order.
 
 use crate::{
     model::{
@@ -124,7 +124,7 @@ impl<K: Datum + Hash, V: Datum, P: AsyncProcessor<K, V>> Operator for Calls<P, K
             // Each goes all the way down before the next.
             Ok(records.into_iter().map(batch_of).collect())
         };
-        context.run.start_call(key, Box::pin(work))
+        context.engine.start_call(key, Box::pin(work))
     }
 
     fn close(&mut self) -> Option<BoxFuture<()>> {

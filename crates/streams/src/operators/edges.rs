@@ -39,16 +39,16 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Arrival) -> Result<(), Failure> {
         if record.timestamp < 0 && self.skips_negative_times {
-            context.run.drop_record(DropReason::NegativeTimestamp);
+            context.engine.drop_record(DropReason::NegativeTimestamp);
             return Ok(());
         }
         if record.timestamp < 0 {
             return Err(Failure::invalid_timestamp(record.timestamp));
         }
-        if let Some(decoded) = context.run.current.take_decoded::<Self::Out>() {
+        if let Some(decoded) = context.engine.current.take_decoded::<Self::Out>() {
             return context.forward(decoded.at(record.timestamp));
         }
-        let input = context.run.current.input();
+        let input = context.engine.current.input();
         let joined;
         let record = if record.headers.is_empty() {
             input
@@ -58,7 +58,7 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
                 .with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
             &joined
         };
-        let topic = context.run.current.partition.as_ref().map_or("", |partition| &*partition.topic);
+        let topic = context.engine.current.partition.as_ref().map_or("", |partition| &*partition.topic);
         let key = record.key.as_ref().map(|key| decode(&self.keys, topic, key)).transpose()?;
         let value = record.value.as_ref().map(|value| decode(&self.values, topic, value)).transpose()?;
         let (timestamp, headers) = (record.timestamp, record.headers.clone());
@@ -126,10 +126,10 @@ pub(crate) fn sink<K: Datum, V: Datum>(
     placement: Placement<K, V>,
 ) -> NodeFactory {
     let is_internal = matches!(&target, Target::One(topic) if topic.internal);
-    factory(move |opening| {
+    factory(move |init| {
         let mut target = target.clone();
         if let Target::One(topic) = &mut target {
-            topic.name = topic.full_name(opening.application_id);
+            topic.name = topic.full_name(init.application_id);
         }
         let may_move_ids = !is_internal && (keys.has_schema_id() || values.has_schema_id());
         let (keys, values) = (Arc::clone(&keys), Arc::clone(&values));
@@ -152,7 +152,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
             Placement::ByKey => None,
             Placement::ByValue(choose) => record.value.as_ref().and_then(choose),
             Placement::Custom(choose) => {
-                Some(choose_partition(&context.run.host, &topic, &|count| choose(&record, count))?)
+                Some(choose_partition(&context.engine.host, &topic, &|count| choose(&record, count))?)
             }
         };
         let (timestamp, mut headers) = (record.timestamp, record.headers);
@@ -161,7 +161,7 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
             move_schema_id(&self.values, &mut value, ("__value_schema_id", &mut headers))?;
         }
         let partition = chosen.map_or_else(|| by_key(&self.keys, key.as_ref()), Partitioning::To);
-        context.run.outputs.push(OutputRecord { topic, partition, timestamp, key, value, headers });
+        context.engine.outputs.push(OutputRecord { topic, partition, timestamp, key, value, headers });
         Ok(())
     }
 }

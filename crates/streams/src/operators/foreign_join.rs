@@ -32,7 +32,7 @@ use crate::{
         serde::DynSerde,
     },
     processing::{
-        engine::{Context, Message, NodeFactory, Operator, Release, Run, factory},
+        engine::{Context, Engine, Message, NodeFactory, Operator, Release, factory},
         topology::SourceTopic,
         typed_stores::KeyValues,
     },
@@ -54,31 +54,36 @@ use std::{
 const IF_MISSING: &str = "__streams.foreign.if-missing";
 
 /// Messages that wait until a table has sent on the changes of their keys.
-struct Waiting<M> {
+struct DeferredMessages<M> {
     keys: HashSet<Bytes>,
     messages: VecDeque<(Origin, M)>,
 }
 
-impl<M: Message> Waiting<M> {
+impl<M: Message> DeferredMessages<M> {
     fn new() -> Self {
         Self { keys: HashSet::new(), messages: VecDeque::new() }
     }
 
     /// Whether a message about this key must wait, for the table or for an earlier message.
-    fn must_wait<K, V>(&mut self, run: &Run, table: &dyn Getter<K, V>, key: &K) -> Result<bool, Failure> {
-        if table.is_pending(run, key)? {
+    fn must_wait<K, V>(
+        &mut self,
+        engine: &Engine,
+        table: &dyn Getter<K, V>,
+        key: &K,
+    ) -> Result<bool, Failure> {
+        if table.is_pending(engine, key)? {
             self.keys.insert(table.identify(key)?);
             return Ok(true);
         }
         Ok(!self.keys.is_empty() && self.keys.contains(&table.identify(key)?))
     }
 
-    fn push(&mut self, run: &mut Run, message: M) {
-        self.messages.push_back((run.hold_back(), message));
+    fn push(&mut self, engine: &mut Engine, message: M) {
+        self.messages.push_back((engine.hold_back(), message));
     }
 
-    /// Takes the next message at a commit, and makes it the one at hand.
-    fn next(&mut self, run: &mut Run, moment: Release) -> Result<Option<M>, Failure> {
+    /// Takes the next message at a commit, and makes it the current one.
+    fn next(&mut self, engine: &mut Engine, moment: Release) -> Result<Option<M>, Failure> {
         if moment != Release::Commit {
             return Ok(None);
         }
@@ -86,7 +91,7 @@ impl<M: Message> Waiting<M> {
             self.keys.clear();
             return Ok(None);
         };
-        run.return_to(origin, &message)?;
+        engine.return_to(origin, &message)?;
         Ok(Some(message))
     }
 }
@@ -148,13 +153,13 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Record { key, value: change, timestamp, headers } = record;
         if !change.is_latest {
-            context.run.drop_record(DropReason::Outdated);
+            context.engine.drop_record(DropReason::Outdated);
             return Ok(());
         }
         let old = self.0.foreign(&key, change.old.as_ref())?;
         let new = self.0.foreign(&key, change.new.as_ref())?;
         let hash = self.0.hash(change.new.as_ref())?;
-        let partition = context.run.stores.partition();
+        let partition = context.engine.stores.partition();
         let mut send = |foreign: Option<F>, instruction: Instruction| {
             let value = Some(Subscription { hash, instruction, key: key.clone(), partition });
             context.forward(Record { key: foreign, value, timestamp, headers: headers.clone() })
@@ -187,7 +192,7 @@ struct Register<K, F, V> {
     keys: Arc<SubscriptionSerde<K>>,
     store: KeyValues<Bytes, Subscription<K>>,
     getter: Box<dyn Getter<F, V>>,
-    waiting: Waiting<StreamRecord<F, Subscription<K>>>,
+    waiting: DeferredMessages<StreamRecord<F, Subscription<K>>>,
 }
 
 pub(crate) fn register<K: Datum, F: Datum, V: Datum>(
@@ -196,13 +201,13 @@ pub(crate) fn register<K: Datum, F: Datum, V: Datum>(
     keys: Arc<SubscriptionSerde<K>>,
     table: Arc<dyn View<F, V>>,
 ) -> NodeFactory {
-    factory(move |opening| {
+    factory(move |init| {
         Ok(Register {
             foreign_keys: Arc::clone(&foreign_keys),
             keys: Arc::clone(&keys),
-            store: KeyValues::open(opening, &format)?,
-            getter: table.getter(opening)?,
-            waiting: Waiting::new(),
+            store: KeyValues::open(init, &format)?,
+            getter: table.getter(init)?,
+            waiting: DeferredMessages::new(),
         })
     })
 }
@@ -213,16 +218,16 @@ impl<K: Datum, F: Datum, V: Datum> Operator for Register<K, F, V> {
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         if let Some(foreign) = &record.key
-            && self.waiting.must_wait(context.run, &*self.getter, foreign)?
+            && self.waiting.must_wait(context.engine, &*self.getter, foreign)?
         {
-            self.waiting.push(context.run, record);
+            self.waiting.push(context.engine, record);
             return Ok(());
         }
         self.register(context, record)
     }
 
     fn release(&mut self, context: &mut Context<'_, Self::Out>, moment: Release) -> Result<bool, Failure> {
-        let Some(record) = self.waiting.next(context.run, moment)? else { return Ok(false) };
+        let Some(record) = self.waiting.next(context.engine, moment)? else { return Ok(false) };
         self.register(context, record).map(|()| true)
     }
 }
@@ -234,12 +239,12 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
         record: StreamRecord<F, Subscription<K>>,
     ) -> Result<(), Failure> {
         let Some(subscription) = &record.value else {
-            context.run.drop_record(DropReason::NullValue);
+            context.engine.drop_record(DropReason::NullValue);
             return Ok(());
         };
         let Some(foreign) = &record.key else {
             if subscription.instruction != Instruction::AnswerAlways {
-                context.run.drop_record(DropReason::NullKey);
+                context.engine.drop_record(DropReason::NullKey);
                 return Ok(());
             }
             return context.forward(record);
@@ -247,7 +252,7 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
         let foreign = encode(&self.foreign_keys, &self.store.format.name, foreign)?;
         let key = combined(&foreign, &encode(&self.keys.keys, &self.keys.topic, &subscription.key)?);
         let kept = matches!(subscription.instruction, Instruction::AnswerAlways | Instruction::AnswerValue);
-        self.store.put(context.run, &key, Some(subscription).filter(|_| kept), record.timestamp)?;
+        self.store.put(context.engine, &key, Some(subscription).filter(|_| kept), record.timestamp)?;
         context.forward(record)
     }
 }
@@ -261,8 +266,8 @@ struct RespondToSubscription<K, F, V> {
 pub(crate) fn respond_to_subscription<K: Datum, F: Datum, V: Datum>(
     table: Arc<dyn View<F, V>>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        Ok(RespondToSubscription::<K, F, V> { getter: table.getter(opening)?, key: PhantomData })
+    factory(move |init| {
+        Ok(RespondToSubscription::<K, F, V> { getter: table.getter(init)?, key: PhantomData })
     })
 }
 
@@ -273,7 +278,8 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Some(subscription) = record.value else { return Ok(()) };
         let Subscription { hash, instruction, key, partition } = subscription;
-        let found = record.key.map(|foreign| self.getter.get(context.run, &foreign)).transpose()?.flatten();
+        let found =
+            record.key.map(|foreign| self.getter.get(context.engine, &foreign)).transpose()?.flatten();
         let timestamp =
             found.as_ref().map_or(record.timestamp, |found| record.timestamp.max(found.timestamp));
         let mut headers = record.headers;
@@ -305,8 +311,8 @@ pub(crate) fn notify_subscribers<K: Datum, F: Datum, V: Datum>(
     format: Format<Bytes, Subscription<K>>,
     foreign_keys: DynSerde<F>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        let store = KeyValues::open(opening, &format)?;
+    factory(move |init| {
+        let store = KeyValues::open(init, &format)?;
         Ok(NotifySubscribers::<K, F, V> {
             foreign_keys: Arc::clone(&foreign_keys),
             store,
@@ -321,12 +327,12 @@ impl<K: Datum, F: Datum, V: Datum> Operator for NotifySubscribers<K, F, V> {
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         if !record.value.is_latest {
-            context.run.drop_record(DropReason::Outdated);
+            context.engine.drop_record(DropReason::Outdated);
             return Ok(());
         }
         let prefix = combined(&encode(&self.foreign_keys, &self.store.format.name, &record.key)?, &[]);
         let mut subscriptions = Vec::new();
-        for entry in context.run.stores.scan(self.store.id, &prefix, None, Order::Ascending) {
+        for entry in context.engine.stores.scan(self.store.id, &prefix, None, Order::Ascending) {
             let (key, value) = entry.map_err(Error::State)?;
             if !key.starts_with(&prefix) {
                 break;
@@ -352,7 +358,7 @@ struct Resolve<K, V, F, W, R> {
     getter: Box<dyn Getter<K, V>>,
     /// The full name of the topic of subscriptions.
     topic: Arc<str>,
-    waiting: Waiting<Record<K, SubscriptionResponse<W>>>,
+    waiting: DeferredMessages<Record<K, SubscriptionResponse<W>>>,
 }
 
 pub(crate) fn resolve<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum>(
@@ -360,13 +366,13 @@ pub(crate) fn resolve<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum>(
     subscriber: Arc<Subscriber<K, V, F>>,
     joiner: ForeignJoiner<V, W, R>,
 ) -> NodeFactory {
-    factory(move |opening| {
+    factory(move |init| {
         Ok(Resolve {
             subscriber: Arc::clone(&subscriber),
             joiner: Arc::clone(&joiner),
-            getter: table.getter(opening)?,
-            topic: subscriber.topic.full_name(opening.application_id),
-            waiting: Waiting::new(),
+            getter: table.getter(init)?,
+            topic: subscriber.topic.full_name(init.application_id),
+            waiting: DeferredMessages::new(),
         })
     })
 }
@@ -378,7 +384,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
         record: Record<K, SubscriptionResponse<W>>,
     ) -> Result<(), Failure> {
         let Record { key, value: response, timestamp, headers } = record;
-        let current = self.getter.get(context.run, &key)?.map(|current| current.value);
+        let current = self.getter.get(context.engine, &key)?.map(|current| current.value);
         let (hash, is_left) = (self.subscriber.hash(current.as_ref())?, self.subscriber.left);
         if hash == response.hash {
             let joined = current.filter(|_| is_left || response.value.is_some());
@@ -389,11 +395,11 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
             let Some(foreign) = self.subscriber.foreign(&key, current.as_ref())? else {
                 return context.forward(Record { key: Some(key), value: None, timestamp, headers });
             };
-            let (instruction, partition) = (Instruction::AnswerAlways, context.run.stores.partition());
+            let (instruction, partition) = (Instruction::AnswerAlways, context.engine.stores.partition());
             let subscription = Subscription { hash, instruction, key, partition };
-            context.run.outputs.push(self.ask_if_missing(&foreign, &subscription, timestamp, headers)?);
+            context.engine.outputs.push(self.ask_if_missing(&foreign, &subscription, timestamp, headers)?);
         }
-        context.run.drop_record(DropReason::Outdated);
+        context.engine.drop_record(DropReason::Outdated);
         Ok(())
     }
 
@@ -427,19 +433,19 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Operator for Resolve<K, V
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let Record { key: Some(key), value: Some(value), timestamp, headers } = record else {
-            context.run.drop_record(DropReason::null(has_key));
+            context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
         let record = Record { key, value, timestamp, headers };
-        if self.waiting.must_wait(context.run, &*self.getter, &record.key)? {
-            self.waiting.push(context.run, record);
+        if self.waiting.must_wait(context.engine, &*self.getter, &record.key)? {
+            self.waiting.push(context.engine, record);
             return Ok(());
         }
         self.resolve(context, record)
     }
 
     fn release(&mut self, context: &mut Context<'_, Self::Out>, moment: Release) -> Result<bool, Failure> {
-        let Some(record) = self.waiting.next(context.run, moment)? else { return Ok(false) };
+        let Some(record) = self.waiting.next(context.engine, moment)? else { return Ok(false) };
         self.resolve(context, record).map(|()| true)
     }
 }

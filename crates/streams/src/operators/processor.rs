@@ -10,7 +10,7 @@ use crate::{
         record::{Datum, Record, StreamRecord},
     },
     processing::{
-        engine::{BoxFuture, Context, InitContext, NodeFactory, Operator, Run, factory},
+        engine::{BoxFuture, Context, Engine, InitContext, NodeFactory, Operator, factory},
         punctuation::{Clock, Timer},
     },
 };
@@ -140,35 +140,35 @@ impl<K: Datum, V: Datum> ProcessorContext<'_, '_, K, V> {
 
     /// Sets a timer.
     pub fn schedule(&mut self, clock: Clock, interval: Duration) -> Timer {
-        self.context.run.clocks.schedule(self.context.node, clock, interval)
+        self.context.engine.clocks.schedule(self.context.node, clock, interval)
     }
 
     /// Takes a timer back.
     pub fn cancel(&mut self, timer: Timer) {
-        self.context.run.clocks.punctuations.cancel(timer);
+        self.context.engine.clocks.punctuations.cancel(timer);
     }
 
     /// The largest timestamp of any record so far; -1 before the first.
     pub fn stream_time(&self) -> i64 {
-        self.context.run.stages.stream_time()
+        self.context.engine.stages.stream_time()
     }
 
     /// The wall clock, as the task's owner tells it.
     pub fn wall_time(&self) -> i64 {
-        self.context.run.clocks.wall_time
+        self.context.engine.clocks.wall_time
     }
 
-    /// Partition and offset that the record at hand came from. `None` in a punctuation.
+    /// Partition and offset that the current record came from. `None` in a punctuation.
     pub fn origin(&self) -> Option<(TopicPartition, i64)> {
-        self.context.run.current.position().map(|(partition, offset)| (partition.clone(), offset))
+        self.context.engine.current.position().map(|(partition, offset)| (partition.clone(), offset))
     }
 
-    fn read<T>(&self, read: impl FnOnce(&Run) -> Result<T, Failure>) -> Result<T, BoxError> {
-        read(self.context.run).map_err(|failure| report(&self.stopped, failure))
+    fn read<T>(&self, read: impl FnOnce(&Engine) -> Result<T, Failure>) -> Result<T, BoxError> {
+        read(self.context.engine).map_err(|failure| report(&self.stopped, failure))
     }
 
-    fn write(&mut self, write: impl FnOnce(&mut Run) -> Result<(), Failure>) -> Result<(), BoxError> {
-        write(self.context.run).map_err(|failure| report(&self.stopped, failure))
+    fn write(&mut self, write: impl FnOnce(&mut Engine) -> Result<(), Failure>) -> Result<(), BoxError> {
+        write(self.context.engine).map_err(|failure| report(&self.stopped, failure))
     }
 }
 
@@ -177,15 +177,15 @@ struct ProcessorOperator<P, K, V> {
     record: std::marker::PhantomData<fn(K, V)>,
 }
 
-pub(crate) fn free<K: Datum, V: Datum, P: Processor<K, V>>(
+pub(crate) fn user_processor<K: Datum, V: Datum, P: Processor<K, V>>(
     stores: &[&str],
     make: impl Fn() -> P + Send + Sync + 'static,
 ) -> NodeFactory {
     let stores: Arc<[String]> = stores.iter().map(|store| (*store).to_owned()).collect();
-    factory(move |opening| {
-        check_stores(opening, &stores)?;
+    factory(move |init| {
+        check_stores(init, &stores)?;
         let mut operator = ProcessorOperator { processor: make(), record: std::marker::PhantomData };
-        if let Err(failure) = guard(ErrorKind::Process, || operator.processor.init(&mut Setup(opening))) {
+        if let Err(failure) = guard(ErrorKind::Process, || operator.processor.init(&mut Setup(init))) {
             operator.close();
             return Err(failure.into_error("init", "no partition"));
         }
@@ -229,9 +229,9 @@ fn with_context<K: Datum, V: Datum>(
     }
 }
 
-fn check_stores(opening: &InitContext<'_>, stores: &[String]) -> Result<(), Error> {
-    let mut local = stores.iter().filter(|store| opening.globals.find(store).is_err());
-    local.try_for_each(|store| opening.store(store).map(drop))
+fn check_stores(init: &InitContext<'_>, stores: &[String]) -> Result<(), Error> {
+    let mut local = stores.iter().filter(|store| init.globals.find(store).is_err());
+    local.try_for_each(|store| init.store(store).map(drop))
 }
 
 fn close_guarded(close: &mut dyn FnMut()) {

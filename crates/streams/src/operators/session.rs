@@ -14,7 +14,7 @@ use crate::{
     },
     processing::{
         aggregate_cache::ChangedAggregates,
-        engine::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
+        engine::{ClockId, Context, Engine, InitContext, NodeFactory, Operator, factory},
         typed_stores::Sessions,
     },
     state::store::{FlushedEntry, Format, StoreSpec, Suffix, ValueAndTimestamp},
@@ -38,8 +38,8 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for SessionTable<K, A> {
         vec![self.spec.name.to_string()]
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<Windowed<K>, A>>, Error> {
-        Ok(Box::new(Sessions::open(opening, &self.format)?))
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<Windowed<K>, A>>, Error> {
+        Ok(Box::new(Sessions::open(init, &self.format)?))
     }
 
     fn send_old_values(&self, _force: bool) -> bool {
@@ -49,8 +49,8 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for SessionTable<K, A> {
 }
 
 impl<K: Datum, A: Datum> Getter<Windowed<K>, A> for Sessions<K, A> {
-    fn get(&self, run: &Run, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
-        let value = self.get(&run.stores, &key.key, key.window)?;
+    fn get(&self, engine: &Engine, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
+        let value = self.get(&engine.stores, &key.key, key.window)?;
         Ok(value.map(|value| ValueAndTimestamp { value, timestamp: key.window.end }))
     }
 
@@ -58,8 +58,8 @@ impl<K: Datum, A: Datum> Getter<Windowed<K>, A> for Sessions<K, A> {
         Ok(session_key(&self.format.key(&key.key)?, key.window.start, key.window.end))
     }
 
-    fn is_pending(&self, run: &Run, _key: &Windowed<K>) -> Result<bool, Failure> {
-        Ok(run.stores.is_cached(self.id))
+    fn is_pending(&self, engine: &Engine, _key: &Windowed<K>) -> Result<bool, Failure> {
+        Ok(engine.stores.is_cached(self.id))
     }
 }
 
@@ -87,21 +87,21 @@ pub(crate) fn sessions<K: Datum, V: Datum, A: Datum>(
     fold: Arc<dyn Fold<K, V, A>>,
     merge: Merge<K, A>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        let store = Sessions::open(opening, &table.format)?;
-        let closing = FinalResults::new(table.emit, store.id, opening.stores)?;
-        let cached = !closing.is_on() && opening.own(store.id);
+    factory(move |init| {
+        let store = Sessions::open(init, &table.format)?;
+        let closing = FinalResults::new(table.emit, store.id, init.stores)?;
+        let cached = !closing.is_on() && init.own(store.id);
         Ok(SessionAggregate {
             windows,
             fold: Arc::clone(&fold),
             merge: Arc::clone(&merge),
-            changed: ChangedAggregates::open(opening, store.id, &store.format).filter(|_| cached),
+            changed: ChangedAggregates::open(init, store.id, &store.format).filter(|_| cached),
             store,
             closing,
             cached,
             old_values: table.old_values.load(Ordering::Relaxed),
-            feeds_regroup: opening.traits.feeds_regroup,
-            clock: opening.clocks.register(&table.spec.name),
+            feeds_regroup: init.traits.feeds_regroup,
+            clock: init.clocks.register(&table.spec.name),
         })
     })
 }
@@ -132,20 +132,20 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         headers: &Headers,
     ) -> Result<(), Failure> {
         let Self { store, closing, .. } = self;
-        let Some(last) = closing.due(context.run, close) else { return Ok(()) };
+        let Some(last) = closing.due(context.engine, close) else { return Ok(()) };
         let to = close - 1;
         let from = last.unwrap_or(0).max(0);
         if to < from {
             return Ok(());
         }
         // Sessions before these have been sent, perhaps by an earlier task.
-        let closed = store.take_until(&mut context.run.stores, to)?;
+        let closed = store.take_until(&mut context.engine.stores, to)?;
         for (key, found) in closed.into_iter().filter(|(key, _)| key.window.end >= from) {
             let (timestamp, headers) = (key.window.end, headers.clone());
             let record = Record { key, value: Change::latest(Some(found), None), timestamp, headers };
             context.forward_stored(record, |record| stored(&store.format, record))?;
         }
-        closing.sent(context.run, close);
+        closing.sent(context.engine, close);
         Ok(())
     }
 }
@@ -154,25 +154,25 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
     type In = StreamRecord<K, V>;
     type Out = Out<K, A>;
 
-    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.store.format))
+    fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(engine, &self.store.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Record { key: Some(key), value, timestamp, headers } = record else {
-            context.run.drop_record(DropReason::NullKey);
+            context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
         let store = &self.store;
         let SessionWindows { gap, grace } = self.windows;
-        let close = context.run.clocks.observe(self.clock, timestamp) - grace - gap;
+        let close = context.engine.clocks.observe(self.clock, timestamp) - grace - gap;
         let keyed = store.format.keyed(&key)?;
         let mut changed =
-            self.changed.as_mut().map(|changed| (changed.index(context.run, &keyed.bytes), changed));
+            self.changed.as_mut().map(|changed| (changed.index(context.engine, &keyed.bytes), changed));
         let mut found = Vec::new();
         if changed.as_ref().is_none_or(|(index, changed)| changed.may_be_stored(*index, timestamp - gap)) {
             match (
-                store.overlapping(&mut context.run.stores, &keyed, timestamp - gap, timestamp + gap)?,
+                store.overlapping(&mut context.engine.stores, &keyed, timestamp - gap, timestamp + gap)?,
                 &mut changed,
             ) {
                 (Some(stored), _) => found = stored,
@@ -198,17 +198,22 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             window = Window { start: window.start.min(session.start), end: window.end.max(session.end) };
         }
         if window.end < close {
-            context.run.drop_record(DropReason::Late);
+            context.engine.drop_record(DropReason::Late);
         } else if let Some((index, changed)) = changed {
             let new = self.fold.add_nullable(&key, value, aggregate)?;
             for (session, _) in found {
-                if !changed.remove(context.run, index, Suffix::session(session.start, session.end)) {
-                    store.put(context.run, &keyed, session, None)?;
+                if !changed.remove(context.engine, index, Suffix::session(session.start, session.end)) {
+                    store.put(context.engine, &keyed, session, None)?;
                 }
             }
             if let Some(value) = new {
                 let suffix = Suffix::session(window.start, window.end);
-                changed.put(context.run, index, suffix, ValueAndTimestamp { value, timestamp: window.end });
+                changed.put(
+                    context.engine,
+                    index,
+                    suffix,
+                    ValueAndTimestamp { value, timestamp: window.end },
+                );
             }
         } else {
             // Java sends no old value for a session that keeps its window, so an aggregate behind it would count it twice.
@@ -216,12 +221,12 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             let old = replaced.map(|(_, value)| value.clone());
             if window != own {
                 for (session, value) in found {
-                    store.put(context.run, &keyed, session, None)?;
+                    store.put(context.engine, &keyed, session, None)?;
                     self.update(context, Windowed { key: key.clone(), window: session }, Some(value), None)?;
                 }
             }
             let new = self.fold.add_nullable(&key, value, aggregate)?;
-            store.put(context.run, &keyed, window, new.as_ref())?;
+            store.put(context.engine, &keyed, window, new.as_ref())?;
             self.update(context, Windowed { key, window }, old, new)?;
         }
         self.send_closed(context, close, &headers)
@@ -236,12 +241,12 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         context.forward(Record { key, value, timestamp: end, headers: entry.headers })
     }
 
-    fn catch_up(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+    fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         if !self.closing.throttle.admit_deferred() {
             return Ok(());
         }
         let SessionWindows { gap, grace } = self.windows;
-        let close = context.run.clocks.get(self.clock).stream_time - grace - gap;
+        let close = context.engine.clocks.get(self.clock).stream_time - grace - gap;
         self.send_closed(context, close, &Headers::default())
     }
 }

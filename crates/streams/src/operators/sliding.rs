@@ -28,12 +28,10 @@ pub(crate) fn sliding<K: Datum, V: Datum, A: Datum>(
     table: Arc<WindowedTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        Ok(Sliding { windows, fold: Arc::clone(&fold), output: Output::open(opening, &table)? })
-    })
+    factory(move |init| Ok(Sliding { windows, fold: Arc::clone(&fold), output: Output::open(init, &table)? }))
 }
 
-/// The record at hand, while its windows are looked for.
+/// The current record, while its windows are looked for.
 struct NewRecord<'a, K, V> {
     key: EncodedKey<'a, K>,
     value: &'a V,
@@ -79,7 +77,7 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         old: Option<ValueAndTimestamp<A>>,
     ) -> Result<(), Failure> {
         if start + self.windows.difference < record.close {
-            context.run.drop_record(DropReason::Late);
+            context.engine.drop_record(DropReason::Late);
             return Ok(());
         }
         let timestamp = old.as_ref().map_or(record.timestamp, |old| record.timestamp.max(old.timestamp));
@@ -114,7 +112,7 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         let (time, difference) = (record.timestamp, self.windows.difference);
         let from = (time - 2 * difference).max(0);
         let mut around = Neighbours::default();
-        let found = self.output.store.of(&mut context.run.stores, record.key.key, from, time + 1)?;
+        let found = self.output.store.of(&mut context.engine.stores, record.key.key, from, time + 1)?;
         for (start, window) in found.into_iter().rev() {
             around.starts.push(start);
             let end = start + difference;
@@ -165,7 +163,9 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         let time = record.timestamp;
         let mut around = Neighbours::default();
         let mut first = None;
-        for (start, window) in self.output.store.of(&mut context.run.stores, record.key.key, 0, time + 1)? {
+        for (start, window) in
+            self.output.store.of(&mut context.engine.stores, record.key.key, 0, time + 1)?
+        {
             around.starts.push(start);
             if start == 0 {
                 around.previous = (window.timestamp < time).then_some(window.timestamp);
@@ -199,7 +199,7 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         close: i64,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let Some(last) = self.output.closing.due(context.run, close) else { return Ok(()) };
+        let Some(last) = self.output.closing.due(context.engine, close) else { return Ok(()) };
         let difference = self.windows.difference;
         let to = close - difference - 1;
         if to < 0 {
@@ -217,13 +217,13 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let Record { key: Some(key), value: Some(value), timestamp, headers } = record else {
-            context.run.drop_record(DropReason::null(has_key));
+            context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
         let difference = self.windows.difference;
-        let close = context.run.clocks.observe(self.output.clock, timestamp) - self.windows.grace;
+        let close = context.engine.clocks.observe(self.output.clock, timestamp) - self.windows.grace;
         if timestamp + difference < close {
-            context.run.drop_record(DropReason::Late);
+            context.engine.drop_record(DropReason::Late);
             return Ok(());
         }
         let arriving = NewRecord {
@@ -244,11 +244,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
         self.output.flushed(context, entry)
     }
 
-    fn catch_up(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+    fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         if !self.output.closing.throttle.admit_deferred() {
             return Ok(());
         }
-        let close = context.run.clocks.get(self.output.clock).stream_time - self.windows.grace;
+        let close = context.engine.clocks.get(self.output.clock).stream_time - self.windows.grace;
         self.send_closed(context, close, &Headers::default())
     }
 }

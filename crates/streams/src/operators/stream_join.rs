@@ -28,9 +28,9 @@ struct StoreOperator<K, V> {
 
 /// Keeps the records of one side, after they have been joined.
 pub(crate) fn keep<K: Datum, V: Datum>(format: Format<K, V>) -> NodeFactory {
-    factory(move |opening| {
-        let store = Windows::open(opening, &format, 0)?;
-        let sequence = i32::try_from(opening.stores.mark(store.id).unwrap_or(0)).unwrap_or(0);
+    factory(move |init| {
+        let store = Windows::open(init, &format, 0)?;
+        let sequence = i32::try_from(init.stores.operator_state(store.id).unwrap_or(0)).unwrap_or(0);
         Ok(StoreOperator { store, sequence })
     })
 }
@@ -49,8 +49,8 @@ impl<K: Datum, V: Datum> Operator for StoreOperator<K, V> {
         let value = value.transpose()?;
         context.forward(record)?;
         self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
-        store.add(context.run, &key, timestamp, self.sequence, value)?;
-        context.run.stores.set_mark(store.id, i64::from(self.sequence));
+        store.add(context.engine, &key, timestamp, self.sequence, value)?;
+        context.engine.stores.set_operator_state(store.id, i64::from(self.sequence));
         Ok(())
     }
 }
@@ -102,11 +102,11 @@ struct Side<K, A, B, R> {
 
 pub(crate) fn side<K: Datum, A: Datum, B: Datum, R: Datum>(plan: SidePlan<K, A, B, R>) -> NodeFactory {
     let plan = Arc::new(plan);
-    factory(move |opening| {
-        let clock = opening.clocks.register(&plan.join);
-        let open = |name| UnmatchedRecords::open(opening, name, clock, plan.windows, plan.is_left);
+    factory(move |init| {
+        let clock = init.clocks.register(&plan.join);
+        let open = |name| UnmatchedRecords::open(init, name, clock, plan.windows, plan.is_left);
         let unmatched = plan.unmatched.clone().map(open).transpose()?;
-        Ok(Side { plan: Arc::clone(&plan), other: Windows::open(opening, &plan.other, 0)?, unmatched, clock })
+        Ok(Side { plan: Arc::clone(&plan), other: Windows::open(init, &plan.other, 0)?, unmatched, clock })
     })
 }
 
@@ -127,7 +127,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
     /// Sends the records that cannot find a partner any more.
     fn send_unjoined(&self, context: &mut Context<'_, Out<K, R>>, headers: &Headers) -> Result<(), Failure> {
         let Some(unmatched) = &self.unmatched else { return Ok(()) };
-        for (place, time, is_left, value) in unmatched.expired(context.run)? {
+        for (place, time, is_left, value) in unmatched.expired(context.engine)? {
             let key = self.plan.this.read_key(&place.slice(9..))?;
             let joined = if is_left == self.plan.is_left {
                 self.join(Some(&key), Some(&self.plan.this.read_value(&value)?), None)
@@ -140,15 +140,15 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
                     let joined = Record { key, value: Some(joined), timestamp: time, headers };
                     context.forward_stored(joined, |_| Ok((place.slice(9..), Some(value))))?;
                 }
-                // The record at hand is not to blame for one that has waited.
+                // The current record is not to blame for one that has waited.
                 Err(failure) => {
                     let (key, value) = (Some(place.slice(9..)), Some(value));
                     let record =
                         InputRecord { offset: -1, timestamp: time, key, value, headers: Headers::default() };
-                    context.run.failed_record(context.node, failure, None, Some(&record))?;
+                    context.engine.failed_record(context.node, failure, None, Some(&record))?;
                 }
             }
-            unmatched.remove(context.run, &place)?;
+            unmatched.remove(context.engine, &place)?;
         }
         Ok(())
     }
@@ -160,7 +160,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let time = record.timestamp;
-        let stream_time = context.run.clocks.observe(self.clock, time);
+        let stream_time = context.engine.clocks.observe(self.clock, time);
         let (key, value) = match (&record.key, &record.value) {
             (Some(key), Some(value)) => (key, value),
             (None, Some(value)) if self.plan.outer => {
@@ -168,7 +168,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
                 return context.forward(record.with_value(Some(joined)));
             }
             _ => {
-                context.run.drop_record(DropReason::null(record.key.is_some()));
+                context.engine.drop_record(DropReason::null(record.key.is_some()));
                 return Ok(());
             }
         };
@@ -176,7 +176,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
             self.send_unjoined(context, &record.headers)?;
         }
         let (from, to) = self.partner_times(time);
-        let partners = self.other.of(&mut context.run.stores, key, from, to)?;
+        let partners = self.other.of(&mut context.engine.stores, key, from, to)?;
         let alone = partners.is_empty();
         // Only the records of an outer side wait.
         let waiting = self.unmatched.as_ref().filter(|_| !alone && self.plan.other_is_outer);
@@ -184,7 +184,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
             waiting.map(|waiting| encode(&self.plan.this.keys, &waiting.name, key)).transpose()?;
         for (at, partner) in partners {
             if let (Some(waiting), Some(key)) = (waiting, &waiting_as) {
-                waiting.remove(context.run, &waiting_key(at, !self.plan.is_left, key))?;
+                waiting.remove(context.engine, &waiting_key(at, !self.plan.is_left, key))?;
             }
             let joined = self.join(Some(key), Some(value), Some(&partner.value))?;
             let (key, headers) = (record.key.clone(), record.headers.clone());
@@ -192,7 +192,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
         }
         if alone && to + self.plan.windows.grace < stream_time {
             // It may have had partners that have expired.
-            context.run.drop_record(DropReason::Late);
+            context.engine.drop_record(DropReason::Late);
         }
         if !alone || !self.plan.outer {
             return Ok(());
@@ -202,11 +202,11 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
             return context.forward(record.with_value(Some(joined)));
         };
         let key = encode(&self.plan.this.keys, &waiting.name, key)?;
-        waiting.add(context.run, time, &key, &encode(&self.plan.this.values, &waiting.name, value)?)
+        waiting.add(context.engine, time, &key, &encode(&self.plan.this.values, &waiting.name, value)?)
     }
 
-    fn catch_up(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        if !context.run.clocks.get(self.clock).throttle.admit_deferred() {
+    fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+        if !context.engine.clocks.get(self.clock).throttle.admit_deferred() {
             return Ok(());
         }
         self.send_unjoined(context, &Headers::default())

@@ -9,7 +9,7 @@ use crate::{
         error::{Error, Failure},
         record::{Change, Datum, Record, TableRecord},
     },
-    processing::engine::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
+    processing::engine::{ClockId, Context, Engine, InitContext, NodeFactory, Operator, factory},
     state::{
         backend::Order,
         store::{Format, StoreId, StoreSpec, Stores, ValueAndTimestamp},
@@ -47,8 +47,8 @@ impl<K: Datum, V: Datum> View<K, V> for SuppressedTable<K, V> {
     }
 
     /// The values before the changes that are held back.
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
-        let (store, parent) = (opening.store(&self.spec.name)?, self.parent.getter(opening)?);
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
+        let (store, parent) = (init.store(&self.spec.name)?, self.parent.getter(init)?);
         Ok(Box::new(SuppressedGetter { store, format: self.format.clone(), parent }))
     }
 
@@ -64,9 +64,9 @@ struct SuppressedGetter<K, V> {
 }
 
 impl<K: Datum, V: Datum> Getter<K, V> for SuppressedGetter<K, V> {
-    fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        let Some(bytes) = run.stores.get(self.store, &self.format.key(key)?)? else {
-            return self.parent.get(run, key);
+    fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        let Some(bytes) = engine.stores.get(self.store, &self.format.key(key)?)? else {
+            return self.parent.get(engine, key);
         };
         let held = BufferedChange::read(&bytes)?;
         let prior = held.prior.map(|prior| self.format.read_value(&prior)).transpose()?;
@@ -77,8 +77,8 @@ impl<K: Datum, V: Datum> Getter<K, V> for SuppressedGetter<K, V> {
         self.format.key(key)
     }
 
-    fn is_pending(&self, run: &Run, key: &K) -> Result<bool, Failure> {
-        self.parent.is_pending(run, key)
+    fn is_pending(&self, engine: &Engine, key: &K) -> Result<bool, Failure> {
+        self.parent.is_pending(engine, key)
     }
 }
 
@@ -92,39 +92,39 @@ struct Suppress<K, V> {
 }
 
 pub(crate) fn suppress<K: Datum, V: Datum>(table: Arc<SuppressedTable<K, V>>) -> NodeFactory {
-    factory(move |opening| {
-        let store = opening.store(&table.spec.name)?;
+    factory(move |init| {
+        let store = init.store(&table.spec.name)?;
         Ok(Suppress {
             table: Arc::clone(&table),
             store,
-            waiting: index_by_time(opening.stores, store)?,
-            clock: opening.clocks.register(&table.spec.name),
-            feeds_regroup: opening.traits.feeds_regroup,
+            waiting: index_by_time(init.stores, store)?,
+            clock: init.clocks.register(&table.spec.name),
+            feeds_regroup: init.traits.feeds_regroup,
         })
     })
 }
 
 impl<K: Datum, V: Datum> Suppress<K, V> {
-    fn hold(&mut self, run: &mut Run, record: &TableRecord<K, V>) -> Result<(), Failure> {
+    fn hold(&mut self, engine: &mut Engine, record: &TableRecord<K, V>) -> Result<(), Failure> {
         let format = &self.table.format;
         let key = format.key(&record.key)?;
         let write = |value: &Option<V>| value.as_ref().map(|value| format.value(value)).transpose();
         let (new, old) = (write(&record.value.new)?, write(&record.value.old)?);
         let before =
-            run.stores.get(self.store, &key)?.map(|bytes| BufferedChange::read(&bytes)).transpose()?;
+            engine.stores.get(self.store, &key)?.map(|bytes| BufferedChange::read(&bytes)).transpose()?;
         let (prior, time) = match before {
             Some(before) => (before.prior, before.time),
             None => (old.clone(), (self.table.time_of)(&record.key, record.timestamp)),
         };
         let held =
-            BufferedChange::new(run, record.timestamp, record.headers.clone(), [prior, old, new], time);
+            BufferedChange::new(engine, record.timestamp, record.headers.clone(), [prior, old, new], time);
         self.waiting.insert((time, key.clone()));
-        run.put(self.store, &key, Some(held.write()))
+        engine.put(self.store, &key, Some(held.write()))
     }
 
     fn send_first(&mut self, context: &mut Context<'_, TableRecord<K, V>>) -> Result<(), Failure> {
         let Some((_, key)) = self.waiting.pop_first() else { return Ok(()) };
-        let Some(bytes) = context.run.stores.get(self.store, &key)? else { return Ok(()) };
+        let Some(bytes) = context.engine.stores.get(self.store, &key)? else { return Ok(()) };
         let held = BufferedChange::read(&bytes)?;
         let format = &self.table.format;
         if held.new.is_some() || self.table.limits.deletions {
@@ -137,7 +137,7 @@ impl<K: Datum, V: Datum> Suppress<K, V> {
             context
                 .forward_from(origin, Record { key: format.read_key(&key)?, value, timestamp, headers })?;
         }
-        context.run.put(self.store, &key, None)
+        context.engine.put(self.store, &key, None)
     }
 }
 
@@ -146,8 +146,8 @@ impl<K: Datum, V: Datum> Operator for Suppress<K, V> {
     type Out = TableRecord<K, V>;
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let stream_time = context.run.clocks.observe(self.clock, record.timestamp);
-        self.hold(context.run, &record)?;
+        let stream_time = context.engine.clocks.observe(self.clock, record.timestamp);
+        self.hold(context.engine, &record)?;
         let limits = self.table.limits;
         let due = stream_time - limits.wait;
         while self.waiting.first().is_some_and(|(time, _)| *time <= due) {

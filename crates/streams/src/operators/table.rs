@@ -12,7 +12,7 @@ use crate::{
         record::{Change, Datum, Record, StreamRecord, TableRecord},
     },
     processing::{
-        engine::{Context, InitContext, NodeFactory, Operator, Run, factory},
+        engine::{Context, Engine, InitContext, NodeFactory, Operator, factory},
         typed_stores::KeyValues,
     },
     state::store::{FlushedEntry, Format, Put, StoreKind, StoreSpec, ValueAndTimestamp},
@@ -25,25 +25,25 @@ use std::sync::{
 
 /// Reads the current value of a key.
 pub(crate) trait Getter<K, V>: Send {
-    fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure>;
+    fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure>;
 
     /// The value at a time, if the table has versions, and else the current one.
-    fn get_at(&self, run: &Run, key: &K, _time: i64) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        self.get(run, key)
+    fn get_at(&self, engine: &Engine, key: &K, _time: i64) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        self.get(engine, key)
     }
 
     /// Bytes that tell a key from all others.
     fn identify(&self, key: &K) -> Result<Bytes, Failure>;
 
     /// Whether [`get`](Self::get) may give a value that the table sends on only with the commit.
-    fn is_pending(&self, run: &Run, key: &K) -> Result<bool, Failure>;
+    fn is_pending(&self, engine: &Engine, key: &K) -> Result<bool, Failure>;
 }
 
 /// A table as the operators behind it see it.
 pub(crate) trait View<K, V>: Send + Sync {
     /// Makes the table keep its values, and names the stores that a reader needs.
     fn stores(&self) -> Vec<String>;
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error>;
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error>;
     /// Makes the table send old values with its changes. A table that is not stored does so only if `force` is set.
     fn send_old_values(&self, force: bool) -> bool;
 
@@ -82,10 +82,10 @@ impl<K: Datum, V: Datum> StoredTable<K, V> {
     }
 
     /// The store with the duty to send on what is written to it.
-    pub(crate) fn open(&self, opening: &mut InitContext<'_>) -> Result<TableStore<K, V>, Error> {
-        let store = KeyValues::open(opening, &self.format)?;
-        let cached = opening.own(store.id);
-        let feeds_regroup = opening.traits.feeds_regroup;
+    pub(crate) fn open(&self, init: &mut InitContext<'_>) -> Result<TableStore<K, V>, Error> {
+        let store = KeyValues::open(init, &self.format)?;
+        let cached = init.own(store.id);
+        let feeds_regroup = init.traits.feeds_regroup;
         Ok(TableStore { store, cached, old_values: self.old_values.load(Ordering::Relaxed), feeds_regroup })
     }
 }
@@ -96,8 +96,8 @@ impl<K: Datum, V: Datum> View<K, V> for StoredTable<K, V> {
         vec![self.spec.name.to_string()]
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
-        Ok(Box::new(KeyValues::open(opening, &self.format)?))
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
+        Ok(Box::new(KeyValues::open(init, &self.format)?))
     }
 
     fn send_old_values(&self, force: bool) -> bool {
@@ -120,21 +120,22 @@ impl<K: Datum, V: Datum> View<K, V> for StoredTable<K, V> {
 }
 
 impl<K: Datum, V: Datum> Getter<K, V> for KeyValues<K, V> {
-    fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        self.get(&run.stores, key)
+    fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        self.get(&engine.stores, key)
     }
 
-    fn get_at(&self, run: &Run, key: &K, time: i64) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        self.look_up(&run.stores, key, time)
+    fn get_at(&self, engine: &Engine, key: &K, time: i64) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        self.look_up(&engine.stores, key, time)
     }
 
     fn identify(&self, key: &K) -> Result<Bytes, Failure> {
         self.format.key(key)
     }
 
-    fn is_pending(&self, run: &Run, key: &K) -> Result<bool, Failure> {
-        Ok(run.stores.is_cached(self.id)
-            && (run.held.flushing == Some(self.id) || run.stores.is_dirty(self.id, &self.format.key(key)?)))
+    fn is_pending(&self, engine: &Engine, key: &K) -> Result<bool, Failure> {
+        Ok(engine.stores.is_cached(self.id)
+            && (engine.held.flushing == Some(self.id)
+                || engine.stores.is_dirty(self.id, &self.format.key(key)?)))
     }
 }
 
@@ -147,8 +148,8 @@ pub(crate) struct TableStore<K, V> {
 }
 
 impl<K: Datum, V: Datum> TableStore<K, V> {
-    pub(crate) fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        self.store.get(&run.stores, key)
+    pub(crate) fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        self.store.get(&engine.stores, key)
     }
 
     /// Writes the new value of a record and sends its change.
@@ -157,9 +158,9 @@ impl<K: Datum, V: Datum> TableStore<K, V> {
         context: &mut Context<'_, TableRecord<K, V>>,
         mut record: TableRecord<K, V>,
     ) -> Result<(), Failure> {
-        match self.store.put(context.run, &record.key, record.value.new.as_ref(), record.timestamp)? {
+        match self.store.put(context.engine, &record.key, record.value.new.as_ref(), record.timestamp)? {
             Put::TooLate => {
-                context.run.drop_record(DropReason::Late);
+                context.engine.drop_record(DropReason::Late);
                 return Ok(());
             }
             put => record.value.is_latest = put == Put::Latest,
@@ -192,8 +193,8 @@ struct TableSource<K, V> {
 }
 
 pub(crate) fn table_source<K: Datum, V: Datum>(table: Arc<StoredTable<K, V>>) -> NodeFactory {
-    factory(move |opening| {
-        let store = if table.stored.load(Ordering::Relaxed) { Some(table.open(opening)?) } else { None };
+    factory(move |init| {
+        let store = if table.stored.load(Ordering::Relaxed) { Some(table.open(init)?) } else { None };
         Ok(TableSource { store })
     })
 }
@@ -204,14 +205,14 @@ impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Record { key: Some(key), value: new, timestamp, headers } = record else {
-            context.run.drop_record(DropReason::NullKey);
+            context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
         let Some(store) = &self.store else {
             return context.forward(Record { key, value: Change::latest(new, None), timestamp, headers });
         };
         // A cache finds the old value itself.
-        let old = if store.old_values && !store.cached { store.get(context.run, &key)? } else { None };
+        let old = if store.old_values && !store.cached { store.get(context.engine, &key)? } else { None };
         let old = old.map(|old| old.value);
         store.put(context, Record { key, value: Change::latest(new, old), timestamp, headers })
     }
@@ -267,11 +268,11 @@ impl<K: Datum, V: Datum, V2: Datum> View<K, V2> for DerivedTable<K, V, V2> {
         self.store.as_ref().map_or_else(|| self.parent.stores(), |store| store.stores())
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<K, V2>>, Error> {
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V2>>, Error> {
         match &self.store {
-            Some(store) => store.getter(opening),
+            Some(store) => store.getter(init),
             None => Ok(Box::new(DerivedGetter {
-                parent: self.parent.getter(opening)?,
+                parent: self.parent.getter(init)?,
                 derive: Arc::clone(&self.derive),
             })),
         }
@@ -316,20 +317,20 @@ impl<K: Datum, V: Datum, V2: Datum> DerivedGetter<K, V, V2> {
 }
 
 impl<K: Datum, V: Datum, V2: Datum> Getter<K, V2> for DerivedGetter<K, V, V2> {
-    fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<V2>>, Failure> {
-        self.derived(key, self.parent.get(run, key)?)
+    fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V2>>, Failure> {
+        self.derived(key, self.parent.get(engine, key)?)
     }
 
-    fn get_at(&self, run: &Run, key: &K, time: i64) -> Result<Option<ValueAndTimestamp<V2>>, Failure> {
-        self.derived(key, self.parent.get_at(run, key, time)?)
+    fn get_at(&self, engine: &Engine, key: &K, time: i64) -> Result<Option<ValueAndTimestamp<V2>>, Failure> {
+        self.derived(key, self.parent.get_at(engine, key, time)?)
     }
 
     fn identify(&self, key: &K) -> Result<Bytes, Failure> {
         self.parent.identify(key)
     }
 
-    fn is_pending(&self, run: &Run, key: &K) -> Result<bool, Failure> {
-        self.parent.is_pending(run, key)
+    fn is_pending(&self, engine: &Engine, key: &K) -> Result<bool, Failure> {
+        self.parent.is_pending(engine, key)
     }
 }
 
@@ -340,8 +341,8 @@ struct DeriveOperator<K, V, V2> {
 }
 
 pub(crate) fn deriving<K: Datum, V: Datum, V2: Datum>(table: Arc<DerivedTable<K, V, V2>>) -> NodeFactory {
-    factory(move |opening| {
-        let store = table.store.as_ref().map(|store| store.open(opening)).transpose()?;
+    factory(move |init| {
+        let store = table.store.as_ref().map(|store| store.open(init)).transpose()?;
         let old_values = table.old_values.load(Ordering::Relaxed);
         Ok(DeriveOperator { table: Arc::clone(&table), store, old_values })
     })
@@ -367,7 +368,7 @@ impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
         };
         let old = match &self.store {
             _ if !self.old_values => None,
-            Some(store) => store.get(context.run, &key)?.map(|old| old.value),
+            Some(store) => store.get(context.engine, &key)?.map(|old| old.value),
             None => derive(change.old)?,
         };
         let skips_nothing = skips_nothing && !self.table.parent.is_versioned();

@@ -14,7 +14,7 @@ use crate::{
         error::{Error, Failure, call},
         record::{Change, Datum, Origin, Record, TableRecord},
     },
-    processing::engine::{Context, InitContext, NodeFactory, Operator, Release, Run, factory},
+    processing::engine::{Context, Engine, InitContext, NodeFactory, Operator, Release, factory},
     state::store::{FlushedEntry, StoreSpec, ValueAndTimestamp},
 };
 use bytes::Bytes;
@@ -66,8 +66,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> JoinedTable<K, A, B, R> {
         self.store.iter().flat_map(|store| store.specs()).collect()
     }
 
-    fn sides(&self, opening: &InitContext<'_>) -> Result<JoinedGetter<K, A, B, R>, Error> {
-        let (left, right) = (self.left.getter(opening)?, self.right.getter(opening)?);
+    fn sides(&self, init: &InitContext<'_>) -> Result<JoinedGetter<K, A, B, R>, Error> {
+        let (left, right) = (self.left.getter(init)?, self.right.getter(init)?);
         Ok(JoinedGetter { left, right, joiner: Arc::clone(&self.joiner), needs: self.needs })
     }
 }
@@ -80,10 +80,10 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> View<K, R> for JoinedTable<K, A, B,
         }
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<K, R>>, Error> {
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, R>>, Error> {
         match &self.store {
-            Some(store) => store.getter(opening),
-            None => Ok(Box::new(self.sides(opening)?)),
+            Some(store) => store.getter(init),
+            None => Ok(Box::new(self.sides(init)?)),
         }
     }
 
@@ -110,8 +110,8 @@ struct JoinedGetter<K, A, B, R> {
 }
 
 impl<K: Datum, A: Datum, B: Datum, R: Datum> Getter<K, R> for JoinedGetter<K, A, B, R> {
-    fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<R>>, Failure> {
-        let (left, right) = (self.left.get(run, key)?, self.right.get(run, key)?);
+    fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<R>>, Failure> {
+        let (left, right) = (self.left.get(engine, key)?, self.right.get(engine, key)?);
         let times = [left.as_ref().map(|left| left.timestamp), right.as_ref().map(|right| right.timestamp)];
         let (left, right) = (left.as_ref().map(|left| &left.value), right.as_ref().map(|right| &right.value));
         let value = self.needs.join(&self.joiner, left, right)?;
@@ -125,8 +125,10 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Getter<K, R> for JoinedGetter<K, A,
         self.left.identify(key)
     }
 
-    fn is_pending(&self, run: &Run, key: &K) -> Result<bool, Failure> {
-        Ok(run.held.has_joins || self.left.is_pending(run, key)? || self.right.is_pending(run, key)?)
+    fn is_pending(&self, engine: &Engine, key: &K) -> Result<bool, Failure> {
+        Ok(engine.held.has_joins
+            || self.left.is_pending(engine, key)?
+            || self.right.is_pending(engine, key)?)
     }
 }
 
@@ -147,14 +149,14 @@ pub(crate) fn right_side<K: Datum, A: Datum, B: Datum>() -> NodeFactory {
     side::<K, B, A, B>(|change| Changes { left: None, right: Some(change) })
 }
 
-fn side<K: Datum, V: Datum, A: Datum, B: Datum>(mark: fn(Change<V>) -> Changes<A, B>) -> NodeFactory {
+fn side<K: Datum, V: Datum, A: Datum, B: Datum>(wrap: fn(Change<V>) -> Changes<A, B>) -> NodeFactory {
     stateless(move |context: &mut Context<'_, Record<K, Changes<A, B>>>, record: TableRecord<K, V>| {
         let Record { key, value, timestamp, headers } = record;
         if !value.is_latest {
-            context.run.drop_record(DropReason::Outdated);
+            context.engine.drop_record(DropReason::Outdated);
             return Ok(());
         }
-        context.forward(Record { key, value: mark(value), timestamp, headers })
+        context.forward(Record { key, value: wrap(value), timestamp, headers })
     })
 }
 
@@ -167,7 +169,7 @@ fn followed_by<V>(first: Option<Change<V>>, then: Option<Change<V>>) -> Option<C
 }
 
 /// The changes of a key that wait for those of the other side.
-struct Held<K, A, B> {
+struct HeldChange<K, A, B> {
     record: Record<K, Changes<A, B>>,
     origin: Origin,
 }
@@ -181,7 +183,7 @@ struct Join<K, A, B, R> {
     waits: Option<Release>,
     /// Whether a change never waits.
     is_eager: bool,
-    held: HashMap<Bytes, Held<K, A, B>>,
+    held: HashMap<Bytes, HeldChange<K, A, B>>,
     until_end_of_record: VecDeque<Bytes>,
     until_commit: VecDeque<Bytes>,
 }
@@ -189,8 +191,8 @@ struct Join<K, A, B, R> {
 pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
     table: Arc<JoinedTable<K, A, B, R>>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        let traits = opening.traits;
+    factory(move |init| {
+        let traits = init.traits;
         let old_values = table.old_values.load(Ordering::Relaxed);
         // An outer join over other joins of the same table keeps Java's results, one for each side. Its last row is right
         // all the same, and nothing subtracts the others.
@@ -200,8 +202,8 @@ pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
         // Behind async calls, the changes that one record causes do not come together.
         let moment = if traits.stage == 0 { Release::EndOfRecord } else { Release::Commit };
         Ok(Join {
-            sides: table.sides(opening)?,
-            store: table.store.as_ref().map(|store| store.open(opening)).transpose()?,
+            sides: table.sides(init)?,
+            store: table.store.as_ref().map(|store| store.open(init)).transpose()?,
             old_values,
             waits: traits.rejoins.then_some(moment),
             is_eager,
@@ -214,16 +216,16 @@ pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
 
 impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
     /// Whether a side that has no change here may have one in a cache.
-    fn lacks_a_change(&self, run: &Run, record: &Record<K, Changes<A, B>>) -> Result<bool, Failure> {
+    fn lacks_a_change(&self, engine: &Engine, record: &Record<K, Changes<A, B>>) -> Result<bool, Failure> {
         let (sides, changes) = (&self.sides, &record.value);
-        Ok((changes.left.is_none() && sides.left.is_pending(run, &record.key)?)
-            || (changes.right.is_none() && sides.right.is_pending(run, &record.key)?))
+        Ok((changes.left.is_none() && sides.left.is_pending(engine, &record.key)?)
+            || (changes.right.is_none() && sides.right.is_pending(engine, &record.key)?))
     }
 
-    fn hold_until_commit(&mut self, run: &mut Run, key: Bytes, record: Record<K, Changes<A, B>>) {
-        run.held.has_joins = true;
+    fn hold_until_commit(&mut self, engine: &mut Engine, key: Bytes, record: Record<K, Changes<A, B>>) {
+        engine.held.has_joins = true;
         self.until_commit.push_back(key.clone());
-        self.held.insert(key, Held { record, origin: run.hold_back() });
+        self.held.insert(key, HeldChange { record, origin: engine.hold_back() });
     }
 
     fn send(
@@ -233,15 +235,15 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
     ) -> Result<(), Failure> {
         let Record { key, value: Changes { left, right }, mut timestamp, headers } = record;
         let JoinedGetter { left: left_table, right: right_table, joiner, needs } = &self.sides;
-        let left = Values::of(left, || left_table.get(context.run, &key), &mut timestamp)?;
-        let right = Values::of(right, || right_table.get(context.run, &key), &mut timestamp)?;
+        let left = Values::of(left, || left_table.get(context.engine, &key), &mut timestamp)?;
+        let right = Values::of(right, || right_table.get(context.engine, &key), &mut timestamp)?;
         if left.rules_out(needs.this, &right) || right.rules_out(needs.other, &left) {
             return Ok(());
         }
         let new = needs.join(joiner, left.current(), right.current())?;
         let old = if self.old_values { needs.join(joiner, left.old(), right.old())? } else { None };
         // A store logs a deletion with the time at hand.
-        context.run.current.timestamp = timestamp;
+        context.engine.current.timestamp = timestamp;
         let record = Record { key, value: Change::latest(new, old), timestamp, headers };
         match &self.store {
             Some(store) => store.put(context, record),
@@ -301,7 +303,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
             return self.send(context, record);
         }
         let waits =
-            if self.lacks_a_change(context.run, &record)? { Some(Release::Commit) } else { self.waits };
+            if self.lacks_a_change(context.engine, &record)? { Some(Release::Commit) } else { self.waits };
         if waits.is_none() && self.held.is_empty() {
             return self.send(context, record);
         }
@@ -311,15 +313,15 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
             let left = followed_by(first.value.left.take(), then.left);
             record.value = Changes { left, right: followed_by(first.value.right.take(), then.right) };
             record.timestamp = record.timestamp.max(first.timestamp);
-            *held = Held { record, origin: context.run.keep_origin() };
+            *held = HeldChange { record, origin: context.engine.keep_origin() };
             return Ok(());
         }
         match waits {
             None => return self.send(context, record),
-            Some(Release::Commit) => self.hold_until_commit(context.run, key, record),
+            Some(Release::Commit) => self.hold_until_commit(context.engine, key, record),
             Some(Release::EndOfRecord) => {
                 self.until_end_of_record.push_back(key.clone());
-                self.held.insert(key, Held { record, origin: context.run.keep_origin() });
+                self.held.insert(key, HeldChange { record, origin: context.engine.keep_origin() });
             }
         }
         Ok(())
@@ -330,12 +332,13 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
             Release::EndOfRecord => self.until_end_of_record.pop_front(),
             Release::Commit => self.until_commit.pop_front(),
         };
-        let Some((key, Held { record, origin })) = key.and_then(|key| self.held.remove_entry(&key)) else {
+        let Some((key, HeldChange { record, origin })) = key.and_then(|key| self.held.remove_entry(&key))
+        else {
             return Ok(false);
         };
-        context.run.return_to(origin, &record)?;
-        if moment == Release::EndOfRecord && self.lacks_a_change(context.run, &record)? {
-            self.hold_until_commit(context.run, key, record);
+        context.engine.return_to(origin, &record)?;
+        if moment == Release::EndOfRecord && self.lacks_a_change(context.engine, &record)? {
+            self.hold_until_commit(context.engine, key, record);
         } else {
             self.send(context, record)?;
         }

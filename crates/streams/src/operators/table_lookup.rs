@@ -10,7 +10,7 @@ use crate::{
         error::{Error, Failure, call},
         record::{Datum, Record, StreamRecord},
     },
-    processing::engine::{ClockId, Context, InitContext, NodeFactory, Operator, Run, factory},
+    processing::engine::{ClockId, Context, Engine, InitContext, NodeFactory, Operator, factory},
     state::{
         backend::Order,
         store::{Format, StoreId, ValueAndTimestamp},
@@ -51,14 +51,10 @@ pub(crate) fn lookup<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum>(
     plan: LookupPlan<K, V, K2, T, R>,
 ) -> NodeFactory {
     let plan = Arc::new(plan);
-    factory(move |opening| {
+    factory(move |init| {
         let buffer =
-            plan.grace.as_ref().map(|grace| GraceBuffer::open(opening, &grace.format.name, grace.millis));
-        Ok(Lookup {
-            plan: Arc::clone(&plan),
-            getter: plan.table.getter(opening)?,
-            buffer: buffer.transpose()?,
-        })
+            plan.grace.as_ref().map(|grace| GraceBuffer::open(init, &grace.format.name, grace.millis));
+        Ok(Lookup { plan: Arc::clone(&plan), getter: plan.table.getter(init)?, buffer: buffer.transpose()? })
     })
 }
 
@@ -71,35 +67,41 @@ struct GraceBuffer {
 }
 
 impl GraceBuffer {
-    fn open(opening: &mut InitContext<'_>, name: &Arc<str>, grace: i64) -> Result<Self, Error> {
-        let (store, clock) = (opening.store(name)?, opening.clocks.register(name));
-        let mut sequence = i32::try_from(opening.stores.mark(store).unwrap_or(0)).unwrap_or(0);
-        for entry in opening.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
+    fn open(init: &mut InitContext<'_>, name: &Arc<str>, grace: i64) -> Result<Self, Error> {
+        let (store, clock) = (init.store(name)?, init.clocks.register(name));
+        let mut sequence = i32::try_from(init.stores.operator_state(store).unwrap_or(0)).unwrap_or(0);
+        for entry in init.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
             let (place, _) = entry.map_err(Error::State)?;
             sequence = sequence.max(place.last_chunk().copied().map_or(0, i32::from_be_bytes));
             // The offsets that Java or an earlier release has committed do not have this clock.
             let time = place.get(1..9).and_then(|time| time.try_into().ok());
-            opening.clocks.observe(clock, time.map_or(-1, i64::from_be_bytes));
+            init.clocks.observe(clock, time.map_or(-1, i64::from_be_bytes));
         }
         Ok(Self { store, grace, sequence, clock })
     }
 
     /// Advances the clock. Returns whether a record with this time is recent enough to wait.
-    fn accepts(&self, run: &mut Run, time: i64) -> bool {
-        time >= run.clocks.observe(self.clock, time) - self.grace
+    fn accepts(&self, engine: &mut Engine, time: i64) -> bool {
+        time >= engine.clocks.observe(self.clock, time) - self.grace
     }
 
     /// Adds the current record, and returns the entries that are due.
-    fn push(&mut self, run: &mut Run, key: &[u8], value: Bytes) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+    fn push(
+        &mut self,
+        engine: &mut Engine,
+        key: &[u8],
+        value: Bytes,
+    ) -> Result<Vec<(Bytes, Bytes)>, Failure> {
         self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
-        run.stores.set_mark(self.store, i64::from(self.sequence));
-        let time = run.current.timestamp;
+        engine.stores.set_operator_state(self.store, i64::from(self.sequence));
+        let time = engine.current.timestamp;
         let place = [&[0][..], &time.to_be_bytes(), key, &self.sequence.to_be_bytes()].concat().into();
-        let held = BufferedChange::new(run, time, run.current.headers.clone(), [None, None, Some(value)], 0);
-        run.put(self.store, &place, Some(held.write()))?;
-        let first_kept = (run.clocks.get(self.clock).stream_time - self.grace).saturating_add(1).max(0);
+        let held =
+            BufferedChange::new(engine, time, engine.current.headers.clone(), [None, None, Some(value)], 0);
+        engine.put(self.store, &place, Some(held.write()))?;
+        let first_kept = (engine.clocks.get(self.clock).stream_time - self.grace).saturating_add(1).max(0);
         let end = [&[0][..], &first_kept.to_be_bytes()].concat().into();
-        let due = run.stores.scan(self.store, &Bytes::new(), Some(&end), Order::Ascending);
+        let due = engine.stores.scan(self.store, &Bytes::new(), Some(&end), Order::Ascending);
         Ok(due.collect::<Result<_, _>>().map_err(Error::State)?)
     }
 }
@@ -107,12 +109,12 @@ impl GraceBuffer {
 impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
     fn join(
         &self,
-        run: &Run,
+        engine: &Engine,
         record: StreamRecord<K, V>,
         key: Option<K2>,
     ) -> Result<Option<StreamRecord<K, R>>, Failure> {
         let Some(value) = &record.value else { return Ok(None) };
-        let found = key.map(|key| self.getter.get_at(run, &key, record.timestamp)).transpose()?.flatten();
+        let found = key.map(|key| self.getter.get_at(engine, &key, record.timestamp)).transpose()?.flatten();
         if found.is_none() && !self.plan.left {
             return Ok(None);
         }
@@ -141,12 +143,12 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
             let value = held.new.as_ref().map(|value| grace.format.read_value(value)).transpose()?;
             let (timestamp, headers) = (held.timestamp, held.headers.clone());
             let record = Record { key: Some(grace.format.read_key(&key)?), value, timestamp, headers };
-            match self.key_of(&record).and_then(|key| self.join(context.run, record, key)) {
+            match self.key_of(&record).and_then(|key| self.join(context.engine, record, key)) {
                 Ok(Some(joined)) => context.forward_from(held.origin(key), joined)?,
                 Ok(None) => {}
-                // The record at hand is not to blame for one that has waited.
+                // The current record is not to blame for one that has waited.
                 Err(failure) => {
-                    context.run.failed_record(
+                    context.engine.failed_record(
                         context.node,
                         failure,
                         held.position(),
@@ -154,7 +156,7 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
                     )?;
                 }
             }
-            context.run.put(store, &place, None)?;
+            context.engine.put(store, &place, None)?;
         }
         Ok(())
     }
@@ -167,18 +169,18 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let key = self.key_of(&record)?;
         if record.value.is_none() || (key.is_none() && !self.plan.left) {
-            context.run.drop_record(DropReason::null(record.value.is_none()));
+            context.engine.drop_record(DropReason::null(record.value.is_none()));
             return Ok(());
         }
         if let (Some(grace), Some(buffer)) = (&self.plan.grace, &mut self.buffer)
             && let (Some(key), Some(value)) = (&record.key, &record.value)
-            && buffer.accepts(context.run, record.timestamp)
+            && buffer.accepts(context.engine, record.timestamp)
         {
-            let due = buffer.push(context.run, &grace.format.key(key)?, grace.format.value(value)?)?;
+            let due = buffer.push(context.engine, &grace.format.key(key)?, grace.format.value(value)?)?;
             let store = buffer.store;
             return self.send_due(context, store, grace, due);
         }
-        self.join(context.run, record, key)?.map_or(Ok(()), |joined| context.forward(joined))
+        self.join(context.engine, record, key)?.map_or(Ok(()), |joined| context.forward(joined))
     }
 }
 
@@ -194,8 +196,8 @@ impl<K: Datum, V: Datum> View<K, V> for GlobalView<K, V> {
         Vec::new()
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
-        Ok(Box::new(GlobalGetter { store: opening.globals.find(&self.store)?, format: self.format.clone() }))
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
+        Ok(Box::new(GlobalGetter { store: init.globals.find(&self.store)?, format: self.format.clone() }))
     }
 
     fn send_old_values(&self, _force: bool) -> bool {
@@ -209,8 +211,8 @@ struct GlobalGetter<K, V> {
 }
 
 impl<K: Datum, V: Datum> Getter<K, V> for GlobalGetter<K, V> {
-    fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        let bytes = run.globals.get(self.store, &self.format.key(key)?)?;
+    fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        let bytes = engine.globals.get(self.store, &self.format.key(key)?)?;
         bytes.map(|bytes| self.format.read_stamped(&bytes)).transpose()
     }
 
@@ -218,7 +220,7 @@ impl<K: Datum, V: Datum> Getter<K, V> for GlobalGetter<K, V> {
         self.format.key(key)
     }
 
-    fn is_pending(&self, _run: &Run, _key: &K) -> Result<bool, Failure> {
+    fn is_pending(&self, _run: &Engine, _key: &K) -> Result<bool, Failure> {
         Ok(false)
     }
 }

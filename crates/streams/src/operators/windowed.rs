@@ -13,7 +13,7 @@ use crate::{
     },
     processing::{
         aggregate_cache::ChangedAggregates,
-        engine::{ClockId, Context, EmitThrottle, InitContext, NodeFactory, Operator, Run, factory},
+        engine::{ClockId, Context, EmitThrottle, Engine, InitContext, NodeFactory, Operator, factory},
         typed_stores::Windows,
     },
     state::store::{
@@ -55,8 +55,8 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for WindowedTable<K, A> {
         vec![self.spec.name.to_string()]
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<Windowed<K>, A>>, Error> {
-        Ok(Box::new(Windows::open(opening, &self.format, self.size)?))
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<Windowed<K>, A>>, Error> {
+        Ok(Box::new(Windows::open(init, &self.format, self.size)?))
     }
 
     fn send_old_values(&self, _force: bool) -> bool {
@@ -66,16 +66,16 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for WindowedTable<K, A> {
 }
 
 impl<K: Datum, A: Datum> Getter<Windowed<K>, A> for Windows<K, A> {
-    fn get(&self, run: &Run, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
-        self.get(&run.stores, &key.key, key.window.start)
+    fn get(&self, engine: &Engine, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
+        self.get(&engine.stores, &key.key, key.window.start)
     }
 
     fn identify(&self, key: &Windowed<K>) -> Result<Bytes, Failure> {
         Ok([&self.format.key(&key.key)?[..], &key.window.start.to_be_bytes()].concat().into())
     }
 
-    fn is_pending(&self, run: &Run, _key: &Windowed<K>) -> Result<bool, Failure> {
-        Ok(run.stores.is_cached(self.id))
+    fn is_pending(&self, engine: &Engine, _key: &Windowed<K>) -> Result<bool, Failure> {
+        Ok(engine.stores.is_cached(self.id))
     }
 }
 
@@ -109,17 +109,17 @@ impl FinalResults {
     }
 
     /// Up to where windows have been sent, if there may be new ones that end before `close`.
-    pub(crate) fn due(&mut self, run: &Run, close: i64) -> Option<Option<i64>> {
-        if !self.is_on() || !self.throttle.admit(run.clocks.wall_time, run.clocks.emit_interval) {
+    pub(crate) fn due(&mut self, engine: &Engine, close: i64) -> Option<Option<i64>> {
+        if !self.is_on() || !self.throttle.admit(engine.clocks.wall_time, engine.clocks.emit_interval) {
             return None;
         }
-        let last = run.stores.mark(self.store);
+        let last = engine.stores.operator_state(self.store);
         last.is_none_or(|last| last < close).then_some(last)
     }
 
     /// Notes that all windows that end before `close` have been sent.
-    pub(crate) fn sent(&self, run: &mut Run, close: i64) {
-        run.stores.set_mark(self.store, close);
+    pub(crate) fn sent(&self, engine: &mut Engine, close: i64) {
+        engine.stores.set_operator_state(self.store, close);
     }
 }
 
@@ -135,14 +135,14 @@ pub(super) fn stored<K: Datum, A: Datum>(
 }
 
 impl<K: Datum, A: Datum> Output<K, A> {
-    pub(super) fn open(opening: &mut InitContext<'_>, table: &WindowedTable<K, A>) -> Result<Self, Error> {
-        let store = Windows::open(opening, &table.format, table.size)?;
-        let closing = FinalResults::new(table.emit, store.id, opening.stores)?;
+    pub(super) fn open(init: &mut InitContext<'_>, table: &WindowedTable<K, A>) -> Result<Self, Error> {
+        let store = Windows::open(init, &table.format, table.size)?;
+        let closing = FinalResults::new(table.emit, store.id, init.stores)?;
         // Final results are read from the store, so nobody waits for the cache.
-        let cached = !closing.is_on() && opening.own(store.id);
+        let cached = !closing.is_on() && init.own(store.id);
         let old_values = table.old_values.load(Ordering::Relaxed);
-        let clock = opening.clocks.register(&table.spec.name);
-        Ok(Self { clock, store, cached, old_values, feeds_regroup: opening.traits.feeds_regroup, closing })
+        let clock = init.clocks.register(&table.spec.name);
+        Ok(Self { clock, store, cached, old_values, feeds_regroup: init.traits.feeds_regroup, closing })
     }
 
     /// Writes the new aggregate of a window and sends it.
@@ -158,11 +158,11 @@ impl<K: Datum, A: Datum> Output<K, A> {
         // Java sends the start as the old value of a new window. An aggregate behind it would subtract a row that never was.
         let is_new = self.feeds_regroup
             && !self.cached
-            && self.store.read(&mut context.run.stores, key, start)?.is_none();
+            && self.store.read(&mut context.engine.stores, key, start)?.is_none();
         let old = old.filter(|_| !is_new);
         let stamped =
             new.as_ref().map(|new| ValueAndTimestamp { value: &new.value, timestamp: new.timestamp });
-        self.store.put(context.run, key, start, stamped)?;
+        self.store.put(context.engine, key, start, stamped)?;
         if self.cached || self.closing.is_on() {
             return Ok(());
         }
@@ -184,13 +184,13 @@ impl<K: Datum, A: Datum> Output<K, A> {
         starts: RangeInclusive<i64>,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let closed = self.store.take_until(&mut context.run.stores, *starts.end())?;
+        let closed = self.store.take_until(&mut context.engine.stores, *starts.end())?;
         for (key, found) in closed.into_iter().filter(|(key, _)| starts.contains(&key.window.start)) {
             let value = Change::latest(Some(found.value), None);
             let record = Record { key, value, timestamp: found.timestamp, headers: headers.clone() };
             context.forward_stored(record, |record| stored(&self.store.format, record))?;
         }
-        self.closing.sent(context.run, close);
+        self.closing.sent(context.engine, close);
         Ok(())
     }
 
@@ -220,10 +220,9 @@ pub(crate) fn time_windowed<K: Datum, V: Datum, A: Datum>(
     table: Arc<WindowedTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
 ) -> NodeFactory {
-    factory(move |opening| {
-        let output = Output::open(opening, &table)?;
-        let changed =
-            ChangedAggregates::open(opening, output.store.id, &table.format).filter(|_| output.cached);
+    factory(move |init| {
+        let output = Output::open(init, &table)?;
+        let changed = ChangedAggregates::open(init, output.store.id, &table.format).filter(|_| output.cached);
         Ok(TimeWindowed { windows, fold: Arc::clone(&fold), output, changed })
     })
 }
@@ -235,7 +234,7 @@ impl<K: Datum, V: Datum, A: Datum> TimeWindowed<K, V, A> {
         close: i64,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let Some(last) = self.output.closing.due(context.run, close) else { return Ok(()) };
+        let Some(last) = self.output.closing.due(context.engine, close) else { return Ok(()) };
         let size = self.windows.size;
         let to = close - size;
         if to < 0 {
@@ -254,36 +253,37 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
     type In = StreamRecord<K, V>;
     type Out = Out<K, A>;
 
-    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.output.store.format))
+    fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(engine, &self.output.store.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Record { key: Some(key), value, timestamp, headers } = record else {
-            context.run.drop_record(DropReason::NullKey);
+            context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
-        let close = context.run.clocks.observe(self.output.clock, timestamp) - self.windows.grace;
+        let close = context.engine.clocks.observe(self.output.clock, timestamp) - self.windows.grace;
         let keyed = self.output.store.format.keyed(&key)?;
         let (fold, mut index) = (&self.fold, None);
         for start in self.windows.starts(timestamp) {
             if start + self.windows.size <= close {
-                context.run.drop_record(DropReason::Late);
+                context.engine.drop_record(DropReason::Late);
                 continue;
             }
             let suffix = Suffix::window(start, 0);
             let mut changed = self.changed.as_mut().map(|changed| {
-                (*index.get_or_insert_with(|| changed.index(context.run, &keyed.bytes)), changed)
+                (*index.get_or_insert_with(|| changed.index(context.engine, &keyed.bytes)), changed)
             });
             if let (Some((index, changed)), Some(value)) = (&mut changed, &value)
-                && changed
-                    .update(context.run, (*index, suffix), timestamp, |old| fold.add_to(&key, value, old))?
+                && changed.update(context.engine, (*index, suffix), timestamp, |old| {
+                    fold.add_to(&key, value, old)
+                })?
             {
                 continue;
             }
             let found = match changed.as_ref().and_then(|(index, changed)| changed.get(*index, suffix)) {
                 Some(found) => Some(found.clone()),
-                None => self.output.store.read(&mut context.run.stores, &keyed, start)?,
+                None => self.output.store.read(&mut context.engine.stores, &keyed, start)?,
             };
             let (old, time) = match found {
                 Some(old) => (Some(old.value), timestamp.max(old.timestamp)),
@@ -292,7 +292,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
             let sent = old.as_ref().filter(|_| !self.output.cached).cloned();
             let new = fold.add_nullable(&key, value.clone(), old)?;
             match (new.map(|value| ValueAndTimestamp { value, timestamp: time }), changed) {
-                (Some(new), Some((index, changed))) => changed.put(context.run, index, suffix, new),
+                (Some(new), Some((index, changed))) => changed.put(context.engine, index, suffix, new),
                 (new, _) => self.output.put(context, &keyed, start, sent, new, (timestamp, &headers))?,
             }
         }
@@ -303,11 +303,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
         self.output.flushed(context, entry)
     }
 
-    fn catch_up(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+    fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         if !self.output.closing.throttle.admit_deferred() {
             return Ok(());
         }
-        let close = context.run.clocks.get(self.output.clock).stream_time - self.windows.grace;
+        let close = context.engine.clocks.get(self.output.clock).stream_time - self.windows.grace;
         self.send_closed(context, close, &Headers::default())
     }
 }

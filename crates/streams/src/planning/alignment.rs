@@ -5,7 +5,7 @@
 //! of a stream thread go on together, up to a time that all of them have reached, and their records are sent in the
 //! order of time.
 //!
-//! The assignor lets one thread begin with all such tasks, until it has read the history that it found. `marks` lets the readers
+//! The assignor lets one thread begin with all such tasks, until it has read the backlog that it found. `barriers` lets the readers
 //! of a repartition topic wait for its writers.
 //!
 //! Not covered: a backlog that arises while several threads have the tasks, results of async calls, and records that are out of
@@ -18,11 +18,11 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Input {
     /// Records wait. The next ones reach up to this time.
-    Waits { up_to: i64 },
+    Buffered { up_to: i64 },
     /// Nothing waits, and more is on its way.
-    Comes,
+    Lagging,
     /// There is nothing more at present.
-    Ended,
+    Idle,
 }
 
 /// Returns the time up to which tasks may process records; `None` if they must wait for one of them.
@@ -30,9 +30,9 @@ pub(crate) fn up_to(inputs: impl IntoIterator<Item = Input>) -> Option<i64> {
     let mut least = i64::MAX;
     for input in inputs {
         match input {
-            Input::Waits { up_to } => least = least.min(up_to),
-            Input::Comes => return None,
-            Input::Ended => {}
+            Input::Buffered { up_to } => least = least.min(up_to),
+            Input::Lagging => return None,
+            Input::Idle => {}
         }
     }
     Some(least)
@@ -83,11 +83,11 @@ mod tests {
 
     #[test]
     fn the_slowest_task_says_how_far_all_may_go() {
-        let waits = |up_to| Input::Waits { up_to };
+        let waits = |up_to| Input::Buffered { up_to };
         for (inputs, expected) in [
-            (&[waits(5), waits(3), Input::Ended][..], Some(3)),
-            (&[waits(5), Input::Comes], None),
-            (&[Input::Ended, Input::Ended], Some(i64::MAX)),
+            (&[waits(5), waits(3), Input::Idle][..], Some(3)),
+            (&[waits(5), Input::Lagging], None),
+            (&[Input::Idle, Input::Idle], Some(i64::MAX)),
         ] {
             assert_eq!(up_to(inputs.iter().copied()), expected, "{inputs:?}");
         }

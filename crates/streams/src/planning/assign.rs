@@ -3,8 +3,8 @@
 //! The members of the group are consumers to the broker. One of them leads: it learns what the others run and what state
 //! they have, and gives each its tasks. Members in Java and in Rust can share a group, and either can lead.
 //!
-//! Members go on with their tasks while the group begins a new round (KIP-429). So a task that moves is free for one
-//! round: its old member gives it up, and the new one asks for the round in which it gets it.
+//! Members go on with their tasks while the group begins a rebalance (KIP-429). So a task that moves is free for one
+//! rebalance: its old member gives it up, and the new one asks for the rebalance in which it gets it.
 
 pub(crate) mod balance;
 pub(crate) mod messages;
@@ -103,15 +103,15 @@ pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String
     }
     let candidates: Vec<Candidate> = joined.iter().map(|member| candidate(tasks, member)).collect();
     let mut shares = place(&tasks.keys().copied().collect(), &candidates, leader.rules);
-    let mut next_rounds = Vec::with_capacity(shares.len());
+    let mut next_rebalances = Vec::with_capacity(shares.len());
     for (member, share) in shares.iter_mut().enumerate() {
-        let mut next_round = if share.is_provisional { leader.probe_at } else { i64::MAX };
+        let mut next_rebalance = if share.is_provisional { leader.probe_at } else { i64::MAX };
         for (_, owner) in candidates.iter().enumerate().filter(|(owner, _)| *owner != member) {
             for task in &owner.running {
                 if !share.active.remove(task) {
                     continue;
                 }
-                next_round = 0;
+                next_rebalance = 0;
                 // Its state goes on following meanwhile.
                 if owner.process != candidates[member].process
                     && leader.rules.logged.contains(&task.subtopology)
@@ -120,10 +120,10 @@ pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String
                 }
             }
         }
-        next_rounds.push(next_round);
+        next_rebalances.push(next_rebalance);
     }
     let hosts = hosts(tasks, &joined, &shares);
-    for ((member, share), next_round) in joined.iter().zip(shares).zip(next_rounds) {
+    for ((member, share), next_rebalance) in joined.iter().zip(shares).zip(next_rebalances) {
         let inputs: BTreeMap<&TopicPartition, TaskId> =
             share.active.iter().flat_map(|task| tasks[task].iter().map(|at| (at, *task))).collect();
         let info = LeaderInfo {
@@ -131,7 +131,7 @@ pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String
             standbys: share.standbys.iter().map(|task| (*task, tasks[task].clone())).collect(),
             hosts: hosts.clone(),
             error: 0,
-            next_round,
+            next_rebalance,
         };
         responses.push((member.id.to_owned(), tell(inputs.into_keys().cloned().collect(), &info)));
     }
@@ -154,7 +154,7 @@ fn other_topology(topics: &BTreeSet<Arc<str>>, member: &MemberSubscription<'_>) 
 }
 
 fn candidate(tasks: &Tasks, member: &MemberSubscription<'_>) -> Candidate {
-    // A task may have got more inputs since the last round.
+    // A task may have got more inputs since the last rebalance.
     let running =
         tasks.iter().filter(|(_, inputs)| !inputs.is_disjoint(&member.owned)).map(|(task, _)| *task);
     let MemberInfo { process, state, report, .. } = member.info.clone();
@@ -190,8 +190,8 @@ pub(crate) struct TaskAssignment {
     pub(crate) hosts: Option<Hosts>,
     /// 0, or why there is no assignment.
     pub(crate) error: i32,
-    /// When to ask for another round. 0 is at once, and `i64::MAX` never.
-    pub(crate) next_round: i64,
+    /// When to ask for another rebalance. 0 is at once, and `i64::MAX` never.
+    pub(crate) next_rebalance: i64,
 }
 
 /// Reads what the leader has given to a member.
@@ -210,13 +210,13 @@ pub(crate) fn given(member: &str, assignment: Bytes) -> Result<TaskAssignment, S
     for (task, at) in info.tasks.iter().copied().zip(assignment.partitions) {
         tasks.entry(task).or_default().insert(at);
     }
-    let LeaderInfo { standbys, hosts, error, next_round, .. } = info;
+    let LeaderInfo { standbys, hosts, error, next_rebalance, .. } = info;
     Ok(TaskAssignment {
         tasks,
         standbys: standbys.into_keys().collect(),
         hosts: Some(hosts),
         error,
-        next_round,
+        next_rebalance,
     })
 }
 
@@ -232,9 +232,10 @@ pub(crate) fn meaning(error: i32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Host;
     use uuid::Uuid;
 
-    /// A member with what it was given in the last round.
+    /// A member with what it was given in the last rebalance.
     #[derive(Default)]
     struct Member {
         id: String,
@@ -252,7 +253,7 @@ mod tests {
                 process: Uuid::from_u128(self.process),
                 host: Some(Host { name: self.id.clone(), port: 1 }),
                 state: self.given.tasks.keys().map(|task| (*task, messages::RUNNING)).collect(),
-                round: 0,
+                rebalance: 0,
                 error: 0,
                 report: None,
             };
@@ -270,7 +271,7 @@ mod tests {
         )
     }
 
-    /// Plays a round. Returns whether a member wants another one.
+    /// Plays a rebalance. Returns whether a member wants another one.
     fn play(tasks: &Tasks, members: &mut [Member]) -> bool {
         let joined: Vec<JoinedMember> = members.iter().map(Member::joins).collect();
         let (responses, problems) = lead(tasks, &joined);
@@ -283,7 +284,7 @@ mod tests {
         for at in members.iter().flat_map(|member| member.given.tasks.values().flatten()) {
             assert!(seen.insert(at.clone()), "{at} has two members");
         }
-        members.iter().any(|member| member.given.next_round == 0)
+        members.iter().any(|member| member.given.next_rebalance == 0)
     }
 
     fn twelve() -> Tasks {
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_moves_is_free_for_one_round() {
+    fn a_task_that_moves_is_free_for_one_rebalance() {
         let tasks = twelve();
         let mut members = vec![Member::new(1)];
         assert!(!play(&tasks, &mut members));

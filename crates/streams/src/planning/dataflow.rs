@@ -1,9 +1,10 @@
-//! Pure: finds out which sub-topologies must keep pace with which, from the way records flow between them.
+//! Pure: finds out which sub-topologies must stay aligned with which, from the way records flow between them.
 //!
 //! Order matters to a sub-topology that has windows or versions, or that looks records up in a store which another input
 //! fills. It also matters to all that write to such a one. Joins of tables end with the same result in any order.
 //!
-//! What keeps pace as one is a *unit*: a sub-topology, or a circle of them. A unit has the id of its first sub-topology.
+//! Tasks are aligned by strongly connected *component*: one sub-topology, or a cycle of them. A component has the id of
+//! its first sub-topology.
 
 use super::layout::id_of;
 use crate::{
@@ -15,23 +16,23 @@ use std::{
     sync::Arc,
 };
 
-/// The shortest span of a circle. Each span costs a round trip to the brokers.
-const MIN_SPAN_MS: i64 = 500;
+/// The shortest slice of a cycle. Each slice costs a round trip to the brokers.
+const MIN_SLICE_MS: i64 = 500;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Flow {
-    /// The units whose results must reach their readers in the order of time.
+pub(crate) struct Dataflow {
+    /// The components whose results must reach their readers in the order of time.
     pub(crate) ordered: BTreeSet<i32>,
-    /// The units that wait for the writers of their repartition topics.
+    /// The components that wait for the writers of their repartition topics.
     pub(crate) readers: BTreeMap<i32, Reader>,
     /// The sub-topologies that somebody waits for. They commit often, because that shows how far they are.
     pub(crate) awaited: BTreeSet<i32>,
     /// Whether one of these has state.
     pub(crate) awaits_state: bool,
-    /// The units that read what they write, as far as order matters to them.
-    pub(crate) circles: BTreeMap<i32, Circle>,
-    /// How far in stream time a circle goes on before it waits for its own records.
-    pub(crate) span_ms: i64,
+    /// The components that read what they write, as far as order matters to them.
+    pub(crate) cycles: BTreeMap<i32, Cycle>,
+    /// How far in stream time a cycle goes on before it waits for its own records.
+    pub(crate) slice_ms: i64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,7 +44,7 @@ pub(crate) struct Reader {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Circle {
+pub(crate) struct Cycle {
     parts: BTreeSet<i32>,
     /// The topics that it both writes and reads.
     pub(crate) topics: BTreeSet<Arc<str>>,
@@ -64,42 +65,42 @@ struct Traits {
     is_join: bool,
 }
 
-impl Flow {
+impl Dataflow {
     pub(crate) fn of(topology: &Topology, parts: &[Subtopology]) -> Self {
         let all: BTreeMap<i32, Traits> =
             parts.iter().map(|part| (id_of(part), Traits::of(topology, part, parts))).collect();
-        // Records may pass several circles, and be out of order before.
-        let span_ms = (topology.min_grace().unwrap_or(0) / 4).max(MIN_SPAN_MS);
-        let mut flow = Self { circles: circles(&all), span_ms, ..Self::default() };
+        // Records may pass several cycles, and be out of order before.
+        let slice_ms = (topology.min_grace().unwrap_or(0) / 4).max(MIN_SLICE_MS);
+        let mut dataflow = Self { cycles: cycles(&all), slice_ms, ..Self::default() };
         let mut ordered = BTreeSet::new();
         for (id, traits) in &all {
-            if flow.circles.contains_key(&flow.unit(*id)) {
+            if dataflow.cycles.contains_key(&dataflow.component(*id)) {
                 ordered.extend(&traits.ancestry);
             } else if traits.is_join || traits.has_time {
                 ordered.extend(&traits.reader.upstream);
             }
         }
-        flow.ordered = ordered.iter().map(|part| flow.unit(*part)).collect();
+        dataflow.ordered = ordered.iter().map(|part| dataflow.component(*part)).collect();
         for (id, Traits { reader, is_join, .. }) in &all {
             if !reader.topics.is_empty() && (*is_join || ordered.contains(id)) {
-                let of_unit = flow.readers.entry(flow.unit(*id)).or_default();
-                of_unit.topics.extend(reader.topics.iter().cloned());
-                of_unit.upstream.extend(&reader.upstream);
-                flow.awaited.extend(&reader.upstream);
+                let of_component = dataflow.readers.entry(dataflow.component(*id)).or_default();
+                of_component.topics.extend(reader.topics.iter().cloned());
+                of_component.upstream.extend(&reader.upstream);
+                dataflow.awaited.extend(&reader.upstream);
             }
         }
-        flow.awaits_state = flow.awaited.iter().any(|part| all[part].has_state);
-        flow
+        dataflow.awaits_state = dataflow.awaited.iter().any(|part| all[part].has_state);
+        dataflow
     }
 
-    pub(crate) fn unit(&self, subtopology: i32) -> i32 {
-        let circle = self.circles.iter().find(|(_, circle)| circle.parts.contains(&subtopology));
-        circle.map_or(subtopology, |(unit, _)| *unit)
+    pub(crate) fn component(&self, subtopology: i32) -> i32 {
+        let cycle = self.cycles.iter().find(|(_, cycle)| cycle.parts.contains(&subtopology));
+        cycle.map_or(subtopology, |(component, _)| *component)
     }
 
-    /// The sub-topologies of a unit.
-    pub(crate) fn parts(&self, unit: i32) -> BTreeSet<i32> {
-        self.circles.get(&unit).map_or_else(|| [unit].into(), |circle| circle.parts.clone())
+    /// The sub-topologies of a component.
+    pub(crate) fn parts(&self, component: i32) -> BTreeSet<i32> {
+        self.cycles.get(&component).map_or_else(|| [component].into(), |cycle| cycle.parts.clone())
     }
 }
 
@@ -131,10 +132,10 @@ impl Traits {
     }
 }
 
-/// Finds the circles that must keep pace. That of a join by a foreign key need not, unless windows depend on it: its
+/// Finds the cycles that must stay aligned. That of a join by a foreign key need not, unless windows depend on it: its
 /// results follow the tables with a delay in a live run, too.
-fn circles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Circle> {
-    let mut circles = BTreeMap::new();
+fn cycles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Cycle> {
+    let mut cycles = BTreeMap::new();
     for (id, traits) in all.iter().filter(|(_, traits)| !traits.loops.is_empty()) {
         let parts: BTreeSet<i32> =
             traits.ancestry.iter().copied().filter(|other| all[other].ancestry.contains(id)).collect();
@@ -142,10 +143,10 @@ fn circles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Circle> {
         let has_streams = topics.iter().any(|topic| topic.ends_with("-repartition"));
         let mut behind = all.values().filter(|other| other.ancestry.contains(id));
         if parts.first() == Some(id) && behind.any(|other| other.has_time || (other.is_join && has_streams)) {
-            circles.insert(*id, Circle { parts, topics });
+            cycles.insert(*id, Cycle { parts, topics });
         }
     }
-    circles
+    cycles
 }
 
 fn upstream_of(topic: &Arc<str>, parts: &[Subtopology]) -> BTreeSet<i32> {
@@ -172,7 +173,8 @@ mod tests {
         let builder = StreamsBuilder::new();
         write(&builder, builder.stream("in", Consumed::with(Str, Str)).select_key(|_, value| value.clone()));
         let topology = builder.build().unwrap();
-        let Flow { ordered, readers, awaited, .. } = Flow::of(&topology, &topology.subtopologies("app"));
+        let Dataflow { ordered, readers, awaited, .. } =
+            Dataflow::of(&topology, &topology.subtopologies("app"));
         assert_eq!([ordered, readers.into_keys().collect(), awaited].map(Vec::from_iter), expected);
     }
 
@@ -200,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_is_joined_with_itself_is_a_circle() {
+    fn a_stream_that_is_joined_with_itself_is_a_cycle() {
         let builder = StreamsBuilder::new();
         let stream = builder.stream("in", Consumed::with(Str, Str));
         let (windows, joined) =
@@ -209,9 +211,9 @@ mod tests {
             .select_key(|_, value| value.clone())
             .join_stream(&stream, windows, joined, |_, left, _| left.clone());
         let topology = builder.build().unwrap();
-        let flow = Flow::of(&topology, &topology.subtopologies("app"));
-        assert_eq!(flow.circles[&0].topics, ["app-j-left-repartition".into()].into());
-        assert_eq!((flow.ordered, flow.readers.len()), ([0].into(), 0));
+        let dataflow = Dataflow::of(&topology, &topology.subtopologies("app"));
+        assert_eq!(dataflow.cycles[&0].topics, ["app-j-left-repartition".into()].into());
+        assert_eq!((dataflow.ordered, dataflow.readers.len()), ([0].into(), 0));
     }
 
     #[test]

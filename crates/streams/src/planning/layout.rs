@@ -6,7 +6,7 @@
 
 use super::{
     assign::{self, SAME_TOPOLOGY, Tasks},
-    topics::{self, OwnTopic},
+    topics::{self, InternalTopic},
 };
 use crate::{
     model::{error::Error, ids::TaskId},
@@ -20,38 +20,38 @@ use std::{
 
 /// What matters of a topic here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Shape {
+pub(crate) struct TopicMetadata {
     pub(crate) id: TopicId,
     pub(crate) partitions: i32,
 }
 
-impl From<&client::Topic> for Shape {
+impl From<&client::Topic> for TopicMetadata {
     fn from(topic: &client::Topic) -> Self {
         Self { id: topic.id, partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX) }
     }
 }
 
-impl Shape {
+impl TopicMetadata {
     /// Old brokers have no ids.
     pub(crate) fn is_other_topic(self, id: TopicId) -> bool {
         self.id != id && !self.id.is_none() && !id.is_none()
     }
 }
 
-pub(crate) type Shapes = BTreeMap<Arc<str>, Shape>;
+pub(crate) type TopicsByName = BTreeMap<Arc<str>, TopicMetadata>;
 
 pub(crate) struct Layout {
     /// With the topics that its patterns match.
     pub(crate) topology: Topology,
     pub(crate) parts: Vec<Subtopology>,
-    pub(crate) own: Vec<OwnTopic>,
+    pub(crate) own: Vec<InternalTopic>,
     pub(crate) tasks: Arc<Tasks>,
     /// The topics that tasks read.
     pub(crate) inputs: BTreeSet<Arc<str>>,
     /// Those of them that only a pattern names.
     pub(crate) matched: BTreeSet<Arc<str>>,
     /// The inputs and the changelogs, as far as they exist.
-    pub(crate) shapes: Shapes,
+    pub(crate) topics: TopicsByName,
     has_patterns: bool,
 }
 
@@ -70,7 +70,7 @@ impl Layout {
     pub(crate) fn plan(
         written: &Topology,
         application_id: &str,
-        existing: &Shapes,
+        existing: &TopicsByName,
         before: Option<&Self>,
     ) -> Result<Self, Error> {
         let topology = resolve(written, application_id, existing)?;
@@ -78,14 +78,15 @@ impl Layout {
         if let Some(problem) = before.and_then(|before| before.growth_with_state(&parts, existing)) {
             return Err(Error::Topics(vec![problem]));
         }
-        let counts = existing.iter().map(|(name, shape)| (Arc::clone(name), shape.partitions)).collect();
+        let counts =
+            existing.iter().map(|(name, metadata)| (Arc::clone(name), metadata.partitions)).collect();
         let topics = topics::plan(&parts, &counts).map_err(Error::Topics)?;
         let inputs: BTreeSet<Arc<str>> = parts.iter().flat_map(Subtopology::inputs).cloned().collect();
         let named = written.subtopologies(application_id);
         let named: BTreeSet<Arc<str>> = named.iter().flat_map(Subtopology::inputs).cloned().collect();
         let used = inputs.iter().chain(topics.own.iter().map(|topic| &topic.name));
         Ok(Self {
-            shapes: used.filter_map(|name| Some((Arc::clone(name), *existing.get(name)?))).collect(),
+            topics: used.filter_map(|name| Some((Arc::clone(name), *existing.get(name)?))).collect(),
             tasks: Arc::new(assign::tasks(&parts, &topics.inputs)),
             matched: inputs.difference(&named).cloned().collect(),
             own: topics.own,
@@ -97,7 +98,7 @@ impl Layout {
     }
 
     /// Names a source with partitions for which a sub-topology with state has no tasks.
-    fn growth_with_state(&self, parts: &[Subtopology], existing: &Shapes) -> Option<String> {
+    fn growth_with_state(&self, parts: &[Subtopology], existing: &TopicsByName) -> Option<String> {
         parts.iter().filter(|part| self.has_state(id_of(part))).find_map(|part| {
             let tasks = self.tasks_of(id_of(part)).count();
             let (topic, partitions) = part.sources.iter().find_map(|topic| {
@@ -116,18 +117,18 @@ impl Layout {
         &self,
         written: &Topology,
         application_id: &str,
-        existing: &Shapes,
+        existing: &TopicsByName,
     ) -> Result<Change, Error> {
         let mut change = Change::None;
-        for (name, known) in &self.shapes {
+        for (name, known) in &self.topics {
             match existing.get(name) {
                 None if self.matched.contains(name) => change = Change::Tasks,
                 None => return Ok(Change::Deleted(Arc::clone(name))),
-                Some(shape) if known.is_other_topic(shape.id) => {
+                Some(metadata) if known.is_other_topic(metadata.id) => {
                     return Ok(Change::Recreated(Arc::clone(name)));
                 }
                 // Fewer partitions are old news from a broker that lags.
-                Some(shape) if shape.partitions > known.partitions => change = Change::Tasks,
+                Some(metadata) if metadata.partitions > known.partitions => change = Change::Tasks,
                 Some(_) => {}
             }
         }
@@ -205,7 +206,7 @@ pub(crate) fn id_of(part: &Subtopology) -> i32 {
     i32::try_from(part.id).unwrap_or(i32::MAX)
 }
 
-fn resolve(written: &Topology, application_id: &str, existing: &Shapes) -> Result<Topology, Error> {
+fn resolve(written: &Topology, application_id: &str, existing: &TopicsByName) -> Result<Topology, Error> {
     if !written.has_patterns() {
         return Ok(written.clone());
     }
@@ -218,9 +219,9 @@ mod tests {
     use crate::{prelude::*, serde::Str};
 
     /// Each topic is its name, its id, and its number of partitions.
-    fn shapes(topics: &[(&str, u128, i32)]) -> Shapes {
-        let shape = |id, partitions| Shape { id: TopicId(uuid::Uuid::from_u128(id)), partitions };
-        topics.iter().map(|(name, id, partitions)| (Arc::from(*name), shape(*id, *partitions))).collect()
+    fn topics(topics: &[(&str, u128, i32)]) -> TopicsByName {
+        let metadata = |id, partitions| TopicMetadata { id: TopicId(uuid::Uuid::from_u128(id)), partitions };
+        topics.iter().map(|(name, id, partitions)| (Arc::from(*name), metadata(*id, *partitions))).collect()
     }
 
     /// Copies `a`, and keeps `b` in a table.
@@ -228,7 +229,7 @@ mod tests {
         let builder = StreamsBuilder::new();
         builder.stream("a", Consumed::with(Str, Str)).to("out", Produced::with(Str, Str));
         builder.table("b", Consumed::with(Str, Str), Materialized::named("b"));
-        Layout::plan(&builder.build().unwrap(), "app", &shapes(&[("a", 1, 2), ("b", 2, 2)]), None).unwrap()
+        Layout::plan(&builder.build().unwrap(), "app", &topics(&[("a", 1, 2), ("b", 2, 2)]), None).unwrap()
     }
 
     #[test]
@@ -242,7 +243,7 @@ mod tests {
             (&[("a", 7, 2), ("b", 2, 2)], Change::Recreated("a".into())),
         ] {
             assert_eq!(
-                layout.change(&layout.topology, "app", &shapes(topics)).unwrap(),
+                layout.change(&layout.topology, "app", &topics(topics)).unwrap(),
                 expected,
                 "{topics:?}"
             );
@@ -252,7 +253,7 @@ mod tests {
     #[test]
     fn only_topics_without_state_may_grow() {
         let before = layout();
-        let plan = |topics| Layout::plan(&before.topology, "app", &shapes(topics), Some(&before));
+        let plan = |topics| Layout::plan(&before.topology, "app", &topics(topics), Some(&before));
         assert_eq!(plan(&[("a", 1, 4), ("b", 2, 2)]).unwrap().tasks.len(), 6);
         let error = plan(&[("a", 1, 2), ("b", 2, 4)]).map(drop).unwrap_err().to_string();
         assert!(error.contains("`b` has 4 partitions now"), "{error}");

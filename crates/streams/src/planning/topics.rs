@@ -16,7 +16,7 @@ pub(crate) type Partitions = BTreeMap<Arc<str>, i32>;
 
 /// A topic that belongs to the application.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct OwnTopic {
+pub(crate) struct InternalTopic {
     pub(crate) name: Arc<str>,
     pub(crate) partitions: i32,
     pub(crate) configs: Vec<(&'static str, String)>,
@@ -26,7 +26,7 @@ pub(crate) struct OwnTopic {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Topics {
     /// Those that it owns.
-    pub(crate) own: Vec<OwnTopic>,
+    pub(crate) own: Vec<InternalTopic>,
     /// Those that its tasks read, its own among them.
     pub(crate) inputs: Partitions,
 }
@@ -54,13 +54,13 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
         let tasks = part.inputs().filter_map(|topic| topics.inputs.get(topic)).max().copied().unwrap_or(0);
         for repartition in &part.repartition_sources {
             let partitions = topics.inputs.get(&repartition.topic).copied().unwrap_or(0);
-            topics.own.push(OwnTopic {
+            topics.own.push(InternalTopic {
                 name: Arc::clone(&repartition.topic),
                 partitions,
                 configs: repartition_configs(),
             });
         }
-        topics.own.extend(part.changelogs.iter().map(|changelog| OwnTopic {
+        topics.own.extend(part.changelogs.iter().map(|changelog| InternalTopic {
             name: Arc::clone(&changelog.topic),
             partitions: tasks,
             configs: changelog_configs(changelog),
@@ -82,7 +82,7 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
     let mut left: Vec<_> = parts.iter().flat_map(|part| &part.repartition_sources).collect();
     // Topics whose writers read topics that are not counted yet have to wait. Those of a join by a foreign key wait for each
     // other, so in the end the topics that are known must do.
-    let mut is_patient = true;
+    let mut needs_all_inputs = true;
     while !left.is_empty() {
         let before = left.len();
         left.retain(|repartition| {
@@ -91,24 +91,28 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
             let counted = || {
                 let counts: Vec<Option<i32>> =
                     writers.flat_map(Subtopology::inputs).map(|topic| known.get(topic).copied()).collect();
-                if is_patient && counts.contains(&None) { None } else { counts.into_iter().flatten().max() }
+                if needs_all_inputs && counts.contains(&None) {
+                    None
+                } else {
+                    counts.into_iter().flatten().max()
+                }
             };
             let Some(partitions) = given.or_else(counted) else { return true };
             known.insert(Arc::clone(&repartition.topic), partitions);
-            is_patient = true;
+            needs_all_inputs = true;
             false
         });
         if left.len() < before {
             continue;
         }
-        if !is_patient {
+        if !needs_all_inputs {
             let topics = left.iter().map(|repartition| {
                 format!("nothing tells how many partitions `{}` needs; set a number", repartition.topic)
             });
             problems.extend(topics);
             return;
         }
-        is_patient = false;
+        needs_all_inputs = false;
     }
 }
 

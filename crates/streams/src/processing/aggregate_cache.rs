@@ -1,7 +1,7 @@
 //! Keeps aggregates decoded in front of their store, if their serde allows it ([`Serde::size_in_memory`]).
 //!
 //! An aggregate that changes often is then encoded once for each commit. The stored bytes are the same.
-use super::engine::{InitContext, Run};
+use super::engine::{Engine, InitContext};
 use crate::{
     model::{
         error::{Failure, call},
@@ -27,8 +27,8 @@ pub(crate) struct ChangedAggregates<A> {
     overhead: usize,
     indexes: HashMap<Bytes, KeyIndex>,
     keys: Vec<ChangedKey<A>>,
-    next_turn: u64,
-    /// The part of [`Run::held`] that these entries make.
+    next_revision: u64,
+    /// The part of [`Engine::held`] that these entries make.
     records: usize,
     bytes: usize,
 }
@@ -49,7 +49,7 @@ struct Changed<A> {
     suffix: Suffix,
     aggregate: ValueAndTimestamp<A>,
     /// Its place in the order of last changes.
-    turn: u64,
+    revision: u64,
     size: usize,
     cause: Cause,
 }
@@ -59,32 +59,32 @@ impl<A: Datum> ChangedAggregates<A> {
     pub(crate) const NO_WINDOW: Suffix = Suffix::window(0, 0);
 
     /// Returns `None` if anybody could see the store between two flushes, or if the serde does not allow it.
-    pub(crate) fn open<K>(opening: &InitContext<'_>, store: StoreId, format: &Format<K, A>) -> Option<Self> {
-        let is_versioned = matches!(opening.stores.kind(store), StoreKind::Versioned { .. });
-        let is_private = opening.stores.is_cached(store) && !is_versioned && !opening.traits.shares_stores;
+    pub(crate) fn open<K>(init: &InitContext<'_>, store: StoreId, format: &Format<K, A>) -> Option<Self> {
+        let is_versioned = matches!(init.stores.kind(store), StoreKind::Versioned { .. });
+        let is_private = init.stores.is_cached(store) && !is_versioned && !init.traits.shares_stores;
         let size_of = format.values.size_in_memory().filter(|_| is_private)?;
         Some(Self {
             store,
             size_of,
-            overhead: if opening.stores.kind(store).retention().is_some() {
+            overhead: if init.stores.kind(store).retention().is_some() {
                 WINDOW_SIZE
             } else {
                 AGGREGATE_SIZE
             },
             indexes: HashMap::new(),
             keys: Vec::new(),
-            next_turn: 0,
+            next_revision: 0,
             records: 0,
             bytes: 0,
         })
     }
 
-    pub(crate) fn index(&mut self, run: &mut Run, key: &[u8]) -> KeyIndex {
+    pub(crate) fn index(&mut self, engine: &mut Engine, key: &[u8]) -> KeyIndex {
         if let Some(index) = self.indexes.get(key) {
             return *index;
         }
         let (index, key) = (KeyIndex(self.keys.len()), Bytes::copy_from_slice(key));
-        self.count(run, (0, ENTRY_SIZE + key.len()), (0, 0));
+        self.count(engine, (0, ENTRY_SIZE + key.len()), (0, 0));
         self.indexes.insert(key.clone(), index);
         self.keys.push(ChangedKey { bytes: key, entries: Vec::with_capacity(1), store_ends_at: i64::MAX });
         index
@@ -111,18 +111,18 @@ impl<A: Datum> ChangedAggregates<A> {
         self.keys[key.0].store_ends_at = time;
     }
 
-    /// Sets an aggregate, as a change by the record at hand.
+    /// Sets an aggregate, as a change by the current record.
     pub(crate) fn put(
         &mut self,
-        run: &mut Run,
+        engine: &mut Engine,
         key: KeyIndex,
         suffix: Suffix,
         aggregate: ValueAndTimestamp<A>,
     ) {
-        let cause = run.cause(self.store);
+        let cause = engine.cause(self.store);
         let size = self.overhead + (self.size_of)(&aggregate.value) + cause.size();
-        let changed = Changed { suffix, aggregate, turn: self.next_turn, size, cause };
-        self.next_turn += 1;
+        let changed = Changed { suffix, aggregate, revision: self.next_revision, size, cause };
+        self.next_revision += 1;
         let (found, entries) = (self.find(key, suffix), &mut self.keys[key.0].entries);
         let freed = match found {
             Ok(at) => (1, std::mem::replace(&mut entries[at], changed).size),
@@ -131,14 +131,14 @@ impl<A: Datum> ChangedAggregates<A> {
                 (0, 0)
             }
         };
-        self.count(run, (1, size), freed);
+        self.count(engine, (1, size), freed);
     }
 
-    /// Changes an aggregate for the record at hand, which has this timestamp. Returns whether it was here.
+    /// Changes an aggregate for the current record, which has this timestamp. Returns whether it was here.
     #[inline]
     pub(crate) fn update(
         &mut self,
-        run: &mut Run,
+        engine: &mut Engine,
         (key, suffix): (KeyIndex, Suffix),
         timestamp: i64,
         change: impl FnOnce(&mut A),
@@ -147,45 +147,46 @@ impl<A: Datum> ChangedAggregates<A> {
         let entry = &mut self.keys[key.0].entries[at];
         call(|| change(&mut entry.aggregate.value))?;
         entry.aggregate.timestamp = entry.aggregate.timestamp.max(timestamp);
-        (entry.turn, entry.cause) = (self.next_turn, run.cause(self.store));
-        self.next_turn += 1;
+        (entry.revision, entry.cause) = (self.next_revision, engine.cause(self.store));
+        self.next_revision += 1;
         let size = self.overhead + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
         let freed = std::mem::replace(&mut entry.size, size);
-        self.count(run, (0, size), (0, freed));
+        self.count(engine, (0, size), (0, freed));
         Ok(true)
     }
 
     /// Forgets an aggregate. Returns whether it was here.
-    pub(crate) fn remove(&mut self, run: &mut Run, key: KeyIndex, suffix: Suffix) -> bool {
+    pub(crate) fn remove(&mut self, engine: &mut Engine, key: KeyIndex, suffix: Suffix) -> bool {
         let Ok(at) = self.find(key, suffix) else { return false };
         let size = self.keys[key.0].entries.remove(at).size;
-        self.count(run, (0, 0), (1, size));
+        self.count(engine, (0, 0), (1, size));
         true
     }
 
     /// Writes all aggregates to the store, in the order of their last changes.
     pub(crate) fn write_back<K: 'static>(
         &mut self,
-        run: &mut Run,
+        engine: &mut Engine,
         format: &Format<K, A>,
     ) -> Result<(), Failure> {
-        self.count(run, (0, 0), (self.records, self.bytes));
+        self.count(engine, (0, 0), (self.records, self.bytes));
         self.indexes = HashMap::new();
         let (keys, mut entries) = (std::mem::take(&mut self.keys), Vec::new());
-        let kind = run.stores.kind(self.store);
+        let kind = engine.stores.kind(self.store);
         for ChangedKey { bytes: key, entries: changes, .. } in keys {
-            for Changed { suffix, aggregate: ValueAndTimestamp { value, timestamp }, turn, cause, .. } in
-                changes
+            for Changed {
+                suffix, aggregate: ValueAndTimestamp { value, timestamp }, revision, cause, ..
+            } in changes
             {
                 let value = if kind.is_stamped() {
                     format.stamped(ValueAndTimestamp { value: &value, timestamp })?
                 } else {
                     format.value(&value)?
                 };
-                entries.push(Encoded { turn, key: key.clone(), suffix, value, cause });
+                entries.push(Encoded { revision, key: key.clone(), suffix, value, cause });
             }
         }
-        run.stores.put_in_turn(self.store, entries)
+        engine.stores.put_in_order(self.store, entries)
     }
 
     fn find(&self, key: KeyIndex, suffix: Suffix) -> Result<usize, usize> {
@@ -201,15 +202,15 @@ impl<A: Datum> ChangedAggregates<A> {
     }
 
     /// Takes numbers of records and of bytes.
-    fn count(&mut self, run: &mut Run, added: (usize, usize), freed: (usize, usize)) {
+    fn count(&mut self, engine: &mut Engine, added: (usize, usize), freed: (usize, usize)) {
         (self.records, self.bytes) = (self.records + added.0 - freed.0, self.bytes + added.1 - freed.1);
-        run.held.records = (run.held.records + added.0).saturating_sub(freed.0);
-        run.held.bytes = (run.held.bytes + added.1).saturating_sub(freed.1);
+        engine.held.records = (engine.held.records + added.0).saturating_sub(freed.0);
+        engine.held.bytes = (engine.held.bytes + added.1).saturating_sub(freed.1);
     }
 }
 
 struct Encoded {
-    turn: u64,
+    revision: u64,
     key: Bytes,
     suffix: Suffix,
     value: Bytes,
@@ -217,8 +218,8 @@ struct Encoded {
 }
 
 impl Stores {
-    fn put_in_turn(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
-        entries.sort_unstable_by_key(|entry| entry.turn);
+    fn put_in_order(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
+        entries.sort_unstable_by_key(|entry| entry.revision);
         let has_windows = self.kind(id).retention().is_some();
         for Encoded { key, suffix, value, cause, .. } in entries {
             if has_windows {

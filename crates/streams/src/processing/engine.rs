@@ -2,7 +2,7 @@
 //!
 //! Operators are connected by type-erased batches, so that a batch costs one dynamic call for each operator. Where two
 //! paths lead to the same place the batch is cut into single records, and each goes all the way down before the next
-//! starts, as in Kafka Streams. `topology::stretches` decides where that is.
+//! starts, as in Kafka Streams. `topology::batching` decides where that is.
 
 mod calls;
 mod clocks;
@@ -63,7 +63,7 @@ pub(crate) struct HeldBack {
 }
 
 /// The operators of a task with all that they share.
-pub(crate) struct Run {
+pub(crate) struct Engine {
     pub(crate) nodes: Vec<Slot>,
     /// The current operator.
     node: usize,
@@ -80,7 +80,7 @@ pub(crate) struct Run {
     pub(crate) host: TaskHost,
 }
 
-impl Run {
+impl Engine {
     pub(crate) fn new(stores: Stores, globals: Globals) -> Self {
         Self {
             nodes: Vec::new(),
@@ -122,7 +122,7 @@ impl Run {
         self.tick()
     }
 
-    /// Sends on what joins have held back until the record at hand has gone down all paths.
+    /// Sends on what joins have held back until the current record has gone down all paths.
     pub(crate) fn settle(&mut self) -> Result<(), Failure> {
         for index in 0..self.rejoining.len() {
             while self.call(self.rejoining[index], Callback::Release(Release::EndOfRecord))? {}
@@ -138,7 +138,7 @@ impl Run {
                 current.carry(origin.clone(), key.len() + new.as_ref().map_or(0, Bytes::len));
                 (current.timestamp, current.headers) = (*timestamp, headers.clone());
             }
-            Callback::CatchUp => {
+            Callback::EmitDeferred => {
                 current.carry(current.latest.clone(), 0);
                 current.headers = Headers::default();
             }
@@ -148,7 +148,7 @@ impl Run {
             }
             Callback::WriteBack | Callback::Release(_) => {}
         }
-        self.with_node(at, |run, node| node.call(run, callback))
+        self.with_node(at, |engine, node| node.call(engine, callback))
     }
 
     /// Returns the origin of the current record, to be kept beyond its batch.
@@ -157,7 +157,7 @@ impl Run {
         self.current.origin(&self.errors.policy)
     }
 
-    /// Counts the record at hand as held until the commit, and returns its origin.
+    /// Counts the current record as held until the commit, and returns its origin.
     pub(crate) fn hold_back(&mut self) -> Origin {
         let origin = self.keep_origin();
         self.held.records += 1;
@@ -165,7 +165,7 @@ impl Run {
         origin
     }
 
-    /// Makes a message that was held back the one at hand.
+    /// Makes a message that was held back the current one.
     pub(crate) fn return_to(&mut self, origin: Origin, message: &impl Message) -> Result<(), Failure> {
         let size = origin.as_ref().map_or(0, RecordOrigin::size);
         self.current.carry(origin, size);
@@ -222,7 +222,7 @@ impl Run {
             self.deliver_later(to, batch);
             return Ok(());
         }
-        self.with_node(to, |run, node| node.process(run, batch))
+        self.with_node(to, |engine, node| node.process(engine, batch))
     }
 
     /// Takes an operator out of its place while it works, so that it can use the rest.

@@ -25,7 +25,7 @@ pub use globals::GlobalTables;
 pub use step::{Progress, Step, StepLimit};
 
 use super::{
-    engine::{InitContext, NodeTraits, Run, Slot, TaskHost},
+    engine::{Engine, InitContext, NodeTraits, Slot, TaskHost},
     partition_group::{Partition, PartitionGroup},
     topology::{Plan, PlanKind, PlanNode, Role, Topology},
 };
@@ -87,7 +87,7 @@ pub enum Part {
 pub struct Task {
     application_id: String,
     partition: i32,
-    run: Run,
+    engine: Engine,
     inputs: PartitionGroup,
     /// Whether something may have to happen between any two records.
     one_by_one: bool,
@@ -114,24 +114,24 @@ impl Task {
         let specs = plan.stores_of(&members);
         let stores = Stores::open(state.clone(), &application_id, partition, &specs, caches)?;
         let globals = GlobalTables::open(topology, &state)?.globals;
-        let mut run = Run::new(stores, globals);
-        run.errors.policy = errors;
-        (run.clocks.wall_time, run.clocks.emit_interval) = (wall_time, millis(emit_interval));
+        let mut engine = Engine::new(stores, globals);
+        engine.errors.policy = errors;
+        (engine.clocks.wall_time, engine.clocks.emit_interval) = (wall_time, millis(emit_interval));
         let mut one_by_one = false;
         for node in members.iter().map(|at| &plan.nodes[*at]) {
             let children = node.children.iter().filter_map(|child| indexes.get(child).copied());
-            add_operator(&mut run, node, children.collect(), &application_id)?;
+            add_operator(&mut engine, node, children.collect(), &application_id)?;
             if let PlanKind::Processor { sees_time: true } = node.kind {
-                run.stages.last_timed_stage = run.stages.last_timed_stage.max(node.traits.stage);
+                engine.stages.last_timed_stage = engine.stages.last_timed_stage.max(node.traits.stage);
                 one_by_one = true;
             }
         }
-        one_by_one |= run.stages.has_callers() || !run.rejoining.is_empty();
+        one_by_one |= engine.stages.has_callers() || !engine.rejoining.is_empty();
         let inputs = inputs(plan, &members, &application_id, partition);
         let mut task = Self {
             application_id,
             partition,
-            run,
+            engine,
             inputs: PartitionGroup::new(inputs),
             one_by_one,
             committing: false,
@@ -145,14 +145,14 @@ impl Task {
     ///
     /// Without this call, async calls run on a thread of the library, and every topic has one partition for a partitioner.
     pub fn attach(&mut self, host: TaskHost) {
-        self.run.host = host;
+        self.engine.host = host;
     }
 
     /// Ends the task: cancels its async calls and closes its processors. The future ends when the async ones are closed.
     ///
     /// Dropping a task does the same without waiting.
     pub fn close(mut self) -> impl Future<Output = ()> + Send + 'static {
-        let closing = self.run.close();
+        let closing = self.engine.close();
         async move {
             for processor in closing {
                 if let Err(error) = processor.await {
@@ -195,13 +195,13 @@ impl Task {
         partition.position = offset;
         partition.time = partition.time.max(time);
         partition.processed_time = partition.processed_time.max(time);
-        self.run.stages.restore_stream_time(time);
+        self.engine.stages.restore_stream_time(time);
         Ok(())
     }
 
     /// Returns the metadata to commit with the offset of a partition.
     pub(crate) fn offset_metadata(&self, at: &TopicPartition) -> String {
-        let (closed, clocks) = (self.run.stores.closed(), self.run.clocks.stream_times());
+        let (closed, clocks) = (self.engine.stores.closed(), self.engine.clocks.stream_times());
         OffsetMetadata { time: self.partition_time(at), closed, clocks }.encode()
     }
 
@@ -213,8 +213,8 @@ impl Task {
         metadata: &str,
     ) -> Result<(), Error> {
         let OffsetMetadata { time, closed, clocks } = OffsetMetadata::decode(metadata);
-        self.run.stores.set_closed(&closed);
-        self.run.clocks.restore(&clocks);
+        self.engine.stores.set_closed(&closed);
+        self.engine.clocks.restore(&clocks);
         self.seek(at, offset, time)
     }
 
@@ -251,12 +251,12 @@ impl Task {
 
     /// How many records wait for async calls, their own or earlier ones.
     pub fn pending_calls(&self) -> usize {
-        self.run.stages.delayed()
+        self.engine.stages.delayed()
     }
 
     /// The timestamp of the one that has waited longest.
     pub fn pending_time(&self) -> Option<i64> {
-        self.run.stages.delayed_time()
+        self.engine.stages.delayed_time()
     }
 
     /// The time of the record that comes next.
@@ -271,27 +271,27 @@ impl Task {
 
     /// The largest timestamp of any record that was processed; -1 before the first.
     pub fn stream_time(&self) -> i64 {
-        self.run.stages.stream_time()
+        self.engine.stages.stream_time()
     }
 
     /// How many records the task has dropped since it was opened, for any [`DropReason`].
     pub fn dropped(&self) -> u64 {
-        self.run.errors.drops.total()
+        self.engine.errors.drops.total()
     }
 
     /// How many records it has dropped since the previous call, by reason. The task logs them itself.
     pub fn take_drops(&mut self) -> Vec<(DropReason, u64)> {
-        self.run.errors.drops.take()
+        self.engine.errors.drops.take()
     }
 
-    pub(crate) fn run(&self) -> &Run {
-        &self.run
+    pub(crate) fn engine(&self) -> &Engine {
+        &self.engine
     }
 }
 
 impl fmt::Debug for Task {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<&str> = self.run.nodes.iter().map(|slot| &*slot.name).collect();
+        let names: Vec<&str> = self.engine.nodes.iter().map(|slot| &*slot.name).collect();
         f.debug_struct("Task").field("partition", &self.partition).field("operators", &names).finish()
     }
 }
@@ -313,22 +313,22 @@ fn inputs(plan: &Plan, members: &[usize], application_id: &str, partition: i32) 
 
 /// Opens an operator, and adds it behind the others.
 fn add_operator(
-    run: &mut Run,
+    engine: &mut Engine,
     node: &PlanNode,
     children: Arc<[usize]>,
     application_id: &str,
 ) -> Result<(), Error> {
-    let (index, traits) = (run.nodes.len(), node.traits);
-    let Run { stores, globals, clocks, .. } = run;
-    let mut opening = InitContext { stores, globals, clocks, application_id, node: index, traits };
-    let operator = node.make.as_ref().map(|open| open(&mut opening)).transpose()?;
+    let (index, traits) = (engine.nodes.len(), node.traits);
+    let Engine { stores, globals, clocks, .. } = engine;
+    let mut init = InitContext { stores, globals, clocks, application_id, node: index, traits };
+    let operator = node.make.as_ref().map(|open| open(&mut init)).transpose()?;
     let NodeTraits { by_record, stage, rejoins, .. } = traits;
-    run.nodes.push(Slot { name: Arc::clone(&node.name), node: operator, children, by_record, stage });
+    engine.nodes.push(Slot { name: Arc::clone(&node.name), node: operator, children, by_record, stage });
     if let Role::Async(limits) = node.role {
-        run.stages.add_caller(index, stage, limits);
+        engine.stages.add_caller(index, stage, limits);
     }
     if rejoins {
-        run.rejoining.push(index);
+        engine.rejoining.push(index);
     }
     Ok(())
 }

@@ -3,13 +3,13 @@
 //! The DSL keeps a graph of its calls ([`graph`]). Building writes it out into the operators of a [`Topology`], with the
 //! names that Java's library gives them, because names are what binds an application to its topics and its state.
 
+mod batching;
 pub(crate) mod describe;
 pub(crate) mod graph;
 mod java_order;
 mod parts;
 mod patterns;
 mod plan;
-mod stretches;
 mod timing;
 
 pub(crate) use patterns::TopicPattern;

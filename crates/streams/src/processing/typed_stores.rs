@@ -1,5 +1,5 @@
 //! Stores as operators see them, with keys and values of their types.
-use super::engine::{InitContext, Run};
+use super::engine::{Engine, InitContext};
 use crate::{
     model::{
         error::{Error, Failure},
@@ -13,7 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 
-impl Run {
+impl Engine {
     #[inline]
     pub(crate) fn cause(&mut self, store: StoreId) -> Cause {
         // An uncached store has already forwarded the change.
@@ -44,8 +44,8 @@ pub(crate) struct KeyValues<K, V> {
 }
 
 impl<K: 'static, V: 'static> KeyValues<K, V> {
-    pub(crate) fn open(opening: &InitContext<'_>, format: &Format<K, V>) -> Result<Self, Error> {
-        Ok(Self { id: opening.store(&format.name)?, format: format.clone() })
+    pub(crate) fn open(init: &InitContext<'_>, format: &Format<K, V>) -> Result<Self, Error> {
+        Ok(Self { id: init.store(&format.name)?, format: format.clone() })
     }
 
     pub(crate) fn get(&self, stores: &Stores, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
@@ -90,20 +90,20 @@ impl<K: 'static, V: 'static> KeyValues<K, V> {
     /// Sets or deletes a value. `timestamp` is that of the value, or of the deletion.
     pub(crate) fn put(
         &self,
-        run: &mut Run,
+        engine: &mut Engine,
         key: &K,
         value: Option<&V>,
         timestamp: i64,
     ) -> Result<Put, Failure> {
         let key = self.format.key(key)?;
-        if let StoreKind::Versioned { .. } = run.stores.kind(self.id) {
+        if let StoreKind::Versioned { .. } = engine.stores.kind(self.id) {
             let value = value.map(|value| self.format.value(value)).transpose()?;
-            return Ok(run.stores.put_version(self.id, &key, timestamp, value)?);
+            return Ok(engine.stores.put_version(self.id, &key, timestamp, value)?);
         }
         let value =
             value.map(|value| self.format.stamped(ValueAndTimestamp { value, timestamp })).transpose()?;
-        let cause = run.cause(self.id);
-        run.stores.put(self.id, &key, value, cause)?;
+        let cause = engine.cause(self.id);
+        engine.stores.put(self.id, &key, value, cause)?;
         Ok(Put::Latest)
     }
 }
@@ -117,8 +117,8 @@ pub(crate) struct Windows<K, V> {
 }
 
 impl<K: 'static, V: 'static> Windows<K, V> {
-    pub(crate) fn open(opening: &InitContext<'_>, format: &Format<K, V>, size: i64) -> Result<Self, Error> {
-        Ok(Self { id: opening.store(&format.name)?, format: format.clone(), size })
+    pub(crate) fn open(init: &InitContext<'_>, format: &Format<K, V>, size: i64) -> Result<Self, Error> {
+        Ok(Self { id: init.store(&format.name)?, format: format.clone(), size })
     }
 
     pub(crate) fn get(
@@ -144,29 +144,29 @@ impl<K: 'static, V: 'static> Windows<K, V> {
 
     pub(crate) fn put(
         &self,
-        run: &mut Run,
+        engine: &mut Engine,
         key: &EncodedKey<'_, K>,
         start: i64,
         value: Option<ValueAndTimestamp<&V>>,
     ) -> Result<(), Failure> {
         let value = value.map(|value| self.format.stamped(value)).transpose()?;
-        let cause = run.cause(self.id);
-        Ok(run.stores.put_window(self.id, &key.bytes, Suffix::window(start, 0), value, cause)?)
+        let cause = engine.cause(self.id);
+        Ok(engine.stores.put_window(self.id, &key.bytes, Suffix::window(start, 0), value, cause)?)
     }
 
     /// Keeps a value beside others with the same key and start, which have other numbers. A null is only logged.
     pub(crate) fn add(
         &self,
-        run: &mut Run,
+        engine: &mut Engine,
         key: &[u8],
         start: i64,
         sequence: i32,
         stamped: Option<Bytes>,
     ) -> Result<(), Failure> {
-        let (suffix, cause) = (Suffix::window(start, sequence), run.cause(self.id));
+        let (suffix, cause) = (Suffix::window(start, sequence), engine.cause(self.id));
         match stamped {
-            Some(value) => run.stores.put_window(self.id, key, suffix, Some(value), cause)?,
-            None => run.stores.log_null(self.id, key, suffix, &cause),
+            Some(value) => engine.stores.put_window(self.id, key, suffix, Some(value), cause)?,
+            None => engine.stores.log_null(self.id, key, suffix, &cause),
         }
         Ok(())
     }
@@ -202,8 +202,8 @@ pub(crate) struct Sessions<K, V> {
 }
 
 impl<K: 'static, V: 'static> Sessions<K, V> {
-    pub(crate) fn open(opening: &InitContext<'_>, format: &Format<K, V>) -> Result<Self, Error> {
-        Ok(Self { id: opening.store(&format.name)?, format: format.clone() })
+    pub(crate) fn open(init: &InitContext<'_>, format: &Format<K, V>) -> Result<Self, Error> {
+        Ok(Self { id: init.store(&format.name)?, format: format.clone() })
     }
 
     pub(crate) fn get(&self, stores: &Stores, key: &K, window: Window) -> Result<Option<V>, Failure> {
@@ -214,15 +214,15 @@ impl<K: 'static, V: 'static> Sessions<K, V> {
 
     pub(crate) fn put(
         &self,
-        run: &mut Run,
+        engine: &mut Engine,
         key: &EncodedKey<'_, K>,
         window: Window,
         value: Option<&V>,
     ) -> Result<(), Failure> {
         let suffix = Suffix::session(window.start, window.end);
         let value = value.map(|value| self.format.value(value)).transpose()?;
-        let cause = run.cause(self.id);
-        Ok(run.stores.put_window(self.id, &key.bytes, suffix, value, cause)?)
+        let cause = engine.cause(self.id);
+        Ok(engine.stores.put_window(self.id, &key.bytes, suffix, value, cause)?)
     }
 
     /// The sessions of a key that end at `earliest_end` or later and start at `latest_start` or before. `None` if none

@@ -57,7 +57,7 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Handle, Endi
         // The client's connections live in the instance's runtime. The set ends the job if this call is dropped.
         let mut beginning = JoinSet::new();
         beginning.spawn_on::<Job<_>>(Box::pin(begin(topology, settings)), workers.handle());
-        let Begun { shared, threads, mut work } =
+        let Startup { shared, threads, mut work } =
             finished(beginning.join_next().await.expect("it has a job"))?;
         let instance = Arc::new(Instance { shared: Arc::clone(&shared), _workers: Arc::clone(&workers) });
         for thread in threads {
@@ -69,14 +69,14 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Handle, Endi
 }
 
 /// An instance whose stream threads are still to be started.
-struct Begun {
+struct Startup {
     shared: Arc<Shared>,
     threads: Vec<StreamThread>,
     work: JoinSet<Result<(), Error>>,
 }
 
 /// Connects, fills the global tables, and joins the group.
-async fn begin(topology: Topology, settings: Settings) -> Result<Begun, Error> {
+async fn begin(topology: Topology, settings: Settings) -> Result<Startup, Error> {
     let shared = Arc::new(Shared::open(topology, settings).await?);
     let mut work = JoinSet::new();
     if !shared.topology.0.globals.is_empty() {
@@ -88,18 +88,18 @@ async fn begin(topology: Topology, settings: Settings) -> Result<Begun, Error> {
         ));
     }
     work.spawn(until_stop(&shared, Duration::ZERO, monitor::watch(Arc::clone(&shared))));
-    for unit in shared.marks.units() {
+    for component in shared.barriers.components() {
         work.spawn(until_stop(
             &shared,
             Duration::ZERO,
-            barrier_lookup::take_on_request(Arc::clone(&shared), unit),
+            barrier_lookup::take_on_request(Arc::clone(&shared), component),
         ));
     }
     let mut threads = Vec::new();
     for number in 0..shared.config.threads.max(1) {
         threads.push(StreamThread::open(Arc::clone(&shared), number).await?);
     }
-    Ok(Begun { shared, threads, work })
+    Ok(Startup { shared, threads, work })
 }
 
 /// Ends a job at most `grace` after the instance stops, whatever it waits for.

@@ -3,7 +3,7 @@
 //! It is one loop: take what the brokers have sent (`fetching`), let each task take a step (`stepping`), commit when it is
 //! time (`committing`), and follow what the group says (`assignment`). A step is bounded in time and in bytes.
 //!
-//! Tasks go on while the group begins a new round. Only commits wait until it has ended, because the group refuses them
+//! Tasks go on while the group begins a rebalance. Only commits wait until it has ended, because the group refuses them
 //! meanwhile; if one falls due before, the tasks rest. They also rest while the session is not alive, because another
 //! instance may have them by then.
 //!
@@ -14,11 +14,11 @@
 mod active;
 mod aligner;
 mod assignment;
-mod circles;
+mod backlogs;
 mod committing;
+mod cycles;
 mod fetching;
 mod group;
-mod histories;
 mod idling;
 mod purger;
 mod reporting;
@@ -41,11 +41,11 @@ use crate::{
     model::error::Error,
 };
 use aligner::Aligner;
-use circles::CycleSlices;
+use backlogs::Backlogs;
 use committing::{CommitSchedule, Scope};
+use cycles::CycleSlices;
 use fetching::Inputs;
 use group::{GroupPhase, GroupState};
-use histories::Histories;
 use purger::RepartitionPurger;
 use reporting::ThreadStatus;
 use retry::{RESTART_PAUSE, RetryCause, RetryState};
@@ -84,7 +84,7 @@ pub(super) struct StreamThread {
     outputs: Outputs,
     aligner: Aligner,
     cycles: CycleSlices,
-    histories: Histories,
+    backlogs: Backlogs,
     commits: CommitSchedule,
     purger: RepartitionPurger,
     retry: RetryState,
@@ -138,7 +138,7 @@ impl StreamThread {
             outputs,
             aligner: Aligner::new(&shared),
             cycles: CycleSlices::default(),
-            histories: Histories::default(),
+            backlogs: Backlogs::default(),
             commits: CommitSchedule::new(config.commit_interval()),
             purger: RepartitionPurger::new(),
             retry: RetryState::Healthy,
@@ -198,7 +198,7 @@ impl StreamThread {
     async fn work_until_stop(&mut self) -> Result<(), Error> {
         while !self.is_stopping() {
             if let Err(error) = self.turn().await {
-                self.start_over(error).await?;
+                self.restart(error).await?;
             }
         }
         self.finish().await
@@ -264,7 +264,7 @@ impl StreamThread {
     }
 
     /// Opens all tasks again from the last commit, if the error may pass. Else returns it.
-    async fn start_over(&mut self, mut error: Error) -> Result<(), Error> {
+    async fn restart(&mut self, mut error: Error) -> Result<(), Error> {
         loop {
             let cause = match &error {
                 Error::Client(error) if self.outputs.suspect(error) => RetryCause::RefusedRecord,
@@ -282,7 +282,7 @@ impl StreamThread {
                 transport::Chain(&error)
             );
             self.shared.metrics.restarts.increment();
-            self.shared.look_at_topics.notify_one();
+            self.shared.check_topics.notify_one();
             self.drop_tasks();
             self.report_activity();
             if timeout(pause, self.stop.wait_for(|stop| *stop)).await.is_ok() {
@@ -300,7 +300,7 @@ impl StreamThread {
         Ok(())
     }
 
-    /// Commits the last work before the stream thread leaves its group. A new round may be going on: the group takes
+    /// Commits the last work before the stream thread leaves its group. A new rebalance may be going on: the group takes
     /// the commit only after this member has heard how it ended.
     async fn finish(&mut self) -> Result<(), Error> {
         while self.commit(Scope::All).await?.is_some() {

@@ -75,7 +75,7 @@ impl Cause {
 /// A key of a cached store that has changed since the last commit.
 struct DirtyEntry {
     /// Its place in the order of last changes.
-    turn: u64,
+    revision: u64,
     old: Option<Bytes>,
     cause: Cause,
 }
@@ -92,8 +92,8 @@ struct Store {
     groups: Groups,
     lookups: LookupCache,
     dirty: HashMap<Bytes, DirtyEntry>,
-    turns: BTreeMap<u64, Bytes>,
-    next_turn: u64,
+    revisions: BTreeMap<u64, Bytes>,
+    next_revision: u64,
     /// The operator that hands flushed entries on.
     owner: Option<usize>,
     /// Largest time of any key; -1 before the first.
@@ -108,8 +108,8 @@ struct Store {
     segments: BTreeSet<u64>,
     segment_keys: SegmentKeys,
     /// A number that its operator keeps beside the data.
-    mark: Option<i64>,
-    mark_changed: bool,
+    operator_state: Option<i64>,
+    operator_state_changed: bool,
 }
 
 impl Store {
@@ -184,16 +184,16 @@ impl Stores {
                 groups: Groups::new(state.room_for_entries()),
                 lookups: LookupCache::new(state.room_for_lookups()),
                 dirty: HashMap::new(),
-                turns: BTreeMap::new(),
-                next_turn: 0,
+                revisions: BTreeMap::new(),
+                next_revision: 0,
                 owner: None,
                 observed: -1,
                 flushed: -1,
                 by_time: None,
                 segments: BTreeSet::new(),
                 segment_keys: SegmentKeys::default(),
-                mark: state.mark(&spec.name, partition)?,
-                mark_changed: false,
+                operator_state: state.operator_state(&spec.name, partition)?,
+                operator_state_changed: false,
             };
             windowed::find_segments(&state, &mut store, partition)?;
             store.flushed = store.observed;
@@ -213,29 +213,29 @@ impl Stores {
     }
 
     /// The number that an operator keeps beside the data of a store.
-    pub(crate) fn mark(&self, id: StoreId) -> Option<i64> {
-        self.stores[id.0].mark
+    pub(crate) fn operator_state(&self, id: StoreId) -> Option<i64> {
+        self.stores[id.0].operator_state
     }
 
-    pub(crate) fn set_mark(&mut self, id: StoreId, mark: i64) {
+    pub(crate) fn set_operator_state(&mut self, id: StoreId, operator_state: i64) {
         let store = &mut self.stores[id.0];
-        store.mark_changed |= store.mark != Some(mark);
-        store.mark = Some(mark);
+        store.operator_state_changed |= store.operator_state != Some(operator_state);
+        store.operator_state = Some(operator_state);
     }
 
-    /// The marks of the stores whose windows are sent when they have closed.
+    /// The operator states of the stores whose windows are sent when they have closed.
     pub(crate) fn closed(&self) -> Vec<(String, i64)> {
         let stores = self.stores.iter().filter(|store| store.by_time.is_some());
-        stores.filter_map(|store| Some((store.spec.name.to_string(), store.mark?))).collect()
+        stores.filter_map(|store| Some((store.spec.name.to_string(), store.operator_state?))).collect()
     }
 
-    /// Raises these marks.
+    /// Raises these operator states.
     pub(crate) fn set_closed(&mut self, closed: &[(String, i64)]) {
         for (name, close) in closed {
             let store =
                 self.stores.iter().position(|store| store.by_time.is_some() && *store.spec.name == **name);
-            if let Some(id) = store.map(StoreId).filter(|id| self.mark(*id) < Some(*close)) {
-                self.set_mark(id, *close);
+            if let Some(id) = store.map(StoreId).filter(|id| self.operator_state(*id) < Some(*close)) {
+                self.set_operator_state(id, *close);
             }
         }
     }
@@ -276,7 +276,10 @@ impl Stores {
                 };
                 if matches!(kind, StoreKind::Window { .. }) && suffix.1 > 0 {
                     // A join must not use this sequence number again, or it would replace a record with the same key and time.
-                    self.set_mark(id, suffix.1.cast_signed().max(self.mark(id).unwrap_or(0)));
+                    self.set_operator_state(
+                        id,
+                        suffix.1.cast_signed().max(self.operator_state(id).unwrap_or(0)),
+                    );
                 }
                 let value = if kind.is_stamped() { record.value.map(stamped) } else { record.value };
                 self.put_window(id, &key[..length], suffix, value, cause)
@@ -324,12 +327,12 @@ impl Stores {
         store.segments.clear();
         store.segment_keys = SegmentKeys::default();
         (store.observed, store.flushed) = (-1, -1);
-        (store.mark, store.mark_changed) = (None, false);
+        (store.operator_state, store.operator_state_changed) = (None, false);
         let name = &store.spec.name;
         let rows = [
             MetaRow::Changelog { name, partition },
             MetaRow::Identity { name, partition },
-            MetaRow::Mark { name, partition },
+            MetaRow::OperatorState { name, partition },
             MetaRow::Observed { name, partition },
         ];
         let mut entries: Vec<_> = rows.iter().map(|row| (row.key(), None)).collect();

@@ -112,7 +112,7 @@ impl StreamsBuilder {
         let source = graph.suffixed(given.as_deref(), "-source", "KSTREAM-SOURCE-");
         let name = graph.name(given.as_deref(), "KTABLE-SOURCE-");
         let table = materialized.table(graph, stored);
-        let topics = vec![SourceTopic::outside(topic)];
+        let topics = vec![SourceTopic::external(topic)];
         let make = edges::source(keys, values, timestamps.is_some());
         let written = Arc::clone(&table);
         let node = graph.add(&name, &[], move |builder, site| {

@@ -183,7 +183,7 @@ impl<K, V> KStream<K, V> {
     }
 
     fn with_other_keys(mut self) -> Self {
-        self.moved = true;
+        self.key_changed = true;
         self
     }
 }

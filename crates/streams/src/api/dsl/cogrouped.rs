@@ -82,7 +82,7 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
                 }
             }
         };
-        let place = move |store: &str, named: bool| place.in_place(store, named);
+        let place = move |store: &str, named: bool| place.partitioned_by_key(store, named);
         self.members.push((Box::new(place), Box::new(member)));
         self
     }

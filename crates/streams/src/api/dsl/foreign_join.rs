@@ -86,7 +86,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             if given.is_none() {
                 graph.unnamed(&format!("the topic {name}-topic"), "KTable::named");
             }
-            SourceTopic::inside(format!("{name}-topic"))
+            SourceTopic::internal(format!("{name}-topic"))
         };
         let keys = needed(graph, self.keys.clone(), "the key of a table that is joined by a foreign key");
         let values =

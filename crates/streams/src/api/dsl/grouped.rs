@@ -66,8 +66,8 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
     }
 
     /// The node behind which records lie in the partitions of their keys.
-    pub(super) fn in_place(&self, store: &str, store_is_named: bool) -> GraphId {
-        if !self.stream.moved {
+    pub(super) fn partitioned_by_key(&self, store: &str, store_is_named: bool) -> GraphId {
+        if !self.stream.key_changed {
             return self.stream.node;
         }
         let mut shared = lock(&self.repartitioned);
@@ -93,7 +93,11 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         let named = materialized.name.is_some();
         let mut materialized = materialized.resolve(self.graph(), prefix);
         materialized.keys.get_or_insert_with(|| Arc::clone(&self.keys));
-        (self.graph().generate(prefix), self.in_place(materialized.store_name(), named), materialized)
+        (
+            self.graph().generate(prefix),
+            self.partitioned_by_key(materialized.store_name(), named),
+            materialized,
+        )
     }
 
     /// Counts the records of each key.
@@ -233,14 +237,14 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         let source = graph.generate("KSTREAM-SOURCE-");
         let name = graph.generate(prefix);
         let table = materialized.table(graph, true);
-        let parent = self.in_place(&sink, &source, &table.spec.name, named);
+        let parent = self.partitioned_by_key(&sink, &source, &table.spec.name, named);
         let make = aggregate::table_aggregate(Arc::clone(&table), fold, subtract);
         let node = graph.processor(&name, &[parent], make, table.specs());
         KTable::new(graph, name, node, materialized.keys, materialized.values, table)
     }
 
     /// The source behind the repartition topic.
-    fn in_place(&self, sink: &str, source: &str, store: &str, store_is_named: bool) -> GraphId {
+    fn partitioned_by_key(&self, sink: &str, source: &str, store: &str, store_is_named: bool) -> GraphId {
         let mut shared = lock(&self.repartitioned);
         if let Some(node) = shared.filter(|_| self.grouped.name.is_some()) {
             return node;
@@ -249,7 +253,7 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         if self.grouped.name.is_none() && !store_is_named {
             self.graph.unnamed(&format!("the topic {topic}"), "Grouped::name");
         }
-        let topic = SourceTopic::inside(topic);
+        let topic = SourceTopic::internal(topic);
         let keys = Arc::clone(&self.grouped.keys);
         let values: DynSerde<Change<V>> = Arc::new(ChangeSerde(Arc::clone(&self.grouped.values)));
         let node =

@@ -145,9 +145,11 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         let given = given.as_deref();
         let unnamed = given.is_none().then_some("StreamJoined::name");
         let prefix = suffixed_or(given, "-left", &self.name);
-        let this = self.in_place(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&values)));
+        let this =
+            self.partitioned_by_key(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&values)));
         let prefix = suffixed_or(given, "-right", &other.name);
-        let other = other.in_place(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&others)));
+        let other =
+            other.partitioned_by_key(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&others)));
         let layout = JoinLayout::new(graph, given, store_number, windows, outer);
         let left = SidePlan {
             join: layout.name.as_str().into(),

@@ -44,8 +44,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> KStream<K, V2> {
         self.then_values("KSTREAM-PROCESSVALUES-", move |context, record| {
             let known = RecordContext {
-                origin: context.run.current.position(),
-                wall_time: context.run.clocks.wall_time,
+                origin: context.engine.current.position(),
+                wall_time: context.engine.clocks.wall_time,
             };
             let mapped = call(|| map(record, known))?.map_err(Failure::process)?;
             context.forward(mapped)

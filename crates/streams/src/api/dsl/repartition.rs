@@ -17,7 +17,7 @@ use crate::{
 use std::sync::Arc;
 
 /// How a user wants records to be spread over a repartition topic.
-pub(super) struct Spread<K, V> {
+pub(super) struct Distribution<K, V> {
     pub(super) partitions: Option<u32>,
     pub(super) partitioner: Option<Partitioner<K, V>>,
 }
@@ -31,17 +31,17 @@ pub(super) fn repartition<K: Datum, V: Datum>(
     prefix: &str,
     unnamed: Option<&'static str>,
     serdes: (DynSerde<K>, DynSerde<V>),
-    spread: Option<Spread<K, V>>,
+    distribution: Option<Distribution<K, V>>,
 ) -> (String, GraphId) {
     let (partitions, partitioner) =
-        spread.map_or((None, None), |spread| (spread.partitions, spread.partitioner));
+        distribution.map_or((None, None), |distribution| (distribution.partitions, distribution.partitioner));
     let (topic, [sink, filter, source]) = names(graph, prefix, unnamed);
-    let topic = SourceTopic { partitions, ..SourceTopic::inside(topic) };
+    let topic = SourceTopic { partitions, ..SourceTopic::internal(topic) };
     let check = graph.add(&filter, &[parent], |builder, site| {
         let drops_null_keys = site.drops_null_keys;
         let check = stateless(move |context, record: StreamRecord<K, V>| {
             if drops_null_keys && record.key.is_none() {
-                context.run.drop_record(DropReason::NullKey);
+                context.engine.drop_record(DropReason::NullKey);
                 return Ok(());
             }
             context.forward(record)

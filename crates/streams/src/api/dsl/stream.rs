@@ -3,7 +3,7 @@
 use super::{
     grouped::GroupedStream,
     options::{Grouped, Materialized, Produced, Repartitioned, needed},
-    repartition::{Spread, repartition},
+    repartition::{Distribution, repartition},
     table::{KTable, write_table_source},
 };
 use crate::{
@@ -37,7 +37,7 @@ use std::{
 /// then taken to be null, so that `filter` drops such records and `map_values` keeps them. To see them use
 /// [`flat_map_records`](Self::flat_map_records).
 ///
-/// A function that panics fails the record at hand, about which the [`ErrorPolicy`](crate::ErrorPolicy) decides.
+/// A function that panics fails the current record, about which the [`ErrorPolicy`](crate::ErrorPolicy) decides.
 pub struct KStream<K, V> {
     pub(super) graph: Graph,
     pub(super) name: String,
@@ -45,7 +45,7 @@ pub struct KStream<K, V> {
     pub(super) keys: Option<DynSerde<K>>,
     pub(super) values: Option<DynSerde<V>>,
     /// Whether the key has changed, so that records may lie in the wrong partition for it.
-    pub(super) moved: bool,
+    pub(super) key_changed: bool,
     next_name: Option<String>,
     /// The repartition for joins, which all joins of this stream share.
     repartitioned: Arc<Mutex<Option<(String, GraphId)>>>,
@@ -59,7 +59,7 @@ impl<K, V> Clone for KStream<K, V> {
             node: self.node,
             keys: self.keys.clone(),
             values: self.values.clone(),
-            moved: self.moved,
+            key_changed: self.key_changed,
             next_name: self.next_name.clone(),
             repartitioned: Arc::clone(&self.repartitioned),
         }
@@ -81,7 +81,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         values: Option<DynSerde<V>>,
     ) -> Self {
         let (graph, repartitioned) = (graph.clone(), Arc::default());
-        Self { graph, name, node, keys, values, moved: false, next_name: None, repartitioned }
+        Self { graph, name, node, keys, values, key_changed: false, next_name: None, repartitioned }
     }
 
     /// Names the operator that follows in descriptions of the topology.
@@ -112,7 +112,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let name = self.graph.name(self.next_name.as_deref(), prefix);
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         self.graph.set_role(node, role);
-        KStream { moved: self.moved, ..KStream::new(&self.graph, name, node, None, None) }
+        KStream { key_changed: self.key_changed, ..KStream::new(&self.graph, name, node, None, None) }
     }
 
     /// Adds an operator that leaves the key as it is.
@@ -136,7 +136,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         + Sync
         + 'static,
     ) -> KStream<K2, V2> {
-        KStream { moved: true, ..self.then(prefix, stateless(process)) }
+        KStream { key_changed: true, ..self.then(prefix, stateless(process)) }
     }
 
     /// Keeps the records for which the function is true.
@@ -292,7 +292,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let make = pass_through::<StreamRecord<K, V>>();
         let node = self.graph.processor(&name, &[self.node, other.node], make, Vec::new());
         Self {
-            moved: self.moved || other.moved,
+            key_changed: self.key_changed || other.key_changed,
             // Java forgets the serdes here. They are those of both streams, so ours does not.
             ..Self::new(&self.graph, name, node, self.keys.clone(), self.values.clone())
         }
@@ -322,7 +322,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             }
         });
         let stream = Self {
-            moved: self.moved,
+            key_changed: self.key_changed,
             ..Self::new(&self.graph, name, node, self.keys.clone(), self.values.clone())
         };
         Branches { stream, conditions }
@@ -334,13 +334,14 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let prefix = repartitioned.name.unwrap_or_else(|| self.graph.generate("KSTREAM-REPARTITION-"));
         let (keys, values) = (repartitioned.keys, repartitioned.values);
         let written = (Arc::clone(&keys), Arc::clone(&values));
-        let spread = Spread { partitions: repartitioned.partitions, partitioner: repartitioned.partitioner };
-        let (name, node) = repartition(&self.graph, self.node, &prefix, unnamed, written, Some(spread));
+        let distribution =
+            Distribution { partitions: repartitioned.partitions, partitioner: repartitioned.partitioner };
+        let (name, node) = repartition(&self.graph, self.node, &prefix, unnamed, written, Some(distribution));
         Self::new(&self.graph, name, node, Some(keys), Some(values))
     }
 
     /// The stream with its records in the partitions of their keys. `unnamed` is the call that would have given a name.
-    pub(super) fn in_place(
+    pub(super) fn partitioned_by_key(
         &self,
         prefix: &str,
         unnamed: Option<&'static str>,
@@ -349,7 +350,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> Self {
         let keys = keys.or_else(|| self.keys.clone());
         let values = values.or_else(|| self.values.clone());
-        if !self.moved {
+        if !self.key_changed {
             return Self { keys, values, next_name: None, ..self.clone() };
         }
         let keys = needed(&self.graph, keys, &format!("the key of the repartition topic {prefix}"));
@@ -372,7 +373,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
 
     /// Writes the stream to a topic.
     pub fn to(&self, topic: &str, produced: Produced<K, V>) {
-        let topic = SourceTopic::outside(topic);
+        let topic = SourceTopic::external(topic);
         self.sink(Target::One(topic), produced);
     }
 
@@ -410,7 +411,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let stored = materialized.name.is_some();
         materialized.name.get_or_insert_with(|| graph.generate("KSTREAM-TOTABLE-STATE-STORE-"));
         let unnamed = given.is_none().then_some("KStream::named");
-        let source = self.in_place(&name, unnamed, materialized.keys.take(), materialized.values.take());
+        let source =
+            self.partitioned_by_key(&name, unnamed, materialized.keys.take(), materialized.values.take());
         (materialized.keys, materialized.values) = (source.keys, source.values);
         let table = materialized.table(graph, stored);
         let written = Arc::clone(&table);
@@ -442,7 +444,10 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         stores: &[&str],
         make: impl Fn() -> P + Send + Sync + 'static,
     ) -> KStream<P::Key, P::Value> {
-        KStream { moved: true, ..self.then_free("KSTREAM-PROCESSOR-", stores, processor::free(stores, make)) }
+        KStream {
+            key_changed: true,
+            ..self.then_processor("KSTREAM-PROCESSOR-", stores, processor::user_processor(stores, make))
+        }
     }
 
     /// As [`process`](Self::process), for a processor that leaves the key as it is. The records stay where they are then, so
@@ -452,11 +457,12 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         stores: &[&str],
         make: impl Fn() -> P + Send + Sync + 'static,
     ) -> KStream<K, P::Value> {
-        let processed = self.then_free("KSTREAM-PROCESSVALUES-", stores, processor::free(stores, make));
-        KStream { keys: self.keys.clone(), moved: self.moved, ..processed }
+        let processed =
+            self.then_processor("KSTREAM-PROCESSVALUES-", stores, processor::user_processor(stores, make));
+        KStream { keys: self.keys.clone(), key_changed: self.key_changed, ..processed }
     }
 
-    fn then_free<K2: Datum, V2: Datum>(
+    fn then_processor<K2: Datum, V2: Datum>(
         &self,
         prefix: &str,
         stores: &[&str],
@@ -464,7 +470,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> KStream<K2, V2> {
         let name = self.graph.name(self.next_name.as_deref(), prefix);
         let node = self.graph.add(&name, &[self.node], move |builder, site| {
-            builder.free_processor(&site.name, make, &site.parents);
+            builder.user_processor(&site.name, make, &site.parents);
         });
         self.graph.connect(node, stores.iter().copied().map(str::to_owned).collect());
         KStream::new(&self.graph, name, node, None, None)
@@ -530,6 +536,9 @@ impl<K: Datum, V: Datum> Branches<K, V> {
         let make = pass_through::<StreamRecord<K, V>>();
         let node = splitter.graph.processor(&name, &[splitter.node], make, Vec::new());
         let (keys, values) = (splitter.keys.clone(), splitter.values.clone());
-        KStream { moved: splitter.moved, ..KStream::new(&splitter.graph, name, node, keys, values) }
+        KStream {
+            key_changed: splitter.key_changed,
+            ..KStream::new(&splitter.graph, name, node, keys, values)
+        }
     }
 }

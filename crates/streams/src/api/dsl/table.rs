@@ -199,7 +199,7 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             stateless(move |context: &mut Context<'_, RekeyedChange<K2, V2>>, record: TableRecord<K, V>| {
                 let Record { key, value: change, timestamp, headers } = record;
                 if !change.is_latest {
-                    context.run.drop_record(DropReason::Outdated);
+                    context.engine.drop_record(DropReason::Outdated);
                     return Ok(());
                 }
                 let select = |value: Option<V>| value.map(|value| call(|| select(&key, &value))).transpose();

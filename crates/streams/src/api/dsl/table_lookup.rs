@@ -46,7 +46,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let graph = &self.graph;
         let prefix = joined.name.as_deref().unwrap_or(&self.name);
         let unnamed = joined.name.is_none().then_some("Joined::name");
-        let stream = self.in_place(prefix, unnamed, joined.keys, joined.values);
+        let stream = self.partitioned_by_key(prefix, unnamed, joined.keys, joined.values);
         let name =
             graph.name(joined.name.as_deref(), if left { "KSTREAM-LEFTJOIN-" } else { "KSTREAM-JOIN-" });
         let view = Arc::clone(&table.view);

@@ -30,7 +30,7 @@ impl Default for Limits {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    Fine,
+    Acceptable,
     /// Only the broker can tell.
     Doubtful,
     Refused(ErrorCode),
@@ -75,7 +75,7 @@ impl Limits {
             || size + OVERHEAD > self.max_bytes.unwrap_or(USUAL_MAX_BYTES)
             || now.saturating_sub(record.timestamp) > self.max_before
             || record.timestamp.saturating_sub(now) > self.max_after;
-        if is_doubtful { Verdict::Doubtful } else { Verdict::Fine }
+        if is_doubtful { Verdict::Doubtful } else { Verdict::Acceptable }
     }
 }
 
@@ -100,14 +100,14 @@ mod tests {
         let values = ["compact,delete", "1000", "CreateTime", "50", "10"];
         let strict = Limits::of(|key| Some(values[Limits::KEYS.iter().position(|known| *known == key)?]));
         for (limits, has_key, size, is_compressed, timestamp, expected) in [
-            (strict, true, 10, false, 100, Fine),
+            (strict, true, 10, false, 100, Acceptable),
             (strict, false, 10, false, 100, Refused(ErrorCode::INVALID_RECORD)),
             (strict, true, 1001, false, 100, Refused(ErrorCode::MESSAGE_TOO_LARGE)),
             (strict, true, 1001, true, 100, Doubtful),
             (strict, true, 999, false, 100, Doubtful),
             (strict, true, 10, false, 49, Doubtful),
             (strict, true, 10, false, 111, Doubtful),
-            (Limits::default(), true, 10, false, 0, Fine),
+            (Limits::default(), true, 10, false, 0, Acceptable),
             (Limits::default(), false, 10, false, 100, Doubtful),
         ] {
             let (key, headers) = (has_key.then(Default::default), Headers::default());

@@ -10,7 +10,7 @@ use crate::{
         windows::{LONGEST, Window, Windowed, inclusive, millis},
     },
     processing::{
-        engine::Run,
+        engine::Engine,
         typed_stores::{KeyValues, Sessions, Windows},
     },
     state::{
@@ -51,8 +51,8 @@ impl<K: Datum, V: Datum> Declaration<K, V> {
         Self { format, kind, logged: true }
     }
 
-    fn find(&self, run: &Run) -> Result<StoreId, Failure> {
-        find(run, &self.format.name, self.kind)
+    fn find(&self, engine: &Engine) -> Result<StoreId, Failure> {
+        find(engine, &self.format.name, self.kind)
     }
 
     fn entries<T>(
@@ -82,10 +82,10 @@ impl<K: Datum, V: Datum> Declaration<K, V> {
 }
 
 /// Finds a store of the task that can be used as one of this kind.
-fn find(run: &Run, name: &str, kind: StoreKind) -> Result<StoreId, Failure> {
+fn find(engine: &Engine, name: &str, kind: StoreKind) -> Result<StoreId, Failure> {
     use StoreKind::{KeyValue, Plain, Session, Versioned, Window};
-    let id = run.stores.find(name)?;
-    match (kind, run.stores.kind(id)) {
+    let id = engine.stores.find(name)?;
+    match (kind, engine.stores.kind(id)) {
         (Plain, Plain | KeyValue | Versioned { .. })
         | (Window { .. }, Window { .. })
         | (Session { .. }, Session { .. }) => Ok(id),
@@ -141,18 +141,18 @@ impl<K: Datum, V: Datum> Store<K, V> {
         context: &ProcessorContext<'_, '_, K2, V2>,
         key: &K,
     ) -> Result<Option<V>, BoxError> {
-        context.read(|run| {
+        context.read(|engine| {
             let format = &self.0.format;
-            if let Ok(global) = run.globals.find(&format.name) {
-                let bytes = run.globals.get(global, &format.key(key)?)?;
+            if let Ok(global) = engine.globals.find(&format.name) {
+                let bytes = engine.globals.get(global, &format.key(key)?)?;
                 return bytes.map(|bytes| Ok(format.read_stamped(&bytes)?.value)).transpose();
             }
-            let id = self.0.find(run)?;
-            if run.stores.kind(id) != StoreKind::Plain {
-                let found = KeyValues { id, format: format.clone() }.get(&run.stores, key)?;
+            let id = self.0.find(engine)?;
+            if engine.stores.kind(id) != StoreKind::Plain {
+                let found = KeyValues { id, format: format.clone() }.get(&engine.stores, key)?;
                 return Ok(found.map(|found| found.value));
             }
-            run.stores.get(id, &format.key(key)?)?.map(|bytes| format.read_value(&bytes)).transpose()
+            engine.stores.get(id, &format.key(key)?)?.map(|bytes| format.read_value(&bytes)).transpose()
         })
     }
 
@@ -163,15 +163,15 @@ impl<K: Datum, V: Datum> Store<K, V> {
         key: &K,
         value: Option<&V>,
     ) -> Result<(), BoxError> {
-        context.write(|run| {
-            let (id, format) = (self.0.find(run)?, &self.0.format);
-            if run.stores.kind(id) == StoreKind::Plain {
+        context.write(|engine| {
+            let (id, format) = (self.0.find(engine)?, &self.0.format);
+            if engine.stores.kind(id) == StoreKind::Plain {
                 let value = value.map(|value| format.value(value)).transpose()?;
-                return run.put(id, &format.key(key)?, value);
+                return engine.put(id, &format.key(key)?, value);
             }
-            let (table, timestamp) = (KeyValues { id, format: format.clone() }, run.current.timestamp);
-            if table.put(run, key, value, timestamp)? == Put::TooLate {
-                run.drop_record(DropReason::Late);
+            let (table, timestamp) = (KeyValues { id, format: format.clone() }, engine.current.timestamp);
+            if table.put(engine, key, value, timestamp)? == Put::TooLate {
+                engine.drop_record(DropReason::Late);
             }
             Ok(())
         })
@@ -235,7 +235,8 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
         key: &K,
         start: i64,
     ) -> Result<Option<V>, BoxError> {
-        context.read(|run| Ok(self.open(run)?.get(&run.stores, key, start)?.map(|found| found.value)))
+        context
+            .read(|engine| Ok(self.open(engine)?.get(&engine.stores, key, start)?.map(|found| found.value)))
     }
 
     /// Sets the value of a window, or deletes it. A value for a window that has expired counts as a
@@ -247,14 +248,15 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
         start: i64,
         value: Option<&V>,
     ) -> Result<(), BoxError> {
-        context.write(|run| {
+        context.write(|engine| {
             check(Window { start, end: start })?;
-            let (store, timestamp) = (self.open(run)?, run.current.timestamp);
+            let (store, timestamp) = (self.open(engine)?, engine.current.timestamp);
             let key = store.format.keyed(key)?;
-            store.put(run, &key, start, value.map(|value| ValueAndTimestamp { value, timestamp }))?;
-            if value.is_some() && run.stores.window(store.id, &key.bytes, Suffix::window(start, 0))?.is_none()
+            store.put(engine, &key, start, value.map(|value| ValueAndTimestamp { value, timestamp }))?;
+            if value.is_some()
+                && engine.stores.window(store.id, &key.bytes, Suffix::window(start, 0))?.is_none()
             {
-                run.drop_record(DropReason::Late);
+                engine.drop_record(DropReason::Late);
             }
             Ok(())
         })
@@ -272,8 +274,8 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
         self.0.entries(Ok(KeyRange::all()), inclusive(&starts), item)
     }
 
-    fn open(&self, run: &Run) -> Result<Windows<K, V>, Failure> {
-        Ok(Windows { id: self.0.find(run)?, format: self.0.format.clone(), size: 0 })
+    fn open(&self, engine: &Engine) -> Result<Windows<K, V>, Failure> {
+        Ok(Windows { id: self.0.find(engine)?, format: self.0.format.clone(), size: 0 })
     }
 }
 
@@ -297,7 +299,7 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
         key: &K,
         session: Window,
     ) -> Result<Option<V>, BoxError> {
-        context.read(|run| self.open(run)?.get(&run.stores, key, session))
+        context.read(|engine| self.open(engine)?.get(&engine.stores, key, session))
     }
 
     /// Sets the value of a session, or deletes it. Sessions are not merged. A value for a session that has expired counts as a
@@ -309,13 +311,13 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
         session: Window,
         value: Option<&V>,
     ) -> Result<(), BoxError> {
-        context.write(|run| {
+        context.write(|engine| {
             check(session)?;
-            let store = self.open(run)?;
+            let store = self.open(engine)?;
             let (key, suffix) = (store.format.keyed(key)?, Suffix::session(session.start, session.end));
-            store.put(run, &key, session, value)?;
-            if value.is_some() && run.stores.window(store.id, &key.bytes, suffix)?.is_none() {
-                run.drop_record(DropReason::Late);
+            store.put(engine, &key, session, value)?;
+            if value.is_some() && engine.stores.window(store.id, &key.bytes, suffix)?.is_none() {
+                engine.drop_record(DropReason::Late);
             }
             Ok(())
         })
@@ -333,8 +335,8 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
         self.0.entries(Ok(KeyRange::all()), inclusive(&times), item)
     }
 
-    fn open(&self, run: &Run) -> Result<Sessions<K, V>, Failure> {
-        Ok(Sessions { id: self.0.find(run)?, format: self.0.format.clone() })
+    fn open(&self, engine: &Engine) -> Result<Sessions<K, V>, Failure> {
+        Ok(Sessions { id: self.0.find(engine)?, format: self.0.format.clone() })
     }
 }
 
@@ -378,13 +380,13 @@ impl<T> Entries<T> {
         &mut self,
         context: &ProcessorContext<'_, '_, K, V>,
     ) -> Result<Option<T>, BoxError> {
-        context.read(|run| {
+        context.read(|engine| {
             if let Some(keys) = self.keys.take() {
-                let id = find(run, &self.name, self.kind)?;
+                let id = find(engine, &self.name, self.kind)?;
                 self.cursor = Some(Cursor::new(id, keys?, self.times.clone(), self.order));
             }
             let Some(cursor) = &mut self.cursor else { return Ok(None) };
-            cursor.next(&run.stores)?.map(&self.read).transpose()
+            cursor.next(&engine.stores)?.map(&self.read).transpose()
         })
     }
 

@@ -4,7 +4,7 @@ use crate::{
         error::{Error, Failure},
         windows::JoinWindows,
     },
-    processing::engine::{ClockId, InitContext, Run},
+    processing::engine::{ClockId, Engine, InitContext},
     state::{backend::Order, store::StoreId},
 };
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -24,44 +24,49 @@ type UnmatchedRecord = (Bytes, i64, bool, Bytes);
 
 impl UnmatchedRecords {
     pub(super) fn open(
-        opening: &mut InitContext<'_>,
+        init: &mut InitContext<'_>,
         name: Arc<str>,
         clock: ClockId,
         windows: JoinWindows,
         is_left: bool,
     ) -> Result<Self, Error> {
-        let store = opening.store(&name)?;
+        let store = init.store(&name)?;
         // After a restart, records may wait already.
-        if let Some(entry) = opening.stores.scan(store, &Bytes::new(), None, Order::Ascending).next() {
+        if let Some(entry) = init.stores.scan(store, &Bytes::new(), None, Order::Ascending).next() {
             let (key, _) = entry.map_err(Error::State)?;
-            opening.clocks.get(clock).first_unmatched =
-                key.first_chunk().copied().map_or(0, i64::from_be_bytes);
+            init.clocks.get(clock).first_unmatched = key.first_chunk().copied().map_or(0, i64::from_be_bytes);
         }
         Ok(Self { name, store, clock, windows, is_left })
     }
 
-    pub(super) fn add(&self, run: &mut Run, time: i64, key: &[u8], value: &[u8]) -> Result<(), Failure> {
-        let clock = run.clocks.get(self.clock);
+    pub(super) fn add(
+        &self,
+        engine: &mut Engine,
+        time: i64,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<(), Failure> {
+        let clock = engine.clocks.get(self.clock);
         clock.first_unmatched = clock.first_unmatched.min(time);
         let place = waiting_key(time, self.is_left, key);
-        let before = run.stores.get(self.store, &place)?;
-        run.put(self.store, &place, Some(add_to_list(before.as_ref(), self.is_left, value)))
+        let before = engine.stores.get(self.store, &place)?;
+        engine.put(self.store, &place, Some(add_to_list(before.as_ref(), self.is_left, value)))
     }
 
     /// Removes all values under a key of the store. Only the first call for a key reaches the changelog.
-    pub(super) fn remove(&self, run: &mut Run, place: &Bytes) -> Result<(), Failure> {
-        if run.stores.get(self.store, place)?.is_some() {
-            run.put(self.store, place, None)?;
+    pub(super) fn remove(&self, engine: &mut Engine, place: &Bytes) -> Result<(), Failure> {
+        if engine.stores.get(self.store, place)?.is_some() {
+            engine.put(self.store, place, None)?;
         }
         Ok(())
     }
 
     /// Returns the records of both sides that cannot find a partner any more, unless the search is deferred.
-    pub(super) fn expired(&self, run: &mut Run) -> Result<Vec<UnmatchedRecord>, Error> {
+    pub(super) fn expired(&self, engine: &mut Engine) -> Result<Vec<UnmatchedRecord>, Error> {
         let JoinWindows { before, after, grace, .. } = self.windows;
         let own_after = if self.is_left { after } else { before };
-        let (wall_time, interval) = (run.clocks.wall_time, run.clocks.emit_interval);
-        let clock = run.clocks.get(self.clock);
+        let (wall_time, interval) = (engine.clocks.wall_time, engine.clocks.emit_interval);
+        let clock = engine.clocks.get(self.clock);
         let stream_time = clock.stream_time;
         if clock.first_unmatched.saturating_add(own_after + grace) >= stream_time
             || !clock.throttle.admit(wall_time, interval)
@@ -71,7 +76,7 @@ impl UnmatchedRecords {
         let mut open = [false, false];
         let mut due = Vec::new();
         let mut first_waiting = i64::MAX;
-        'entries: for entry in run.stores.scan(self.store, &Bytes::new(), None, Order::Ascending) {
+        'entries: for entry in engine.stores.scan(self.store, &Bytes::new(), None, Order::Ascending) {
             let (key, values) = entry.map_err(Error::State)?;
             let broken = || Error::State("a record that waits for a partner is broken".into());
             let (head, _) = key.split_first_chunk::<9>().ok_or_else(broken)?;
@@ -91,7 +96,7 @@ impl UnmatchedRecords {
                 }
             }
         }
-        run.clocks.get(self.clock).first_unmatched = first_waiting;
+        engine.clocks.get(self.clock).first_unmatched = first_waiting;
         Ok(due)
     }
 }

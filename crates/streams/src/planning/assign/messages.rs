@@ -45,8 +45,8 @@ pub(crate) struct MemberInfo {
     /// The tasks whose state the program has, each with the sum of the offsets up to which it has the changelogs, or
     /// [`RUNNING`].
     pub(crate) state: BTreeMap<TaskId, i64>,
-    /// Changes with each join, because brokers otherwise see no reason for a new round.
-    pub(crate) round: u8,
+    /// Changes with each join, because brokers otherwise see no reason for a rebalance.
+    pub(crate) rebalance: u8,
     /// Not 0 if the member wants the whole application to stop.
     pub(crate) error: i32,
     /// `None` from Java, and from older versions of this library.
@@ -60,21 +60,21 @@ pub(crate) struct Report {
     pub(crate) ends: BTreeMap<TaskId, i64>,
     /// Standbys whose lag is acceptable.
     pub(crate) caught_up: BTreeSet<TaskId>,
-    /// Sub-topologies whose tasks stay together here, because they read a history.
-    pub(crate) reads_history: BTreeSet<i32>,
+    /// Sub-topologies whose tasks stay together here, because they read a backlog.
+    pub(crate) reads_backlog: BTreeSet<i32>,
 }
 
 impl Report {
     const ENDS: &str = "mainstem.ends";
     const CAUGHT_UP: &str = "mainstem.caught.up";
-    const READS_HISTORY: &str = "mainstem.reads.history";
+    const READS_BACKLOG: &str = "mainstem.reads.history";
 
     fn tags(&self) -> Vec<(&'static str, String)> {
         let list = |items: Vec<String>| items.join(",");
         vec![
             (Self::ENDS, list(self.ends.iter().map(|(task, end)| format!("{task}={end}")).collect())),
             (Self::CAUGHT_UP, list(self.caught_up.iter().map(ToString::to_string).collect())),
-            (Self::READS_HISTORY, list(self.reads_history.iter().map(ToString::to_string).collect())),
+            (Self::READS_BACKLOG, list(self.reads_backlog.iter().map(ToString::to_string).collect())),
         ]
     }
 
@@ -92,7 +92,7 @@ impl Report {
         Some(Self {
             ends: list(Self::ENDS)?.map(end).collect::<Option<_>>()?,
             caught_up: list(Self::CAUGHT_UP)?.map(task).collect::<Option<_>>()?,
-            reads_history: list(Self::READS_HISTORY)?.map(|id| id.parse().ok()).collect::<Option<_>>()?,
+            reads_backlog: list(Self::READS_BACKLOG)?.map(|id| id.parse().ok()).collect::<Option<_>>()?,
         })
     }
 }
@@ -113,7 +113,7 @@ impl MemberInfo {
             out.put_i64(*offsets);
             out.put_i16(-1);
         }
-        out.put_u8(self.round);
+        out.put_u8(self.rebalance);
         out.put_i32(self.error);
         let tags = self.report.as_ref().map(Report::tags).unwrap_or_default();
         put_length(&mut out, tags.len());
@@ -149,7 +149,7 @@ impl MemberInfo {
             process,
             host: std::str::from_utf8(&host).ok().and_then(|host| host.parse().ok()),
             state,
-            round: if version >= 8 { bytes.read_i8()?.cast_unsigned() } else { 0 },
+            rebalance: if version >= 8 { bytes.read_i8()?.cast_unsigned() } else { 0 },
             error: if version >= 9 { bytes.read_i32()? } else { 0 },
             report: if version >= WITH_TAGS {
                 let tag = |bytes: &mut Reader| Ok((bytes.read_bytes(false)?, bytes.read_bytes(false)?));
@@ -181,14 +181,14 @@ pub(crate) struct LeaderInfo {
     pub(crate) hosts: Hosts,
     /// 0, or why there is no assignment.
     pub(crate) error: i32,
-    /// When the member asks for another round, in milliseconds since 1970. 0 is at once, and `i64::MAX` never.
-    pub(crate) next_round: i64,
+    /// When the member asks for another rebalance, in milliseconds since 1970. 0 is at once, and `i64::MAX` never.
+    pub(crate) next_rebalance: i64,
 }
 
 impl Default for LeaderInfo {
     fn default() -> Self {
         let (tasks, standbys, hosts) = Default::default();
-        Self { tasks, standbys, hosts, error: 0, next_round: i64::MAX }
+        Self { tasks, standbys, hosts, error: 0, next_rebalance: i64::MAX }
     }
 }
 
@@ -232,7 +232,7 @@ impl LeaderInfo {
             }
         }
         out.put_i32(self.error);
-        out.put_i64(self.next_round);
+        out.put_i64(self.next_rebalance);
         out.freeze()
     }
 
@@ -258,7 +258,7 @@ impl LeaderInfo {
             standbys: standbys.into_iter().collect(),
             hosts,
             error: bytes.read_i32()?,
-            next_round: bytes.read_i64()?,
+            next_rebalance: bytes.read_i64()?,
         })
     }
 }
@@ -328,12 +328,12 @@ mod tests {
             process: Uuid::from_u128(7),
             host: Some("db.example:7070".parse().unwrap()),
             state: [(task(0, 1), RUNNING), (task(1, 0), 250)].into(),
-            round: 255,
+            rebalance: 255,
             error: 4,
             report: Some(Report {
                 ends: [(task(0, 1), 9), (task(0, 2), 0)].into(),
                 caught_up: [].into(),
-                reads_history: [0, 3].into(),
+                reads_backlog: [0, 3].into(),
             }),
         };
         assert_eq!(MemberInfo::decode(info.encode()).unwrap(), info);
@@ -348,7 +348,7 @@ mod tests {
             process: Uuid::from_u128(1),
             host: Some("h:80".parse().unwrap()),
             state: [(task(2, 3), 4)].into(),
-            round: 5,
+            rebalance: 5,
             error: 0,
             report: None,
         };
@@ -377,7 +377,7 @@ mod tests {
                 .into(),
                 standby: [("y:2".parse().unwrap(), [TopicPartition::new("c", 1)].into())].into(),
             },
-            next_round: 0,
+            next_rebalance: 0,
             ..LeaderInfo::default()
         };
         assert_eq!(LeaderInfo::decode(info.encode()).unwrap(), info);

@@ -5,7 +5,7 @@
 //! - A task with state runs where its state is up to date. The member that should have it gets a *warm-up* copy, and asks
 //!   for a rebalance when that has caught up (KIP-441).
 //! - The tasks of a sub-topology whose results must be in the order of time begin on one member. It asks for a rebalance
-//!   when it has read the history that it found.
+//!   when it has read the backlog that it found.
 //!
 //! State belongs to a process, so all members of a process have the same lag, and copies go to other processes.
 
@@ -28,7 +28,7 @@ pub(crate) struct Rules {
     pub(crate) acceptable_lag: i64,
     /// The sub-topologies that have changelogs.
     pub(crate) logged: BTreeSet<i32>,
-    /// Sets of sub-topologies whose tasks read a history on one member. Members name a set by its first.
+    /// Sets of sub-topologies whose tasks read a backlog on one member. Members name a set by its first.
     pub(crate) ordered: Vec<BTreeSet<i32>>,
 }
 
@@ -47,11 +47,11 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
     let shares = vec![Share::default(); members.len()];
     let mut placement = Placement { members, rules, states: States::of(members), shares };
     let mut left = tasks.clone();
-    for unit in &rules.ordered {
+    for component in &rules.ordered {
         let together: Vec<TaskId> =
-            tasks.iter().copied().filter(|task| unit.contains(&task.subtopology)).collect();
-        if let Some(reader) = placement.history_reader(unit, &together) {
-            left.retain(|task| !unit.contains(&task.subtopology));
+            tasks.iter().copied().filter(|task| component.contains(&task.subtopology)).collect();
+        if let Some(reader) = placement.backlog_reader(component, &together) {
+            left.retain(|task| !component.contains(&task.subtopology));
             placement.shares[reader].active.extend(together);
             placement.shares[reader].is_provisional = true;
         }
@@ -136,9 +136,9 @@ impl Placement<'_> {
         self.shares[member].active.len() + self.shares[member].standbys.len()
     }
 
-    /// The member that is to have all tasks of some sub-topologies: the one that reads their history, or any that has their
+    /// The member that is to have all tasks of some sub-topologies: the one that reads their backlog, or any that has their
     /// state if nobody runs them.
-    fn history_reader(&self, unit: &BTreeSet<i32>, tasks: &[TaskId]) -> Option<usize> {
+    fn backlog_reader(&self, component: &BTreeSet<i32>, tasks: &[TaskId]) -> Option<usize> {
         if tasks.len() < 2 || self.members.len() < 2 {
             return None;
         }
@@ -147,7 +147,7 @@ impl Placement<'_> {
             return all.find(|member| {
                 let Candidate { running, report, .. } = &self.members[*member];
                 tasks.iter().all(|task| running.contains(task))
-                    && report.as_ref().is_some_and(|report| !report.reads_history.is_disjoint(unit))
+                    && report.as_ref().is_some_and(|report| !report.reads_backlog.is_disjoint(component))
             });
         }
         // A member without a report would not say when it has finished.
@@ -271,13 +271,13 @@ mod tests {
     }
 
     #[test]
-    fn one_member_reads_a_history() {
+    fn one_member_reads_a_backlog() {
         let rules = Rules { ordered: vec![[0].into()], logged: [].into(), acceptable_lag: END, ..rules(0) };
         let together: [(&[i32], &[i32], bool); 2] = [(&[0, 1], &[], true), (&[], &[], false)];
         check(2, &[member(1, &[], &[]), member(2, &[], &[])], &rules, &together);
         let mut members = [member(1, &[0, 1], &[]), member(2, &[], &[])];
         check(2, &members, &rules, &[(&[0], &[], false), (&[1], &[], false)]);
-        members[0].report.as_mut().unwrap().reads_history.insert(0);
+        members[0].report.as_mut().unwrap().reads_backlog.insert(0);
         check(2, &members, &rules, &together);
     }
 }

@@ -1,5 +1,5 @@
 //! How an operator forwards its results: in batches whose type only the two ends know.
-use super::Run;
+use super::Engine;
 use crate::model::{
     error::Failure,
     record::{Datum, Headers, InputRecord, Origin, Record, RecordOrigin},
@@ -44,7 +44,7 @@ pub(crate) fn batch_of<M: Message>(message: M) -> Box<dyn Batch> {
 
 /// What an operator sees of its task while it works.
 pub(crate) struct Context<'a, M: Message> {
-    pub(crate) run: &'a mut Run,
+    pub(crate) engine: &'a mut Engine,
     pub(crate) node: usize,
     by_record: bool,
     /// How many messages will probably be forwarded.
@@ -55,10 +55,10 @@ pub(crate) struct Context<'a, M: Message> {
 }
 
 impl<'a, M: Message> Context<'a, M> {
-    pub(super) fn new(run: &'a mut Run, expected: usize) -> Self {
-        let node = run.node;
-        let by_record = run.nodes[node].by_record;
-        Self { run, node, by_record, expected, pending: Vec::new(), pending_for: Vec::new() }
+    pub(super) fn new(engine: &'a mut Engine, expected: usize) -> Self {
+        let node = engine.node;
+        let by_record = engine.nodes[node].by_record;
+        Self { engine, node, by_record, expected, pending: Vec::new(), pending_for: Vec::new() }
     }
 
     /// Hands a message to all operators behind this one.
@@ -67,16 +67,16 @@ impl<'a, M: Message> Context<'a, M> {
         if self.pending.len() == self.pending.capacity() {
             return self.forward_slowly(message);
         }
-        self.pending.push((self.run.current.index, message));
+        self.pending.push((self.engine.current.index, message));
         Ok(())
     }
 
     /// For the first message of a batch, and for all that go one by one.
     #[inline(never)]
     fn forward_slowly(&mut self, message: M) -> Result<(), Failure> {
-        let message = (self.run.current.index, message);
+        let message = (self.engine.current.index, message);
         if self.by_record {
-            return self.run.forward_now(None, Box::new(vec![message]));
+            return self.engine.forward_now(None, Box::new(vec![message]));
         }
         if self.pending.capacity() == 0 {
             self.pending.reserve_exact(std::mem::take(&mut self.expected));
@@ -85,12 +85,12 @@ impl<'a, M: Message> Context<'a, M> {
         Ok(())
     }
 
-    /// Hands on a message that belongs to another record than the one at hand.
+    /// Hands on a message that belongs to another record than the current one.
     pub(crate) fn forward_from(&mut self, origin: Origin, message: M) -> Result<(), Failure> {
         if !self.pending.is_empty() {
-            self.run.forward_now(None, Box::new(std::mem::take(&mut self.pending)))?;
+            self.engine.forward_now(None, Box::new(std::mem::take(&mut self.pending)))?;
         }
-        self.run.forward_from(origin, batch_of(message))
+        self.engine.forward_from(origin, batch_of(message))
     }
 
     /// Hands on a message that has waited in a store. Its dead letter would have the key and value that `stored` gives, and
@@ -101,7 +101,7 @@ impl<'a, M: Message> Context<'a, M> {
         stored: impl FnOnce(&M) -> Result<(Bytes, Option<Bytes>), Failure>,
     ) -> Result<(), Failure> {
         let Some((partition, offset)) =
-            self.run.current.position().filter(|_| self.run.errors.policy.reads_records())
+            self.engine.current.position().filter(|_| self.engine.errors.policy.reads_records())
         else {
             return self.forward(message);
         };
@@ -113,14 +113,14 @@ impl<'a, M: Message> Context<'a, M> {
 
     /// How many operators are behind this one.
     pub(crate) fn children(&self) -> usize {
-        self.run.nodes[self.node].children.len()
+        self.engine.nodes[self.node].children.len()
     }
 
     /// Hands a message to one of the operators behind this one.
     pub(crate) fn forward_to(&mut self, child: usize, message: M) -> Result<(), Failure> {
-        let message = (self.run.current.index, message);
+        let message = (self.engine.current.index, message);
         if self.by_record {
-            return self.run.forward_now(Some(child), Box::new(vec![message]));
+            return self.engine.forward_now(Some(child), Box::new(vec![message]));
         }
         match self.pending_for.iter_mut().find(|(found, _)| *found == child) {
             Some((_, messages)) => messages.push(message),
@@ -133,10 +133,10 @@ impl<'a, M: Message> Context<'a, M> {
     #[inline(never)]
     pub(super) fn finish(self) -> Result<(), Failure> {
         if !self.pending.is_empty() {
-            self.run.forward(self.node, Box::new(self.pending))?;
+            self.engine.forward(self.node, Box::new(self.pending))?;
         }
         for (child, messages) in self.pending_for {
-            self.run.forward_to(self.node, child, Box::new(messages))?;
+            self.engine.forward_to(self.node, child, Box::new(messages))?;
         }
         Ok(())
     }

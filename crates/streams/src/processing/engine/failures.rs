@@ -1,6 +1,6 @@
 //! What becomes of a record that fails or is dropped.
 
-use super::Run;
+use super::Engine;
 use crate::model::{
     drops::{DropReason, Drops},
     error::{Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, Failure, is_outage},
@@ -76,7 +76,7 @@ impl ErrorHandler {
     }
 }
 
-impl Run {
+impl Engine {
     /// Counts and logs the current record, which the current operator does not process.
     pub(crate) fn drop_record(&mut self, reason: DropReason) {
         let (node, timestamp) = (&self.nodes[self.node].name, self.current.timestamp);

@@ -1,8 +1,8 @@
 //! Operators, with their types and without.
 //!
-//! Generic code here is compiled for each operator of each program, so all that needs no type is left to [`Run`].
+//! Generic code here is compiled for each operator of each program, so all that needs no type is left to [`Engine`].
 use super::{
-    BoxFuture, Clocks, Run,
+    BoxFuture, Clocks, Engine,
     context::{Batch, Context, Index, Message},
 };
 use crate::{
@@ -23,7 +23,7 @@ pub(crate) trait Operator: Send + 'static {
     fn process(&mut self, context: &mut Context<'_, Self::Out>, message: Self::In) -> Result<(), Failure>;
 
     /// The cached store that this operator owns is flushed next. Changes that the operator has kept go into it now.
-    fn write_back(&mut self, _run: &mut Run) -> Result<(), Failure> {
+    fn write_back(&mut self, _run: &mut Engine) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -36,8 +36,8 @@ pub(crate) trait Operator: Send + 'static {
         Ok(())
     }
 
-    /// The task commits. Results that this operator has put off go downstream now.
-    fn catch_up(&mut self, _context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+    /// The task commits. Results that this operator has deferred go downstream now.
+    fn emit_deferred(&mut self, _context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -65,7 +65,7 @@ pub(crate) trait Operator: Send + 'static {
 /// When an operator sends on what it has held back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Release {
-    /// The record at hand has gone down all paths.
+    /// The current record has gone down all paths.
     EndOfRecord,
     /// The task commits, and nothing before the operator holds anything back any more.
     Commit,
@@ -75,50 +75,50 @@ pub(crate) enum Release {
 pub(crate) enum Callback {
     WriteBack,
     Flushed(FlushedEntry),
-    CatchUp,
+    EmitDeferred,
     Punctuate(Timer, i64),
     Release(Release),
 }
 
 /// An operator whose types are not known here.
 pub(crate) trait Node: Send {
-    fn process(&mut self, run: &mut Run, batch: Box<dyn Batch>) -> Result<(), Failure>;
+    fn process(&mut self, engine: &mut Engine, batch: Box<dyn Batch>) -> Result<(), Failure>;
     /// Returns whether a record was released.
-    fn call(&mut self, run: &mut Run, callback: Callback) -> Result<bool, Failure>;
+    fn call(&mut self, engine: &mut Engine, callback: Callback) -> Result<bool, Failure>;
     fn close(&mut self) -> Option<BoxFuture<()>>;
 }
 
 impl<O: Operator> Node for O {
-    fn process(&mut self, run: &mut Run, batch: Box<dyn Batch>) -> Result<(), Failure> {
+    fn process(&mut self, engine: &mut Engine, batch: Box<dyn Batch>) -> Result<(), Failure> {
         let batch = (batch as Box<dyn Any>).downcast::<Vec<(Index, O::In)>>();
         let batch = batch.expect("the typed streams of the DSL connect only operators that fit");
-        let mut context = Context::new(run, batch.len());
+        let mut context = Context::new(engine, batch.len());
         for (index, message) in *batch {
-            context.run.enter(index, message.timestamp(), message.headers())?;
+            context.engine.enter(index, message.timestamp(), message.headers())?;
             let processed = match message.timestamp() {
                 ..=LONGEST => Operator::process(self, &mut context, message),
                 time => Err(Failure::invalid_timestamp(time)),
             };
             if let Err(failure) = processed {
-                context.run.failed(context.node, failure)?;
+                context.engine.failed(context.node, failure)?;
             }
         }
         context.finish()
     }
 
-    fn call(&mut self, run: &mut Run, callback: Callback) -> Result<bool, Failure> {
-        let mut context = Context::new(run, 1);
+    fn call(&mut self, engine: &mut Engine, callback: Callback) -> Result<bool, Failure> {
+        let mut context = Context::new(engine, 1);
         let result = match callback {
             // No single record is to blame, so the policy is not asked.
-            Callback::WriteBack => return self.write_back(context.run).and(Ok(false)),
+            Callback::WriteBack => return self.write_back(context.engine).and(Ok(false)),
             Callback::Flushed(entry) => self.flushed(&mut context, entry).and(Ok(false)),
-            Callback::CatchUp => self.catch_up(&mut context).and(Ok(false)),
+            Callback::EmitDeferred => self.emit_deferred(&mut context).and(Ok(false)),
             Callback::Punctuate(timer, time) => self.punctuate(&mut context, timer, time).and(Ok(false)),
             Callback::Release(moment) => self.release(&mut context, moment),
         };
         let is_released = !matches!(result, Ok(false));
         if let Err(failure) = result {
-            context.run.failed(context.node, failure)?;
+            context.engine.failed(context.node, failure)?;
         }
         context.finish().and(Ok(is_released))
     }
@@ -135,13 +135,13 @@ pub(crate) type NodeFactory = Arc<dyn Fn(&mut InitContext<'_>) -> Result<Box<dyn
 pub(crate) fn factory<O: Operator>(
     open: impl Fn(&mut InitContext<'_>) -> Result<O, Error> + Send + Sync + 'static,
 ) -> NodeFactory {
-    Arc::new(move |opening| Ok(Box::new(open(opening)?)))
+    Arc::new(move |init| Ok(Box::new(open(init)?)))
 }
 
 /// What follows for an operator from the others in its topology.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct NodeTraits {
-    /// Whether records must go through one by one. See `topology::stretches`.
+    /// Whether records must go through one by one. See `topology::batching`.
     pub(crate) by_record: bool,
     /// How many async operators its records wait for. See `topology::timing`.
     pub(crate) stage: usize,

@@ -6,8 +6,9 @@
 //! blocked the task.
 
 use super::{
-    Batch, Callback, Run,
+    Callback, Engine,
     calls::{BoxFuture, Call, Caller, Concurrency, Results},
+    context::Batch,
 };
 use crate::{
     model::{
@@ -82,7 +83,7 @@ impl Stages {
         self.stream_time = self.stream_time.max(time);
     }
 
-    /// Stream time as the operator at hand knows it.
+    /// Stream time as the current operator knows it.
     pub(crate) fn stream_time(&self) -> i64 {
         self.current.checked_sub(1).map_or(self.stream_time, |before| self.queues[before].stream_time)
     }
@@ -144,8 +145,8 @@ impl Stages {
     }
 }
 
-impl Run {
-    /// Starts a call of the operator at hand. Calls with the same `key` run one after the other.
+impl Engine {
+    /// Starts a call of the current operator. Calls with the same `key` run one after the other.
     pub(crate) fn start_call(
         &mut self,
         key: Option<u64>,
@@ -180,7 +181,7 @@ impl Run {
         queue.entries.push_back(delayed);
     }
 
-    /// Runs the timers on stream time of the stage at hand, and tells the later stages if they have processors.
+    /// Runs the timers on stream time of the current stage, and tells the later stages if they have processors.
     pub(crate) fn tick(&mut self) -> Result<(), Failure> {
         let (stage, now) = (self.stages.current, self.stages.stream_time());
         if now < 0 {
@@ -281,7 +282,7 @@ impl Run {
     }
 }
 
-impl Drop for Run {
+impl Drop for Engine {
     fn drop(&mut self) {
         self.close();
     }

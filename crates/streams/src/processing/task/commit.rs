@@ -26,21 +26,21 @@ impl Task {
     /// The changelogs of the task's stores, with the offset up to which the state has them.
     pub fn changelogs(&self) -> Result<Vec<(TopicPartition, Option<i64>)>, Error> {
         let offset = |(name, topic): (&str, &Arc<str>)| {
-            let restored = self.run.stores.state().restored(name, self.partition)?;
+            let restored = self.engine.stores.state().restored(name, self.partition)?;
             let at = TopicPartition::new(Arc::clone(topic), self.partition);
             Ok((at, restored.map(|restored| restored.offset)))
         };
-        self.run.stores.changelogs().map(offset).collect()
+        self.engine.stores.changelogs().map(offset).collect()
     }
 
     /// How many changes of stores wait for the next commit. They take memory until then.
     pub fn uncommitted(&self) -> usize {
-        self.run.stores.uncommitted() + self.run.held.records
+        self.engine.stores.uncommitted() + self.engine.held.records
     }
 
     /// Estimates the size of these changes, in bytes.
     pub fn uncommitted_bytes(&self) -> usize {
-        self.run.stores.uncommitted_bytes() + self.run.held.bytes
+        self.engine.stores.uncommitted_bytes() + self.engine.held.bytes
     }
 
     /// Sends on what caches hold back, and gives everything that belongs to the commit. The task rests until
@@ -51,16 +51,18 @@ impl Task {
         assert!(!self.committing, "a task has one commit at a time");
         self.limit_results(None);
         let mut records = Vec::new();
-        while let Progress::AwaitsCalls { .. } = self.drain(self.run.clocks.wall_time, None, &mut records)? {
-            self.run.host.wait();
+        while let Progress::AwaitsCalls { .. } =
+            self.drain(self.engine.clocks.wall_time, None, &mut records)?
+        {
+            self.engine.host.wait();
         }
         self.committing = true;
-        self.run.held = HeldBack::default();
-        records.extend(self.run.stores.take_log());
+        self.engine.held = HeldBack::default();
+        records.extend(self.engine.stores.take_log());
         let partitions = &self.inputs.partitions;
         let offsets =
             partitions.iter().filter_map(|partition| Some((partition.at.clone(), partition.position?)));
-        Ok(Commit { records, offsets: offsets.collect(), writes: self.run.stores.take_writes() })
+        Ok(Commit { records, offsets: offsets.collect(), writes: self.engine.stores.take_writes() })
     }
 
     /// Writes the state of a commit whose records and offsets are safe.
@@ -72,7 +74,7 @@ impl Task {
         changelog_ends: &BTreeMap<Arc<str>, i64>,
     ) -> Result<(), Error> {
         let writes = self.end_commit(commit, changelog_ends);
-        self.run.stores.state().write(writes).inspect_err(|_| self.committing = true)
+        self.engine.stores.state().write(writes).inspect_err(|_| self.committing = true)
     }
 
     /// As [`committed`](Self::committed), for a caller that writes the state of several tasks at once. The task must take
@@ -88,10 +90,10 @@ impl Task {
             let row = MetaRow::Input { topic: &partition.at.topic, partition: partition.at.partition };
             rows.push((row.key(), Some(layout::row([position, partition.processed_time]))));
         }
-        for (name, topic) in self.run.stores.changelogs() {
+        for (name, topic) in self.engine.stores.changelogs() {
             if let Some(end) = changelog_ends.get(topic) {
                 let row = MetaRow::Changelog { name, partition: self.partition };
-                rows.push((row.key(), Some(layout::row([*end, self.run.clocks.wall_time]))));
+                rows.push((row.key(), Some(layout::row([*end, self.engine.clocks.wall_time]))));
             }
         }
         layout::add_rows(&mut writes, rows);
@@ -102,11 +104,11 @@ impl Task {
     pub(super) fn read_positions(&mut self) -> Result<(), Error> {
         for partition in &mut self.inputs.partitions {
             let row = MetaRow::Input { topic: &partition.at.topic, partition: partition.at.partition };
-            let found = self.run.stores.state().get(&row.key())?;
+            let found = self.engine.stores.state().get(&row.key())?;
             if let Some([position, time]) = found.and_then(|row| layout::numbers(&row)) {
                 partition.position = Some(position);
                 (partition.time, partition.processed_time) = (time, time);
-                self.run.stages.restore_stream_time(time);
+                self.engine.stages.restore_stream_time(time);
             }
         }
         Ok(())

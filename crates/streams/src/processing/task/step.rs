@@ -114,7 +114,7 @@ impl Task {
                 return Ok(Step::NeedsInput { until });
             }
             Progress::NeedsInput { .. } | Progress::AwaitsCalls { .. } if self.waiting() == waiting => {
-                self.run.host.wait();
+                self.engine.host.wait();
             }
             _ => {}
         }
@@ -132,7 +132,7 @@ impl Task {
         self.begin(wall_time)?;
         (self.flush.next_store, self.flush.releasing) = (0, None);
         let progress = self.run_timers().and_then(|()| self.process(limit)).map_err(fatal)?;
-        outputs.append(&mut self.run.outputs);
+        outputs.append(&mut self.engine.outputs);
         Ok(progress)
     }
 
@@ -147,39 +147,39 @@ impl Task {
     ) -> Result<Progress, Error> {
         self.begin(wall_time)?;
         let progress = self.send_held(deadline).map_err(fatal)?;
-        outputs.append(&mut self.run.outputs);
+        outputs.append(&mut self.engine.outputs);
         Ok(progress)
     }
 
     /// Whether the task has an async operator.
     pub(crate) fn makes_calls(&self) -> bool {
-        self.run.stages.has_callers()
+        self.engine.stages.has_callers()
     }
 
     /// The time up to which the results of its calls are ready. `i64::MAX` if no others are on their way.
     pub(crate) fn ready_up_to(&mut self) -> i64 {
-        self.run.stages.ready_up_to()
+        self.engine.stages.ready_up_to()
     }
 
     /// Holds results of calls back that are later than `limit`. Each step then hands on all the others, whatever its
     /// deadline is, so that tasks with the same limit stay together.
     pub(crate) fn limit_results(&mut self, limit: Option<i64>) {
-        self.run.stages.result_limit = limit;
+        self.engine.stages.result_limit = limit;
     }
 
     fn begin(&mut self, wall_time: i64) -> Result<(), Error> {
         assert!(!self.committing, "a task takes no step before its commit has ended");
-        self.run.clocks.wall_time = wall_time;
-        self.run.errors.drops.report(wall_time);
-        while self.run.stages.result_limit.is_some() && self.run.resume().map_err(fatal)? {}
+        self.engine.clocks.wall_time = wall_time;
+        self.engine.errors.drops.report(wall_time);
+        while self.engine.stages.result_limit.is_some() && self.engine.resume().map_err(fatal)? {}
         Ok(())
     }
 
     fn run_timers(&mut self) -> Result<(), Failure> {
-        let now = self.run.clocks.wall_time;
-        while let Some((node, timer)) = self.run.clocks.punctuations.next_due(Clock::WallTime, now) {
-            self.run.call(node, Callback::Punctuate(timer, now))?;
-            self.run.settle()?;
+        let now = self.engine.clocks.wall_time;
+        while let Some((node, timer)) = self.engine.clocks.punctuations.next_due(Clock::WallTime, now) {
+            self.engine.call(node, Callback::Punctuate(timer, now))?;
+            self.engine.settle()?;
         }
         Ok(())
     }
@@ -190,11 +190,11 @@ impl Task {
         let mut began = limit.deadline.map(|_| Instant::now());
         loop {
             if !self.send_next()? {
-                let until = self.run.clocks.punctuations.next_wall_time();
+                let until = self.engine.clocks.punctuations.next_wall_time();
                 if self.inputs.is_empty() && self.flush.entries.is_empty() {
                     return Ok(Progress::NeedsInput { until });
                 }
-                if !self.run.stages.has_room(0) {
+                if !self.engine.stages.has_room(0) {
                     return Ok(Progress::AwaitsCalls { until });
                 }
                 let size = if self.one_by_one { 1 } else { batch }.min(left);
@@ -211,7 +211,7 @@ impl Task {
                 let times = input.records.iter().map(|record| record.timestamp);
                 let newest = times.filter(|time| *time <= LONGEST).max().unwrap_or(-1);
                 partition.processed_time = partition.processed_time.max(newest);
-                self.run.process(
+                self.engine.process(
                     partition.source,
                     partition.at.clone(),
                     input.records,
@@ -233,17 +233,19 @@ impl Task {
     fn send_held(&mut self, deadline: Option<Instant>) -> Result<Progress, Failure> {
         loop {
             if !self.send_next()? {
-                if self.run.stages.delayed() > 0 {
+                if self.engine.stages.delayed() > 0 {
                     return Ok(Progress::AwaitsCalls { until: None });
                 }
                 if !self.take_held()? {
-                    return Ok(Progress::NeedsInput { until: self.run.clocks.punctuations.next_wall_time() });
+                    return Ok(Progress::NeedsInput {
+                        until: self.engine.clocks.punctuations.next_wall_time(),
+                    });
                 }
             }
             // Looking for more is no work, or a deadline that has passed would never let the task finish.
             let has_work = !self.flush.entries.is_empty()
                 || self.flush.releasing.is_some()
-                || self.run.stages.delayed() > 0;
+                || self.engine.stages.delayed() > 0;
             if has_work && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Ok(Progress::Again);
             }
@@ -252,59 +254,59 @@ impl Task {
 
     /// Hands on one result of a call, one entry of a cache or one held record. Returns whether it could.
     fn send_next(&mut self) -> Result<bool, Failure> {
-        if self.run.resume()? {
+        if self.engine.resume()? {
             return Ok(true);
         }
-        if !self.run.stages.has_room(0) {
+        if !self.engine.stages.has_room(0) {
             return Ok(false);
         }
         if let Some(entry) = self.flush.entries.pop_front() {
-            self.run.call(self.flush.owner, Callback::Flushed(entry))?;
+            self.engine.call(self.flush.owner, Callback::Flushed(entry))?;
             if self.flush.entries.is_empty() {
-                self.run.held.flushing = None;
+                self.engine.held.flushing = None;
             }
         } else if let Some(at) = self.flush.releasing {
-            if !self.run.call(at, Callback::Release(Release::Commit))? {
+            if !self.engine.call(at, Callback::Release(Release::Commit))? {
                 self.flush.releasing = None;
             }
         } else {
             return Ok(false);
         }
-        self.run.settle().map(|()| true)
+        self.engine.settle().map(|()| true)
     }
 
     /// Finds the next thing that is held back: final results, then caches in their order, and when all these are empty,
     /// what joins hold. Returns whether to go on.
     fn take_held(&mut self) -> Result<bool, Failure> {
-        let (run, flush) = (&mut self.run, &mut self.flush);
+        let (engine, flush) = (&mut self.engine, &mut self.flush);
         if flush.next_store == 0 {
             // The state may forget final results with the commit.
-            for at in 0..run.nodes.len() {
-                run.call(at, Callback::CatchUp)?;
-                run.settle()?;
+            for at in 0..engine.nodes.len() {
+                engine.call(at, Callback::EmitDeferred)?;
+                engine.settle()?;
             }
         }
-        for (store, owner) in run.stores.cached().into_iter().skip(flush.next_store) {
+        for (store, owner) in engine.stores.cached().into_iter().skip(flush.next_store) {
             flush.next_store += 1;
             if let Some(owner) = owner {
-                run.call(owner, Callback::WriteBack)?;
+                engine.call(owner, Callback::WriteBack)?;
             }
-            let entries = run.stores.flush(store)?;
+            let entries = engine.stores.flush(store)?;
             flush.has_sent |= !entries.is_empty();
             if let Some(owner) = owner.filter(|_| !entries.is_empty()) {
                 (flush.entries, flush.owner) = (entries.into(), owner);
-                run.held.flushing = run.stages.has_callers().then_some(store);
+                engine.held.flushing = engine.stages.has_callers().then_some(store);
                 return Ok(true);
             }
         }
         flush.next_store = 0;
-        if std::mem::take(&mut flush.has_sent) || run.stages.delayed() > 0 {
+        if std::mem::take(&mut flush.has_sent) || engine.stages.delayed() > 0 {
             return Ok(true);
         }
-        for at in 0..run.nodes.len() {
-            if run.call(at, Callback::Release(Release::Commit))? {
+        for at in 0..engine.nodes.len() {
+            if engine.call(at, Callback::Release(Release::Commit))? {
                 flush.releasing = Some(at);
-                return run.settle().map(|()| true);
+                return engine.settle().map(|()| true);
             }
         }
         Ok(false)

@@ -71,7 +71,7 @@ struct Inner {
     /// Stores and topics that got a generated name, with the calls that would have given one.
     unnamed: BTreeMap<String, &'static str>,
     /// Stores that belong to no operator.
-    free_stores: Vec<StoreSpec>,
+    user_stores: Vec<StoreSpec>,
 }
 
 impl Graph {
@@ -114,7 +114,7 @@ impl Graph {
     }
 
     pub(crate) fn add_store(&self, store: StoreSpec) {
-        self.lock().free_stores.push(store);
+        self.lock().user_stores.push(store);
     }
 
     /// Adds one operator with its own stores.
@@ -195,7 +195,7 @@ impl Graph {
         timestamps: Timestamps,
         make: NodeFactory,
     ) -> GraphId {
-        let topics = stream.topics.iter().map(|topic| SourceTopic::outside(topic)).collect();
+        let topics = stream.topics.iter().map(|topic| SourceTopic::external(topic)).collect();
         let id = self.add(name, &[], move |builder, site| match pattern {
             Some(pattern) => builder.pattern_source(&site.name, &pattern, timestamps, make),
             None => builder.source(&site.name, topics, timestamps, make),
@@ -244,7 +244,7 @@ impl Graph {
         for (what, call) in std::mem::take(&mut inner.unnamed) {
             builder.unnamed(&what, call);
         }
-        for store in std::mem::take(&mut inner.free_stores) {
+        for store in std::mem::take(&mut inner.user_stores) {
             builder.add_store(store);
         }
         inner.write(&mut builder);

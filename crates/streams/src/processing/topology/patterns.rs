@@ -55,7 +55,7 @@ impl Topology {
                 topics.clear();
                 for topic in &candidates {
                     if pattern.matches(topic)? {
-                        topics.push(SourceTopic::outside(topic));
+                        topics.push(SourceTopic::external(topic));
                     }
                 }
             }

@@ -1,6 +1,6 @@
 //! The operators of a topology with their places, as Java's `InternalTopologyBuilder` collects them.
 
-use super::{TopicPattern, describe, stretches, timing};
+use super::{TopicPattern, batching, describe, timing};
 use crate::{
     model::{
         error::{Error, Failure},
@@ -111,12 +111,12 @@ pub(crate) struct SourceTopic {
 
 impl SourceTopic {
     /// A topic of somebody else.
-    pub(crate) fn outside(name: &str) -> Self {
+    pub(crate) fn external(name: &str) -> Self {
         Self { name: name.into(), internal: false, partitions: None }
     }
 
     /// A topic that the application owns.
-    pub(crate) fn inside(name: String) -> Self {
+    pub(crate) fn internal(name: String) -> Self {
         Self { name: name.into(), internal: true, partitions: None }
     }
 
@@ -229,7 +229,7 @@ impl Builder {
     }
 
     /// A processor that a user has written.
-    pub(crate) fn free_processor(&mut self, name: &str, make: NodeFactory, parents: &[String]) {
+    pub(crate) fn user_processor(&mut self, name: &str, make: NodeFactory, parents: &[String]) {
         self.add(name, PlanKind::Processor { sees_time: true }, Some(make), parents);
         self.set_role(name, Role::Lookup);
     }
@@ -240,7 +240,7 @@ impl Builder {
 
     /// A global table: the source and the processor that Java has for it, and what fills its store.
     pub(crate) fn global(&mut self, source: &str, processor: &str, store: &StoreSpec, table: GlobalSource) {
-        let topics = vec![SourceTopic::outside(&table.topic)];
+        let topics = vec![SourceTopic::external(&table.topic)];
         self.add(source, PlanKind::Source { topics, pattern: None, timestamps: None }, None, &[]);
         self.add(processor, PlanKind::Processor { sees_time: false }, None, &[source.to_owned()]);
         self.globals.push(table);
@@ -321,8 +321,8 @@ impl Builder {
                 }
             }
         }
-        stretches::mark(&mut plan);
-        timing::mark(&mut plan);
+        batching::annotate(&mut plan);
+        timing::annotate(&mut plan);
         Ok(plan)
     }
 

@@ -3,7 +3,7 @@
 use super::{Plan, Role};
 use std::{collections::BTreeSet, sync::Arc};
 
-pub(super) fn mark(plan: &mut Plan) {
+pub(super) fn annotate(plan: &mut Plan) {
     let ancestors = ancestors(plan);
     remove_caches_before_lookups(plan, &ancestors);
     for at in 0..plan.nodes.len() {

@@ -3,7 +3,7 @@
 use super::{MAX_SLEEP, step_size::StepSize};
 use crate::{
     cluster::opening::OpenTask,
-    instance::{barriers::Mark, local_tasks::Ownership, metrics::TaskGauges},
+    instance::{barriers::Barrier, local_tasks::Ownership, metrics::TaskGauges},
     model::record::InputRecord,
     processing::task::Task,
 };
@@ -15,7 +15,7 @@ use std::{
 
 pub(super) struct ActiveTask {
     pub(super) task: Task,
-    pub(super) inputs: BTreeMap<TopicPartition, Feed>,
+    pub(super) inputs: BTreeMap<TopicPartition, InputBuffer>,
     /// The offsets that the group knows.
     pub(super) committed: BTreeMap<TopicPartition, i64>,
     /// When a timer of the task is due. The wall clock may jump until then.
@@ -32,7 +32,7 @@ pub(super) struct ActiveTask {
 
 /// What a task was given of one input.
 #[derive(Debug, Default)]
-pub(super) struct Feed {
+pub(super) struct InputBuffer {
     /// The number of records and of bytes of each batch that is not processed to its end.
     batches: VecDeque<(usize, usize)>,
     /// The sums of these.
@@ -44,7 +44,7 @@ pub(super) struct Feed {
     pub(super) is_paused: bool,
 }
 
-impl Feed {
+impl InputBuffer {
     pub(super) fn add(&mut self, records: &[InputRecord], bytes: usize) {
         let Some(last) = records.last() else { return };
         self.batches.push_back((records.len(), bytes));
@@ -73,7 +73,7 @@ impl ActiveTask {
     pub(super) fn new(OpenTask { task, starts, has_new_start, committed, ownership }: OpenTask) -> Self {
         Self {
             task,
-            inputs: starts.into_iter().map(|(at, _)| (at, Feed::default())).collect(),
+            inputs: starts.into_iter().map(|(at, _)| (at, InputBuffer::default())).collect(),
             committed,
             // The first step finds out when the timers are due.
             timer: Some(Instant::now()),
@@ -111,14 +111,18 @@ impl ActiveTask {
             || now.saturating_duration_since(*self.idle_since.get_or_insert(now)) < max_idle
     }
 
-    /// How many records the task can take before one comes that is newer than a mark.
-    pub(super) fn covered_by(&self, mark: &Mark) -> usize {
-        let covered = |(at, feed): (&TopicPartition, &Feed)| {
+    /// How many records the task can take before one comes that is newer than a barrier.
+    pub(super) fn covered_by(&self, barrier: &Barrier) -> usize {
+        let covered = |(at, buffer): (&TopicPartition, &InputBuffer)| {
             let waiting = self.task.waiting_in(at);
-            if waiting == 0 || feed.last.is_some_and(|(_, came)| came < mark.began) {
+            if waiting == 0 || buffer.last.is_some_and(|(_, came)| came < barrier.began) {
                 return usize::MAX;
             }
-            mark.before.get(at).and_then(|end| usize::try_from(end - feed.head(waiting)).ok()).unwrap_or(0)
+            barrier
+                .before
+                .get(at)
+                .and_then(|end| usize::try_from(end - buffer.head(waiting)).ok())
+                .unwrap_or(0)
         };
         self.inputs.iter().map(covered).min().unwrap_or(usize::MAX)
     }
@@ -129,11 +133,11 @@ impl ActiveTask {
         if self.task.waiting_in(at) > 0 { None } else { Some(consumer.position(at)?.offset) }
     }
 
-    /// Whether the task has processed everything that its inputs had at the end of a mark.
-    pub(super) fn has_passed(&self, mark: &Mark, consumer: &Consumer) -> bool {
-        self.inputs.iter().all(|(at, feed)| {
-            let next = self.drained_to(at, consumer).unwrap_or_else(|| feed.head(self.task.waiting_in(at)));
-            mark.after.get(at).is_none_or(|end| next >= *end)
+    /// Whether the task has processed everything that its inputs had at the end of a barrier.
+    pub(super) fn has_passed(&self, barrier: &Barrier, consumer: &Consumer) -> bool {
+        self.inputs.iter().all(|(at, buffer)| {
+            let next = self.drained_to(at, consumer).unwrap_or_else(|| buffer.head(self.task.waiting_in(at)));
+            barrier.after.get(at).is_none_or(|end| next >= *end)
         })
     }
 
@@ -176,10 +180,10 @@ mod tests {
 
     #[test]
     fn a_batch_takes_memory_until_its_last_record() {
-        let mut feed = Feed::default();
-        feed.add(&[InputRecord::default(), InputRecord::default()], 100);
-        feed.add(&[InputRecord { offset: 7, ..InputRecord::default() }], 10);
-        assert_eq!([3, 2, 1, 0].map(|waiting| feed.bytes(waiting)), [110, 110, 10, 0]);
-        assert_eq!(feed.head(1), 7);
+        let mut buffer = InputBuffer::default();
+        buffer.add(&[InputRecord::default(), InputRecord::default()], 100);
+        buffer.add(&[InputRecord { offset: 7, ..InputRecord::default() }], 10);
+        assert_eq!([3, 2, 1, 0].map(|waiting| buffer.bytes(waiting)), [110, 110, 10, 0]);
+        assert_eq!(buffer.head(1), 7);
     }
 }

@@ -13,11 +13,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long tasks wait for one that should keep pace with them.
-const MAX_PACE_WAIT: Duration = Duration::from_secs(10);
+/// How long tasks wait for one that should stay aligned with them.
+const MAX_ALIGNMENT_WAIT: Duration = Duration::from_secs(10);
 
-/// A mark that is not reached after this time is taken again, because the log may have been truncated.
-const MAX_MARK_WAIT: Duration = Duration::from_secs(5);
+/// A barrier that is not reached after this time is taken again, because the log may have been truncated.
+const MAX_BARRIER_WAIT: Duration = Duration::from_secs(5);
 
 /// How far the tasks of a group may go in their next steps.
 #[derive(Clone, Copy)]
@@ -30,7 +30,7 @@ pub(super) struct StepBound {
 
 pub(super) struct Aligner {
     shared: Arc<Shared>,
-    /// Since when the tasks of a unit wait for one of them.
+    /// Since when the tasks of a component wait for one of them.
     waiting_since: HashMap<i32, Instant>,
 }
 
@@ -47,13 +47,13 @@ impl Aligner {
         now: Instant,
     ) -> Result<StepBound, Error> {
         const CLOSED: Result<StepBound, Error> = Ok(StepBound { records: 0, up_to: None });
-        let unit = tasks.unit(group[0]);
+        let component = tasks.component(group[0]);
         // Opening a task ends by itself. Whoever went ahead meanwhile would make its records late.
-        if tasks.writes_for_others(unit) && tasks.opening().any(|id| tasks.unit(*id) == unit) {
+        if tasks.writes_for_others(component) && tasks.opening().any(|id| tasks.component(*id) == component) {
             return CLOSED;
         }
         if group.iter().all(|id| tasks.active[id].task.waiting() == 0) {
-            self.waiting_since.remove(&unit);
+            self.waiting_since.remove(&component);
             return CLOSED;
         }
         let records = self.covered(tasks, consumer, group);
@@ -70,29 +70,31 @@ impl Aligner {
             // A task whose calls are at their limit takes nothing, and the others must not get ahead of it.
             let step = if running.task.makes_calls() { 1 } else { running.step_size.records().min(records) };
             inputs.push(match running.task.reach(step)? {
-                Some(up_to) if !waits => Input::Waits { up_to },
-                None if !running.expects_records(consumer) => Input::Ended,
-                _ => Input::Comes,
+                Some(up_to) if !waits => Input::Buffered { up_to },
+                None if !running.expects_records(consumer) => Input::Idle,
+                _ => Input::Lagging,
             });
         }
         if let Some(up_to) = alignment::up_to(inputs.iter().copied()) {
-            self.waiting_since.remove(&unit);
+            self.waiting_since.remove(&component);
             return Ok(StepBound { records, up_to: Some(up_to) });
         }
         // A partition without a leader must not stop the others for ever.
-        if now.saturating_duration_since(*self.waiting_since.entry(unit).or_insert(now)) < MAX_PACE_WAIT {
+        if now.saturating_duration_since(*self.waiting_since.entry(component).or_insert(now))
+            < MAX_ALIGNMENT_WAIT
+        {
             return CLOSED;
         }
         Ok(StepBound {
             records,
-            up_to: alignment::up_to(inputs.into_iter().filter(|input| *input != Input::Comes)),
+            up_to: alignment::up_to(inputs.into_iter().filter(|input| *input != Input::Lagging)),
         })
     }
 
     /// How many records each task of a group can take without running ahead of the writers of an empty input.
     fn covered(&self, tasks: &TaskSet, consumer: &Consumer, group: &[TaskId]) -> usize {
-        let unit = tasks.unit(group[0]);
-        let Some(reader) = self.shared.flow.readers.get(&unit) else { return usize::MAX };
+        let component = tasks.component(group[0]);
+        let Some(reader) = self.shared.dataflow.readers.get(&component) else { return usize::MAX };
         let tasks = || group.iter().map(|id| &tasks.active[id]);
         let mut empty = tasks()
             .flat_map(ActiveTask::empty_inputs)
@@ -101,15 +103,15 @@ impl Aligner {
         if empty.peek().is_none() {
             return usize::MAX;
         }
-        let Some(mark) = self.shared.marks.last(unit) else {
-            self.shared.marks.request(unit);
+        let Some(barrier) = self.shared.barriers.last(component) else {
+            self.shared.barriers.request(component);
             return 0;
         };
         let is_reached =
-            empty.all(|at| consumer.position(at).map(|next| next.offset) >= mark.after.get(at).copied());
-        let covered = tasks().map(|running| running.covered_by(&mark)).min().unwrap_or(0);
-        if covered == 0 || (!is_reached && mark.began.elapsed() > MAX_MARK_WAIT) {
-            self.shared.marks.request(unit);
+            empty.all(|at| consumer.position(at).map(|next| next.offset) >= barrier.after.get(at).copied());
+        let covered = tasks().map(|running| running.covered_by(&barrier)).min().unwrap_or(0);
+        if covered == 0 || (!is_reached && barrier.began.elapsed() > MAX_BARRIER_WAIT) {
+            self.shared.barriers.request(component);
         }
         if is_reached { covered } else { 0 }
     }

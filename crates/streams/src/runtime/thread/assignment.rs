@@ -1,6 +1,11 @@
 //! Opens and closes the tasks of a stream thread, as its group and the topics say.
 
-use super::{StreamThread, active::ActiveTask, committing::Scope, group::GroupPhase};
+use super::{
+    StreamThread,
+    active::ActiveTask,
+    committing::Scope,
+    group::{GroupPhase, NextRebalance},
+};
 use crate::{
     cluster::{membership::GroupEvent, opening::OpenTask},
     model::{error::Error, ids::TaskId},
@@ -16,7 +21,7 @@ use std::{sync::Arc, time::Instant};
 impl StreamThread {
     pub(super) async fn follow(&mut self, event: GroupEvent) -> Result<(), Error> {
         match event {
-            GroupEvent::Given { generation, given } => self.accept(generation, given).await,
+            GroupEvent::Assigned { generation, given } => self.accept(generation, given).await,
             GroupEvent::Hosts(hosts) => {
                 self.shared.set_hosts(hosts);
                 Ok(())
@@ -26,7 +31,7 @@ impl StreamThread {
                 self.report_activity();
                 self.tell_progress();
                 if self.shared.config.is_exactly_once() {
-                    // An open transaction would not outlive a long round. So the tasks rest until it has ended.
+                    // An open transaction would not outlive a long rebalance. So the tasks rest until it has ended.
                     self.commit(Scope::All).await?;
                     self.commits.due_at = Instant::now();
                 }
@@ -41,11 +46,11 @@ impl StreamThread {
                 self.forget();
                 Err(error.into())
             }
-            GroupEvent::Stuck(reason) => Err(self.stuck(reason)),
+            GroupEvent::Fatal(reason) => Err(self.group_error(reason)),
         }
     }
 
-    fn stuck(&self, reason: String) -> Error {
+    fn group_error(&self, reason: String) -> Error {
         Error::Group { application: self.shared.config.application_id.clone(), reason }
     }
 
@@ -53,12 +58,12 @@ impl StreamThread {
     fn forget(&mut self) {
         self.group.lose_assignment();
         self.tasks.runnable.clear();
-        self.histories.clear();
+        self.backlogs.clear();
         self.drop_tasks();
     }
 
     async fn accept(&mut self, generation: i32, given: TaskAssignment) -> Result<(), Error> {
-        let TaskAssignment { tasks, mut standbys, hosts, next_round, .. } = given;
+        let TaskAssignment { tasks, mut standbys, hosts, next_rebalance, .. } = given;
         if let Some(hosts) = hosts {
             self.shared.set_hosts(hosts);
         }
@@ -69,8 +74,8 @@ impl StreamThread {
         });
         self.standbys.keep(&standbys);
         let adopted = self.adopt().await;
-        self.group.schedule_round(next_round);
-        self.request_round_if_due(Instant::now());
+        self.group.schedule_rebalance(next_rebalance);
+        self.request_rebalance_if_due(Instant::now());
         adopted
     }
 
@@ -82,18 +87,19 @@ impl StreamThread {
             return Ok(());
         }
         self.tasks.layout = layout;
-        self.group.request_round("the input topics have changed");
+        self.group.request_rebalance("the input topics have changed");
         self.adopt().await
     }
 
     /// Begins and ends tasks, until the stream thread has what the group has given to it.
     async fn adopt(&mut self) -> Result<(), Error> {
-        let given = self.tasks.layout.runnable(&self.group.assigned).map_err(|reason| self.stuck(reason))?;
+        let given =
+            self.tasks.layout.runnable(&self.group.assigned).map_err(|reason| self.group_error(reason))?;
         if given.len() < self.group.assigned.len() {
-            self.shared.look_at_topics.notify_one();
+            self.shared.check_topics.notify_one();
         }
         let before = std::mem::replace(&mut self.tasks.runnable, given);
-        self.histories.begin(&self.shared.flow, &self.tasks, &before);
+        self.backlogs.begin(&self.shared.dataflow, &self.tasks, &before);
         let changed = |of: &Tasks, other: &Tasks| -> Vec<TaskId> {
             of.iter().filter(|(id, inputs)| other.get(id) != Some(inputs)).map(|(id, _)| *id).collect()
         };
@@ -112,15 +118,15 @@ impl StreamThread {
 
     /// Returns whether the leader has yet to learn of something that lets tasks move.
     fn tell_progress(&mut self) -> bool {
-        self.group.member.advance(&self.standbys.lags(), self.histories.units())
+        self.group.member.advance(&self.standbys.lags(), self.backlogs.components())
     }
 
-    pub(super) fn request_round_if_due(&mut self, now: Instant) {
+    pub(super) fn request_rebalance_if_due(&mut self, now: Instant) {
         let has_advanced = self.tell_progress();
-        if matches!(self.group.next_round, NextRound::WhenAdvanced(latest) if has_advanced || now >= latest)
+        if matches!(self.group.next_rebalance, NextRebalance::WhenAdvanced(latest) if has_advanced || now >= latest)
             && !self.group.is_rebalancing()
         {
-            self.group.request_round("tasks can move now");
+            self.group.request_rebalance("tasks can move now");
         }
     }
 
@@ -148,9 +154,9 @@ impl StreamThread {
         }
         self.inputs.readers.extend(starts.iter().map(|(at, _)| (at.clone(), id)));
         self.tasks.active.insert(id, ActiveTask::new(opened));
-        // The task may be behind the span of its circle.
-        self.cycles.reset(self.shared.flow.unit(id.subtopology));
-        self.group.member.runs(id, true);
+        // The task may be behind the slice of its cycle.
+        self.cycles.reset(self.shared.dataflow.component(id.subtopology));
+        self.group.member.set_running(id, true);
         self.shared.local_tasks.started(id, self.group.session.clone());
         self.shared.metrics.created.increment();
         tracing::info!("{}: task {id} begins", self.name);
@@ -174,7 +180,7 @@ impl StreamThread {
         self.shared.metrics.forget_task(id);
         let Some(running) = self.tasks.take(id) else { return };
         self.inputs.unassign(&running);
-        self.group.member.runs(id, false);
+        self.group.member.set_running(id, false);
         self.shared.local_tasks.ended(id);
         self.shared.metrics.closed.increment();
         self.tasks.closing.spawn(running.task.close());

@@ -46,7 +46,7 @@ pub(super) struct CommitSchedule {
     /// When the tasks commit that others wait for.
     progress_at: Instant,
     /// A commit that is sent, but not confirmed by the group. The tasks rest until it is.
-    pub(super) pending: Option<Pending>,
+    pub(super) pending: Option<PendingCommit>,
 }
 
 impl CommitSchedule {
@@ -56,7 +56,7 @@ impl CommitSchedule {
     }
 }
 
-pub(super) struct Pending {
+pub(super) struct PendingCommit {
     scope: Scope,
     commits: Vec<(TaskId, Commit, LastLogged)>,
     offsets: BTreeMap<TopicPartition, CommittedOffset>,
@@ -64,7 +64,7 @@ pub(super) struct Pending {
 
 impl StreamThread {
     fn is_awaited(&self, id: &TaskId) -> bool {
-        self.shared.flow.awaited.contains(&id.subtopology)
+        self.shared.dataflow.awaited.contains(&id.subtopology)
     }
 
     pub(super) fn due_commit(&self) -> Option<Scope> {
@@ -128,14 +128,14 @@ impl StreamThread {
     }
 
     /// Collects what has changed since the last commit, and sends it.
-    async fn prepare(&mut self, scope: Scope) -> Result<Pending, Error> {
-        let mut ids = self.tasks.in_units();
+    async fn prepare(&mut self, scope: Scope) -> Result<PendingCommit, Error> {
+        let mut ids = self.tasks.in_components();
         ids.retain(|id| {
             (scope == Scope::All || self.is_awaited(id))
                 && self.tasks.active[id].needs_commit(&self.inputs.consumer)
         });
         self.drain(ids.clone()).await?;
-        let mut pending = Pending { scope, commits: Vec::new(), offsets: BTreeMap::new() };
+        let mut pending = PendingCommit { scope, commits: Vec::new(), offsets: BTreeMap::new() };
         let is_exactly_once = self.shared.config.is_exactly_once();
         for id in ids {
             let running = self.tasks.active.get_mut(&id).expect("it was there a moment ago");
@@ -171,7 +171,7 @@ impl StreamThread {
         while !ids.is_empty() {
             let (mut left, mut has_more) = (Vec::new(), false);
             let groups: Vec<&[TaskId]> =
-                ids.chunk_by(|one, next| self.tasks.keep_pace(*one, *next)).collect();
+                ids.chunk_by(|one, next| self.tasks.are_aligned(*one, *next)).collect();
             for group in groups {
                 self.tasks.align_results(group);
                 let mut outputs = Vec::with_capacity(group.len());
@@ -185,7 +185,7 @@ impl StreamThread {
                     left.extend((!matches!(progress, Progress::NeedsInput { .. })).then_some(*id));
                     outputs.push(records);
                 }
-                self.send_joined(self.tasks.unit(group[0]), outputs).await?;
+                self.send_joined(self.tasks.component(group[0]), outputs).await?;
             }
             if has_more {
                 // A stop that has run out of time ends the commit here.
@@ -207,7 +207,9 @@ impl StreamThread {
             }
             self.shared.metrics.committed(began.elapsed());
         }
-        let Some(Pending { scope, commits, offsets }) = self.commits.pending.take() else { return Ok(None) };
+        let Some(PendingCommit { scope, commits, offsets }) = self.commits.pending.take() else {
+            return Ok(None);
+        };
         let mut has_advanced = false;
         for (at, CommittedOffset { offset, .. }) in offsets {
             let Some(running) = self.inputs.readers.get(&at).and_then(|id| self.tasks.active.get_mut(id))
@@ -240,7 +242,7 @@ impl StreamThread {
 
     /// Returns why the offsets of the pending commit must be committed again later, if they must.
     async fn commit_offsets(&mut self) -> Result<Option<client::Error>, Error> {
-        let Some(Pending { offsets, .. }) = &mut self.commits.pending else { return Ok(None) };
+        let Some(PendingCommit { offsets, .. }) = &mut self.commits.pending else { return Ok(None) };
         // A topic that a pattern has matched can be deleted at any time. The group refuses its offsets from then on.
         let layout = self.shared.layout();
         offsets.retain(|at, _| layout.inputs.contains(&at.topic));
@@ -259,7 +261,7 @@ impl StreamThread {
     /// Sets the times of the next commits, and ends the retries if the tasks make progress again.
     fn schedule(&mut self, scope: Scope, has_advanced: bool) {
         let now = Instant::now();
-        let has_state = self.shared.flow.awaits_state;
+        let has_state = self.shared.dataflow.awaits_state;
         self.commits.progress_at =
             now + if has_state { PROGRESS_INTERVAL_WITH_STATE } else { PROGRESS_INTERVAL };
         if scope == Scope::Awaited {
@@ -289,7 +291,7 @@ fn check_topics(
 ) -> Result<(), Error> {
     let metadata = shared.main.cluster.metadata();
     let is_replaced = |topic: &&Arc<str>| {
-        let both = layout.shapes.get(*topic).zip(metadata.topics.get(*topic));
+        let both = layout.topics.get(*topic).zip(metadata.topics.get(*topic));
         both.is_some_and(|(known, present)| known.is_other_topic(present.id))
     };
     match offsets.keys().map(|at| &at.topic).find(is_replaced) {

@@ -93,10 +93,10 @@ impl Inputs {
     /// Pauses the inputs of a task of which enough waits, and resumes the others.
     pub(super) fn regulate(&mut self, running: &mut ActiveTask) -> Result<(), Error> {
         let share = INPUT_MEMORY / self.shared.wakers.len() / self.readers.len().max(1);
-        for (at, feed) in &mut running.inputs {
+        for (at, buffer) in &mut running.inputs {
             let waiting = running.task.waiting_in(at);
-            let is_full = feed.bytes(waiting) > share || waiting >= self.shared.config.buffered_records;
-            match (std::mem::replace(&mut feed.is_paused, is_full), is_full) {
+            let is_full = buffer.bytes(waiting) > share || waiting >= self.shared.config.buffered_records;
+            match (std::mem::replace(&mut buffer.is_paused, is_full), is_full) {
                 (false, true) => self.consumer.pause(slice::from_ref(at))?,
                 (true, false) => self.consumer.resume(slice::from_ref(at))?,
                 _ => {}

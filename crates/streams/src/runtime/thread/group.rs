@@ -9,7 +9,7 @@ pub(super) struct GroupState {
     pub(super) session: Session,
     pub(super) phase: GroupPhase,
     pub(super) assigned: Tasks,
-    pub(super) next_round: NextRound,
+    pub(super) next_rebalance: NextRebalance,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,20 +23,20 @@ pub(super) enum GroupPhase {
     SessionLapsed(Instant),
 }
 
-/// When a stream thread asks its classic group for another round.
+/// When a stream thread asks its classic group for another rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NextRound {
+pub(super) enum NextRebalance {
     Never,
-    /// When a warm-up task has caught up or a history is read, and at this time at the latest.
+    /// When a warm-up task has caught up or a backlog is read, and at this time at the latest.
     WhenAdvanced(Instant),
-    /// It has asked, and the round has not ended yet.
+    /// It has asked, and the rebalance has not ended yet.
     Requested,
 }
 
 impl GroupState {
     pub(super) fn new(member: Membership) -> Self {
         let (session, phase) = (member.session(), GroupPhase::Joining);
-        Self { member, session, phase, assigned: Tasks::new(), next_round: NextRound::Never }
+        Self { member, session, phase, assigned: Tasks::new(), next_rebalance: NextRebalance::Never }
     }
 
     pub(super) fn is_rebalancing(&self) -> bool {
@@ -45,7 +45,7 @@ impl GroupState {
 
     /// Takes over an assignment, which the member reports in the next rebalance.
     pub(super) fn assign(&mut self, tasks: Tasks, generation: i32) {
-        self.member.has(tasks.values().flatten().cloned().collect(), generation);
+        self.member.set_owned(tasks.values().flatten().cloned().collect(), generation);
         self.assigned = tasks;
         if matches!(self.phase, GroupPhase::Joining | GroupPhase::Rebalancing) {
             self.phase = GroupPhase::Stable;
@@ -54,7 +54,7 @@ impl GroupState {
 
     pub(super) fn lose_assignment(&mut self) {
         self.assign(Tasks::new(), -1);
-        (self.phase, self.next_round) = (GroupPhase::Joining, NextRound::Never);
+        (self.phase, self.next_rebalance) = (GroupPhase::Joining, NextRebalance::Never);
     }
 
     /// Returns whether the tasks are certainly still those of this stream thread.
@@ -74,16 +74,17 @@ impl GroupState {
     }
 
     /// `at` is the leader's time in milliseconds since 1970, and `i64::MAX` for never.
-    pub(super) fn schedule_round(&mut self, at: i64) {
+    pub(super) fn schedule_rebalance(&mut self, at: i64) {
         let after = Duration::from_millis(u64::try_from(at.saturating_sub(now_ms())).unwrap_or(0));
         // The leader may have any clock.
         let latest = Instant::now() + after.min(Duration::from_secs(3600));
-        self.next_round = if at == i64::MAX { NextRound::Never } else { NextRound::WhenAdvanced(latest) };
+        self.next_rebalance =
+            if at == i64::MAX { NextRebalance::Never } else { NextRebalance::WhenAdvanced(latest) };
     }
 
-    pub(super) fn request_round(&mut self, reason: &str) {
+    pub(super) fn request_rebalance(&mut self, reason: &str) {
         if self.member.rejoin(reason) {
-            self.next_round = NextRound::Requested;
+            self.next_rebalance = NextRebalance::Requested;
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Records, the group and a stop still wake them at once.
 
-use super::{StreamThread, group::NextRound, retry::RetryState};
+use super::{StreamThread, group::NextRebalance, retry::RetryState};
 use crate::instance::{health::Activity, shared::Shared};
 use client::{Consumer, consumer};
 use std::time::{Duration, Instant};
@@ -27,18 +27,18 @@ impl StreamThread {
         if self.shared.tuning.pool.is_none() {
             return false;
         }
-        let is_calm = self.status.activity == Activity::Running
-            && self.group.next_round == NextRound::Never
+        let is_steady = self.status.activity == Activity::Running
+            && self.group.next_rebalance == NextRebalance::Never
             && self.commits.pending.is_none()
             && self.retry == RetryState::Healthy
-            && self.histories.units().is_empty()
+            && self.backlogs.components().is_empty()
             && self.tasks.active.values().all(|running| {
                 running.task.waiting() + running.task.pending_calls() == 0
                     && running.timer.is_none()
                     && !running.needs_commit(&self.inputs.consumer)
             });
         let now = Instant::now();
-        if !is_calm {
+        if !is_steady {
             self.status.busy_at = now;
         }
         now - self.status.busy_at >= IDLE_AFTER

@@ -1,7 +1,7 @@
 //! Tells the instance and the group what a stream thread does.
 use super::{
     MAX_SLEEP, StreamThread,
-    group::{GroupPhase, NextRound},
+    group::{GroupPhase, NextRebalance},
 };
 use crate::instance::{health::Activity, shared::now_ms};
 use std::time::{Duration, Instant};
@@ -26,24 +26,24 @@ impl ThreadStatus {
 impl StreamThread {
     /// Tells the instance and the group how far this stream thread is. Returns when to do that again.
     pub(super) fn report(&mut self) -> Duration {
-        /// Standbys and histories are looked at this often while tasks wait for them to move.
+        /// Standbys and backlogs are looked at this often while tasks wait for them to move.
         const INTERVAL: Duration = Duration::from_millis(100);
         let now = Instant::now();
-        if self.histories.update(&self.shared.marks, &self.tasks, &self.inputs.consumer) {
-            self.request_round_if_due(now);
+        if self.backlogs.update(&self.shared.barriers, &self.tasks, &self.inputs.consumer) {
+            self.request_rebalance_if_due(now);
         }
         if now >= self.status.report_at {
-            self.status.report_at =
-                now + if self.group.next_round == NextRound::Never { MAX_SLEEP / 2 } else { INTERVAL };
+            self.status.report_at = now
+                + if self.group.next_rebalance == NextRebalance::Never { MAX_SLEEP / 2 } else { INTERVAL };
             for (id, running) in &self.tasks.active {
                 self.shared.metrics.set_task(*id, running.gauges(&self.inputs.consumer));
             }
             while self.tasks.closing.try_join_next().is_some() {}
             self.inputs.drops.report(now_ms());
-            self.request_round_if_due(now);
+            self.request_rebalance_if_due(now);
         }
         self.report_activity();
-        if self.group.next_round == NextRound::Never {
+        if self.group.next_rebalance == NextRebalance::Never {
             MAX_SLEEP
         } else {
             self.status.report_at.saturating_duration_since(now)
@@ -51,11 +51,11 @@ impl StreamThread {
     }
 
     pub(super) fn report_activity(&mut self) {
-        let is_rebalance_near = match self.group.next_round {
-            NextRound::Never => false,
-            // An empty history is over at once.
-            NextRound::WhenAdvanced(_) => self.histories.has_unknown_end(),
-            NextRound::Requested => true,
+        let is_rebalance_near = match self.group.next_rebalance {
+            NextRebalance::Never => false,
+            // An empty backlog is over at once.
+            NextRebalance::WhenAdvanced(_) => self.backlogs.has_unknown_end(),
+            NextRebalance::Requested => true,
         };
         let activity = match self.group.phase {
             GroupPhase::SessionLapsed(_) => Activity::Unavailable,

@@ -1,5 +1,7 @@
 //! Pure: for how long a stream thread has met retriable errors without progress in between.
 
+use std::time::{Duration, Instant};
+
 /// Pause before a stream thread begins again after an error.
 pub(super) const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
@@ -50,7 +52,6 @@ impl RetryState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::{Duration, Instant};
 
     #[test]
     fn only_lasting_progress_renews_the_timeout() {

@@ -1,5 +1,5 @@
-//! Lets the tasks of a stream thread take their steps, and keeps them in pace with each other (`pace`) and with the
-//! writers of their repartition topics (`marks`).
+//! Lets the tasks of a stream thread take their steps, and keeps them aligned with each other (`alignment`) and with the
+//! writers of their repartition topics (`barriers`).
 
 use super::{
     MAX_SLEEP, PAUSE, SHORT_PAUSE, StreamThread, aligner::StepBound, committing::Scope, step_size::STEP_TIME,
@@ -16,8 +16,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// After a stop, tasks that keep pace still complete their steps for the stop timeout divided by this.
-const ROUND_AT_STOP_DIVISOR: u32 = 10;
+/// After a stop, tasks that stay aligned still complete their steps for the stop timeout divided by this.
+const STEP_AT_STOP_DIVISOR: u32 = 10;
 
 impl StreamThread {
     /// Lets each task take a step. Returns how long there is nothing more to do.
@@ -30,9 +30,9 @@ impl StreamThread {
         }
         let mut pause = MAX_SLEEP;
         if !self.is_paused {
-            let ids = self.tasks.in_units();
+            let ids = self.tasks.in_components();
             let groups: Vec<&[TaskId]> =
-                ids.chunk_by(|one, next| self.tasks.keep_pace(*one, *next)).collect();
+                ids.chunk_by(|one, next| self.tasks.are_aligned(*one, *next)).collect();
             for group in groups {
                 if self.is_stopping() || !self.group.session.is_alive() {
                     return Ok(Duration::ZERO);
@@ -50,12 +50,12 @@ impl StreamThread {
 
     async fn step_group(&mut self, group: &[TaskId]) -> Result<Duration, Error> {
         let began = Instant::now();
-        let (unit, mut bound) = (
-            self.tasks.unit(group[0]),
+        let (component, mut bound) = (
+            self.tasks.component(group[0]),
             self.aligner.bound(&mut self.tasks, &self.inputs.consumer, group, began)?,
         );
-        if bound.records > 0 && self.shared.flow.circles.contains_key(&unit) {
-            let end = Box::pin(self.span_end(unit, group)).await?;
+        if bound.records > 0 && self.shared.dataflow.cycles.contains_key(&component) {
+            let end = Box::pin(self.slice_end(component, group)).await?;
             if self.commits.pending.is_some() {
                 return Ok(PAUSE);
             }
@@ -64,7 +64,7 @@ impl StreamThread {
         self.tasks.align_results(group);
         let (mut pause, mut outputs) = (MAX_SLEEP, Vec::with_capacity(group.len()));
         for id in group {
-            if self.is_stopping() && began.elapsed() > self.shared.tuning.stop_timeout / ROUND_AT_STOP_DIVISOR
+            if self.is_stopping() && began.elapsed() > self.shared.tuning.stop_timeout / STEP_AT_STOP_DIVISOR
             {
                 // Results of calls still go on with those of the other tasks. With the commit they would be late.
                 if !self.tasks.active[id].task.makes_calls() {
@@ -76,18 +76,18 @@ impl StreamThread {
             pause = pause.min(self.step_task(*id, bound, &mut records)?);
             outputs.push(records);
         }
-        self.send_joined(unit, outputs).await?;
+        self.send_joined(component, outputs).await?;
         Ok(pause)
     }
 
-    /// Sends what the tasks of a unit have written, in the order of time.
+    /// Sends what the tasks of a component have written, in the order of time.
     pub(super) async fn send_joined(
         &mut self,
-        unit: i32,
+        component: i32,
         outputs: Vec<Vec<OutputRecord>>,
     ) -> Result<(), Error> {
         let records = alignment::joined(outputs);
-        self.cycles.note_sent(&self.shared.flow, unit, &records);
+        self.cycles.note_sent(&self.shared.dataflow, component, &records);
         self.outputs.send(&records).await
     }
 
@@ -146,7 +146,11 @@ impl StreamThread {
                 running.until_timer(began)
             }
             Progress::Again => {
-                running.set_timer(running.task.run().clocks.punctuations.next_wall_time(), wall_time, began);
+                running.set_timer(
+                    running.task.engine().clocks.punctuations.next_wall_time(),
+                    wall_time,
+                    began,
+                );
                 if size > 0 { Duration::ZERO } else { retry.min(running.until_timer(began)) }
             }
         };

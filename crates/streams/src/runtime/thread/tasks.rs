@@ -95,22 +95,22 @@ impl TaskSet {
         self.budget.set(self.uncommitted) || self.uncommitted > budget / wakers.len()
     }
 
-    /// The tasks, with those of each unit next to each other.
-    pub(super) fn in_units(&self) -> Vec<TaskId> {
+    /// The tasks, with those of each component next to each other.
+    pub(super) fn in_components(&self) -> Vec<TaskId> {
         let mut ids: Vec<TaskId> = self.active.keys().copied().collect();
-        if !self.shared.flow.circles.is_empty() {
-            ids.sort_by_key(|id| self.unit(*id));
+        if !self.shared.dataflow.cycles.is_empty() {
+            ids.sort_by_key(|id| self.component(*id));
         }
         ids
     }
 
-    pub(super) fn unit(&self, id: TaskId) -> i32 {
-        self.shared.flow.unit(id.subtopology)
+    pub(super) fn component(&self, id: TaskId) -> i32 {
+        self.shared.dataflow.component(id.subtopology)
     }
 
     /// Whether two tasks write to the same topics of the application.
-    pub(super) fn keep_pace(&self, one: TaskId, other: TaskId) -> bool {
-        self.unit(one) == self.unit(other) && self.writes_for_others(one.subtopology)
+    pub(super) fn are_aligned(&self, one: TaskId, other: TaskId) -> bool {
+        self.component(one) == self.component(other) && self.writes_for_others(one.subtopology)
     }
 
     pub(super) fn writes_for_others(&self, subtopology: i32) -> bool {

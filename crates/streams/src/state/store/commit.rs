@@ -43,10 +43,10 @@ impl Stores {
         if store.spec.kind.retention().is_some() {
             return Ok(self.flush_windows(id));
         }
-        let turns = std::mem::take(&mut store.turns);
+        let revisions = std::mem::take(&mut store.revisions);
         let mut dirty = std::mem::take(&mut store.dirty);
-        let mut entries = Vec::with_capacity(turns.len());
-        for key in turns.into_values() {
+        let mut entries = Vec::with_capacity(revisions.len());
+        for key in revisions.into_values() {
             let Some(DirtyEntry { old, cause, .. }) = dirty.remove(&key) else { continue };
             let new = self.get(id, &key)?;
             let store = &self.stores[id.0];
@@ -127,9 +127,14 @@ impl Stores {
             for (place, value) in std::mem::take(&mut store.writes) {
                 batch.entries.push((store.backend_key(&place), value));
             }
-            if std::mem::take(&mut store.mark_changed) {
-                let row = MetaRow::Mark { name: &store.spec.name, partition: self.partition };
-                rows.push((row.key(), store.mark.map(|mark| Bytes::copy_from_slice(&mark.to_be_bytes()))));
+            if std::mem::take(&mut store.operator_state_changed) {
+                let row = MetaRow::OperatorState { name: &store.spec.name, partition: self.partition };
+                rows.push((
+                    row.key(),
+                    store
+                        .operator_state
+                        .map(|operator_state| Bytes::copy_from_slice(&operator_state.to_be_bytes())),
+                ));
             }
         }
         // Most often they are sorted, as only keys of different lengths can be in another order.

@@ -110,7 +110,7 @@ impl Cursor {
                     });
                     (&*writes, store.horizon())
                 }
-                _ => (&store.writes, horizon(kind, store.mark)),
+                _ => (&store.writes, horizon(kind, store.operator_state)),
             };
             let entries = Entries { state: &stores.state, number: store.number, writes };
             let page =
@@ -133,7 +133,7 @@ impl State {
         max_bytes: usize,
     ) -> Result<Page, Error> {
         let observed = match spec.kind {
-            StoreKind::Versioned { .. } => self.mark(&spec.name, partition)?,
+            StoreKind::Versioned { .. } => self.operator_state(&spec.name, partition)?,
             StoreKind::Window { .. } | StoreKind::Session { .. } => {
                 self.observed(&spec.name, partition)?.map(|[observed, _]| observed)
             }

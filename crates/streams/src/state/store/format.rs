@@ -94,7 +94,7 @@ struct UnreadableEntry {
     source: BoxError,
 }
 
-/// The record at hand is not to blame for what a store holds, so the policy must not skip it.
+/// The current record is not to blame for what a store holds, so the policy must not skip it.
 fn unreadable(store: &str, failure: Failure) -> Failure {
     match failure {
         Failure::Record(_, source) => {

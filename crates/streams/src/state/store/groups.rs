@@ -81,7 +81,7 @@ impl Drop for ReadCacheBudget {
 #[derive(Debug)]
 pub(super) struct UnsentChange {
     /// Its place in the order of changes.
-    turn: u64,
+    revision: u64,
     /// The value that was sent on last.
     pub(super) old: Option<Bytes>,
     pub(super) cause: Cause,
@@ -207,13 +207,13 @@ pub(super) struct Groups {
     changed: usize,
     changed_bytes: usize,
     unsent: usize,
-    next_turn: u64,
+    next_revision: u64,
     room: ReadCacheBudget,
 }
 
 impl Groups {
     pub(super) fn new(room: ReadCacheBudget) -> Self {
-        Self { segments: BTreeMap::new(), changed: 0, changed_bytes: 0, unsent: 0, next_turn: 0, room }
+        Self { segments: BTreeMap::new(), changed: 0, changed_bytes: 0, unsent: 0, next_revision: 0, room }
     }
 
     /// How many entries the next commit writes.
@@ -290,8 +290,8 @@ impl Groups {
         value: Option<Bytes>,
         unsent: Option<(Option<Bytes>, Cause)>,
     ) {
-        let turn = self.next_turn;
-        self.next_turn += 1;
+        let revision = self.next_revision;
+        self.next_revision += 1;
         // Unlike `group`, this hashes a known key only once.
         let groups = self.segments.entry(segment).or_default();
         let group = match groups.get_mut(key) {
@@ -320,8 +320,8 @@ impl Groups {
         let old = std::mem::replace(&mut entry.value, value);
         if let Some((_, cause)) = unsent {
             match &mut entry.unsent {
-                Some(unsent) => (unsent.turn, unsent.cause) = (turn, cause),
-                None => entry.unsent = Some(Box::new(UnsentChange { turn, old, cause })),
+                Some(unsent) => (unsent.revision, unsent.cause) = (revision, cause),
+                None => entry.unsent = Some(Box::new(UnsentChange { revision, old, cause })),
             }
         }
         // Nobody has heard of an entry that comes and goes between two commits.
@@ -421,7 +421,7 @@ impl Groups {
                 }
             }
         }
-        sending.sort_unstable_by_key(|sending| sending.unsent.turn);
+        sending.sort_unstable_by_key(|sending| sending.unsent.revision);
         sending
     }
 

@@ -68,7 +68,7 @@ impl Stores {
     fn remember(&mut self, id: StoreId, key: &Bytes, cause: Cause) -> Result<(), Error> {
         let old = match self.stores[id.0].dirty.remove(key) {
             Some(before) => {
-                self.stores[id.0].turns.remove(&before.turn);
+                self.stores[id.0].revisions.remove(&before.revision);
                 self.stores[id.0].pending_bytes -= before.cause.size();
                 before.old
             }
@@ -81,10 +81,10 @@ impl Stores {
         };
         let store = &mut self.stores[id.0];
         store.pending_bytes += cause.size();
-        let turn = store.next_turn;
-        store.next_turn += 1;
-        store.turns.insert(turn, key.clone());
-        store.dirty.insert(key.clone(), DirtyEntry { turn, old, cause });
+        let revision = store.next_revision;
+        store.next_revision += 1;
+        store.revisions.insert(revision, key.clone());
+        store.dirty.insert(key.clone(), DirtyEntry { revision, old, cause });
         Ok(())
     }
 

@@ -25,7 +25,7 @@ pub(crate) enum MetaRow<'a> {
     /// The largest time of a windowed store, and which process has written it.
     Observed { name: &'a str, partition: i32 },
     /// What an operator keeps beside a store.
-    Mark { name: &'a str, partition: i32 },
+    OperatorState { name: &'a str, partition: i32 },
     /// The number of a namespace.
     Namespace { name: &'a str },
     /// The number that the next new namespace gets.
@@ -42,7 +42,7 @@ impl MetaRow<'_> {
             Self::Changelog { name, partition } => format!("changelog\0{name}\0{partition}"),
             Self::Identity { name, partition } => format!("identity\0{name}\0{partition}"),
             Self::Observed { name, partition } => format!("observed\0{name}\0{partition}"),
-            Self::Mark { name, partition } => format!("mark\0{name}\0{partition}"),
+            Self::OperatorState { name, partition } => format!("mark\0{name}\0{partition}"),
             Self::Input { topic, partition } => format!("input\0{topic}\0{partition}"),
         };
         [&META.to_be_bytes(), text.as_bytes(), &[0]].concat().into()

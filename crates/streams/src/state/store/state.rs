@@ -150,9 +150,9 @@ impl State {
     }
 
     /// The number that an operator keeps beside a store.
-    pub(super) fn mark(&self, name: &str, partition: i32) -> Result<Option<i64>, Error> {
-        let row = self.get(&MetaRow::Mark { name, partition }.key())?;
-        Ok(row.and_then(|row| layout::numbers(&row)).map(|[mark]| mark))
+    pub(super) fn operator_state(&self, name: &str, partition: i32) -> Result<Option<i64>, Error> {
+        let row = self.get(&MetaRow::OperatorState { name, partition }.key())?;
+        Ok(row.and_then(|row| layout::numbers(&row)).map(|[operator_state]| operator_state))
     }
 
     /// The largest time of a windowed store, and the session that has written it.

@@ -47,7 +47,7 @@ pub(crate) enum Put {
 impl Stores {
     /// The version of a key that was valid at a time, or the last one. Its value is `None` if the key was deleted.
     pub(crate) fn version(&self, id: StoreId, key: &[u8], at: Option<i64>) -> Result<Option<Version>, Error> {
-        let observed = self.mark(id).unwrap_or(-1);
+        let observed = self.operator_state(id).unwrap_or(-1);
         let StoreKind::Versioned { history } = self.kind(id) else { return Ok(None) };
         if let Some(at) = at.filter(|at| *at < observed - history) {
             // All that is known of that time is that the last version may have been there already.
@@ -78,12 +78,12 @@ impl Stores {
                 headers: Headers::default(),
             });
         }
-        let observed = self.mark(id).unwrap_or(-1);
+        let observed = self.operator_state(id).unwrap_or(-1);
         if timestamp < observed - history {
             return Ok(Put::TooLate);
         }
         let horizon = observed.max(timestamp) - history;
-        self.set_mark(id, observed.max(timestamp));
+        self.set_operator_state(id, observed.max(timestamp));
         let last = self.version(id, key, None)?;
         let latest = match &last {
             Some(last) if last.timestamp > timestamp => {

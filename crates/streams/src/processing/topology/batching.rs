@@ -15,7 +15,7 @@ enum OrderingPoint {
     Operator(usize),
 }
 
-pub(super) fn mark(plan: &mut Plan) {
+pub(super) fn annotate(plan: &mut Plan) {
     // How many paths lead from each operator to each place. Two are as good as more.
     let mut paths: Vec<BTreeMap<OrderingPoint, u8>> = vec![BTreeMap::new(); plan.nodes.len()];
     // Parents come before their children.
