@@ -1,4 +1,5 @@
 //! Sends the requests that make a [`Barrier`].
+
 use super::logs;
 use crate::{
     instance::{

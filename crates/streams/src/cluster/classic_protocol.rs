@@ -2,7 +2,7 @@
 
 use crate::{
     instance::shared::{Shared, now_ms},
-    model::ids::TaskId,
+    model::{collect::CollectMap as _, ids::TaskId},
     planning::{
         assign::{
             self, Leader,
@@ -71,7 +71,7 @@ pub(crate) fn offset_sums(shared: &Shared) -> BTreeMap<TaskId, i64> {
     // If the state cannot be read, the task may move to another instance.
     let sum =
         |task: &TaskId| restore::offset_sum(&shared.topology, *task, &shared.config.state).ok().flatten();
-    shared.tasks().keys().filter_map(|task| Some((*task, sum(task)?))).collect()
+    shared.tasks().keys().filter_map(|task| Some((*task, sum(task)?))).collect_map()
 }
 
 impl Protocol for ClassicProtocol {

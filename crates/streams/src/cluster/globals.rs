@@ -20,7 +20,7 @@ use client::{
     consumer::{self, End, FetchedBatch, OnOutOfRange, Start},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     pin::Pin,
     sync::Arc,
     time::{Duration, Instant},
@@ -49,7 +49,7 @@ pub(crate) struct GlobalReader {
     /// They are delivered before a checkpoint passes their records.
     dead_letters: Vec<OutputRecord>,
     consumer: Consumer,
-    partitions: BTreeMap<TopicPartition, Progress>,
+    partitions: HashMap<TopicPartition, Progress>,
     lookup: Pin<Box<dyn Future<Output = Result<Logs, client::Error>> + Send>>,
     saved: Instant,
     /// When the first error came since the tables last made progress.
@@ -75,12 +75,12 @@ impl GlobalReader {
                 .with_errors(shared.config.errors.clone()),
             dead_letters: Vec::new(),
             consumer: Consumer::new(&shared.global.cluster, config),
-            partitions: BTreeMap::new(),
+            partitions: HashMap::new(),
             lookup: Box::pin(look_up(Arc::clone(shared), LOOKUP_INTERVAL)),
             saved: Instant::now(),
             failing_since: None,
         };
-        let mut resumed = BTreeMap::new();
+        let mut resumed = HashMap::new();
         for topic in topics(shared) {
             resumed.extend(resume_or_clear(shared, &topic, &logs, now)?);
         }
@@ -138,7 +138,7 @@ impl GlobalReader {
                 self.lookup = Box::pin(look_up(Arc::clone(&self.shared), LOOKUP_INTERVAL));
                 let (logs, time) = found.map_err(explain)?;
                 self.check(&logs, time)?;
-                self.add_partitions(&logs, &BTreeMap::new(), time).await?;
+                self.add_partitions(&logs, &HashMap::new(), time).await?;
             }
             polled = self.consumer.poll(timeout) => match polled {
                 Ok(Some(batch)) => self.apply(&batch)?,
@@ -201,7 +201,7 @@ impl GlobalReader {
     async fn add_partitions(
         &mut self,
         logs: &BTreeMap<TopicPartition, Log>,
-        resumed: &BTreeMap<TopicPartition, Checkpoint>,
+        resumed: &HashMap<TopicPartition, Checkpoint>,
         time: i64,
     ) -> Result<(), Error> {
         let (mut added, mut starts, mut rows) = (Vec::new(), Vec::new(), Vec::new());
@@ -313,10 +313,10 @@ fn resume_or_clear(
     topic: &str,
     logs: &BTreeMap<TopicPartition, Log>,
     now: i64,
-) -> Result<BTreeMap<TopicPartition, Checkpoint>, Error> {
+) -> Result<HashMap<TopicPartition, Checkpoint>, Error> {
     let state = &shared.config.state;
     let logs = || logs.iter().filter(|(at, _)| *at.topic == *topic);
-    let (mut resumed, mut rebuild) = (BTreeMap::<TopicPartition, Checkpoint>::new(), None);
+    let (mut resumed, mut rebuild) = (HashMap::<TopicPartition, Checkpoint>::new(), None);
     for (at, log) in logs() {
         for store in stores(shared, topic) {
             match restore::judge(state, (store, at.partition), KIND, log, now)? {
@@ -343,5 +343,5 @@ fn resume_or_clear(
             table.clear(store)?;
         }
     }
-    Ok(BTreeMap::new())
+    Ok(HashMap::new())
 }

@@ -2,17 +2,20 @@
 
 use crate::{
     instance::{failures::is_outage, shared::Shared},
-    model::record::{Headers, InputRecord},
+    model::{
+        collect::CollectMap as _,
+        record::{Headers, InputRecord},
+    },
     planning::restore::Log,
 };
 use bytes::Bytes;
 use client::{
     Error, OnUnknownTopic, TopicPartition,
-    admin::{DescribeConfigsOptions, IsolationLevel, ListedOffset, OffsetSpec, Resource},
+    admin::{DescribeConfigsOptions, IsolationLevel, OffsetSpec, Resource},
     consumer::{FetchedBatch, Record},
     producer::Header,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Kafka's default of `delete.retention.ms`.
 const DELETIONS_KEPT_MS: i64 = 24 * 3600 * 1000;
@@ -24,7 +27,7 @@ pub(crate) async fn describe(
     isolation: IsolationLevel,
 ) -> Result<BTreeMap<TopicPartition, Log>, Error> {
     let names: BTreeSet<&str> = partitions.iter().map(|at| &*at.topic).collect();
-    let mut topics = BTreeMap::new();
+    let mut topics = HashMap::new();
     for name in names {
         let topic = shared.admin.cluster().fresh_topic(name, OnUnknownTopic::Fail).await?;
         topics.insert(name, (topic.id.0, deletions_kept_ms(shared, name).await?));
@@ -35,7 +38,7 @@ pub(crate) async fn describe(
         let (topic_id, deletions_kept_ms) = *topics.get(&*at.topic)?;
         Some((at.clone(), Log { topic_id, first: *firsts.get(at)?, end: *ends.get(at)?, deletions_kept_ms }))
     };
-    Ok(partitions.iter().filter_map(log).collect())
+    Ok(partitions.iter().filter_map(log).collect_map())
 }
 
 async fn deletions_kept_ms(shared: &Shared, topic: &str) -> Result<Option<i64>, Error> {
@@ -68,11 +71,13 @@ pub(crate) async fn offsets(
     spec: OffsetSpec,
     isolation: IsolationLevel,
 ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-    let requested = partitions.iter().map(|at| (at.clone(), spec)).collect();
+    let requested = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
     let listed = shared.admin.list_offsets(&requested, isolation).await;
-    let offset =
-        |(at, listed): (TopicPartition, Result<ListedOffset, Error>)| Ok((at, listed?.offset.unwrap_or(0)));
-    listed.into_iter().map(offset).collect()
+    let mut offsets = BTreeMap::new();
+    for (at, listed) in listed {
+        offsets.insert(at, listed?.offset.unwrap_or(0));
+    }
+    Ok(offsets)
 }
 
 /// Copies a record of a changelog, because the state would keep the whole response of the broker.

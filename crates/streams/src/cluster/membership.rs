@@ -4,7 +4,10 @@
 use super::classic_protocol::{ClassicProtocol, offset_sums};
 use crate::{
     instance::{config::GroupProtocol, shared::Shared},
-    model::ids::{Host, TaskId},
+    model::{
+        collect::CollectMap as _,
+        ids::{Host, TaskId},
+    },
     planning::{
         assign::{self, SAME_TOPOLOGY, TaskAssignment, messages::Hosts},
         topics::InternalTopic,
@@ -234,7 +237,7 @@ fn given(tasks: &StreamsTasks) -> TaskAssignment {
     };
     let mut standbys = ids(&tasks.standby);
     standbys.extend(ids(&tasks.warmup));
-    let tasks = ids(&tasks.active).into_iter().map(|id| (id, BTreeSet::new())).collect();
+    let tasks = ids(&tasks.active).into_iter().map(|id| (id, BTreeSet::new())).collect_map();
     TaskAssignment { tasks, standbys, hosts: None, error: 0, next_rebalance: i64::MAX }
 }
 
@@ -260,7 +263,7 @@ fn subtopology(part: &Subtopology, own: &[InternalTopic], replication_factor: i1
                 .into_iter()
                 .flatten()
                 .map(|(key, value)| ((*key).to_owned(), value.clone()))
-                .collect(),
+                .collect_map(),
         }
     };
     let names = |topics: &BTreeSet<Arc<str>>| topics.iter().map(ToString::to_string).collect();

@@ -6,7 +6,7 @@ use crate::{
         internal_topics::{self, SOURCE_TOPIC_TIMEOUT},
         shared::{Shared, now_ms},
     },
-    model::error::Error,
+    model::{collect::CollectMap as _, error::Error},
     planning::layout::{Change, Layout, TopicMetadata, TopicsByName},
 };
 use client::{
@@ -166,7 +166,7 @@ async fn look(shared: &Shared, layout: &Layout) -> Result<Observation, client::E
     if shared.topology.has_patterns() {
         let all = shared.admin.list_topics().await?;
         found.topics =
-            all.iter().map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic))).collect();
+            all.iter().map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic))).collect_map();
     }
     let names: Vec<TopicRef> = layout.topics.keys().map(|name| TopicRef::Name(name.to_string())).collect();
     for (_, described) in shared.admin.describe_topics(&names, DescribeTopicsOptions::default()).await {

@@ -6,7 +6,7 @@ use crate::{
         local_tasks::Ownership,
         shared::{Shared, now_ms},
     },
-    model::{error::Error, ids::TaskId},
+    model::{collect::CollectMap as _, error::Error, ids::TaskId},
     planning::restore,
     processing::task::{Part, Task, TaskOptions},
 };
@@ -77,7 +77,7 @@ pub(crate) async fn open(
         let start = start.or_else(|| log_starts.get(&at).copied());
         starts.push((at, start.map_or(Start::Earliest, Start::Offset)));
     }
-    let committed = committed.into_iter().map(|(at, committed)| (at, committed.offset)).collect();
+    let committed = committed.into_iter().map(|(at, committed)| (at, committed.offset)).collect_map();
     Ok(OpenTask { task, starts, has_new_start, committed, ownership })
 }
 

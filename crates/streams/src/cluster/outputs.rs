@@ -15,6 +15,7 @@ use crate::{
         shared::{Shared, now_ms},
     },
     model::{
+        collect::CollectMap as _,
         drops::{DropReason, Drops},
         error::{BoxError, Decision, Error, ErrorKind, FailedRecord},
         record::{InputRecord, OutputRecord},
@@ -127,7 +128,8 @@ impl Outputs {
 
     /// Sends the changelog records of a task.
     pub(crate) async fn send_logged(&mut self, records: &[OutputRecord]) -> Result<LastLogged, Error> {
-        let last: BTreeMap<&Arc<str>, usize> = records.iter().map(|record| &record.topic).zip(0..).collect();
+        let last: BTreeMap<&Arc<str>, usize> =
+            records.iter().map(|record| &record.topic).zip(0..).collect_map();
         let (mut logged, mut from) = (LastLogged::new(), 0);
         for end in last.into_values().collect::<BTreeSet<usize>>() {
             self.send(&records[from..end]).await?;

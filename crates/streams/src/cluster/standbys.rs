@@ -9,10 +9,10 @@ use crate::{
         failures::{finished, is_transient},
         shared::Shared,
     },
-    model::{error::Error, ids::TaskId},
+    model::{collect::CollectMap as _, error::Error, ids::TaskId, sync::boxed},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{
         Arc,
         atomic::{AtomicI64, Ordering},
@@ -26,7 +26,7 @@ const UNKNOWN_LAG: i64 = -1;
 
 pub(crate) struct Standbys {
     shared: Arc<Shared>,
-    following: BTreeMap<TaskId, Standby>,
+    following: HashMap<TaskId, Standby>,
     jobs: JoinSet<Result<(), Error>>,
 }
 
@@ -37,12 +37,12 @@ struct Standby {
 
 impl Standbys {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, following: BTreeMap::new(), jobs: JoinSet::new() }
+        Self { shared, following: HashMap::new(), jobs: JoinSet::new() }
     }
 
     /// Starts and stops standbys until there are these. The others go on undisturbed.
     pub(crate) fn keep(&mut self, wanted: &BTreeSet<TaskId>) {
-        for (task, standby) in self.following.extract_if(.., |task, _| !wanted.contains(task)) {
+        for (task, standby) in self.following.extract_if(|task, _| !wanted.contains(task)) {
             standby.stop.send_replace(true);
             self.shared.local_tasks.standby_ended(task, &standby.lag);
         }
@@ -52,7 +52,7 @@ impl Standbys {
                 let (stop, stopped) = watch::channel(false);
                 let lag = Arc::new(AtomicI64::new(UNKNOWN_LAG));
                 self.shared.local_tasks.standby_started(*task, Arc::clone(&lag));
-                self.jobs.spawn(follow(Arc::clone(&self.shared), *task, stopped, Arc::clone(&lag)));
+                self.jobs.spawn(boxed(follow(Arc::clone(&self.shared), *task, stopped, Arc::clone(&lag))));
                 Standby { stop, lag }
             });
         }
@@ -61,7 +61,7 @@ impl Standbys {
     /// The standbys that know how many records they lack, with that number.
     pub(crate) fn lags(&self) -> BTreeMap<TaskId, i64> {
         let lags = self.following.iter().map(|(task, standby)| (*task, standby.lag.load(Ordering::Relaxed)));
-        lags.filter(|(_, lag)| *lag >= 0).collect()
+        lags.filter(|(_, lag)| *lag >= 0).collect_map()
     }
 
     /// Waits until a standby fails for good, as with a full disk. If this call is dropped, nothing is lost.

@@ -14,7 +14,7 @@
 use crate::{model::sync::lock, planning::dataflow::Dataflow};
 use client::TopicPartition;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, HashMap},
     sync::{Arc, Mutex},
     time::Instant,
 };
@@ -32,7 +32,7 @@ pub(crate) struct Barrier {
 }
 
 /// The last barrier of each component that needs barriers.
-pub(crate) struct Barriers(BTreeMap<i32, Slot>);
+pub(crate) struct Barriers(HashMap<i32, Slot>);
 
 #[derive(Default)]
 struct Slot {

@@ -2,14 +2,17 @@
 //! connections and fetch buffers.
 
 use super::connections::ConnectedClient;
-use crate::model::{ids::TaskId, sync::lock};
+use crate::model::{
+    ids::TaskId,
+    sync::{boxed, lock},
+};
 use client::{
     Cluster, Consumer, Error, TopicPartition,
     admin::IsolationLevel,
     consumer::{self, End, FetchedBatch, OnOutOfRange, Start},
 };
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::HashMap,
     sync::{Arc, Mutex, OnceLock},
     time::{Duration, Instant},
 };
@@ -74,7 +77,7 @@ impl ChangelogReader {
             let (isolation, on_out_of_range) = (IsolationLevel::ReadCommitted, OnOutOfRange::Fail);
             let config = consumer::Config { isolation, on_out_of_range, ..client.config.clone() };
             let (requests, received) = mpsc::unbounded_channel();
-            tokio::spawn(serve(client.cluster.clone(), config, received));
+            tokio::spawn(boxed(serve(client.cluster.clone(), config, received)));
             requests
         });
         let (events, received) = mpsc::channel(QUEUE_LENGTH);
@@ -106,7 +109,7 @@ impl ChangelogReader {
 async fn serve(cluster: Cluster, config: consumer::Config, mut requests: mpsc::UnboundedReceiver<Request>) {
     while let Some(request) = requests.recv().await {
         let consumer = Consumer::new(&cluster, config.clone());
-        let mut reader = Reader { consumer, subscribers: BTreeMap::new(), reported: Instant::now() };
+        let mut reader = Reader { consumer, subscribers: HashMap::new(), reported: Instant::now() };
         reader.add(request).await;
         while !reader.subscribers.is_empty() {
             tokio::select! {
@@ -123,7 +126,7 @@ async fn serve(cluster: Cluster, config: consumer::Config, mut requests: mpsc::U
 
 struct Reader {
     consumer: Consumer,
-    subscribers: BTreeMap<TopicPartition, Subscriber>,
+    subscribers: HashMap<TopicPartition, Subscriber>,
     reported: Instant,
 }
 

@@ -1,5 +1,6 @@
 //! Tells the errors of clients and jobs apart.
 
+use crate::model::error::Error;
 use client::{ErrorCode, TopicPartition};
 use tokio::task::JoinError;
 

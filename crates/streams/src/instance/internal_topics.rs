@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use crate::{
-    model::error::Error,
+    model::{collect::CollectMap as _, error::Error},
     planning::layout::{Layout, TopicMetadata, TopicsByName},
     processing::topology::Topology,
 };
@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The settings with which a topic is created.
 fn configs(own: &[(&'static str, String)], config: &Config) -> Vec<(String, String)> {
     let own = own.iter().map(|(key, value)| ((*key).to_owned(), value.clone()));
-    let mut configs: BTreeMap<String, String> = own.collect();
+    let mut configs: BTreeMap<String, String> = own.collect_map();
     configs.extend(config.topic_settings.clone());
     configs.into_iter().collect()
 }
@@ -96,7 +96,7 @@ async fn existing(
         return Ok(all
             .iter()
             .map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic)))
-            .collect());
+            .collect_map());
     }
     let mut names = BTreeSet::new();
     for part in topology.subtopologies(application_id) {

@@ -1,4 +1,5 @@
 //! The health of an instance, and the signals that pause and end it.
+
 use super::{
     health::{Activity, ApplicationFailure, Health, Reports},
     listeners::{Event, Listeners},

@@ -16,7 +16,7 @@ pub(crate) struct LocalTasks {
     /// Held by who has the state of a task.
     owners: Mutex<HashMap<TaskId, Arc<tokio::sync::Mutex<()>>>>,
     /// Each task with the session of its stream thread.
-    running: Mutex<BTreeMap<TaskId, Session>>,
+    running: Mutex<HashMap<TaskId, Session>>,
     /// The lag of each standby; -1 while it is not known.
     standbys: Mutex<BTreeMap<TaskId, Arc<AtomicI64>>>,
 }

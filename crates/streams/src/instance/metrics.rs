@@ -7,7 +7,11 @@ use super::{
 };
 use crate::model::{drops::DropReason, ids::TaskId, sync::lock};
 use client::TopicPartition;
-use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Mutex,
+    time::Duration,
+};
 use telemetry::{Counter, Encoder, Kind, Number};
 
 #[derive(Debug, Default)]
@@ -22,7 +26,7 @@ pub(crate) struct Metrics {
     pub(crate) restarts: Counter,
     commits: Counter,
     commit_us: Counter,
-    dropped: Mutex<BTreeMap<&'static str, u64>>,
+    dropped: Mutex<HashMap<&'static str, u64>>,
     tasks: Mutex<BTreeMap<TaskId, TaskGauges>>,
     /// How many records each task that restores its state still has to read.
     restoring: Mutex<BTreeMap<TaskId, u64>>,

@@ -4,11 +4,12 @@
 //! of the runtime's blocking pool whenever it has been woken. So it may compute or block without holding up anybody else,
 //! and has no thread while it waits.
 
-use crate::model::{error::Error, sync::lock};
+use crate::model::{
+    error::Error,
+    sync::{BoxFuture, lock},
+};
 use std::{
     fmt,
-    future::Future,
-    pin::Pin,
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -88,7 +89,7 @@ impl Workers {
     }
 
     /// Runs a future that may block, on a borrowed thread each time that it is woken.
-    pub(crate) fn run_on_demand(&self, future: Loop) {
+    pub(crate) fn run_on_demand(&self, future: BoxFuture<()>) {
         let (future, runtime) = (Mutex::new(Some(future)), self.handle().clone());
         Arc::new(OnDemand { future, wakes: AtomicUsize::new(0), runtime }).wake();
     }
@@ -102,11 +103,9 @@ impl Drop for Workers {
     }
 }
 
-type Loop = Pin<Box<dyn Future<Output = ()> + Send>>;
-
 struct OnDemand {
     /// Absent while it is polled, and after its end or its panic.
-    future: Mutex<Option<Loop>>,
+    future: Mutex<Option<BoxFuture<()>>>,
     /// The wakes that no poll has followed yet. Whoever makes the first one starts the polling.
     wakes: AtomicUsize,
     runtime: runtime::Handle,

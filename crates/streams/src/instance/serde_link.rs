@@ -1,4 +1,5 @@
 //! Connects the serdes of a thread with the instance that runs them.
+
 use super::shared::Shared;
 use crate::model::serde::waiting;
 use std::sync::Weak;

@@ -8,7 +8,7 @@ mod policy;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use clients::{Client, Clients};
+pub(crate) use clients::Clients;
 
 use super::{
     config::{Config, GroupProtocol, Guarantee},

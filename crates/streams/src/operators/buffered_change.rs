@@ -1,4 +1,5 @@
 //! The entries in the buffers of suppressions and of joins with a grace period.
+
 use crate::{
     model::{
         error::Error,

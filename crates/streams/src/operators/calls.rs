@@ -5,8 +5,9 @@ use crate::{
         error::{BoxError, Failure, call},
         record::{Datum, StreamRecord},
         serde::Unavailable,
+        sync::BoxFuture,
     },
-    processing::engine::{BoxFuture, Context, NodeFactory, Operator, factory},
+    processing::engine::{Context, NodeFactory, Operator, batch_of, factory},
 };
 use std::{
     hash::{DefaultHasher, Hash, Hasher},

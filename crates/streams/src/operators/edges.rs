@@ -3,8 +3,8 @@
 use crate::{
     model::{
         drops::DropReason,
-        error::{ErrorKind, Failure, call, guard},
-        record::{Datum, Headers, OutputRecord, Partitioning, Record, StreamRecord},
+        error::{BoxError, ErrorKind, Failure, call, guard},
+        record::{Datum, OutputRecord, Partitioning, Record, StreamRecord},
         serde::{DynSerde, Unavailable},
     },
     processing::{
@@ -146,8 +146,8 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
             Target::One(topic) => Arc::clone(&topic.name),
             Target::Chosen(choose) => call(|| choose(&record))?.into(),
         };
-        let mut key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
-        let mut value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
+        let key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
+        let value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
         let chosen = match &self.placement {
             Placement::ByKey => None,
             Placement::ByValue(choose) => record.value.as_ref().and_then(choose),
@@ -155,28 +155,36 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
                 Some(choose_partition(&context.engine.host, &topic, &|count| choose(&record, count))?)
             }
         };
-        let (timestamp, mut headers) = (record.timestamp, record.headers);
+        let (timestamp, headers, partition) = (record.timestamp, record.headers, Partitioning::ByKey);
+        let mut output = OutputRecord { topic, partition, timestamp, key, value, headers };
         if self.may_move_ids {
-            move_schema_id(&self.keys, &mut key, ("__key_schema_id", &mut headers))?;
-            move_schema_id(&self.values, &mut value, ("__value_schema_id", &mut headers))?;
+            move_schema_ids(&mut output, &|key| self.keys.split_schema_id(key), &|value| {
+                self.values.split_schema_id(value)
+            })?;
         }
-        let partition = chosen.map_or_else(|| by_key(&self.keys, key.as_ref()), Partitioning::To);
-        context.engine.outputs.push(OutputRecord { topic, partition, timestamp, key, value, headers });
+        output.partition = chosen.map_or_else(|| by_key(&self.keys, output.key.as_ref()), Partitioning::To);
+        context.engine.outputs.push(output);
         Ok(())
     }
 }
 
-/// Moves the id of the schema from the front of a key or value into a header, if the serde wants it there.
-fn move_schema_id<T: 'static>(
-    serde: &DynSerde<T>,
-    part: &mut Option<Bytes>,
-    (name, headers): (&str, &mut Headers),
+/// Calls `Serde::split_schema_id`.
+type SplitId<'a> = &'a dyn Fn(&Bytes) -> Result<Option<(Bytes, Bytes)>, BoxError>;
+
+/// Moves the ids of the schemas from the front of the key and the value into headers, if the serdes want them there.
+fn move_schema_ids<'a>(
+    record: &mut OutputRecord,
+    of_key: SplitId<'a>,
+    of_value: SplitId<'a>,
 ) -> Result<(), Failure> {
-    let Some(bytes) = part else { return Ok(()) };
-    let split = guard(ErrorKind::Serialize, || serde.split_schema_id(bytes))?;
-    if let Some((id, rest)) = split.map_err(|error| Failure::Record(ErrorKind::Serialize, error))? {
-        headers.push(name, id);
-        *bytes = rest;
+    let OutputRecord { key, value, headers, .. } = record;
+    for (name, part, split) in [("__key_schema_id", key, of_key), ("__value_schema_id", value, of_value)] {
+        let Some(bytes) = part else { continue };
+        let split = guard(ErrorKind::Serialize, || split(bytes))?;
+        if let Some((id, rest)) = split.map_err(|error| Failure::Record(ErrorKind::Serialize, error))? {
+            headers.push(name, id);
+            *bytes = rest;
+        }
     }
     Ok(())
 }

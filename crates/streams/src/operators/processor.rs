@@ -8,9 +8,10 @@ use crate::{
     model::{
         error::{BoxError, Error, ErrorKind, Failure, guard},
         record::{Datum, Record, StreamRecord},
+        sync::BoxFuture,
     },
     processing::{
-        engine::{BoxFuture, Context, Engine, InitContext, NodeFactory, Operator, factory},
+        engine::{Context, Engine, InitContext, NodeFactory, Operator, factory},
         punctuation::{Clock, Timer},
     },
 };

@@ -1,4 +1,5 @@
 //! Aggregates over sliding windows (KIP-450).
+
 use super::{
     aggregate::Fold,
     windowed::{Out, Output, WindowedTable},

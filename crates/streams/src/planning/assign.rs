@@ -10,7 +10,10 @@ pub(crate) mod balance;
 pub(crate) mod messages;
 pub(crate) mod placement;
 
-use crate::{model::ids::TaskId, processing::topology::Subtopology};
+use crate::{
+    model::{collect::CollectMap as _, ids::TaskId},
+    processing::topology::Subtopology,
+};
 use balance::Candidate;
 use bytes::Bytes;
 use client::{
@@ -125,10 +128,10 @@ pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String
     let hosts = hosts(tasks, &joined, &shares);
     for ((member, share), next_rebalance) in joined.iter().zip(shares).zip(next_rebalances) {
         let inputs: BTreeMap<&TopicPartition, TaskId> =
-            share.active.iter().flat_map(|task| tasks[task].iter().map(|at| (at, *task))).collect();
+            share.active.iter().flat_map(|task| tasks[task].iter().map(|at| (at, *task))).collect_map();
         let info = LeaderInfo {
             tasks: inputs.values().copied().collect(),
-            standbys: share.standbys.iter().map(|task| (*task, tasks[task].clone())).collect(),
+            standbys: share.standbys.iter().map(|task| (*task, tasks[task].clone())).collect_map(),
             hosts: hosts.clone(),
             error: 0,
             next_rebalance,

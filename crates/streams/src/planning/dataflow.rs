@@ -8,11 +8,12 @@
 
 use super::layout::id_of;
 use crate::{
+    model::collect::CollectMap as _,
     processing::topology::{PlanKind, Role, Subtopology, Topology},
     state::store::StoreKind,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -24,7 +25,7 @@ pub(crate) struct Dataflow {
     /// The components whose results must reach their readers in the order of time.
     pub(crate) ordered: BTreeSet<i32>,
     /// The components that wait for the writers of their repartition topics.
-    pub(crate) readers: BTreeMap<i32, Reader>,
+    pub(crate) readers: HashMap<i32, Reader>,
     /// The sub-topologies that somebody waits for. They commit often, because that shows how far they are.
     pub(crate) awaited: BTreeSet<i32>,
     /// Whether one of these has state.
@@ -68,7 +69,7 @@ struct Traits {
 impl Dataflow {
     pub(crate) fn of(topology: &Topology, parts: &[Subtopology]) -> Self {
         let all: BTreeMap<i32, Traits> =
-            parts.iter().map(|part| (id_of(part), Traits::of(topology, part, parts))).collect();
+            parts.iter().map(|part| (id_of(part), Traits::of(topology, part, parts))).collect_map();
         // Records may pass several cycles, and be out of order before.
         let slice_ms = (topology.min_grace().unwrap_or(0) / 4).max(MIN_SLICE_MS);
         let mut dataflow = Self { cycles: cycles(&all), slice_ms, ..Self::default() };

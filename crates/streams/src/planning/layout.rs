@@ -9,7 +9,7 @@ use super::{
     topics::{self, InternalTopic},
 };
 use crate::{
-    model::{error::Error, ids::TaskId},
+    model::{collect::CollectMap as _, error::Error, ids::TaskId},
     processing::topology::{Subtopology, Topology},
 };
 use client::{TopicId, TopicPartition};
@@ -79,14 +79,14 @@ impl Layout {
             return Err(Error::Topics(vec![problem]));
         }
         let counts =
-            existing.iter().map(|(name, metadata)| (Arc::clone(name), metadata.partitions)).collect();
+            existing.iter().map(|(name, metadata)| (Arc::clone(name), metadata.partitions)).collect_map();
         let topics = topics::plan(&parts, &counts).map_err(Error::Topics)?;
         let inputs: BTreeSet<Arc<str>> = parts.iter().flat_map(Subtopology::inputs).cloned().collect();
         let named = written.subtopologies(application_id);
         let named: BTreeSet<Arc<str>> = named.iter().flat_map(Subtopology::inputs).cloned().collect();
         let used = inputs.iter().chain(topics.own.iter().map(|topic| &topic.name));
         Ok(Self {
-            topics: used.filter_map(|name| Some((Arc::clone(name), *existing.get(name)?))).collect(),
+            topics: used.filter_map(|name| Some((Arc::clone(name), *existing.get(name)?))).collect_map(),
             tasks: Arc::new(assign::tasks(&parts, &topics.inputs)),
             matched: inputs.difference(&named).cloned().collect(),
             own: topics.own,
@@ -219,7 +219,7 @@ mod tests {
     use crate::{prelude::*, serde::Str};
 
     /// Each topic is its name, its id, and its number of partitions.
-    fn topics(topics: &[(&str, u128, i32)]) -> TopicsByName {
+    fn existing(topics: &[(&str, u128, i32)]) -> TopicsByName {
         let metadata = |id, partitions| TopicMetadata { id: TopicId(uuid::Uuid::from_u128(id)), partitions };
         topics.iter().map(|(name, id, partitions)| (Arc::from(*name), metadata(*id, *partitions))).collect()
     }
@@ -229,7 +229,7 @@ mod tests {
         let builder = StreamsBuilder::new();
         builder.stream("a", Consumed::with(Str, Str)).to("out", Produced::with(Str, Str));
         builder.table("b", Consumed::with(Str, Str), Materialized::named("b"));
-        Layout::plan(&builder.build().unwrap(), "app", &topics(&[("a", 1, 2), ("b", 2, 2)]), None).unwrap()
+        Layout::plan(&builder.build().unwrap(), "app", &existing(&[("a", 1, 2), ("b", 2, 2)]), None).unwrap()
     }
 
     #[test]
@@ -243,7 +243,7 @@ mod tests {
             (&[("a", 7, 2), ("b", 2, 2)], Change::Recreated("a".into())),
         ] {
             assert_eq!(
-                layout.change(&layout.topology, "app", &topics(topics)).unwrap(),
+                layout.change(&layout.topology, "app", &existing(topics)).unwrap(),
                 expected,
                 "{topics:?}"
             );
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn only_topics_without_state_may_grow() {
         let before = layout();
-        let plan = |topics| Layout::plan(&before.topology, "app", &topics(topics), Some(&before));
+        let plan = |topics| Layout::plan(&before.topology, "app", &existing(topics), Some(&before));
         assert_eq!(plan(&[("a", 1, 4), ("b", 2, 2)]).unwrap().tasks.len(), 6);
         let error = plan(&[("a", 1, 2), ("b", 2, 4)]).map(drop).unwrap_err().to_string();
         assert!(error.contains("`b` has 4 partitions now"), "{error}");

@@ -422,7 +422,7 @@ mod tests {
         }
         restoration.save().unwrap();
         let mut next = open(&there);
-        next.set_closed(&task.closed());
+        next.resume_at(&at, None, &task.offset_metadata(&at)).unwrap();
         assert_eq!(work(&mut next, 45).0, 1, "only the second window");
     }
 

@@ -4,7 +4,10 @@
 //! meet in a store must have equal numbers, because a task reads the same partition of each. A changelog has one for each
 //! task. Names and settings are those of Kafka Streams, so that an application can move from Java with its topics.
 
-use crate::processing::topology::{Changelog, Subtopology};
+use crate::{
+    model::collect::CollectMap as _,
+    processing::topology::{Changelog, Subtopology},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -43,7 +46,7 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
         return Err(problems);
     }
     let mut known: Partitions =
-        sources.into_iter().map(|topic| (Arc::clone(topic), existing[topic])).collect();
+        sources.into_iter().map(|topic| (Arc::clone(topic), existing[topic])).collect_map();
     let mut problems = Vec::new();
     count_repartitions(parts, &mut known, &mut problems);
     for group in parts.iter().flat_map(|part| &part.copartitioned) {
@@ -126,7 +129,7 @@ fn align(group: &BTreeSet<Arc<str>>, parts: &[Subtopology], known: &mut Partitio
         .iter()
         .filter(|topic| !is_free(topic))
         .filter_map(|topic| Some((topic, *known.get(topic)?)))
-        .collect();
+        .collect_map();
     let numbers: BTreeSet<i32> = fixed.values().copied().collect();
     if numbers.len() > 1 {
         let counts: Vec<String> =

@@ -1,6 +1,7 @@
 //! Keeps aggregates decoded in front of their store, if their serde allows it ([`Serde::size_in_memory`]).
 //!
 //! An aggregate that changes often is then encoded once for each commit. The stored bytes are the same.
+
 use super::engine::{Engine, InitContext};
 use crate::{
     model::{

@@ -13,7 +13,6 @@ mod host;
 mod operator;
 mod stages;
 
-pub(crate) use calls::BoxFuture;
 pub use calls::Concurrency;
 pub(crate) use clocks::{ClockId, Clocks, EmitThrottle};
 pub(crate) use context::{Context, Message, batch_of};

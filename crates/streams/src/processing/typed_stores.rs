@@ -1,4 +1,5 @@
 //! Stores as operators see them, with keys and values of their types.
+
 use super::engine::{Engine, InitContext};
 use crate::{
     model::{

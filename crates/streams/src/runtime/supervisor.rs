@@ -14,12 +14,11 @@ use crate::{
         failures::finished, health::ApplicationFailure, pool::Workers, serde_link::link_serdes,
         settings::Settings, shared::Shared,
     },
-    model::error::Error,
+    model::{error::Error, sync::BoxFuture},
     processing::topology::Topology,
 };
 use std::{
     future::{Future, poll_fn},
-    pin::Pin,
     sync::Arc,
     time::Duration,
 };
@@ -30,7 +29,7 @@ use tokio::{
 };
 
 /// Spawned futures have this type, so that tokio's task is compiled once for all of them.
-type Job<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
+type Job<T> = BoxFuture<Result<T, Error>>;
 
 /// Gives the outcome of an instance when it has ended.
 pub(super) type Ending = JoinHandle<Result<(), Error>>;

@@ -93,8 +93,12 @@ impl WriteBatch {
             all.cleared.extend(cleared);
             all.entries.extend(entries);
         }
-        // The stable sort finds the sorted runs.
-        all.entries.sort_by(|(left, _), (right, _)| left.cmp(right));
+        sort_entries(&mut all.entries);
         all
     }
+}
+
+/// Sorts the entries of a batch by key. It is fast if they consist of sorted runs.
+pub(crate) fn sort_entries(entries: &mut [(Bytes, Option<Bytes>)]) {
+    entries.sort_by(|(left, _), (right, _)| left.cmp(right));
 }

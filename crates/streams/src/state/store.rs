@@ -37,7 +37,7 @@ pub use state::State;
 pub(crate) use state::{Checkpoint, LogIdentity};
 pub(crate) use versioned::{Put, Version};
 
-use super::backend::{Order, WriteBatch};
+use super::backend::{Order, WriteBatch, sort_entries};
 use crate::model::{
     error::Error,
     record::{Headers, InputRecord, Origin, OutputRecord, Partitioning, RecordOrigin},
@@ -336,7 +336,7 @@ impl Stores {
             MetaRow::Observed { name, partition },
         ];
         let mut entries: Vec<_> = rows.iter().map(|row| (row.key(), None)).collect();
-        entries.sort();
+        sort_entries(&mut entries);
         self.state.write(WriteBatch { cleared: vec![(store.backend_key(&[]), store.backend_end())], entries })
     }
 

@@ -1,4 +1,5 @@
 //! Joins of two tables by a foreign key. `operators::foreign_join` explains their messages.
+
 use super::{
     options::{Materialized, needed},
     repartition::add_topic,

@@ -1,4 +1,5 @@
 //! The internal topics through which records move to other partitions.
+
 use crate::{
     model::{
         drops::DropReason,

@@ -1,4 +1,5 @@
 //! Joins of a stream with a table or a global table.
+
 use super::{
     options::{Joined, needed},
     stream::KStream,

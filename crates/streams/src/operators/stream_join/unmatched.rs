@@ -1,4 +1,5 @@
 //! The records of a left or outer join that wait for a partner, in the bytes of Kafka Streams.
+
 use crate::{
     model::{
         error::{Error, Failure},

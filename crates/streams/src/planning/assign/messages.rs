@@ -5,14 +5,17 @@
 //! It reads versions 7 (Kafka 2.6) and later.
 
 use super::Tasks;
-use crate::model::ids::{Host, TaskId};
+use crate::model::{
+    collect::CollectMap as _,
+    ids::{Host, TaskId},
+};
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{
     TopicPartition,
     wire::{DecodeError, Reader},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 use uuid::Uuid;
@@ -213,7 +216,7 @@ impl LeaderInfo {
         let all = [&self.hosts.active, &self.hosts.standby];
         let partitions = all.into_iter().flat_map(BTreeMap::values).flatten();
         let topics: BTreeSet<&Arc<str>> = partitions.map(|at| &at.topic).collect();
-        let numbers: BTreeMap<&Arc<str>, i32> = topics.into_iter().zip(0..).collect();
+        let numbers: BTreeMap<&Arc<str>, i32> = topics.into_iter().zip(0..).collect_map();
         put_length(&mut out, numbers.len());
         for (topic, number) in &numbers {
             out.put_i32(*number);
@@ -247,7 +250,7 @@ impl LeaderInfo {
                 .read_array(false, |bytes| Ok(TopicPartition::new(read_text(bytes)?, bytes.read_i32()?)))?;
             Ok((task, inputs.into_iter().collect()))
         })?;
-        let topics: BTreeMap<i32, Arc<str>> = bytes
+        let topics: HashMap<i32, Arc<str>> = bytes
             .read_array(false, |bytes| Ok((bytes.read_i32()?, read_text(bytes)?)))?
             .into_iter()
             .collect();
@@ -255,7 +258,7 @@ impl LeaderInfo {
             Hosts { active: read_hosts(&mut bytes, &topics)?, standby: read_hosts(&mut bytes, &topics)? };
         Ok(Self {
             tasks,
-            standbys: standbys.into_iter().collect(),
+            standbys: standbys.into_iter().collect_map(),
             hosts,
             error: bytes.read_i32()?,
             next_rebalance: bytes.read_i64()?,
@@ -278,7 +281,7 @@ fn read_task(bytes: &mut Reader, version: i32) -> Result<TaskId, DecodeError> {
     Ok(task)
 }
 
-fn read_hosts(bytes: &mut Reader, topics: &BTreeMap<i32, Arc<str>>) -> Result<PartitionsByHost, DecodeError> {
+fn read_hosts(bytes: &mut Reader, topics: &HashMap<i32, Arc<str>>) -> Result<PartitionsByHost, DecodeError> {
     let hosts = bytes.read_array(false, |bytes| {
         let (name, port) = (read_text(bytes)?.to_string(), bytes.read_i32()?);
         let partitions = bytes.read_array(false, |bytes| Ok((bytes.read_i32()?, bytes.read_i32()?)))?;
@@ -287,7 +290,7 @@ fn read_hosts(bytes: &mut Reader, topics: &BTreeMap<i32, Arc<str>>) -> Result<Pa
         });
         Ok((Host { name, port: u16::try_from(port).unwrap_or(0) }, named.collect()))
     })?;
-    Ok(hosts.into_iter().collect())
+    Ok(hosts.into_iter().collect_map())
 }
 
 /// Text as Java's `DataOutput.writeUTF` writes it. Names of topics and hosts have only characters that are the same there.

@@ -4,11 +4,11 @@ use super::{Batch, TaskHost};
 use crate::model::{
     error::{BoxError, ErrorKind, Failure, guard},
     serde::Unavailable,
+    sync::BoxFuture,
 };
 use std::{
     collections::HashMap,
     future::poll_fn,
-    pin::Pin,
     sync::{
         Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -24,7 +24,6 @@ use tokio::{
 /// A commit waits for all calls, so the calls that wait behind one key should not take longer than this together.
 const MAX_KEY_BACKLOG_MICROS: u64 = 500_000;
 
-pub(crate) type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 /// The records that a call has made, each as a batch.
 pub(super) type Results = Vec<Box<dyn Batch>>;
 

@@ -1,4 +1,5 @@
 //! How an operator forwards its results: in batches whose type only the two ends know.
+
 use super::Engine;
 use crate::model::{
     error::Failure,

@@ -1,13 +1,15 @@
 //! Operators, with their types and without.
 //!
 //! Generic code here is compiled for each operator of each program, so all that needs no type is left to [`Engine`].
+
 use super::{
-    BoxFuture, Clocks, Engine,
+    Clocks, Engine,
     context::{Batch, Context, Index, Message},
 };
 use crate::{
     model::{
         error::{Error, Failure},
+        sync::BoxFuture,
         windows::LONGEST,
     },
     processing::punctuation::Timer,

@@ -7,13 +7,14 @@
 
 use super::{
     Callback, Engine,
-    calls::{BoxFuture, Call, Caller, Concurrency, Results},
+    calls::{Call, Caller, Concurrency, Results},
     context::Batch,
 };
 use crate::{
     model::{
         error::{BoxError, Failure},
         record::Origin,
+        sync::{BoxFuture, boxed},
     },
     processing::punctuation::Clock,
 };
@@ -274,7 +275,7 @@ impl Engine {
                 close.await;
             };
             match self.host.runtime() {
-                Ok(runtime) => closing.push(runtime.spawn(close)),
+                Ok(runtime) => closing.push(runtime.spawn(boxed(close))),
                 Err(error) => tracing::warn!("cannot close `{}`: {}", slot.name, transport::Chain(&error)),
             }
         }

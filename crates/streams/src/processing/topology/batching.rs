@@ -5,10 +5,10 @@
 //! operator. There the second record must not have gone down one path before the first has gone down the other.
 
 use super::{Plan, PlanKind, SinkTopic};
-use std::collections::BTreeMap;
+use std::{collections::HashMap, hash::Hash};
 
 /// A place where one can see in which order records come.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 enum OrderingPoint {
     Store(String),
     Topic(String),
@@ -17,11 +17,11 @@ enum OrderingPoint {
 
 pub(super) fn annotate(plan: &mut Plan) {
     // How many paths lead from each operator to each place. Two are as good as more.
-    let mut paths: Vec<BTreeMap<OrderingPoint, u8>> = vec![BTreeMap::new(); plan.nodes.len()];
+    let mut paths: Vec<HashMap<OrderingPoint, u8>> = vec![HashMap::new(); plan.nodes.len()];
     // Parents come before their children.
     for at in (0..plan.nodes.len()).rev() {
         let node = &plan.nodes[at];
-        let mut places = BTreeMap::from([(OrderingPoint::Operator(at), 1_u8)]);
+        let mut places = HashMap::from([(OrderingPoint::Operator(at), 1_u8)]);
         for store in &node.stores {
             places.insert(OrderingPoint::Store(store.to_string()), 1);
         }

@@ -5,7 +5,7 @@
 use super::{Plan, PlanKind, Role, SinkTopic, SourceTopic, Topology};
 use crate::state::store::{StoreKind, changelog_topic};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeSet, HashMap},
     sync::Arc,
     time::Duration,
 };
@@ -156,7 +156,7 @@ fn copartitioned(
     members: &[usize],
     full: &impl Fn(&SourceTopic) -> Arc<str>,
 ) -> Vec<BTreeSet<Arc<str>>> {
-    let mut by_store: BTreeMap<&Arc<str>, BTreeSet<Arc<str>>> = BTreeMap::new();
+    let mut by_store: HashMap<&Arc<str>, BTreeSet<Arc<str>>> = HashMap::new();
     for at in members {
         for store in &plan.nodes[*at].stores {
             let mut next = vec![*at];

@@ -10,7 +10,7 @@ use crate::{
     state::store::StoreSpec,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{HashMap, HashSet},
     sync::Arc,
 };
 
@@ -143,7 +143,7 @@ pub(crate) type Timestamps =
 pub(crate) struct Builder {
     nodes: Vec<PlanNode>,
     index: HashMap<Arc<str>, usize>,
-    stores: BTreeMap<Arc<str>, StoreSpec>,
+    stores: HashMap<Arc<str>, StoreSpec>,
     globals: Vec<GlobalSource>,
     pub(crate) problems: Vec<String>,
     /// Whether stores and topics may have generated names.
@@ -278,7 +278,7 @@ impl Builder {
 
     /// A record goes to one source only, so two sources of a topic are refused, as in Java. Global tables are read apart.
     fn check_sources(&mut self) {
-        let mut seen = BTreeSet::new();
+        let mut seen = HashSet::new();
         for node in self.nodes.iter().filter(|node| node.make.is_some()) {
             let PlanKind::Source { topics, .. } = &node.kind else { continue };
             for SourceTopic { name, internal, .. } in topics {
@@ -312,7 +312,7 @@ impl Builder {
         }
         self.number_groups();
         let mut plan = Plan { nodes: self.nodes, stores: Vec::new(), globals: self.globals, min_grace: None };
-        let mut seen = BTreeSet::new();
+        let mut seen = HashSet::new();
         for node in &plan.nodes {
             for store in describe::java_set(&node.stores) {
                 let global = plan.globals.iter().any(|global| &*global.store == store);

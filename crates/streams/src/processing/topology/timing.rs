@@ -1,7 +1,10 @@
 //! Pure: decides when operators see their records, so that neither caches nor async calls change a result.
 
 use super::{Plan, Role};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
 
 pub(super) fn annotate(plan: &mut Plan) {
     let ancestors = ancestors(plan);
@@ -43,11 +46,11 @@ fn ancestors(plan: &Plan) -> Vec<BTreeSet<usize>> {
 /// A store behind a cache changes only with a commit. A record that is looked up in it would miss what came before it.
 fn remove_caches_before_lookups(plan: &mut Plan, ancestors: &[BTreeSet<usize>]) {
     let lookups = plan.nodes.iter().filter(|node| node.role == Role::Lookup);
-    let read: BTreeSet<&Arc<str>> =
+    let read: HashSet<&Arc<str>> =
         lookups.flat_map(|node| node.stores.iter().filter(|store| !node.owned.contains(store))).collect();
     let owners = plan.nodes.iter().zip(ancestors);
     let owners = owners.filter(|(node, _)| node.owned.iter().any(|store| read.contains(store)));
-    let before: BTreeSet<&Arc<str>> =
+    let before: HashSet<&Arc<str>> =
         owners.flat_map(|(_, before)| before).flat_map(|at| &plan.nodes[*at].owned).collect();
     for store in &mut plan.stores {
         store.cached &= !before.contains(&store.name);

@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, HashMap, VecDeque},
     fmt,
     ops::RangeBounds,
     pin::Pin,
@@ -157,7 +157,7 @@ struct Merge {
     source: Source,
     selection: Result<Selection, QueryError>,
     /// `None` before the first call.
-    partitions: Option<BTreeMap<i32, Buffered>>,
+    partitions: Option<HashMap<i32, Buffered>>,
     /// The place of the next entry of each partition that has one.
     heads: BTreeSet<(Bytes, i32)>,
     /// The partitions that need a page before it is known which entry comes next.

@@ -4,7 +4,7 @@ use super::{MAX_SLEEP, step_size::StepSize};
 use crate::{
     cluster::opening::OpenTask,
     instance::{barriers::Barrier, local_tasks::Ownership, metrics::TaskGauges},
-    model::record::InputRecord,
+    model::{collect::CollectMap as _, record::InputRecord},
     processing::task::Task,
 };
 use client::{Consumer, TopicPartition};
@@ -73,7 +73,7 @@ impl ActiveTask {
     pub(super) fn new(OpenTask { task, starts, has_new_start, committed, ownership }: OpenTask) -> Self {
         Self {
             task,
-            inputs: starts.into_iter().map(|(at, _)| (at, InputBuffer::default())).collect(),
+            inputs: starts.into_iter().map(|(at, _)| (at, InputBuffer::default())).collect_map(),
             committed,
             // The first step finds out when the timers are due.
             timer: Some(Instant::now()),

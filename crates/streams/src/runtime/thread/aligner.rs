@@ -1,5 +1,6 @@
 //! Decides how far tasks may go in their next step, so that they get ahead neither of each other nor of the writers of
 //! their repartition topics.
+
 use super::{active::ActiveTask, tasks::TaskSet};
 use crate::{
     instance::shared::Shared,

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     cluster::{membership::GroupEvent, opening::OpenTask},
-    model::{error::Error, ids::TaskId},
+    model::{error::Error, ids::TaskId, sync::boxed},
     planning::{
         assign::{TaskAssignment, Tasks},
         layout::Layout,
@@ -183,7 +183,7 @@ impl StreamThread {
         self.group.member.set_running(id, false);
         self.shared.local_tasks.ended(id);
         self.shared.metrics.closed.increment();
-        self.tasks.closing.spawn(running.task.close());
+        self.tasks.closing.spawn(boxed(running.task.close()));
     }
 
     /// Ends all tasks, and drops what they have written as far as it is not sent yet.

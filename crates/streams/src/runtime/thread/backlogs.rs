@@ -7,14 +7,14 @@ use crate::{
 };
 use client::Consumer;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeSet, HashMap},
     sync::Arc,
     time::Instant,
 };
 
 /// The backlogs that are being read, by component.
 #[derive(Default)]
-pub(super) struct Backlogs(BTreeMap<i32, Backlog>);
+pub(super) struct Backlogs(HashMap<i32, Backlog>);
 
 /// The records that the tasks of a component found when they all came to this stream thread.
 struct Backlog {

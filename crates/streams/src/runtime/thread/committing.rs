@@ -12,7 +12,7 @@ use crate::{
         outputs::{self, LastLogged},
     },
     instance::shared::{Shared, now_ms},
-    model::{error::Error, ids::TaskId},
+    model::{collect::CollectMap as _, error::Error, ids::TaskId},
     planning::layout::Layout,
     processing::task::{Commit, Progress},
     state::backend::WriteBatch,
@@ -226,7 +226,7 @@ impl StreamThread {
                 // Without an offset, the state just says less than it has.
                 Some((topic, last.outcome()?.ok()?.offset? + 1))
             });
-            batches.push(running.task.end_commit(commit, &ends.collect()));
+            batches.push(running.task.end_commit(commit, &ends.collect_map()));
             running.has_worked = false;
             self.tasks.uncommitted -= std::mem::take(&mut running.uncommitted);
         }

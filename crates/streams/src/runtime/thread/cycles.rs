@@ -14,7 +14,7 @@ use client::{
     TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The slice that the tasks of a cycle are in.
 struct TimeSlice {
@@ -28,7 +28,7 @@ struct TimeSlice {
 
 /// The current slice of each cycle.
 #[derive(Default)]
-pub(super) struct CycleSlices(BTreeMap<i32, TimeSlice>);
+pub(super) struct CycleSlices(HashMap<i32, TimeSlice>);
 
 impl CycleSlices {
     pub(super) fn reset(&mut self, component: i32) {

@@ -1,6 +1,6 @@
 //! Deletes the records of repartition topics that were processed.
 
-use crate::instance::shared::Shared;
+use crate::{instance::shared::Shared, model::sync::boxed};
 use client::TopicPartition;
 use std::{collections::BTreeMap, time::Instant};
 
@@ -27,12 +27,12 @@ impl RepartitionPurger {
         }
         self.purged_at = Instant::now();
         let (admin, processed) = (shared.admin.clone(), std::mem::take(&mut self.processed));
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             for (at, deleted) in admin.delete_records(&processed).await {
                 if let Err(error) = deleted {
                     tracing::debug!("cannot delete processed records of {at}: {error}");
                 }
             }
-        });
+        }));
     }
 }

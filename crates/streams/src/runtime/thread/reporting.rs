@@ -1,4 +1,5 @@
 //! Tells the instance and the group what a stream thread does.
+
 use super::{
     MAX_SLEEP, StreamThread,
     group::{GroupPhase, NextRebalance},

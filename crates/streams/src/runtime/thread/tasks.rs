@@ -1,4 +1,5 @@
 //! The tasks of a stream thread while they open, run and close, and the memory of their uncommitted changes.
+
 use super::active::ActiveTask;
 use crate::{
     cluster::opening::{self, OpenTask},
@@ -7,7 +8,10 @@ use crate::{
     planning::{assign::Tasks, layout::Layout},
     state::store::ChangeBudget,
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 use tokio::task::{AbortHandle, JoinSet};
 
 type OpenResult = (TaskId, Result<OpenTask, Error>);
@@ -19,7 +23,7 @@ pub(super) struct TaskSet {
     /// The part of the assignment that the layout has.
     pub(super) runnable: Tasks,
     pub(super) active: BTreeMap<TaskId, ActiveTask>,
-    opening: BTreeMap<TaskId, AbortHandle>,
+    opening: HashMap<TaskId, AbortHandle>,
     open_jobs: JoinSet<OpenResult>,
     /// Processors of tasks that have ended, while they close.
     pub(super) closing: JoinSet<()>,
@@ -36,7 +40,7 @@ impl TaskSet {
             layout: shared.layout(),
             runnable: Tasks::new(),
             active: BTreeMap::new(),
-            opening: BTreeMap::new(),
+            opening: HashMap::new(),
             open_jobs: JoinSet::new(),
             closing: JoinSet::new(),
             uncommitted: 0,

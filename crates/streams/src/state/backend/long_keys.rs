@@ -4,8 +4,8 @@
 //! lists the rest of each key with its value. So the order of keys stays, and a batch is still one atomic write. Shorter keys
 //! are stored as they are.
 
-use super::{Entry, Order, WriteBatch};
-use crate::model::error::BoxError;
+use super::{Entry, Order, WriteBatch, sort_entries};
+use crate::model::{collect::CollectMap as _, error::BoxError};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use std::{collections::BTreeMap, ops::Bound};
 
@@ -67,7 +67,7 @@ pub(super) fn shorten(
     let bounds = || batch.cleared.iter().flat_map(|(from, to)| [from, to]);
     let keys = bounds().chain(batch.entries.iter().map(|(key, _)| key));
     let mut buckets: BTreeMap<Bytes, Bucket> =
-        keys.filter(|key| key.len() >= LIMIT).map(|key| (head(key), Bucket::new())).collect();
+        keys.filter(|key| key.len() >= LIMIT).map(|key| (head(key), Bucket::new())).collect_map();
     if buckets.is_empty() {
         return Ok(batch);
     }
@@ -87,7 +87,7 @@ pub(super) fn shorten(
         }
     }
     entries.extend(buckets.into_iter().map(|(head, bucket)| (head, encode(&bucket))));
-    entries.sort_by(|(left, _), (right, _)| left.cmp(right));
+    sort_entries(&mut entries);
     // A bucket at the edge of a range is written again, with what is left of it.
     let cleared = batch.cleared.iter().map(|(from, to)| (head(from), head(to))).collect();
     Ok(WriteBatch { cleared, entries })

@@ -13,7 +13,7 @@ use crate::{
         error::Error,
         record::{Headers, Origin, OutputRecord},
     },
-    state::backend::WriteBatch,
+    state::backend::{WriteBatch, sort_entries},
 };
 use bytes::Bytes;
 
@@ -138,7 +138,7 @@ impl Stores {
             }
         }
         // Most often they are sorted, as only keys of different lengths can be in another order.
-        batch.entries.sort_by(|(left, _), (right, _)| left.cmp(right));
+        sort_entries(&mut batch.entries);
         layout::add_rows(&mut batch, rows);
         batch
     }

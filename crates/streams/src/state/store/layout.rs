@@ -4,7 +4,7 @@
 //! store is found by its name and partition in a table under number 0, so that a topology that changed elsewhere finds
 //! its state again.
 
-use crate::state::backend::WriteBatch;
+use crate::state::backend::{WriteBatch, sort_entries};
 use bytes::{BufMut, Bytes, BytesMut};
 
 /// The number under which a backend keeps what it knows about stores and tasks.
@@ -62,7 +62,7 @@ pub(crate) fn add_rows(batch: &mut WriteBatch, mut rows: Vec<(Bytes, Option<Byte
     let is_row = |(key, _): &(Bytes, _)| key.starts_with(&META.to_be_bytes());
     let known = batch.entries.partition_point(is_row);
     rows.extend(batch.entries.drain(..known));
-    rows.sort();
+    sort_entries(&mut rows);
     batch.entries.splice(..0, rows);
 }
 

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     model::{error::Error, sync::lock},
-    state::backend::{Backend, WriteBatch},
+    state::backend::{Backend, WriteBatch, sort_entries},
 };
 use bytes::Bytes;
 use std::{
@@ -170,7 +170,7 @@ impl State {
 
     /// Writes rows that are not part of a store, in any order.
     pub(crate) fn write_rows(&self, mut entries: Vec<(Bytes, Option<Bytes>)>) -> Result<(), Error> {
-        entries.sort();
+        sort_entries(&mut entries);
         self.write(WriteBatch { cleared: Vec::new(), entries })
     }
 
