@@ -26,6 +26,8 @@ async fn nothing_is_lost_when_instances_are_killed() {
                 (sent..sent + WORDS).map(|number| (number.to_string(), format!("w{}", number % WORDS)));
             place.send("counts-left", words).await;
             sent += WORDS;
+            // Each commit still has records, and no backlog is left to wait for at the end.
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
         // Dropping kills it.
         drop(instances.remove(0));

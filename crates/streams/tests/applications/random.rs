@@ -35,9 +35,14 @@ async fn random_topologies_give_the_results_of_a_batch() {
         }
         return;
     }
-    for seed in number("MAINSTEM_TEST_SEED").map_or(SEEDS_OF_CI.to_vec(), |seed| vec![seed]) {
-        check(seed).await;
-    }
+    let seeds = number("MAINSTEM_TEST_SEED").map_or(SEEDS_OF_CI.to_vec(), |seed| vec![seed]);
+    // A seed mostly waits for its group, so several run at once.
+    let every_third = async |first| {
+        for seed in seeds.iter().skip(first).step_by(3) {
+            Box::pin(check(*seed)).await;
+        }
+    };
+    tokio::join!(every_third(0), every_third(1), every_third(2));
 }
 
 #[derive(Clone, Copy, Debug)]
