@@ -24,6 +24,7 @@ mod member;
 mod membership;
 mod offsets;
 mod old_messages;
+mod overdue;
 mod position;
 mod queue;
 mod rebalance;

@@ -9,6 +9,7 @@ use super::{
     group::{Group, GroupDone},
     idle::IdleFetches,
     offsets::{Span, Start},
+    overdue::until_leader_changes,
     position::{EpochEnd, Position},
     queue::Queue,
     requests::{FetchResult, epoch_ends, fetch, fetch_long},
@@ -363,9 +364,21 @@ impl State {
         let mut session = self.sessions.take(node);
         self.jobs.spawn(boxed(async move {
             let sent_at = Instant::now();
-            let result = match long_wait {
-                Some(wait) => fetch_long(&cluster, (&config, wait), node, &targets, &mut session).await,
-                None => fetch(&cluster, &config, node, &targets, &mut session).await,
+            let max_wait = long_wait.as_ref().map_or(config.max_wait, |(wait, _)| *wait);
+            let fetching = async {
+                match long_wait {
+                    Some(wait) => fetch_long(&cluster, (&config, wait), node, &targets, &mut session).await,
+                    None => fetch(&cluster, &config, node, &targets, &mut session).await,
+                }
+            };
+            let result = tokio::select! {
+                biased;
+                result = fetching => result,
+                error = until_leader_changes(&cluster, node, &targets, max_wait) => {
+                    session.begin_anew();
+                    cluster.disconnect(node);
+                    Err(error)
+                }
             };
             JobResult::Fetched { node, targets, session, result, latency: sent_at.elapsed() }
         }));

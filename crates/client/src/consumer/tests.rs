@@ -19,6 +19,7 @@ use std::{
 };
 
 mod damage;
+mod frozen;
 mod replay;
 
 /// What the broker answers to a fetch.
