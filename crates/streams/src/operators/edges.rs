@@ -1,13 +1,17 @@
 //! Where records come in as bytes, and where they leave as bytes.
 
 use crate::{
-    drops::DropReason,
-    error::{Error, ErrorKind, Failure, call, guard},
-    record::{Datum, Headers, OutputRecord, Partitioning, Record, StreamRecord},
-    run::{Arrival, Context, InitContext, NodeFactory, Operator, factory},
-    serde::{DynSerde, Unavailable},
-    store::{decode, encode},
-    topology::SourceTopic,
+    model::{
+        drops::DropReason,
+        error::{BoxError, ErrorKind, Failure, call, guard},
+        record::{Datum, OutputRecord, Partitioning, Record, StreamRecord},
+        serde::{DynSerde, Unavailable},
+    },
+    processing::{
+        engine::{Arrival, Context, NodeFactory, Operator, TaskHost, factory},
+        topology::{Role, SourceTopic},
+    },
+    state::store::{decode, encode},
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -24,7 +28,9 @@ pub(crate) fn source<K: Datum, V: Datum>(
     values: DynSerde<V>,
     skips_negative_times: bool,
 ) -> NodeFactory {
-    factory(move || Source { keys: Arc::clone(&keys), values: Arc::clone(&values), skips_negative_times })
+    factory(move |_| {
+        Ok(Source { keys: Arc::clone(&keys), values: Arc::clone(&values), skips_negative_times })
+    })
 }
 
 impl<K: Datum, V: Datum> Operator for Source<K, V> {
@@ -33,17 +39,16 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Arrival) -> Result<(), Failure> {
         if record.timestamp < 0 && self.skips_negative_times {
-            context.run.drop_record(DropReason::NegativeTimestamp);
+            context.engine.drop_record(DropReason::NegativeTimestamp);
             return Ok(());
         }
         if record.timestamp < 0 {
-            let error = format!("the timestamp {} is negative", record.timestamp);
-            return Err(Failure::Record(ErrorKind::Deserialize, error.into()));
+            return Err(Failure::invalid_timestamp(record.timestamp));
         }
-        if let Some(decoded) = context.run.take_decoded::<Self::Out>() {
+        if let Some(decoded) = context.engine.current.take_decoded::<Self::Out>() {
             return context.forward(decoded.at(record.timestamp));
         }
-        let input = context.run.input_record();
+        let input = context.engine.current.input();
         let joined;
         let record = if record.headers.is_empty() {
             input
@@ -53,7 +58,7 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
                 .with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
             &joined
         };
-        let topic = context.run.partition.as_ref().map_or("", |partition| &*partition.topic);
+        let topic = context.engine.current.partition.as_ref().map_or("", |partition| &*partition.topic);
         let key = record.key.as_ref().map(|key| decode(&self.keys, topic, key)).transpose()?;
         let value = record.value.as_ref().map(|value| decode(&self.values, topic, value)).transpose()?;
         let (timestamp, headers) = (record.timestamp, record.headers.clone());
@@ -65,18 +70,10 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
 pub(crate) type ChooseTopic<K, V> = Arc<dyn Fn(&StreamRecord<K, V>) -> String + Send + Sync>;
 
 /// Where a sink writes, with the types of its records.
+#[derive(Clone)]
 pub(crate) enum Target<K, V> {
     One(SourceTopic),
     Chosen(ChooseTopic<K, V>),
-}
-
-impl<K, V> Clone for Target<K, V> {
-    fn clone(&self) -> Self {
-        match self {
-            Self::One(topic) => Self::One(topic.clone()),
-            Self::Chosen(choose) => Self::Chosen(Arc::clone(choose)),
-        }
-    }
 }
 
 /// Finds the partition of a record if its key does not decide.
@@ -93,6 +90,12 @@ pub(crate) enum Placement<K, V> {
     Custom(Partitioner<K, V>),
 }
 
+impl<K, V> Placement<K, V> {
+    pub(crate) fn role(&self) -> Role {
+        if matches!(self, Self::Custom(_)) { Role::Partitioner } else { Role::Plain }
+    }
+}
+
 impl<K, V> From<Option<Partitioner<K, V>>> for Placement<K, V> {
     fn from(partitioner: Option<Partitioner<K, V>>) -> Self {
         partitioner.map_or(Self::ByKey, Self::Custom)
@@ -106,9 +109,8 @@ pub(crate) fn by_key<K: 'static>(keys: &DynSerde<K>, key: Option<&Bytes>) -> Par
 }
 
 struct Sink<K, V> {
+    /// A topic has its full name here.
     target: Target<K, V>,
-    /// The full name, if there is only one.
-    topic: Option<Arc<str>>,
     keys: DynSerde<K>,
     values: DynSerde<V>,
     placement: Placement<K, V>,
@@ -124,13 +126,14 @@ pub(crate) fn sink<K: Datum, V: Datum>(
     placement: Placement<K, V>,
 ) -> NodeFactory {
     let is_internal = matches!(&target, Target::One(topic) if topic.internal);
-    factory(move || Sink {
-        may_move_ids: !is_internal && (keys.has_schema_id() || values.has_schema_id()),
-        target: target.clone(),
-        topic: None,
-        keys: Arc::clone(&keys),
-        values: Arc::clone(&values),
-        placement: placement.clone(),
+    factory(move |init| {
+        let mut target = target.clone();
+        if let Target::One(topic) = &mut target {
+            topic.name = topic.full_name(init.application_id);
+        }
+        let may_move_ids = !is_internal && (keys.has_schema_id() || values.has_schema_id());
+        let (keys, values) = (Arc::clone(&keys), Arc::clone(&values));
+        Ok(Sink { target, keys, values, placement: placement.clone(), may_move_ids })
     })
 }
 
@@ -138,58 +141,59 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, V>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        if let Target::One(topic) = &self.target {
-            self.topic = Some(topic.full_name(opening.application_id));
-        }
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let topic = match (&self.topic, &self.target) {
-            (Some(topic), _) => Arc::clone(topic),
-            (None, Target::Chosen(choose)) => call(|| choose(&record))?.into(),
-            (None, Target::One(topic)) => Arc::clone(&topic.name),
+        let topic = match &self.target {
+            Target::One(topic) => Arc::clone(&topic.name),
+            Target::Chosen(choose) => call(|| choose(&record))?.into(),
         };
-        let mut key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
-        let mut value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
+        let key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
+        let value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
         let chosen = match &self.placement {
             Placement::ByKey => None,
             Placement::ByValue(choose) => record.value.as_ref().and_then(choose),
             Placement::Custom(choose) => {
-                let unknown =
-                    || Unavailable::new(format!("the number of partitions of `{topic}` is not known"));
-                let count =
-                    context.run.host.partition_count(&topic).ok_or_else(|| Failure::process(unknown()))?;
-                let chosen = call(|| choose(&record, count))?;
-                let missing =
-                    || format!("the partitioner has chosen {chosen}, but `{topic}` has {count} partitions");
-                let valid = i32::try_from(chosen).ok().filter(|_| chosen < count);
-                Some(valid.ok_or_else(|| Failure::process(missing()))?)
+                Some(choose_partition(&context.engine.host, &topic, &|count| choose(&record, count))?)
             }
         };
-        let (timestamp, mut headers) = (record.timestamp, record.headers);
+        let (timestamp, headers, partition) = (record.timestamp, record.headers, Partitioning::ByKey);
+        let mut output = OutputRecord { topic, partition, timestamp, key, value, headers };
         if self.may_move_ids {
-            move_schema_id(&self.keys, &mut key, ("__key_schema_id", &mut headers))?;
-            move_schema_id(&self.values, &mut value, ("__value_schema_id", &mut headers))?;
+            move_schema_ids(&mut output, &|key| self.keys.split_schema_id(key), &|value| {
+                self.values.split_schema_id(value)
+            })?;
         }
-        let partition = chosen.map_or_else(|| by_key(&self.keys, key.as_ref()), Partitioning::To);
-        context.run.outputs.push(OutputRecord { topic, partition, timestamp, key, value, headers });
+        output.partition = chosen.map_or_else(|| by_key(&self.keys, output.key.as_ref()), Partitioning::To);
+        context.engine.outputs.push(output);
         Ok(())
     }
 }
 
-/// Moves the id of the schema from the front of a key or value into a header, if the serde wants it there.
-fn move_schema_id<T: 'static>(
-    serde: &DynSerde<T>,
-    part: &mut Option<Bytes>,
-    (name, headers): (&str, &mut Headers),
+/// Calls `Serde::split_schema_id`.
+type SplitId<'a> = &'a dyn Fn(&Bytes) -> Result<Option<(Bytes, Bytes)>, BoxError>;
+
+/// Moves the ids of the schemas from the front of the key and the value into headers, if the serdes want them there.
+fn move_schema_ids<'a>(
+    record: &mut OutputRecord,
+    of_key: SplitId<'a>,
+    of_value: SplitId<'a>,
 ) -> Result<(), Failure> {
-    let Some(bytes) = part else { return Ok(()) };
-    let split = guard(ErrorKind::Serialize, || serde.split_schema_id(bytes))?;
-    if let Some((id, rest)) = split.map_err(|error| Failure::Record(ErrorKind::Serialize, error))? {
-        headers.push(name, id);
-        *bytes = rest;
+    let OutputRecord { key, value, headers, .. } = record;
+    for (name, part, split) in [("__key_schema_id", key, of_key), ("__value_schema_id", value, of_value)] {
+        let Some(bytes) = part else { continue };
+        let split = guard(ErrorKind::Serialize, || split(bytes))?;
+        if let Some((id, rest)) = split.map_err(|error| Failure::Record(ErrorKind::Serialize, error))? {
+            headers.push(name, id);
+            *bytes = rest;
+        }
     }
     Ok(())
+}
+
+/// Calls a user's partitioner with the number of partitions, and checks its result.
+fn choose_partition(host: &TaskHost, topic: &str, choose: &dyn Fn(u32) -> u32) -> Result<i32, Failure> {
+    let unknown = || Unavailable::new(format!("the number of partitions of `{topic}` is not known"));
+    let count = host.partition_count(topic).ok_or_else(|| Failure::process(unknown()))?;
+    let chosen = call(|| choose(count))?;
+    let missing = || format!("the partitioner has chosen {chosen}, but `{topic}` has {count} partitions");
+    i32::try_from(chosen).ok().filter(|_| chosen < count).ok_or_else(|| Failure::process(missing()))
 }

@@ -25,14 +25,21 @@ use super::{
     table::{Getter, View},
 };
 use crate::{
-    backend::Order,
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Datum, Headers, OutputRecord, Record, StreamRecord, TableRecord},
-    run::{Context, InitContext, Message, NodeFactory, Operator, Origin, Release, Run, factory},
-    serde::DynSerde,
-    store::{Format, KeyValues, encode},
-    topology::SourceTopic,
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Datum, Headers, Origin, OutputRecord, Record, StreamRecord, TableRecord},
+        serde::DynSerde,
+    },
+    processing::{
+        engine::{Context, Engine, Message, NodeFactory, Operator, Release, factory},
+        topology::SourceTopic,
+        typed_stores::KeyValues,
+    },
+    state::{
+        backend::Order,
+        store::{Format, encode},
+    },
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use messages::{Hash, Instruction, murmur3};
@@ -47,31 +54,36 @@ use std::{
 const IF_MISSING: &str = "__streams.foreign.if-missing";
 
 /// Messages that wait until a table has sent on the changes of their keys.
-struct Waiting<M> {
+struct DeferredMessages<M> {
     keys: HashSet<Bytes>,
     messages: VecDeque<(Origin, M)>,
 }
 
-impl<M: Message> Waiting<M> {
+impl<M: Message> DeferredMessages<M> {
     fn new() -> Self {
         Self { keys: HashSet::new(), messages: VecDeque::new() }
     }
 
     /// Whether a message about this key must wait, for the table or for an earlier message.
-    fn must_wait<K, V>(&mut self, run: &Run, table: &dyn Getter<K, V>, key: &K) -> Result<bool, Failure> {
-        if table.is_pending(run, key)? {
+    fn must_wait<K, V>(
+        &mut self,
+        engine: &Engine,
+        table: &dyn Getter<K, V>,
+        key: &K,
+    ) -> Result<bool, Failure> {
+        if table.is_pending(engine, key)? {
             self.keys.insert(table.identify(key)?);
             return Ok(true);
         }
         Ok(!self.keys.is_empty() && self.keys.contains(&table.identify(key)?))
     }
 
-    fn push(&mut self, run: &mut Run, message: M) {
-        self.messages.push_back((run.hold_back(), message));
+    fn push(&mut self, engine: &mut Engine, message: M) {
+        self.messages.push_back((engine.hold_back(), message));
     }
 
-    /// Takes the next message at a commit, and makes it the one at hand.
-    fn next(&mut self, run: &mut Run, moment: Release) -> Result<Option<M>, Failure> {
+    /// Takes the next message at a commit, and makes it the current one.
+    fn next(&mut self, engine: &mut Engine, moment: Release) -> Result<Option<M>, Failure> {
         if moment != Release::Commit {
             return Ok(None);
         }
@@ -79,7 +91,7 @@ impl<M: Message> Waiting<M> {
             self.keys.clear();
             return Ok(None);
         };
-        run.return_to(origin, &message)?;
+        engine.return_to(origin, &message)?;
         Ok(Some(message))
     }
 }
@@ -112,7 +124,7 @@ pub(crate) struct Subscriber<K, V, F> {
 struct Subscribe<K, V, F>(Arc<Subscriber<K, V, F>>);
 
 pub(crate) fn subscribe<K: Datum, V: Datum, F: Datum>(subscriber: Arc<Subscriber<K, V, F>>) -> NodeFactory {
-    factory(move || Subscribe(Arc::clone(&subscriber)))
+    factory(move |_| Ok(Subscribe(Arc::clone(&subscriber))))
 }
 
 impl<K: Datum, V: Datum, F: Datum> Subscriber<K, V, F> {
@@ -141,13 +153,13 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let Record { key, value: change, timestamp, headers } = record;
         if !change.is_latest {
-            context.run.drop_record(DropReason::Outdated);
+            context.engine.drop_record(DropReason::Outdated);
             return Ok(());
         }
         let old = self.0.foreign(&key, change.old.as_ref())?;
         let new = self.0.foreign(&key, change.new.as_ref())?;
         let hash = self.0.hash(change.new.as_ref())?;
-        let partition = context.run.stores.partition();
+        let partition = context.engine.stores.partition();
         let mut send = |foreign: Option<F>, instruction: Instruction| {
             let value = Some(Subscription { hash, instruction, key: key.clone(), partition });
             context.forward(Record { key: foreign, value, timestamp, headers: headers.clone() })
@@ -176,13 +188,11 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
 
 /// Keeps subscriptions.
 struct Register<K, F, V> {
-    format: Format<Bytes, Subscription<K>>,
     foreign_keys: DynSerde<F>,
     keys: Arc<SubscriptionSerde<K>>,
-    table: Arc<dyn View<F, V>>,
-    store: Option<KeyValues<Bytes, Subscription<K>>>,
-    getter: Option<Box<dyn Getter<F, V>>>,
-    waiting: Waiting<StreamRecord<F, Subscription<K>>>,
+    store: KeyValues<Bytes, Subscription<K>>,
+    getter: Box<dyn Getter<F, V>>,
+    waiting: DeferredMessages<StreamRecord<F, Subscription<K>>>,
 }
 
 pub(crate) fn register<K: Datum, F: Datum, V: Datum>(
@@ -191,14 +201,14 @@ pub(crate) fn register<K: Datum, F: Datum, V: Datum>(
     keys: Arc<SubscriptionSerde<K>>,
     table: Arc<dyn View<F, V>>,
 ) -> NodeFactory {
-    factory(move || Register {
-        format: format.clone(),
-        foreign_keys: Arc::clone(&foreign_keys),
-        keys: Arc::clone(&keys),
-        table: Arc::clone(&table),
-        store: None,
-        getter: None,
-        waiting: Waiting::new(),
+    factory(move |init| {
+        Ok(Register {
+            foreign_keys: Arc::clone(&foreign_keys),
+            keys: Arc::clone(&keys),
+            store: KeyValues::open(init, &format)?,
+            getter: table.getter(init)?,
+            waiting: DeferredMessages::new(),
+        })
     })
 }
 
@@ -206,24 +216,18 @@ impl<K: Datum, F: Datum, V: Datum> Operator for Register<K, F, V> {
     type In = StreamRecord<F, Subscription<K>>;
     type Out = StreamRecord<F, Subscription<K>>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.store = Some(KeyValues::open(opening, &self.format)?);
-        self.getter = Some(self.table.getter(opening)?);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        if let (Some(getter), Some(foreign)) = (&self.getter, &record.key)
-            && self.waiting.must_wait(context.run, &**getter, foreign)?
+        if let Some(foreign) = &record.key
+            && self.waiting.must_wait(context.engine, &*self.getter, foreign)?
         {
-            self.waiting.push(context.run, record);
+            self.waiting.push(context.engine, record);
             return Ok(());
         }
         self.register(context, record)
     }
 
     fn release(&mut self, context: &mut Context<'_, Self::Out>, moment: Release) -> Result<bool, Failure> {
-        let Some(record) = self.waiting.next(context.run, moment)? else { return Ok(false) };
+        let Some(record) = self.waiting.next(context.engine, moment)? else { return Ok(false) };
         self.register(context, record).map(|()| true)
     }
 }
@@ -234,39 +238,36 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
         context: &mut Context<'_, StreamRecord<F, Subscription<K>>>,
         record: StreamRecord<F, Subscription<K>>,
     ) -> Result<(), Failure> {
-        let (Some(store), Some(subscription)) = (&self.store, &record.value) else {
-            context.run.drop_record(DropReason::NullValue);
+        let Some(subscription) = &record.value else {
+            context.engine.drop_record(DropReason::NullValue);
             return Ok(());
         };
         let Some(foreign) = &record.key else {
             if subscription.instruction != Instruction::AnswerAlways {
-                context.run.drop_record(DropReason::NullKey);
+                context.engine.drop_record(DropReason::NullKey);
                 return Ok(());
             }
             return context.forward(record);
         };
-        let foreign = encode(&self.foreign_keys, &self.format.name, foreign)?;
+        let foreign = encode(&self.foreign_keys, &self.store.format.name, foreign)?;
         let key = combined(&foreign, &encode(&self.keys.keys, &self.keys.topic, &subscription.key)?);
         let kept = matches!(subscription.instruction, Instruction::AnswerAlways | Instruction::AnswerValue);
-        store.put(context.run, &key, Some(subscription).filter(|_| kept), record.timestamp)?;
+        self.store.put(context.engine, &key, Some(subscription).filter(|_| kept), record.timestamp)?;
         context.forward(record)
     }
 }
 
 /// Answers a new subscription.
 struct RespondToSubscription<K, F, V> {
-    table: Arc<dyn View<F, V>>,
-    getter: Option<Box<dyn Getter<F, V>>>,
+    getter: Box<dyn Getter<F, V>>,
     key: PhantomData<fn() -> K>,
 }
 
 pub(crate) fn respond_to_subscription<K: Datum, F: Datum, V: Datum>(
     table: Arc<dyn View<F, V>>,
 ) -> NodeFactory {
-    factory(move || RespondToSubscription::<K, F, V> {
-        table: Arc::clone(&table),
-        getter: None,
-        key: PhantomData,
+    factory(move |init| {
+        Ok(RespondToSubscription::<K, F, V> { getter: table.getter(init)?, key: PhantomData })
     })
 }
 
@@ -274,15 +275,11 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
     type In = StreamRecord<F, Subscription<K>>;
     type Out = StreamRecord<K, SubscriptionResponse<V>>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.getter = Some(self.table.getter(opening)?);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let (Some(getter), Some(subscription)) = (&self.getter, record.value) else { return Ok(()) };
+        let Some(subscription) = record.value else { return Ok(()) };
         let Subscription { hash, instruction, key, partition } = subscription;
-        let found = record.key.map(|foreign| getter.get(context.run, &foreign)).transpose()?.flatten();
+        let found =
+            record.key.map(|foreign| self.getter.get(context.engine, &foreign)).transpose()?.flatten();
         let timestamp =
             found.as_ref().map_or(record.timestamp, |found| record.timestamp.max(found.timestamp));
         let mut headers = record.headers;
@@ -305,9 +302,8 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
 
 /// Answers all subscriptions of a key whose value has changed.
 struct NotifySubscribers<K, F, V> {
-    format: Format<Bytes, Subscription<K>>,
     foreign_keys: DynSerde<F>,
-    store: Option<KeyValues<Bytes, Subscription<K>>>,
+    store: KeyValues<Bytes, Subscription<K>>,
     value: PhantomData<fn() -> V>,
 }
 
@@ -315,11 +311,13 @@ pub(crate) fn notify_subscribers<K: Datum, F: Datum, V: Datum>(
     format: Format<Bytes, Subscription<K>>,
     foreign_keys: DynSerde<F>,
 ) -> NodeFactory {
-    factory(move || NotifySubscribers::<K, F, V> {
-        format: format.clone(),
-        foreign_keys: Arc::clone(&foreign_keys),
-        store: None,
-        value: PhantomData,
+    factory(move |init| {
+        let store = KeyValues::open(init, &format)?;
+        Ok(NotifySubscribers::<K, F, V> {
+            foreign_keys: Arc::clone(&foreign_keys),
+            store,
+            value: PhantomData,
+        })
     })
 }
 
@@ -327,24 +325,19 @@ impl<K: Datum, F: Datum, V: Datum> Operator for NotifySubscribers<K, F, V> {
     type In = TableRecord<F, V>;
     type Out = StreamRecord<K, SubscriptionResponse<V>>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.store = Some(KeyValues::open(opening, &self.format)?);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Some(store) = self.store.as_ref().filter(|_| record.value.is_latest) else {
-            context.run.drop_record(DropReason::Outdated);
+        if !record.value.is_latest {
+            context.engine.drop_record(DropReason::Outdated);
             return Ok(());
-        };
-        let prefix = combined(&encode(&self.foreign_keys, &self.format.name, &record.key)?, &[]);
+        }
+        let prefix = combined(&encode(&self.foreign_keys, &self.store.format.name, &record.key)?, &[]);
         let mut subscriptions = Vec::new();
-        for entry in context.run.stores.scan(store.id, &prefix, None, Order::Ascending) {
+        for entry in context.engine.stores.scan(self.store.id, &prefix, None, Order::Ascending) {
             let (key, value) = entry.map_err(Error::State)?;
             if !key.starts_with(&prefix) {
                 break;
             }
-            subscriptions.push(store.format.read_stamped(&value)?.value);
+            subscriptions.push(self.store.format.read_stamped(&value)?.value);
         }
         for Subscription { hash, key, partition, .. } in subscriptions {
             let value = Some(SubscriptionResponse { hash, value: record.value.new.clone(), partition });
@@ -360,13 +353,12 @@ pub(crate) type ForeignJoiner<V, W, R> = Arc<dyn Fn(&V, Option<&W>) -> R + Send 
 
 /// Joins a response with the left value, if it is still the one that asked.
 struct Resolve<K, V, F, W, R> {
-    table: Arc<dyn View<K, V>>,
     subscriber: Arc<Subscriber<K, V, F>>,
     joiner: ForeignJoiner<V, W, R>,
-    getter: Option<Box<dyn Getter<K, V>>>,
+    getter: Box<dyn Getter<K, V>>,
     /// The full name of the topic of subscriptions.
     topic: Arc<str>,
-    waiting: Waiting<Record<K, SubscriptionResponse<W>>>,
+    waiting: DeferredMessages<Record<K, SubscriptionResponse<W>>>,
 }
 
 pub(crate) fn resolve<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum>(
@@ -374,13 +366,14 @@ pub(crate) fn resolve<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum>(
     subscriber: Arc<Subscriber<K, V, F>>,
     joiner: ForeignJoiner<V, W, R>,
 ) -> NodeFactory {
-    factory(move || Resolve {
-        table: Arc::clone(&table),
-        subscriber: Arc::clone(&subscriber),
-        joiner: Arc::clone(&joiner),
-        getter: None,
-        topic: Arc::default(),
-        waiting: Waiting::new(),
+    factory(move |init| {
+        Ok(Resolve {
+            subscriber: Arc::clone(&subscriber),
+            joiner: Arc::clone(&joiner),
+            getter: table.getter(init)?,
+            topic: subscriber.topic.full_name(init.application_id),
+            waiting: DeferredMessages::new(),
+        })
     })
 }
 
@@ -391,8 +384,7 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
         record: Record<K, SubscriptionResponse<W>>,
     ) -> Result<(), Failure> {
         let Record { key, value: response, timestamp, headers } = record;
-        let Some(getter) = &self.getter else { return Ok(()) };
-        let current = getter.get(context.run, &key)?.map(|current| current.value);
+        let current = self.getter.get(context.engine, &key)?.map(|current| current.value);
         let (hash, is_left) = (self.subscriber.hash(current.as_ref())?, self.subscriber.left);
         if hash == response.hash {
             let joined = current.filter(|_| is_left || response.value.is_some());
@@ -403,11 +395,11 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
             let Some(foreign) = self.subscriber.foreign(&key, current.as_ref())? else {
                 return context.forward(Record { key: Some(key), value: None, timestamp, headers });
             };
-            let (instruction, partition) = (Instruction::AnswerAlways, context.run.stores.partition());
+            let (instruction, partition) = (Instruction::AnswerAlways, context.engine.stores.partition());
             let subscription = Subscription { hash, instruction, key, partition };
-            context.run.outputs.push(self.ask_if_missing(&foreign, &subscription, timestamp, headers)?);
+            context.engine.outputs.push(self.ask_if_missing(&foreign, &subscription, timestamp, headers)?);
         }
-        context.run.drop_record(DropReason::Outdated);
+        context.engine.drop_record(DropReason::Outdated);
         Ok(())
     }
 
@@ -438,30 +430,22 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Operator for Resolve<K, V
     type In = StreamRecord<K, SubscriptionResponse<W>>;
     type Out = StreamRecord<K, R>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.getter = Some(self.table.getter(opening)?);
-        self.topic = self.subscriber.topic.full_name(opening.application_id);
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let Record { key: Some(key), value: Some(value), timestamp, headers } = record else {
-            context.run.drop_record(DropReason::null(has_key));
+            context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
         let record = Record { key, value, timestamp, headers };
-        if let Some(getter) = &self.getter
-            && self.waiting.must_wait(context.run, &**getter, &record.key)?
-        {
-            self.waiting.push(context.run, record);
+        if self.waiting.must_wait(context.engine, &*self.getter, &record.key)? {
+            self.waiting.push(context.engine, record);
             return Ok(());
         }
         self.resolve(context, record)
     }
 
     fn release(&mut self, context: &mut Context<'_, Self::Out>, moment: Release) -> Result<bool, Failure> {
-        let Some(record) = self.waiting.next(context.run, moment)? else { return Ok(false) };
+        let Some(record) = self.waiting.next(context.engine, moment)? else { return Ok(false) };
         self.resolve(context, record).map(|()| true)
     }
 }

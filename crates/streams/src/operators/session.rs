@@ -6,15 +6,18 @@ use super::{
     windowed::{Emit, FinalResults, stored},
 };
 use crate::{
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{
-        ChangedAggregates, FlushedEntry, Format, Sessions, StoreSpec, Suffix, ValueAndTimestamp, session_key,
-        split_session_key,
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Change, Datum, Headers, Record, StreamRecord, TableRecord},
+        windows::{SessionWindows, Window, Windowed, session_key, split_session_key},
     },
-    time::windows::{SessionWindows, Window, Windowed},
+    processing::{
+        aggregate_cache::ChangedAggregates,
+        engine::{ClockId, Context, Engine, InitContext, NodeFactory, Operator, factory},
+        typed_stores::Sessions,
+    },
+    state::store::{FlushedEntry, Format, StoreSpec, Suffix, ValueAndTimestamp},
 };
 use bytes::Bytes;
 use std::sync::{
@@ -35,8 +38,8 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for SessionTable<K, A> {
         vec![self.spec.name.to_string()]
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<Windowed<K>, A>>, Error> {
-        Ok(Box::new(Sessions::open(opening, &self.format)?))
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<Windowed<K>, A>>, Error> {
+        Ok(Box::new(Sessions::open(init, &self.format)?))
     }
 
     fn send_old_values(&self, _force: bool) -> bool {
@@ -46,8 +49,8 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for SessionTable<K, A> {
 }
 
 impl<K: Datum, A: Datum> Getter<Windowed<K>, A> for Sessions<K, A> {
-    fn get(&self, run: &Run, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
-        let value = self.get(&run.stores, &key.key, key.window)?;
+    fn get(&self, engine: &Engine, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
+        let value = self.get(&engine.stores, &key.key, key.window)?;
         Ok(value.map(|value| ValueAndTimestamp { value, timestamp: key.window.end }))
     }
 
@@ -55,8 +58,8 @@ impl<K: Datum, A: Datum> Getter<Windowed<K>, A> for Sessions<K, A> {
         Ok(session_key(&self.format.key(&key.key)?, key.window.start, key.window.end))
     }
 
-    fn is_pending(&self, run: &Run, _key: &Windowed<K>) -> Result<bool, Failure> {
-        Ok(run.stores.is_cached(self.id))
+    fn is_pending(&self, engine: &Engine, _key: &Windowed<K>) -> Result<bool, Failure> {
+        Ok(engine.stores.is_cached(self.id))
     }
 }
 
@@ -65,18 +68,16 @@ pub(crate) type Merge<K, A> = Arc<dyn Fn(&K, Option<A>, A) -> A + Send + Sync>;
 
 struct SessionAggregate<K, V, A> {
     windows: SessionWindows,
-    table: Arc<SessionTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
     merge: Merge<K, A>,
-    store: Option<Sessions<K, A>>,
+    store: Sessions<K, A>,
     /// A session is either here or in the store.
     changed: Option<ChangedAggregates<A>>,
-    closing: Option<FinalResults>,
+    closing: FinalResults,
     cached: bool,
     old_values: bool,
     feeds_regroup: bool,
-    observed: i64,
-    clock: usize,
+    clock: ClockId,
 }
 
 /// Aggregates over sessions. Only a null key skips a record.
@@ -86,19 +87,22 @@ pub(crate) fn sessions<K: Datum, V: Datum, A: Datum>(
     fold: Arc<dyn Fold<K, V, A>>,
     merge: Merge<K, A>,
 ) -> NodeFactory {
-    factory(move || SessionAggregate {
-        windows,
-        table: Arc::clone(&table),
-        fold: Arc::clone(&fold),
-        merge: Arc::clone(&merge),
-        store: None,
-        changed: None,
-        closing: None,
-        cached: false,
-        old_values: false,
-        feeds_regroup: false,
-        observed: -1,
-        clock: 0,
+    factory(move |init| {
+        let store = Sessions::open(init, &table.format)?;
+        let closing = FinalResults::new(table.emit, store.id, init.stores)?;
+        let cached = !closing.is_on() && init.own(store.id);
+        Ok(SessionAggregate {
+            windows,
+            fold: Arc::clone(&fold),
+            merge: Arc::clone(&merge),
+            changed: ChangedAggregates::open(init, store.id, &store.format).filter(|_| cached),
+            store,
+            closing,
+            cached,
+            old_values: table.old_values.load(Ordering::Relaxed),
+            feeds_regroup: init.traits.feeds_regroup,
+            clock: init.clocks.register(&table.spec.name),
+        })
     })
 }
 
@@ -113,7 +117,7 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         old: Option<A>,
         new: Option<A>,
     ) -> Result<(), Failure> {
-        if self.cached || self.closing.as_ref().is_some_and(FinalResults::is_on) {
+        if self.cached || self.closing.is_on() {
             return Ok(());
         }
         let timestamp = key.window.end;
@@ -127,21 +131,21 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         close: i64,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let (Some(store), Some(closing)) = (&self.store, &mut self.closing) else { return Ok(()) };
-        let Some(last) = closing.due(context.run, close) else { return Ok(()) };
+        let Self { store, closing, .. } = self;
+        let Some(last) = closing.due(context.engine, close) else { return Ok(()) };
         let to = close - 1;
         let from = last.unwrap_or(0).max(0);
         if to < from {
             return Ok(());
         }
         // Sessions before these have been sent, perhaps by an earlier task.
-        let closed = store.take_until(&mut context.run.stores, to)?;
+        let closed = store.take_until(&mut context.engine.stores, to)?;
         for (key, found) in closed.into_iter().filter(|(key, _)| key.window.end >= from) {
             let (timestamp, headers) = (key.window.end, headers.clone());
             let record = Record { key, value: Change::latest(Some(found), None), timestamp, headers };
             context.forward_stored(record, |record| stored(&store.format, record))?;
         }
-        closing.sent(context.run, close);
+        closing.sent(context.engine, close);
         Ok(())
     }
 }
@@ -150,39 +154,25 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
     type In = StreamRecord<K, V>;
     type Out = Out<K, A>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        let store = Sessions::open(opening, &self.table.format)?;
-        let closing = FinalResults::new(self.table.emit, store.id, opening.stores)?;
-        self.cached = !closing.is_on() && opening.own(store.id);
-        self.old_values = self.table.old_values.load(Ordering::Relaxed);
-        self.feeds_regroup = opening.plan.feeds_regroup;
-        self.clock = opening.join_clock(&self.table.spec.name);
-        self.closing = Some(closing);
-        self.changed = ChangedAggregates::open(opening, store.id, &store.format).filter(|_| self.cached);
-        self.store = Some(store);
-        Ok(())
-    }
-
-    fn write_back(&mut self, run: &mut Run) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(run, &self.table.format))
+    fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
+        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(engine, &self.store.format))
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let (Record { key: Some(key), value, timestamp, headers }, Some(store)) = (record, &self.store)
-        else {
-            context.run.drop_record(DropReason::NullKey);
+        let Record { key: Some(key), value, timestamp, headers } = record else {
+            context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
-        self.observed = context.run.observe(self.clock, timestamp);
+        let store = &self.store;
         let SessionWindows { gap, grace } = self.windows;
-        let close = self.observed - grace - gap;
+        let close = context.engine.clocks.observe(self.clock, timestamp) - grace - gap;
         let keyed = store.format.keyed(&key)?;
         let mut changed =
-            self.changed.as_mut().map(|changed| (changed.index(context.run, &keyed.bytes), changed));
+            self.changed.as_mut().map(|changed| (changed.index(context.engine, &keyed.bytes), changed));
         let mut found = Vec::new();
         if changed.as_ref().is_none_or(|(index, changed)| changed.may_be_stored(*index, timestamp - gap)) {
             match (
-                store.overlapping(&mut context.run.stores, &keyed, timestamp - gap, timestamp + gap)?,
+                store.overlapping(&mut context.engine.stores, &keyed, timestamp - gap, timestamp + gap)?,
                 &mut changed,
             ) {
                 (Some(stored), _) => found = stored,
@@ -208,20 +198,22 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             window = Window { start: window.start.min(session.start), end: window.end.max(session.end) };
         }
         if window.end < close {
-            context.run.drop_record(DropReason::Late);
+            context.engine.drop_record(DropReason::Late);
         } else if let Some((index, changed)) = changed {
-            let new = call(|| match value {
-                Some(value) => Some(self.fold.add(&key, value, aggregate)),
-                None => self.fold.add_null(aggregate),
-            })?;
+            let new = self.fold.add_nullable(&key, value, aggregate)?;
             for (session, _) in found {
-                if !changed.remove(context.run, index, Suffix::session(session.start, session.end)) {
-                    store.put(context.run, &keyed, session, None)?;
+                if !changed.remove(context.engine, index, Suffix::session(session.start, session.end)) {
+                    store.put(context.engine, &keyed, session, None)?;
                 }
             }
             if let Some(value) = new {
                 let suffix = Suffix::session(window.start, window.end);
-                changed.put(context.run, index, suffix, ValueAndTimestamp { value, timestamp: window.end });
+                changed.put(
+                    context.engine,
+                    index,
+                    suffix,
+                    ValueAndTimestamp { value, timestamp: window.end },
+                );
             }
         } else {
             // Java sends no old value for a session that keeps its window, so an aggregate behind it would count it twice.
@@ -229,35 +221,32 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             let old = replaced.map(|(_, value)| value.clone());
             if window != own {
                 for (session, value) in found {
-                    store.put(context.run, &keyed, session, None)?;
+                    store.put(context.engine, &keyed, session, None)?;
                     self.update(context, Windowed { key: key.clone(), window: session }, Some(value), None)?;
                 }
             }
-            let new = call(|| match value {
-                Some(value) => Some(self.fold.add(&key, value, aggregate)),
-                None => self.fold.add_null(aggregate),
-            })?;
-            store.put(context.run, &keyed, window, new.as_ref())?;
+            let new = self.fold.add_nullable(&key, value, aggregate)?;
+            store.put(context.engine, &keyed, window, new.as_ref())?;
             self.update(context, Windowed { key, window }, old, new)?;
         }
         self.send_closed(context, close, &headers)
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        let (Some(store), Some((key, start, end))) = (&self.store, split_session_key(&entry.key)) else {
-            return Ok(());
-        };
+        let Some((key, start, end)) = split_session_key(&entry.key) else { return Ok(()) };
+        let store = &self.store;
         let read = |value: Option<Bytes>| value.map(|value| store.format.read_value(&value)).transpose();
         let value = Change::latest(read(entry.new)?, read(entry.old.filter(|_| self.old_values))?);
         let key = Windowed { key: store.format.read_key(&key)?, window: Window { start, end } };
         context.forward(Record { key, value, timestamp: end, headers: entry.headers })
     }
 
-    fn catch_up(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        if !self.closing.as_mut().is_some_and(FinalResults::hurry) {
+    fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+        if !self.closing.throttle.admit_deferred() {
             return Ok(());
         }
         let SessionWindows { gap, grace } = self.windows;
-        self.send_closed(context, self.observed - grace - gap, &Headers::default())
+        let close = context.engine.clocks.get(self.clock).stream_time - grace - gap;
+        self.send_closed(context, close, &Headers::default())
     }
 }

@@ -1,14 +1,20 @@
 //! Joins of a stream with a table: each record of the stream is joined with what the table says at that moment.
 
-use super::suppress::BufferedChange;
-use super::table::{Getter, View};
+use super::{
+    buffered_change::BufferedChange,
+    table::{Getter, View},
+};
 use crate::{
-    backend::Order,
-    drops::DropReason,
-    error::{Error, Failure, call},
-    record::{Datum, Record, StreamRecord},
-    run::{Context, InitContext, NodeFactory, Operator, Run, factory},
-    store::{Format, StoreId, ValueAndTimestamp},
+    model::{
+        drops::DropReason,
+        error::{Error, Failure, call},
+        record::{Datum, Record, StreamRecord},
+    },
+    processing::engine::{ClockId, Context, Engine, InitContext, NodeFactory, Operator, factory},
+    state::{
+        backend::Order,
+        store::{Format, StoreId, ValueAndTimestamp},
+    },
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -25,12 +31,6 @@ pub(crate) struct Grace<K, V> {
     pub(crate) format: Format<K, V>,
 }
 
-impl<K, V> Clone for Grace<K, V> {
-    fn clone(&self) -> Self {
-        Self { millis: self.millis, format: self.format.clone() }
-    }
-}
-
 /// What a join with a table is told.
 pub(crate) struct LookupPlan<K, V, K2, T, R> {
     pub(crate) table: Arc<dyn View<K2, T>>,
@@ -43,40 +43,78 @@ pub(crate) struct LookupPlan<K, V, K2, T, R> {
 
 struct Lookup<K, V, K2, T, R> {
     plan: Arc<LookupPlan<K, V, K2, T, R>>,
-    getter: Option<Box<dyn Getter<K2, T>>>,
-    waiting: Option<StoreId>,
-    sequence: i32,
-    /// Largest timestamp of any record that has waited.
-    observed: i64,
+    getter: Box<dyn Getter<K2, T>>,
+    buffer: Option<GraceBuffer>,
 }
 
 pub(crate) fn lookup<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum>(
     plan: LookupPlan<K, V, K2, T, R>,
 ) -> NodeFactory {
     let plan = Arc::new(plan);
-    factory(move || Lookup {
-        plan: Arc::clone(&plan),
-        getter: None,
-        waiting: None,
-        sequence: 0,
-        observed: -1,
+    factory(move |init| {
+        let buffer =
+            plan.grace.as_ref().map(|grace| GraceBuffer::open(init, &grace.format.name, grace.millis));
+        Ok(Lookup { plan: Arc::clone(&plan), getter: plan.table.getter(init)?, buffer: buffer.transpose()? })
     })
 }
 
-/// Kafka's key of a record that waits: a zero, the time, the key and a number.
-fn waiting_key(time: i64, key: &[u8], sequence: i32) -> Bytes {
-    [&[0][..], &time.to_be_bytes(), key, &sequence.to_be_bytes()].concat().into()
+/// The records that wait for the end of the grace period, under Kafka's keys: `0 | time i64 | key | sequence number i32`.
+struct GraceBuffer {
+    store: StoreId,
+    grace: i64,
+    sequence: i32,
+    clock: ClockId,
+}
+
+impl GraceBuffer {
+    fn open(init: &mut InitContext<'_>, name: &Arc<str>, grace: i64) -> Result<Self, Error> {
+        let (store, clock) = (init.store(name)?, init.clocks.register(name));
+        let mut sequence = i32::try_from(init.stores.operator_state(store).unwrap_or(0)).unwrap_or(0);
+        for entry in init.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
+            let (place, _) = entry.map_err(Error::State)?;
+            sequence = sequence.max(place.last_chunk().copied().map_or(0, i32::from_be_bytes));
+            // The offsets that Java or an earlier release has committed do not have this clock.
+            let time = place.get(1..9).and_then(|time| time.try_into().ok());
+            init.clocks.observe(clock, time.map_or(-1, i64::from_be_bytes));
+        }
+        Ok(Self { store, grace, sequence, clock })
+    }
+
+    /// Advances the clock. Returns whether a record with this time is recent enough to wait.
+    fn accepts(&self, engine: &mut Engine, time: i64) -> bool {
+        time >= engine.clocks.observe(self.clock, time) - self.grace
+    }
+
+    /// Adds the current record, and returns the entries that are due.
+    fn push(
+        &mut self,
+        engine: &mut Engine,
+        key: &[u8],
+        value: Bytes,
+    ) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+        self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
+        engine.stores.set_operator_state(self.store, i64::from(self.sequence));
+        let time = engine.current.timestamp;
+        let place = [&[0][..], &time.to_be_bytes(), key, &self.sequence.to_be_bytes()].concat().into();
+        let held =
+            BufferedChange::new(engine, time, engine.current.headers.clone(), [None, None, Some(value)], 0);
+        engine.put(self.store, &place, Some(held.write()))?;
+        let first_kept = (engine.clocks.get(self.clock).stream_time - self.grace).saturating_add(1).max(0);
+        let end = [&[0][..], &first_kept.to_be_bytes()].concat().into();
+        let due = engine.stores.scan(self.store, &Bytes::new(), Some(&end), Order::Ascending);
+        Ok(due.collect::<Result<_, _>>().map_err(Error::State)?)
+    }
 }
 
 impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
     fn join(
         &self,
-        run: &Run,
+        engine: &Engine,
         record: StreamRecord<K, V>,
         key: Option<K2>,
     ) -> Result<Option<StreamRecord<K, R>>, Failure> {
-        let (Some(getter), Some(value)) = (&self.getter, &record.value) else { return Ok(None) };
-        let found = key.map(|key| getter.get_at(run, &key, record.timestamp)).transpose()?.flatten();
+        let Some(value) = &record.value else { return Ok(None) };
+        let found = key.map(|key| self.getter.get_at(engine, &key, record.timestamp)).transpose()?.flatten();
         if found.is_none() && !self.plan.left {
             return Ok(None);
         }
@@ -92,49 +130,25 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
             .map_or(Ok(None), |value| call(|| (self.plan.key_of)(record.key.as_ref(), value)))
     }
 
-    /// Lets a record wait. Gives it back if it has come too late for that.
-    fn hold(
-        &mut self,
-        run: &mut Run,
-        store: StoreId,
-        grace: &Grace<K, V>,
-        record: StreamRecord<K, V>,
-    ) -> Result<Option<StreamRecord<K, V>>, Failure> {
-        let (Some(key), Some(value)) = (&record.key, &record.value) else { return Ok(Some(record)) };
-        if self.observed - grace.millis > record.timestamp {
-            return Ok(Some(record));
-        }
-        self.observed = self.observed.max(record.timestamp);
-        self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
-        run.stores.set_mark(store, i64::from(self.sequence));
-        let place = waiting_key(record.timestamp, &grace.format.key(key)?, self.sequence);
-        let new = Some(grace.format.value(value)?);
-        let held = BufferedChange::new(run, record.timestamp, record.headers.clone(), [None, None, new], 0);
-        run.put(store, &place, Some(held.write()))?;
-        Ok(None)
-    }
-
     fn send_due(
         &self,
         context: &mut Context<'_, StreamRecord<K, R>>,
         store: StoreId,
         grace: &Grace<K, V>,
+        due: Vec<(Bytes, Bytes)>,
     ) -> Result<(), Failure> {
-        let end = waiting_key((self.observed - grace.millis).saturating_add(1).max(0), &[], 0);
-        let entries = context.run.stores.scan(store, &Bytes::new(), Some(&end.slice(..9)), Order::Ascending);
-        let due: Result<Vec<_>, Error> = entries.map(|entry| entry.map_err(Error::State)).collect();
-        for (place, bytes) in due? {
+        for (place, bytes) in due {
             let held = BufferedChange::read(&bytes)?;
             let key = place.slice(9..place.len() - 4);
             let value = held.new.as_ref().map(|value| grace.format.read_value(value)).transpose()?;
             let (timestamp, headers) = (held.timestamp, held.headers.clone());
             let record = Record { key: Some(grace.format.read_key(&key)?), value, timestamp, headers };
-            match self.key_of(&record).and_then(|key| self.join(context.run, record, key)) {
+            match self.key_of(&record).and_then(|key| self.join(context.engine, record, key)) {
                 Ok(Some(joined)) => context.forward_from(held.origin(key), joined)?,
                 Ok(None) => {}
-                // The record at hand is not to blame for one that has waited.
+                // The current record is not to blame for one that has waited.
                 Err(failure) => {
-                    context.run.failed_record(
+                    context.engine.failed_record(
                         context.node,
                         failure,
                         held.position(),
@@ -142,7 +156,7 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
                     )?;
                 }
             }
-            context.run.put(store, &place, None)?;
+            context.engine.put(store, &place, None)?;
         }
         Ok(())
     }
@@ -152,39 +166,21 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, R>;
 
-    fn open(&mut self, opening: &mut InitContext<'_>) -> Result<(), Error> {
-        self.getter = Some(self.plan.table.getter(opening)?);
-        if let Some(grace) = &self.plan.grace {
-            let store = opening.store(&grace.format.name)?;
-            self.sequence = i32::try_from(opening.stores.mark(store).unwrap_or(0)).unwrap_or(0);
-            if let Some(entry) = opening.stores.scan(store, &Bytes::new(), None, Order::Descending).next() {
-                let (place, _) = entry.map_err(Error::State)?;
-                let time = place.get(1..9).and_then(|time| time.try_into().ok());
-                self.observed = time.map_or(-1, i64::from_be_bytes);
-            }
-            self.waiting = Some(store);
-        }
-        Ok(())
-    }
-
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
         let key = self.key_of(&record)?;
         if record.value.is_none() || (key.is_none() && !self.plan.left) {
-            context.run.drop_record(if record.value.is_none() {
-                DropReason::NullValue
-            } else {
-                DropReason::NullKey
-            });
+            context.engine.drop_record(DropReason::null(record.value.is_none()));
             return Ok(());
         }
-        let record = match (self.plan.grace.clone(), self.waiting) {
-            (Some(grace), Some(store)) => match self.hold(context.run, store, &grace, record)? {
-                Some(late) => late,
-                None => return self.send_due(context, store, &grace),
-            },
-            _ => record,
-        };
-        self.join(context.run, record, key)?.map_or(Ok(()), |joined| context.forward(joined))
+        if let (Some(grace), Some(buffer)) = (&self.plan.grace, &mut self.buffer)
+            && let (Some(key), Some(value)) = (&record.key, &record.value)
+            && buffer.accepts(context.engine, record.timestamp)
+        {
+            let due = buffer.push(context.engine, &grace.format.key(key)?, grace.format.value(value)?)?;
+            let store = buffer.store;
+            return self.send_due(context, store, grace, due);
+        }
+        self.join(context.engine, record, key)?.map_or(Ok(()), |joined| context.forward(joined))
     }
 }
 
@@ -200,8 +196,8 @@ impl<K: Datum, V: Datum> View<K, V> for GlobalView<K, V> {
         Vec::new()
     }
 
-    fn getter(&self, opening: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
-        Ok(Box::new(GlobalGetter { store: opening.globals.find(&self.store)?, format: self.format.clone() }))
+    fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
+        Ok(Box::new(GlobalGetter { store: init.globals.find(&self.store)?, format: self.format.clone() }))
     }
 
     fn send_old_values(&self, _force: bool) -> bool {
@@ -215,8 +211,8 @@ struct GlobalGetter<K, V> {
 }
 
 impl<K: Datum, V: Datum> Getter<K, V> for GlobalGetter<K, V> {
-    fn get(&self, run: &Run, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
-        let bytes = run.globals.get(self.store, &self.format.key(key)?)?;
+    fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+        let bytes = engine.globals.get(self.store, &self.format.key(key)?)?;
         bytes.map(|bytes| self.format.read_stamped(&bytes)).transpose()
     }
 
@@ -224,7 +220,7 @@ impl<K: Datum, V: Datum> Getter<K, V> for GlobalGetter<K, V> {
         self.format.key(key)
     }
 
-    fn is_pending(&self, _run: &Run, _key: &K) -> Result<bool, Failure> {
+    fn is_pending(&self, _run: &Engine, _key: &K) -> Result<bool, Failure> {
         Ok(false)
     }
 }

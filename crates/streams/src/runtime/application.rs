@@ -1,11 +1,15 @@
 //! Runs a topology on a cluster.
 
 use super::{
-    Config, Handle, Settings, Status,
-    instance::{self, Ending},
+    handle::Handle,
     queries::LocalStore,
+    supervisor::{self, Ending},
 };
-use crate::{Host, error::Error, record::Datum, serde::Serde, topology::Topology};
+use crate::{
+    instance::{config::Config, failures, health::Status, settings::Settings},
+    model::{error::Error, ids::Host, record::Datum, serde::Serde},
+    processing::topology::Topology,
+};
 use std::{fmt, future::Future, ops::Deref};
 
 /// An instance of an application: it shares the work with all others that have the same id.
@@ -42,7 +46,7 @@ impl Application {
 
     /// As [`start`](Self::start), with settings that were given as text.
     pub async fn start_with(topology: &Topology, settings: Settings) -> Result<Self, Error> {
-        let (handle, ending) = instance::start(topology.clone(), settings).await?;
+        let (handle, ending) = supervisor::start(topology.clone(), settings).await?;
         Ok(Self { handle, ending })
     }
 
@@ -54,7 +58,7 @@ impl Application {
     /// Works until `end` is there, and stops then. Returns earlier if the application fails, or if a handle stops it.
     pub async fn run_until(mut self, end: impl Future) -> Result<(), Error> {
         tokio::select! {
-            outcome = &mut self.ending => return instance::finished(outcome),
+            outcome = &mut self.ending => return failures::finished(outcome),
             _ = end => {}
         }
         self.stop().await
@@ -64,8 +68,8 @@ impl Application {
     ///
     /// See [`Settings::stop_timeout`] for how long it takes at most.
     pub async fn stop(self) -> Result<(), Error> {
-        self.handle.shared.request_stop();
-        instance::finished(self.ending.await)
+        self.handle.shared.lifecycle.request_stop();
+        failures::finished(self.ending.await)
     }
 
     /// What the application does at present. [`Handle::health`] tells more.

@@ -2,11 +2,10 @@
 
 use super::QueryError;
 use crate::{
-    assign::TaskId,
-    error::Error,
-    runtime::shared::Shared,
-    store::{Page, Selection, StoreKind, StoreSpec},
-    topology::GlobalSource,
+    instance::shared::Shared,
+    model::{error::Error, ids::TaskId},
+    processing::topology::GlobalSource,
+    state::store::{Page, Selection, StoreKind, StoreSpec},
 };
 use bytes::Bytes;
 use client::partition_for_key;
@@ -46,15 +45,7 @@ pub(super) enum PageResponse {
 impl QueriedStore {
     pub(super) fn find(shared: &Shared, name: &str) -> Result<Self, QueryError> {
         let plan = &shared.topology.0;
-        let global = |table: &GlobalSource| {
-            let spec = StoreSpec {
-                name: table.store.clone(),
-                kind: StoreKind::KeyValue,
-                logged: false,
-                cached: false,
-            };
-            Self { spec, subtopology: None }
-        };
+        let global = |table: &GlobalSource| Self { spec: StoreSpec::global(&table.store), subtopology: None };
         let of_tasks = |spec: &StoreSpec| {
             let user = plan.nodes.iter().find(|node| node.stores.contains(&spec.name))?;
             let subtopology = Some(i32::try_from(user.group).ok()?);
@@ -102,7 +93,8 @@ impl PageRequest {
 
     /// Returns the lag of this instance's replica, `None` if that is the active one, or why it must not be read.
     pub(super) fn replica(&self, shared: &Shared) -> Result<Option<u64>, String> {
-        let Some(task) = self.store.task(self.partition).filter(|task| !shared.is_running(*task)) else {
+        let Some(task) = self.store.task(self.partition).filter(|task| !shared.local_tasks.is_running(*task))
+        else {
             return Ok(None);
         };
         // A standby has only the stores with a changelog.

@@ -2,12 +2,16 @@
 
 use super::local::{PageRequest, PageResponse, QueriedStore};
 use crate::{
-    backend::Order,
-    error::{Error, Failure},
-    record::Datum,
-    runtime::shared::Shared,
-    serde::Serde,
-    store::{Format, KeyRange, Selection, StoreKind, decode},
+    instance::shared::Shared,
+    model::{
+        error::{Error, Failure},
+        record::Datum,
+        serde::Serde,
+    },
+    state::{
+        backend::Order,
+        store::{Format, KeyRange, Selection, StoreKind, decode},
+    },
 };
 use std::{fmt, sync::Arc};
 
@@ -94,12 +98,6 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
     }
 
     fn error(&self, failure: Failure) -> Error {
-        match failure {
-            Failure::Fatal(error) => error,
-            Failure::Record(kind, source) => {
-                let place = format!("the store `{}`", self.format.name);
-                Error::Record { kind, node: "a query".into(), place, source }
-            }
-        }
+        failure.into_error("a query", &format!("the store `{}`", self.format.name))
     }
 }

@@ -6,16 +6,17 @@ use super::{
     routing,
 };
 use crate::{
-    backend::Order,
-    record::Datum,
-    serde::waiting::without_waiting,
-    store::{Format, KeyRange, Page, Selection, StoreKind, StoredEntry, decode},
+    model::{record::Datum, serde::waiting::without_waiting, windows::inclusive},
+    state::{
+        backend::Order,
+        store::{Format, KeyRange, Page, Selection, StoreKind, StoredEntry, decode},
+    },
 };
 use bytes::Bytes;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, HashMap, VecDeque},
     fmt,
-    ops::{Bound, RangeBounds},
+    ops::RangeBounds,
     pin::Pin,
 };
 use tokio::task::JoinSet;
@@ -91,21 +92,11 @@ impl<K: Datum, V: Datum> Scan<K, V> {
     /// Selects the windows that start in this range, or the sessions or versions that overlap it. Times are milliseconds
     /// since 1970. Without it, a scan has all windows and sessions, and the latest versions. The scan begins anew.
     pub fn times(self, times: impl RangeBounds<i64>) -> Self {
-        let from = match times.start_bound() {
-            Bound::Included(time) => *time,
-            Bound::Excluded(time) => time.saturating_add(1),
-            Bound::Unbounded => i64::MIN,
-        };
-        let to = match times.end_bound() {
-            Bound::Included(time) => *time,
-            Bound::Excluded(time) => time.saturating_sub(1),
-            Bound::Unbounded => i64::MAX,
-        };
         self.select(|selection, store| match store.spec.kind {
             StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer => {
                 Err(store.invalid("it has neither windows nor versions, so it cannot be read by time"))
             }
-            _ => Ok(Selection { times: from..=to, ..selection }),
+            _ => Ok(Selection { times: inclusive(&times), ..selection }),
         })
     }
 
@@ -166,7 +157,7 @@ struct Merge {
     source: Source,
     selection: Result<Selection, QueryError>,
     /// `None` before the first call.
-    partitions: Option<BTreeMap<i32, Buffered>>,
+    partitions: Option<HashMap<i32, Buffered>>,
     /// The place of the next entry of each partition that has one.
     heads: BTreeSet<(Bytes, i32)>,
     /// The partitions that need a page before it is known which entry comes next.
@@ -281,7 +272,7 @@ impl Source {
             }
             (Partitions::Local, _) => {
                 all.retain(|partition| {
-                    self.store.task(*partition).is_none_or(|task| shared.is_running(task))
+                    self.store.task(*partition).is_none_or(|task| shared.local_tasks.is_running(task))
                 });
             }
         }
