@@ -306,6 +306,8 @@ fn in_unit_of_topic(name: &str, value: &str) -> String {
         Some((_, "assignors")) => return value.split(',').next().unwrap_or_default().trim().to_owned(),
         _ => return value.trim().to_owned(),
     };
+    // The caller reports a value that it cannot read. As 0, it would delete all records.
+    let Some(count) = i64::parse(value) else { return value.to_owned() };
     // A negative time means "no limit" in any unit.
-    i64::parse(value).map_or(0, |count| if count < 0 { -1 } else { count.saturating_mul(unit) }).to_string()
+    count.saturating_mul(unit).max(-1).to_string()
 }

@@ -206,3 +206,12 @@ fn a_streams_group_takes_the_first_assignor_of_the_broker() {
         assert_eq!(entry.value.as_deref(), Some(expected));
     }
 }
+
+#[test]
+fn unreadable_hours_of_retention_keep_all_records() {
+    let stored = [("log.retention.hours".to_owned(), "7d".to_owned())].into();
+    let none = crate::Properties::new();
+    let layers = crate::Layers { file: &none, cluster: &stored, broker: &none };
+    let (config, errors) = layers.topic_config_and_errors(&none);
+    assert_eq!((config.retention_ms, errors.len()), (None, 1));
+}
