@@ -67,6 +67,16 @@ pub enum Error {
     },
 }
 
+impl Error {
+    pub(crate) fn bad_value(key: &str, value: &str, expected: &str) -> Self {
+        Self::BadValue { key: key.to_owned(), value: value.to_owned(), expected: expected.to_owned() }
+    }
+
+    pub(crate) fn conflict(first: &str, second: &str, reason: &str) -> Self {
+        Self::Conflict { first: first.to_owned(), second: second.to_owned(), reason: reason.to_owned() }
+    }
+}
+
 fn suggestion(key: &str, nearest: Option<&str>) -> String {
     match (why_removed(key), nearest) {
         (Some(reason), _) => format!(": {reason}"),

@@ -97,11 +97,7 @@ impl Listener {
     pub(crate) fn parse_all(key: &str, texts: &[String], map: &ProtocolMap) -> Result<Vec<Self>, Error> {
         let mut listeners: Vec<Self> = Vec::new();
         for text in texts {
-            let bad = |expected: &str| Error::BadValue {
-                key: key.to_owned(),
-                value: text.clone(),
-                expected: expected.to_owned(),
-            };
+            let bad = |expected: &str| Error::bad_value(key, text, expected);
             let (name, host, port) = split(text).ok_or_else(|| bad("`NAME://host:port`"))?;
             let name = name.to_ascii_uppercase();
             let protocol = map.get(&name).ok_or_else(|| {

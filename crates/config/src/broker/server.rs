@@ -211,37 +211,24 @@ impl ServerConfig {
             None => self.listeners.iter().filter(|listener| !is_controller(listener)).cloned().collect(),
         };
         if let Some(listener) = advertised.iter().find(|listener| listener.is_unspecified()) {
-            let from_listeners = self.network.advertised_listeners.is_none();
-            return Err(Error::BadValue {
-                key: "advertised.listeners".to_owned(),
-                value: listener.to_string(),
-                expected: if from_listeners {
-                    "an address that clients can connect to; it was taken from `listeners`, so set \
-                     `advertised.listeners` as well"
-                        .to_owned()
-                } else {
-                    "an address that clients can connect to".to_owned()
-                },
-            });
+            let mut expected = "an address that clients can connect to".to_owned();
+            if self.network.advertised_listeners.is_none() {
+                expected += "; it was taken from `listeners`, so set `advertised.listeners` as well";
+            }
+            return Err(Error::bad_value("advertised.listeners", &listener.to_string(), &expected));
         }
         let known = |name: &str| self.listeners.iter().any(|listener| listener.name == name);
         if let Some(listener) =
             advertised.iter().find(|listener| !known(&listener.name) && !is_controller(listener))
         {
-            return Err(Error::Conflict {
-                first: "advertised.listeners".to_owned(),
-                second: "listeners".to_owned(),
-                reason: format!("the second does not have `{}`", listener.name),
-            });
+            let reason = format!("the second does not have `{}`", listener.name);
+            return Err(Error::conflict("advertised.listeners", "listeners", &reason));
         }
         if self.node.process_roles.broker {
             self.inter_broker_listener = self.inter_broker_name(&map)?;
             if !advertised.iter().any(|listener| listener.name == self.inter_broker_listener) {
-                return Err(Error::Conflict {
-                    first: "inter.broker.listener.name".to_owned(),
-                    second: "advertised.listeners".to_owned(),
-                    reason: format!("the second does not have `{}`", self.inter_broker_listener),
-                });
+                let reason = format!("the second does not have `{}`", self.inter_broker_listener);
+                return Err(Error::conflict("inter.broker.listener.name", "advertised.listeners", &reason));
             }
         }
         self.advertised_listeners = advertised;
@@ -275,20 +262,17 @@ impl ServerConfig {
             return Ok(self.network.security_inter_broker_protocol.name().to_owned());
         };
         if self.properties.contains_key("security.inter.broker.protocol") {
-            return Err(Error::Conflict {
-                first: "inter.broker.listener.name".to_owned(),
-                second: "security.inter.broker.protocol".to_owned(),
-                reason: "set only one of them".to_owned(),
-            });
+            let reason = "set only one of them";
+            return Err(Error::conflict(
+                "inter.broker.listener.name",
+                "security.inter.broker.protocol",
+                reason,
+            ));
         }
         let name = name.to_ascii_uppercase();
         if map.get(&name).is_none() || self.is_controller_listener(&name) {
-            return Err(Error::BadValue {
-                key: "inter.broker.listener.name".to_owned(),
-                value: name,
-                expected: "a name from `listener.security.protocol.map` that is not for controllers"
-                    .to_owned(),
-            });
+            let expected = "a name from `listener.security.protocol.map` that is not for controllers";
+            return Err(Error::bad_value("inter.broker.listener.name", &name, expected));
         }
         Ok(name)
     }
@@ -346,23 +330,14 @@ impl ServerConfig {
         if let Some(server) =
             self.quorum.controller_quorum_bootstrap_servers.iter().find(|server| !is_address(server))
         {
-            return Err(Error::BadValue {
-                key: "controller.quorum.bootstrap.servers".to_owned(),
-                value: server.clone(),
-                expected: "addresses as `host:port`".to_owned(),
-            });
+            let expected = "addresses as `host:port`";
+            return Err(Error::bad_value("controller.quorum.bootstrap.servers", server, expected));
         }
         Ok(())
     }
 
     fn check_pairs(&self) -> Result<(), Error> {
-        let conflict = |first: &str, second: &str, reason: &str| {
-            Err(Error::Conflict {
-                first: first.to_owned(),
-                second: second.to_owned(),
-                reason: reason.to_owned(),
-            })
-        };
+        let conflict = |first, second, reason| Err(Error::conflict(first, second, reason));
         let network = &self.network;
         if network.queued_max_request_bytes.is_some_and(|queued| queued < network.socket_request_max_bytes) {
             return conflict(
@@ -391,11 +366,8 @@ impl ServerConfig {
         ];
         for (low, high) in ORDERED {
             if self.number(low)? > self.number(high)? {
-                return Err(Error::Conflict {
-                    first: low.to_owned(),
-                    second: high.to_owned(),
-                    reason: "the first cannot be larger than the second".to_owned(),
-                });
+                let reason = "the first cannot be larger than the second";
+                return Err(Error::conflict(low, high, reason));
             }
         }
         Ok(())
