@@ -117,12 +117,7 @@ impl Role for Handle {
     }
 
     fn ready(&mut self) -> RoleFuture<'_, Result<(), Error>> {
-        Box::pin(async {
-            if self.is_ready.wait_for(|is_ready| *is_ready).await.is_ok() {
-                return Ok(());
-            }
-            Err(self.service.failed().await)
-        })
+        Box::pin(self.service.ready(&mut self.is_ready))
     }
 
     fn failed(&mut self) -> RoleFuture<'_, Error> {

@@ -81,6 +81,14 @@ impl Service {
         }
     }
 
+    /// Waits until the server says that it is ready, or else returns why it has ended.
+    pub(crate) async fn ready(&mut self, is_ready: &mut watch::Receiver<bool>) -> Result<(), Error> {
+        if is_ready.wait_for(|is_ready| *is_ready).await.is_ok() {
+            return Ok(());
+        }
+        Err(self.failed().await)
+    }
+
     /// Lets the server finish its requests, and then ends the threads.
     pub(crate) async fn stop(mut self) -> Result<(), Error> {
         self.shutdown.send_replace(true);
