@@ -1,9 +1,9 @@
 use crate::cluster::ClusterArguments;
 use crate::{
     commands::{
-        acl, cluster, completion, config, connect, console, consume, dev, doctor, dump, group, link,
-        log_dirs, mirror, perf, produce, profile, quota, registry, schema, security, server, sql, storage,
-        streams, token, top, topic, txn, user,
+        acl, cluster, completion, config, connect, console, consume, container, dev, doctor, dump, group,
+        link, log_dirs, mirror, perf, produce, profile, quota, registry, schema, security, server, sql,
+        storage, streams, token, top, topic, txn, user,
     },
     output,
 };
@@ -34,6 +34,7 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     Dev(dev::Arguments),
     Server(server::Arguments),
+    Container(container::Arguments),
     Console(console::Arguments),
     #[command(subcommand)]
     Topic(topic::Command),

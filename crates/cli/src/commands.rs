@@ -5,6 +5,7 @@ pub(crate) mod config;
 pub(crate) mod connect;
 pub(crate) mod console;
 pub(crate) mod consume;
+pub(crate) mod container;
 pub(crate) mod dev;
 pub(crate) mod doctor;
 pub(crate) mod dump;
@@ -45,6 +46,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Dev(arguments) => dev::run(&arguments),
         Command::Server(arguments) => server::run(arguments),
+        Command::Container(arguments) => container::run(&arguments),
         Command::Topic(command) => block_on(topic::run(command)),
         Command::Produce(arguments) => block_on(produce::run(arguments)),
         Command::Consume(arguments) => block_on(consume::run(arguments)),

@@ -20,6 +20,7 @@ mod commands;
 mod completion;
 mod confirm;
 mod failure;
+mod image;
 mod output;
 mod pages;
 mod profiles;

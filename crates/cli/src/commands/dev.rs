@@ -1,4 +1,5 @@
-//! `mainstem dev`: runs all roles in one process, for this machine only.
+//! `mainstem dev`: runs all roles in one process.
+mod network;
 mod overrides;
 
 use super::roles;
@@ -13,12 +14,13 @@ use client::{
 };
 use config::{Properties, ServerConfig};
 use metadata::feature::OF_COORDINATORS;
-use node::{Listener, broker, connect, console, registry, sql};
+use network::{AdvertisedAddress, Network, local};
+use node::{broker, connect, console, registry, sql};
 use overrides::Overrides;
 use serde_json::json;
 use std::{
     env, fs,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     time::{Duration, Instant},
@@ -26,14 +28,15 @@ use std::{
 
 /// Start a broker for development, with a schema registry, a Kafka Connect worker, a server for SQL and a console.
 ///
-/// Only programs on this machine can connect to it. It keeps its data when it stops, unless you use --ephemeral.
+/// Only programs on this machine can connect to it, unless you use --listen. It keeps its data when it stops, unless you use --ephemeral.
 #[derive(Debug, Default, Args)]
 #[command(before_help = "Examples:
   mainstem dev
   mainstem dev --ephemeral                       # deletes its data at the end
   mainstem dev --kafka-port 19092 --data-dir ./data
   mainstem dev --override connect.value.converter=AvroConverter
-  mainstem dev --ephemeral --json --kafka-port 0 --connect-port 0")]
+  mainstem dev --listen 0.0.0.0 --advertise my-laptop
+  mainstem dev --ephemeral --json --free-ports   # for tests")]
 pub(crate) struct Arguments {
     /// Use a temporary directory, and delete it when the broker stops.
     #[arg(long, conflicts_with = "data_dir")]
@@ -44,6 +47,15 @@ pub(crate) struct Arguments {
     /// Data directory. Default: `mainstem/dev` in $XDG_DATA_HOME or ~/.local/share.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// IP address of all ports. 0.0.0.0 lets other machines connect, without a login. Default: 127.0.0.1.
+    #[arg(long, value_name = "ADDRESS")]
+    listen: Option<IpAddr>,
+    /// Address that Kafka clients are told to connect to. Repeatable: each further one opens the port that it names.
+    #[arg(long, alias = "advertised-listeners", value_name = "HOST[:PORT]", value_delimiter = ',')]
+    advertise: Vec<AdvertisedAddress>,
+    /// Use any free port wherever no option chooses one.
+    #[arg(long)]
+    free_ports: bool,
     /// Port for Kafka clients. 0 uses any free port. Default: 9092, or the next free port.
     #[arg(long, value_name = "PORT")]
     kafka_port: Option<u16>,
@@ -72,29 +84,60 @@ pub(crate) struct Arguments {
 
 const KAFKA_PORT: u16 = 9092;
 const ADMIN_PORT: u16 = 9644;
-const HTTP_PORTS: &[u16] =
-    &[console::DEFAULT_PORT, registry::DEFAULT_PORT, connect::DEFAULT_PORT, sql::DEFAULT_PORT];
-/// Maximum number of ports that are tried if the user chose none.
-const MAX_PORT_ATTEMPTS: u16 = 100;
 const LOG_FILE: &str = "mainstem.log";
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let started = Instant::now();
     let overrides = Overrides::split(&arguments.overrides)?;
     let data_dir = DataDir::open(arguments)?;
     start_logging(arguments, data_dir.path())?;
-    let kafka_port = port(arguments.kafka_port, KAFKA_PORT, "--kafka-port")?;
-    let admin_port = port(arguments.admin_port, ADMIN_PORT, "--admin-port")?;
-    let config =
-        server_config(data_dir.path(), kafka_port, admin_port, arguments.ephemeral, &overrides.broker)?;
+    serve(arguments, overrides, &data_dir)
+}
+
+/// Runs all roles on all addresses. The caller has started the log.
+pub(super) fn run_in_container(
+    data_dir: &Path,
+    advertised: &str,
+    settings: Properties,
+) -> Result<(), Failure> {
+    let advertise = advertised.split(',').map(str::parse).collect::<Result<_, String>>();
+    let arguments = Arguments {
+        listen: Some(Ipv4Addr::UNSPECIFIED.into()),
+        advertise: advertise
+            .map_err(|why| Failure::new(Exit::Usage, format!("MAINSTEM_ADVERTISE: {why}")))?,
+        logs: true,
+        ..Arguments::default()
+    };
+    let overrides = Overrides::split(&Vec::from_iter(settings)).map_err(|failure| {
+        failure.next_step(
+            "correct or remove its variable; the whole platform takes its addresses from MAINSTEM_ADVERTISE",
+        )
+    })?;
+    serve(&arguments, overrides, &DataDir::kept(data_dir)?)
+}
+
+fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Result<(), Failure> {
+    let started = Instant::now();
+    let listen = arguments.listen.unwrap_or(Ipv4Addr::LOCALHOST.into());
+    let network = Network { listen, advertised: &arguments.advertise };
+    network.check()?;
+    let requested = |port: Option<u16>| port.or(arguments.free_ports.then_some(0));
+    let listener = |role, port, default, option| network.listener(role, requested(port), default, option);
+    let kafka_port = network.port(requested(arguments.kafka_port), KAFKA_PORT, "--kafka-port")?;
+    let admin_port = network.port(requested(arguments.admin_port), ADMIN_PORT, "--admin-port")?;
+    let mut properties = network.broker_settings(kafka_port, admin_port)?;
+    properties.extend(overrides.broker);
+    let config = server_config(data_dir.path(), arguments.ephemeral, properties)?;
+    roles::warn(&network.warnings());
     let settings = broker::Settings::review(config)?;
     super::server::warn_of_settings(settings.config());
     roles::run(roles::broker_aborted, async |node| {
         let broker = broker::start(settings).await;
         let broker =
             broker.map_err(|error| roles::failure(error, "use --ephemeral or another --data-dir"))?;
-        let admin = broker.admin_address();
-        let kafka = node.add(broker);
+        let admin = broker.admin_address().map(local);
+        let internal = broker.listeners().into_iter().find(|(name, _)| name == network::INTERNAL);
+        let public = local(node.add(broker));
+        let kafka = internal.map_or(public, |(_, address)| address);
         turn_on_new_features(kafka).await;
         let connect =
             listener(connect::NAME, arguments.connect_port, connect::DEFAULT_PORT, "--connect-port")?;
@@ -104,21 +147,21 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             listener(registry::NAME, arguments.registry_port, registry::DEFAULT_PORT, "--registry-port")?;
         let console =
             listener(console::NAME, arguments.console_port, console::DEFAULT_PORT, "--console-port")?;
-        let registry = node.add(registry::start(registry::Settings::embedded(kafka)?, registry)?);
+        let registry = local(node.add(registry::start(registry_settings(kafka, &network)?, registry)?));
         schema_registry::announce(data_dir.path(), registry)?;
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
         let settings = settings.with_registry(registry).with_overrides(overrides.connect)?;
         roles::warn(settings.notices());
-        let connect = node.add(connect::start(&settings, connect)?);
+        let connect = local(node.add(connect::start(&settings, connect)?));
         let settings = sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
         let settings = settings.with_registry(registry).with_overrides(overrides.sql)?;
         roles::warn(settings.notices());
-        let sql = node.add(sql::start(settings, sql, sql::Mode::OnDemand)?);
+        let sql = local(node.add(sql::start(settings, sql, sql::Mode::OnDemand)?));
         let settings = console::Settings::embedded(console::Neighbours { kafka, registry, connect, sql })?;
-        let console = node.add(console::start(settings, console)?);
+        let console = local(node.add(console::start(settings, console)?));
         node.ready().await?;
         let banner = Banner {
-            kafka,
+            kafka: public,
             admin,
             registry,
             connect,
@@ -131,6 +174,16 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         };
         Ok(if arguments.json { banner.json() } else { banner.screen() })
     })
+}
+
+/// Commands find a registry by the address that it names in its group, so that must be one which they can reach.
+fn registry_settings(kafka: SocketAddr, network: &Network<'_>) -> Result<registry::Settings, node::Error> {
+    let Some(host) = network.public_host() else { return registry::Settings::embedded(kafka) };
+    registry::Settings::review(&Properties::from([
+        ("kafkastore.bootstrap.servers".to_owned(), kafka.to_string()),
+        ("kafkastore.topic.replication.factor".to_owned(), "1".to_owned()),
+        ("host.name".to_owned(), host),
+    ]))
 }
 
 /// Turns the features of transactions and groups on in a directory of an earlier release. There is no other node to wait for.
@@ -163,28 +216,6 @@ async fn turn_on_new_features(kafka: SocketAddr) {
             terminal::with_causes(&error)
         ),
     }
-}
-
-/// Binds the requested port for a role. Without one, binds the first free port from the default on that is not the
-/// default of another role.
-fn listener(
-    role: &'static str,
-    requested: Option<u16>,
-    default: u16,
-    option: &str,
-) -> Result<Listener, Failure> {
-    let bind = |port: u16| Listener::bind(role, (Ipv4Addr::LOCALHOST, port).into());
-    let first = bind(requested.unwrap_or(default));
-    let mut others = (default + 1..default + MAX_PORT_ATTEMPTS).filter(|port| !HTTP_PORTS.contains(port));
-    if first.is_err()
-        && requested.is_none()
-        && let Some(listener) = others.find_map(|port| bind(port).ok())
-    {
-        let port = listener.address().port();
-        note!("port {default} is in use, so {role} uses port {port}; {option} chooses another");
-        return Ok(listener);
-    }
-    Ok(first?)
 }
 
 /// The data directory. A temporary one is deleted when this is dropped.
@@ -252,24 +283,6 @@ fn start_logging(arguments: &Arguments, directory: &Path) -> Result<(), Failure>
     roles::start_logging(file)
 }
 
-/// Returns the requested port. Without one, returns the first free port from the default on, and prints a note if that
-/// is not the default.
-fn port(requested: Option<u16>, default: u16, option: &str) -> Result<u16, Failure> {
-    if let Some(port) = requested {
-        return Ok(port);
-    }
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    let Some(free) = (default..default + MAX_PORT_ATTEMPTS).find(is_free) else {
-        let last = default + MAX_PORT_ATTEMPTS - 1;
-        return Err(Failure::new(Exit::Other, format!("ports {default} to {last} are all in use"))
-            .next_step(format!("choose another port with {option}")));
-    };
-    if free != default {
-        note!("port {default} is in use, so the broker uses port {free}; {option} chooses another");
-    }
-    Ok(free)
-}
-
 /// Returns the directory as a value of `log.dirs`, if it can be one.
 pub(super) fn setting_of(directory: &Path) -> Result<&str, Failure> {
     let Some(directory) = directory.to_str() else {
@@ -288,27 +301,21 @@ pub(super) fn setting_of(directory: &Path) -> Result<&str, Failure> {
 
 fn server_config(
     directory: &Path,
-    kafka_port: u16,
-    admin_port: u16,
     is_ephemeral: bool,
-    overrides: &Properties,
+    settings: Properties,
 ) -> Result<ServerConfig, Failure> {
-    let directory = setting_of(directory)?;
-    let mut properties = vec![
-        ("listeners", format!("PLAINTEXT://127.0.0.1:{kafka_port}")),
-        ("mainstem.admin.listener", format!("127.0.0.1:{admin_port}")),
-        ("log.dirs", directory.to_owned()),
+    let mut defaults = vec![
+        ("log.dirs", setting_of(directory)?),
         // A developer starts one consumer and wants it to read at once.
-        ("group.initial.rebalance.delay.ms", "0".to_owned()),
-        ("group.streams.initial.rebalance.delay.ms", "0".to_owned()),
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("group.streams.initial.rebalance.delay.ms", "0"),
     ];
     if is_ephemeral {
         // The data is deleted at the end, so it need not be safe on the disk.
-        properties.push(("mainstem.durability", "os".to_owned()));
+        defaults.push(("mainstem.durability", "os"));
     }
-    properties.retain(|(key, _)| !overrides.contains_key(*key));
-    properties.extend(overrides.iter().map(|(key, value)| (key.as_str(), value.clone())));
-    ServerConfig::from_properties(properties).map_err(|error| Failure::new(Exit::Usage, error.to_string()))
+    let defaults = defaults.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+    super::server::parse(defaults.chain(settings).collect())
 }
 
 struct Banner<'a> {
@@ -359,6 +366,7 @@ impl Banner<'_> {
             lines.push(format!("  Log      {}", in_home(&log, env::home_dir().as_deref())));
         }
         let at = match self.kafka.port() {
+            _ if self.kafka.ip() != Ipv4Addr::LOCALHOST => format!(" --bootstrap-server {}", self.kafka),
             KAFKA_PORT => String::new(),
             port => format!(" --bootstrap-server localhost:{port}"),
         };
@@ -442,23 +450,12 @@ mod tests {
     }
 
     #[test]
-    fn a_requested_port_is_not_replaced() {
-        // A port near the end of the range has too few others after it.
-        let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let has_room = |busy: &TcpListener| busy.local_addr().unwrap().port() <= u16::MAX - MAX_PORT_ATTEMPTS;
-        let busy = std::iter::repeat_with(bind).find(has_room).unwrap();
-        let taken = busy.local_addr().unwrap().port();
-        assert_eq!(port(Some(taken), 9092, "--kafka-port").unwrap(), taken);
-        assert!((taken + 1..taken + MAX_PORT_ATTEMPTS).contains(&port(None, taken, "--kafka-port").unwrap()));
-    }
-
-    #[test]
     fn the_embedded_settings_are_valid() {
         for ephemeral in [false, true] {
-            let config = server_config(Path::new("/d"), 0, 0, ephemeral, &Properties::new()).unwrap();
+            let config = server_config(Path::new("/d"), ephemeral, Properties::new()).unwrap();
             assert!(config.unknown.is_empty());
             assert_eq!(config.log_dirs(), [PathBuf::from("/d")]);
         }
-        assert!(server_config(Path::new("/a,b"), 0, 0, false, &Properties::new()).is_err());
+        assert!(server_config(Path::new("/a,b"), false, Properties::new()).is_err());
     }
 }

@@ -1,13 +1,12 @@
 //! `mainstem registry`: runs a schema registry.
 use super::roles;
-use crate::failure::Failure;
+use crate::{
+    failure::Failure,
+    image::{Variables, services},
+};
 use clap::{Args, Subcommand};
-use config::Properties;
 use node::registry::Settings;
-use std::{env, path::PathBuf};
-
-/// The prefix of the variables with which Confluent's container image is configured.
-const VARIABLE_PREFIX: &str = "SCHEMA_REGISTRY_";
+use std::path::PathBuf;
 
 /// Run a schema registry. `mainstem schema` works with its schemas.
 #[derive(Debug, Subcommand)]
@@ -41,51 +40,12 @@ pub(crate) struct ServerArguments {
 pub(crate) fn run(Command::Server(arguments): Command) -> Result<(), Failure> {
     let mut properties =
         arguments.config.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default();
-    properties.extend(from_environment(roles::environment()));
+    let mut variables = Variables::new(roles::environment());
+    properties.extend(services::registry_variables(&mut variables));
     properties.extend(arguments.overrides);
-    if properties
-        .get("authentication.method")
-        .is_some_and(|method| method.trim().eq_ignore_ascii_case("BASIC"))
-        && let Some(file) = jaas_file(&env::var("SCHEMA_REGISTRY_OPTS").unwrap_or_default())
-    {
-        properties.entry("mainstem.jaas.file".to_owned()).or_insert(file);
-    }
+    services::add_registry_users(&variables, &mut properties);
     let settings = Settings::review(&properties)?;
-    let notices = settings.notices().to_vec();
-    roles::serve(&notices, |node| {
-        let (listener, scheme) = (settings.bind()?, settings.scheme());
-        let address = node.add(node::registry::start(settings, listener)?);
-        Ok(format!("The schema registry is ready at {scheme}://{address}\n"))
-    })
-}
-
-/// Returns the file of users that options for Java name.
-fn jaas_file(options: &str) -> Option<String> {
-    let path = options
-        .split_whitespace()
-        .rev()
-        .find_map(|it| it.strip_prefix("-Djava.security.auth.login.config="))?;
-    Some(path.trim_matches(['"', '\'', '=']).to_owned())
-}
-
-/// Leaves out the variables for Java, for clients, and those that Kubernetes sets for a service named `schema-registry`.
-fn from_environment(variables: impl Iterator<Item = (String, String)>) -> Properties {
-    let setting = |(name, value): (String, String)| {
-        let name = name.strip_prefix(VARIABLE_PREFIX)?;
-        let is_foreign = ["OPTS", "URL"].contains(&name)
-            || name.ends_with("_OPTS")
-            || ["PORT", "SERVICE_", "LOG4J", "JMX_", "CUB_", "TOOLS_"]
-                .iter()
-                .any(|start| name.starts_with(start));
-        let key = name
-            .to_ascii_lowercase()
-            .replace("___", "-")
-            .replace("__", " ")
-            .replace('_', ".")
-            .replace(' ', "_");
-        (!is_foreign).then_some((key, value))
-    };
-    variables.filter_map(setting).collect()
+    roles::serve(|node| roles::add_registry(node, settings))
 }
 
 #[cfg(test)]
@@ -102,7 +62,8 @@ mod tests {
             ("SCHEMA_REGISTRY_PORT_8081_TCP", None),
             ("KAFKA_LOG_DIRS", None),
         ] {
-            let found = from_environment([(name.to_owned(), "x".to_owned())].into_iter());
+            let found =
+                services::registry_variables(&mut Variables::new([(name.to_owned(), "x".to_owned())]));
             assert_eq!(found.keys().next().map(String::as_str), expected, "{name}");
         }
     }

@@ -1,6 +1,7 @@
-//! Runs roles of [`node`] until a signal stops them, for `dev`, `server`, `registry server`, `connect run` and `sql server`.
+//! Runs roles of [`node`] until a signal stops them, for all commands that start a server.
 use crate::{
     failure::{Exit, Failure},
+    image::Variables,
     output,
 };
 use broker::StartError;
@@ -35,19 +36,33 @@ pub(super) fn run(
 }
 
 /// Runs a role that only responds to requests. `start` adds it to the node, and returns the line that says where it listens.
-pub(super) fn serve(
-    notices: &[impl Display],
-    start: impl FnOnce(&mut Node) -> Result<String, Error>,
-) -> Result<(), Failure> {
-    warn(notices);
+pub(super) fn serve(start: impl FnOnce(&mut Node) -> Result<String, Error>) -> Result<(), Failure> {
     start_logging(None)?;
-    let aborted =
-        || Failure::new(Exit::Other, "a second signal stopped the server before all requests were finished");
-    run(aborted, async move |node| {
+    run(server_aborted, async move |node| {
         let line = start(node)?;
         node.ready().await?;
         Ok(line)
     })
+}
+
+/// Starts a schema registry, and returns the line that says where it listens.
+pub(super) fn add_registry(node: &mut Node, settings: node::registry::Settings) -> Result<String, Error> {
+    warn(settings.notices());
+    let (listener, scheme) = (settings.bind()?, settings.scheme());
+    let address = node.add(node::registry::start(settings, listener)?);
+    Ok(format!("The schema registry is ready at {scheme}://{address}\n"))
+}
+
+/// Starts a SQL server, and returns the line that says where it listens.
+pub(super) fn add_sql(
+    node: &mut Node,
+    settings: node::sql::Settings,
+    mode: node::sql::Mode,
+) -> Result<String, Error> {
+    warn(settings.notices());
+    let (listener, scheme) = (settings.bind()?, settings.scheme());
+    let address = node.add(node::sql::start(settings, listener, mode)?);
+    Ok(format!("SQL is ready at {scheme}://{address}\n"))
 }
 
 /// `started` is `None` if a signal came during the start.
@@ -106,6 +121,11 @@ pub(super) fn broker_aborted() -> Failure {
         .next_step("the next start recovers them")
 }
 
+/// Returns the same for the other roles.
+pub(super) fn server_aborted() -> Failure {
+    Failure::new(Exit::Other, "a second signal stopped the server before all requests were finished")
+}
+
 /// Reads a `.properties` file with the settings of a role.
 pub(super) fn read_settings(path: &Path) -> Result<Properties, Failure> {
     let failed =
@@ -118,6 +138,14 @@ pub(super) fn environment() -> impl Iterator<Item = (String, String)> {
     env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
+/// Names the variables with this prefix, for a command that takes no settings from the environment.
+pub(super) fn warn_of_variables(prefix: &str) {
+    let names = Variables::new(environment()).setting_names(prefix);
+    if !names.is_empty() {
+        note!("warning: only `mainstem container` reads these variables: {}", names.join(", "));
+    }
+}
+
 /// Prints a warning for each setting without effect. It does not depend on the log level.
 pub(super) fn warn(notices: &[impl Display]) {
     for notice in notices {
@@ -127,7 +155,12 @@ pub(super) fn warn(notices: &[impl Display]) {
 
 /// Starts the log, in a file or on standard error.
 pub(super) fn start_logging(file: Option<PathBuf>) -> Result<(), Failure> {
-    telemetry::start_logging(&telemetry::LogOptions { filter: None, file })
+    start_filtered_logging(None, file)
+}
+
+/// The same with a filter in place of that of the environment.
+pub(super) fn start_filtered_logging(filter: Option<String>, file: Option<PathBuf>) -> Result<(), Failure> {
+    telemetry::start_logging(&telemetry::LogOptions { filter, file })
         .map_err(|error| Failure::new(Exit::Other, with_causes(&error)))
 }
 

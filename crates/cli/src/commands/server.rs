@@ -2,9 +2,11 @@
 use super::roles;
 use crate::{
     failure::{Exit, Failure},
+    image::{self, Variables},
     output::joined,
     text::key_value,
 };
+use broker::StartError;
 use clap::Args;
 use config::{Properties, ServerConfig, WithoutEffect};
 use jiff::Zoned;
@@ -42,31 +44,73 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let file = arguments.properties.as_deref().map(roles::read_settings).transpose()?;
     let config = server_config(file.unwrap_or_default(), roles::environment(), arguments.overrides)?;
+    roles::start_logging(None)?;
+    let cluster_id = Variables::new(roles::environment()).take("CLUSTER_ID");
+    serve(config, &Options { cluster_id, is_admin_port_optional: false })
+}
+
+/// How a server starts, beside its settings.
+pub(super) struct Options {
+    /// The id with which empty folders are formatted.
+    pub(super) cluster_id: Option<String>,
+    /// Whether it starts without its admin port if that is in use. Containers can share the network of their machine.
+    pub(super) is_admin_port_optional: bool,
+}
+
+/// Runs a server until a signal stops it. The caller has started the log.
+pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failure> {
     let settings = node::broker::Settings::review(config)?;
     warn_of_settings(settings.config());
-    roles::start_logging(None)?;
-    let is_cluster_id = |(name, value): &(String, String)| name == "CLUSTER_ID" && !value.trim().is_empty();
-    if let Some((_, cluster_id)) = roles::environment().find(is_cluster_id)
-        && let Some(other) = settings.format(cluster_id.trim())?
+    if let Some(cluster_id) = options.cluster_id.as_deref().map(str::trim)
+        && let Some(other) = settings.format(cluster_id)?
     {
-        let cluster_id = cluster_id.trim();
         note!(
             "warning: CLUSTER_ID is {cluster_id}, but the data belongs to cluster {other}; the server uses {other}"
         );
     }
     let banner = Banner::of(settings.config());
     roles::run(roles::broker_aborted, async move |node| {
-        let broker = node::broker::start(settings).await?;
+        let broker = start(settings, options).await?;
         let listeners = broker.listeners();
         node.add(broker);
         Ok(banner.lines(&listeners, &Zoned::now()) + "\n")
     })
 }
 
+async fn start(settings: node::broker::Settings, options: &Options) -> Result<node::broker::Handle, Failure> {
+    let mut properties = settings.config().properties.clone();
+    let admin = properties.insert("mainstem.admin.listener".to_owned(), String::new());
+    match node::broker::start(settings).await {
+        Err(node::Error::BrokerStart(StartError::Bind { address, source }))
+            if options.is_admin_port_optional
+                && admin.as_ref() == Some(&address)
+                && source.kind() == io::ErrorKind::AddrInUse =>
+        {
+            note!(
+                "warning: {address} is in use, so there are no metrics; KAFKA_MAINSTEM_ADMIN_LISTENER chooses another address"
+            );
+            Ok(node::broker::start(node::broker::Settings::review(parse(properties)?)?).await?)
+        }
+        started => Ok(started?),
+    }
+}
+
 /// Names the settings that are unknown or do nothing.
 pub(super) fn warn_of_settings(config: &ServerConfig) {
     roles::warn(&config.unknown);
     roles::warn(without_effect(&config.without_effect()).as_slice());
+    roles::warn(&of_unknown_listeners(config));
+}
+
+/// Returns a warning for each setting of a listener that does not exist. A typo there can leave the real one unprotected.
+fn of_unknown_listeners(config: &ServerConfig) -> Vec<String> {
+    let warning = |key: &String| {
+        let (name, _) = key.strip_prefix("listener.name.")?.split_once('.')?;
+        let is_served = config.listeners.iter().any(|listener| listener.name.eq_ignore_ascii_case(name));
+        let is_known = is_served || config.is_controller_listener(name);
+        (!is_known).then(|| format!("`{key}` has no effect: this node has no listener `{name}`"))
+    };
+    config.properties.keys().filter_map(warning).collect()
 }
 
 /// Returns one warning about all settings that do nothing here.
@@ -82,7 +126,7 @@ fn without_effect(keys: &WithoutEffect) -> Option<String> {
 /// Merges the sources. An unknown key in a file may be for another version of Kafka, so it is a warning. On the command
 /// line it is an error.
 fn server_config(
-    file: Properties,
+    mut properties: Properties,
     environment: impl IntoIterator<Item = (String, String)>,
     overrides: Vec<(String, String)>,
 ) -> Result<ServerConfig, Failure> {
@@ -90,7 +134,14 @@ fn server_config(
         config::lookup(config::Scope::Broker, key)
             .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
     }
-    let properties = file.into_iter().chain(config::from_environment(environment)).chain(overrides);
+    let mut variables = Variables::new(environment);
+    image::broker::add_variables(&mut variables, &mut properties);
+    roles::warn(variables.warnings());
+    properties.extend(overrides);
+    parse(properties)
+}
+
+pub(super) fn parse(properties: Properties) -> Result<ServerConfig, Failure> {
     ServerConfig::from_properties(properties).map_err(|error| Failure::new(Exit::Usage, error.to_string()))
 }
 
@@ -98,6 +149,7 @@ fn server_config(
 struct Banner {
     node_id: i32,
     log_dirs: String,
+    is_for_zookeeper: bool,
 }
 
 impl Banner {
@@ -105,17 +157,26 @@ impl Banner {
         Self {
             node_id: config.node.node_id.0,
             log_dirs: joined(config.log_dirs().iter().map(|path| path.display())),
+            is_for_zookeeper: config.properties.contains_key("zookeeper.connect"),
         }
     }
 
-    /// The first line is the one that tools wait for, because some read no other.
+    /// The first line is the one that most tools wait for, because some read no other. The others wait for the last one.
     fn lines(&self, addresses: &[(String, SocketAddr)], now: &Zoned) -> String {
         let time = now.strftime("%Y-%m-%d %H:%M:%S,%3f");
         let addresses = joined(addresses.iter().map(|(name, address)| format!("{name}://{address}")));
+        let started = match self.is_for_zookeeper {
+            true => format!("[KafkaServer id={}] started (kafka.server.KafkaServer)", self.node_id),
+            false => format!(
+                "[KafkaRaftServer nodeId={}] Kafka Server started (kafka.server.KafkaRaftServer)",
+                self.node_id
+            ),
+        };
         let lines = [
             ready_line(self.node_id, now),
             format!("[{time}] INFO Listening on {addresses} (mainstem.server)"),
             format!("[{time}] INFO Data is in {} (mainstem.server)", self.log_dirs),
+            format!("[{time}] INFO {started}"),
         ];
         lines.join("\n")
     }
@@ -158,6 +219,7 @@ mod tests {
             [
                 "[2023-11-14 22:13:20,123] INFO Listening on PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093 (mainstem.server)",
                 "[2023-11-14 22:13:20,123] INFO Data is in /a,/b (mainstem.server)",
+                "[2023-11-14 22:13:20,123] INFO [KafkaRaftServer nodeId=1] Kafka Server started (kafka.server.KafkaRaftServer)",
             ]
         );
     }
@@ -172,6 +234,14 @@ mod tests {
         let expected = "settings that are not acted on yet: log.preallocate; settings without \
                         effect here: num.io.threads";
         assert_eq!(line(&all).as_deref(), Some(expected));
+    }
+
+    #[test]
+    fn settings_of_a_listener_that_does_not_exist_are_named() {
+        let keys = ["listener.name.plaintext.max.connections", "listener.name.plain.max.connections"];
+        let config = ServerConfig::from_properties(keys.map(|key| (key, "1"))).unwrap();
+        let expected = format!("`{}` has no effect: this node has no listener `plain`", keys[1]);
+        assert_eq!(of_unknown_listeners(&config), [expected]);
     }
 
     #[test]

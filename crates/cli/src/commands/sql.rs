@@ -2,7 +2,7 @@
 mod api;
 mod output;
 mod prompt;
-mod server;
+pub(super) mod server;
 mod table;
 mod test;
 

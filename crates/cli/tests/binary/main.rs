@@ -6,6 +6,7 @@
 mod bad_input;
 mod connect;
 mod consume;
+mod container;
 mod coordinators;
 mod crash;
 mod dev;

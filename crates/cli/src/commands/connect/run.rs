@@ -43,6 +43,7 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         _ => Properties::new(),
     };
     settings.extend(arguments.overrides);
+    roles::warn_of_variables("CONNECT_");
     if arguments.in_group && !settings.contains_key("group.id") {
         return Err(Failure::new(Exit::Usage, "a worker in a group needs the setting `group.id`")
             .next_step("add it to the file, or start a worker by itself with connect-standalone"));

@@ -29,7 +29,7 @@ impl Overrides {
         for (key, value) in given {
             if FIXED.iter().any(|part| key.contains(part)) {
                 return Err(Failure::new(Exit::Usage, format!("`mainstem dev` sets `{key}` itself")).next_step(
-                    "use its options for ports and the data directory, or run the role by itself, as with `mainstem server`",
+                    "use --listen, --advertise and its options for ports and the data directory, or run the role by itself, as with `mainstem server`",
                 ));
             }
             let (role, key) = match key.strip_prefix("connect.") {

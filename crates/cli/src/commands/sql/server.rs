@@ -1,6 +1,7 @@
 //! `mainstem sql server`: runs a server for SQL.
 use crate::{commands::roles, failure::Failure};
 use clap::Args;
+use config::Properties;
 use node::sql::{Mode, Settings};
 use std::path::PathBuf;
 
@@ -29,13 +30,17 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut properties =
         arguments.config.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default();
     properties.extend(arguments.overrides);
-    let file = arguments.queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
+    roles::warn_of_variables("KSQL_");
+    let (settings, mode) = review(properties, arguments.queries_file)?;
+    roles::serve(|node| roles::add_sql(node, settings, mode))
+}
+
+/// Checks the settings, and reads the statements of a headless server.
+pub(crate) fn review(
+    properties: Properties,
+    queries_file: Option<PathBuf>,
+) -> Result<(Settings, Mode), Failure> {
+    let file = queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
     let mode = file.as_deref().map(super::read).transpose()?.map_or(Mode::Interactive, Mode::Headless);
-    let settings = Settings::review(properties)?;
-    let notices = settings.notices().to_vec();
-    roles::serve(&notices, |node| {
-        let (listener, scheme) = (settings.bind()?, settings.scheme());
-        let address = node.add(node::sql::start(settings, listener, mode)?);
-        Ok(format!("SQL is ready at {scheme}://{address}\n"))
-    })
+    Ok((Settings::review(properties)?, mode))
 }

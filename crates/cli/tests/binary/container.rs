@@ -1,0 +1,109 @@
+//! `mainstem container` with the variables of other images, and `mainstem dev` behind another address.
+use crate::node::{CommandOutput, binary, finish};
+use serde_json::Value;
+use std::{
+    io::{BufRead, BufReader},
+    process::{Child, Stdio},
+};
+use testkit::free_port;
+
+/// A server, which is killed when this is dropped.
+struct Server {
+    child: Child,
+    ready_line: String,
+}
+
+impl Server {
+    /// Starts a command with variables, and waits for a line that has `ready`.
+    fn start(line: &str, variables: &str, ready: &str) -> Self {
+        let variables = variables.split_whitespace().map(|pair| pair.split_once('=').unwrap());
+        let mut command = binary();
+        command.args(line.split(' ')).envs(variables).env("MAINSTEM_LOG", "error").stdout(Stdio::piped());
+        let mut server = Self { child: command.spawn().unwrap(), ready_line: String::new() };
+        let mut lines = BufReader::new(server.child.stdout.take().unwrap()).lines().map(Result::unwrap);
+        server.ready_line = lines.find(|line| line.contains(ready)).expect("the server starts");
+        server
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+fn run(line: &str) -> CommandOutput {
+    let mut command = binary();
+    command.args(line.split(' '));
+    finish(command, b"")
+}
+
+#[test]
+fn the_users_of_bitnamis_image_log_in_also_after_a_restart() {
+    let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+    let variables = format!(
+        "KAFKA_CFG_LISTENERS=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:{port} KAFKA_CFG_LOG_DIRS={}
+         KAFKA_CLIENT_USERS=ada,bob KAFKA_CLIENT_PASSWORDS=one,t\"w=o KAFKA_MAINSTEM_ADMIN_LISTENER=",
+        folder.path().display()
+    );
+    for mechanism in ["PLAIN", "SCRAM-SHA-512"] {
+        let _broker = Server::start("container", &variables, "Kafka Server started");
+        let produce = |user: &str, password: &str| {
+            run(&format!(
+                "produce t a -b 127.0.0.1:{port} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} \
+                 -X sasl.username={user} -X sasl.password={password}"
+            ))
+        };
+        produce("bob", "t\"w=o").ok();
+        assert_ne!(produce("user", "bitnami").code, Some(0));
+    }
+}
+
+#[test]
+fn each_of_confluents_images_is_replaced() {
+    let (folder, kafka) = (tempfile::tempdir().unwrap(), format!("127.0.0.1:{}", free_port()));
+    let folder = folder.path().display();
+    let variables = format!(
+        "KAFKA_ZOOKEEPER_CONNECT=unused KAFKA_LISTENERS=PLAINTEXT://{kafka} KAFKA_LOG_DIRS={folder}/data
+         KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0 KAFKA_MAINSTEM_ADMIN_LISTENER="
+    );
+    let _broker = Server::start("container", &variables, "[KafkaServer id=1] started");
+    for (prefix, variables, client) in [
+        (
+            "SCHEMA_REGISTRY",
+            format!("SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS={kafka}"),
+            "schema list --registry",
+        ),
+        (
+            "CONNECT",
+            format!(
+                "CONNECT_BOOTSTRAP_SERVERS={kafka} CONNECT_OFFSET_STORAGE_FILE_FILENAME={folder}/offsets"
+            ),
+            "connect list --url",
+        ),
+        (
+            "KSQL",
+            format!("KSQL_BOOTSTRAP_SERVERS={kafka} KSQL_KSQL_STREAMS_STATE_DIR={folder}/sql"),
+            "sql -e SHOW\tTOPICS; --url",
+        ),
+    ] {
+        let url = format!("http://127.0.0.1:{}", free_port());
+        let _server = Server::start("container", &format!("{variables} {prefix}_LISTENERS={url}"), &url);
+        run(&format!("{client} {url}")).ok();
+    }
+}
+
+#[test]
+fn dev_works_although_it_cannot_reach_its_advertised_address() {
+    let [closed, second] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
+    let dev = Server::start(
+        &format!("dev --ephemeral --json --free-ports --advertise {closed},{second}"),
+        "",
+        "kafka",
+    );
+    run(&format!("produce orders a -b {second}")).ok();
+    let addresses: Value = serde_json::from_str(&dev.ready_line).unwrap();
+    let topics = run(&format!("sql -e SHOW\tTOPICS; --url {}", addresses["sql"].as_str().unwrap()));
+    assert!(topics.text().contains("orders"));
+}
