@@ -35,6 +35,7 @@ pub(crate) mod nodes;
 mod page;
 mod pipeline;
 pub(crate) mod process;
+mod programs;
 pub(crate) mod provision;
 pub(crate) mod registry;
 mod released;
@@ -281,6 +282,15 @@ const SUITES: &[Suite] = &[
         minutes: 1,
         waits: true,
         run: kcat::run,
+    },
+    Suite {
+        name: "programs",
+        about: "the manual's first programs in Java, Python, Go and JavaScript, and its fixture for tests",
+        always: false,
+        needs: &[Need::Kafka, Need::SecurityClients],
+        minutes: 1,
+        waits: false,
+        run: programs::run,
     },
     Suite {
         name: "shells",

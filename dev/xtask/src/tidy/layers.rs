@@ -68,6 +68,7 @@ const PLACES: &[Place] = &[
     place("console", 12, Kind::Part),
     place("terminal", 1, Kind::Foundation),
     place("kafka_tools", 12, Kind::Shell),
+    place("test_broker", 13, Kind::Shell),
     place("node", 13, Kind::Shell),
     place("cli", 14, Kind::Shell),
     place("mainstem", 15, Kind::Shell),
