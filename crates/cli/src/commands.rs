@@ -5,6 +5,7 @@ pub(crate) mod config;
 pub(crate) mod connect;
 pub(crate) mod console;
 pub(crate) mod consume;
+pub(crate) mod container;
 pub(crate) mod dev;
 pub(crate) mod doctor;
 pub(crate) mod dump;

@@ -2,7 +2,7 @@
 use crate::{
     args::Command,
     commands::{
-        acl, cluster, completion, config, connect, console, consume, dev, doctor, dump, group, link,
+        acl, cluster, completion, config, connect, console, consume, container, dev, doctor, dump, group, link,
         log_dirs, mirror, perf, produce, profile, quota, registry, schema, security, server, sql, storage,
         streams, token, top, topic, txn, user,
     },
@@ -15,6 +15,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Dev(arguments) => dev::run(&arguments),
         Command::Server(arguments) => server::run(arguments),
+        Command::Container(arguments) => container::run(&arguments),
         Command::Topic(command) => block_on(topic::run(command)),
         Command::Produce(arguments) => block_on(produce::run(arguments)),
         Command::Consume(arguments) => block_on(consume::run(arguments)),

@@ -34,6 +34,7 @@ mod completion;
 mod confirm;
 mod dispatch;
 mod failure;
+mod image;
 mod output;
 mod pages;
 mod profiles;

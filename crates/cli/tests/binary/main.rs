@@ -7,6 +7,7 @@
 mod bad_input;
 mod connect;
 mod consume;
+mod container;
 mod coordinators;
 mod crash;
 mod dev;
