@@ -2,6 +2,7 @@
 //!
 //! - [`interop`]: suites of checks with real clients, and with Apache Kafka as the reference.
 //! - [`chaos`]: three nodes whose processes, disks and networks fail.
+//! - [`cross`]: the binary for other systems.
 //! - [`mod@bench`]: benchmarks beside Apache Kafka.
 //! - [`dist`]: the tar file and the Debian package, which a suite installs.
 //!
@@ -10,6 +11,7 @@
 
 pub mod bench;
 pub mod chaos;
+pub mod cross;
 pub mod dist;
 pub mod interop;
 pub mod steps;

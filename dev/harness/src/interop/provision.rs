@@ -368,8 +368,12 @@ pub(crate) fn piece(folder: &Path, made_from: &str, make: impl FnOnce() -> Resul
 }
 
 fn packages(needs: &BTreeSet<Need>) -> Result<()> {
-    let needed = needs.iter().flat_map(|need| need.packages());
-    let missing = needed.filter(|(file, _)| !Path::new(file).exists() && !on_path(file));
+    debian_packages(&needs.iter().flat_map(|need| need.packages()).copied().collect::<Vec<_>>())
+}
+
+/// Installs each package whose file is missing.
+pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
+    let missing = needed.iter().filter(|(file, _)| !Path::new(file).exists() && !on_path(file));
     let missing = Vec::from_iter(missing.map(|(_, package)| *package).collect::<BTreeSet<_>>());
     if missing.is_empty() {
         return Ok(());
@@ -409,7 +413,7 @@ fn browser_tools(tools: &Tools) -> Result<()> {
     })
 }
 
-pub(super) fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
+pub(crate) fn python_packages(folder: &Path, packages: &[&str]) -> Result<()> {
     piece(folder, &packages.join(" "), || {
         let mut pip = Command::new("python3");
         pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
