@@ -1,4 +1,4 @@
-# Three nodes, a schema registry, a Connect worker and a SQL server. docs/operations/deployment.md explains it.
+# Three nodes, a schema registry, a Connect worker, a SQL server and the console. docs/operations/deployment.md explains it.
 name: mainstem
 
 x-image: &image
@@ -98,6 +98,16 @@ services:
       - --override=ksql.internal.topic.replicas=3
       - --override=ksql.internal.topic.min.insync.replicas=2
     ports: ["127.0.0.1:8088:8088"]
+  console:
+    <<: *client
+    command:
+      - console
+      - --listen=0.0.0.0
+      - --bootstrap-server=node-1:9092,node-2:9092,node-3:9092
+      - --registry=http://registry:8081
+      - --connect=http://connect:8083
+      - --sql=http://sql:8088
+    ports: ["127.0.0.1:8080:8080"]
 
 volumes:
   node-1:

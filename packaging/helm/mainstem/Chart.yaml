@@ -1,8 +1,8 @@
 apiVersion: v2
 name: mainstem
-description: A Mainstem cluster with a schema registry, Connect and SQL
+description: A Mainstem cluster with a schema registry, Connect, SQL and a console
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-# Node ids come from the label apps.kubernetes.io/pod-index.
+# For `ordinals` of a StatefulSet, and the label apps.kubernetes.io/pod-index.
 kubeVersion: ">=1.28.0-0"

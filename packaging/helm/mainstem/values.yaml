@@ -1,11 +1,11 @@
-# The image that you built from packaging/Containerfile, with its tag.
+# Mainstem's image in a registry of yours, with its tag.
 image: ""
 imagePullSecrets: []
 
 # 22 characters from `mainstem kafka-storage random-uuid`. Default: derived from the namespace and the release.
 clusterId: ""
 
-# Nodes that are broker and controller: 3 or 5. Their ids begin at 0. The number cannot change later.
+# Nodes that are broker and controller: 1, 3 or 5. Their ids begin at 0. The number cannot change later.
 nodes: 3
 # More brokers, whose ids begin at 100. Decommission the highest ones before you lower the number.
 brokers: 0
@@ -18,14 +18,55 @@ storage:
 resources:
   requests: {cpu: 500m, memory: 1Gi}
 
-# Settings of all nodes and brokers, by Kafka's names.
-settings:
-  default.replication.factor: 3
-  offsets.topic.replication.factor: 3
-  min.insync.replicas: 2
+# Settings of all nodes and brokers, by Kafka's names. With several nodes, topics get three replicas and `acks=all` needs two.
+settings: {}
 
+# Two Secrets that turn on TLS, logins and ACLs. Choose this when you install: nodes with and without it cannot form a cluster.
+security:
+  # Has tls.crt, tls.key and ca.crt. `helm get notes` lists the host names that the certificate needs.
+  tlsSecret: ""
+  # Has a password under each of the keys admin, node, registry, connect, sql and console.
+  # An optional key PART.properties has more settings of that part, such as the console's secret for single sign-on.
+  passwordSecret: ""
+
+# A Service for each broker, for clients outside Kubernetes. It needs `security`.
+external:
+  # LoadBalancer or NodePort. Empty: no outside access.
+  type: ""
+  # The name that clients connect to. Here and in the annotations, {id} stands for the broker's id.
+  host: ""
+  annotations: {}
+  # LoadBalancer: the port, and the networks that may connect.
+  port: 9094
+  sourceRanges: []
+  # NodePort: each broker gets this port plus its id.
+  firstNodePort: 30100
+
+# These are for the pods of nodes and brokers, in Kubernetes' own format. Each part below takes the same keys for its pods.
+nodeSelector: {}
+tolerations: []
+affinity: {}
+# Default: spread over machines where that is possible.
+topologySpreadConstraints: []
+priorityClassName: ""
+serviceAccountName: ""
+podAnnotations: {}
+podLabels: {}
+# Default: user and group 10001.
+podSecurityContext: {}
+env: []
+envFrom: []
+volumes: []
+volumeMounts: []
+
+# OnDelete lets you restart each node and broker yourself.
+updateStrategy: RollingUpdate
+
+# The parts. `replicas: 0` leaves one out. With `security`, each can be reached from outside in two ways:
+#   service: {type: LoadBalancer, annotations: {}}
+#   ingress: {host: console.example.com, tlsSecret: console-tls, className: "", annotations: {}}
+# The ingress controller must connect with HTTPS. Most take an annotation for that.
 registry:
-  # 0 leaves the schema registry out.
   replicas: 1
   resources:
     requests: {cpu: 50m, memory: 128Mi}
@@ -34,7 +75,6 @@ registry:
     kafkastore.topic.replication.factor: -1
 
 connect:
-  # 0 leaves Connect out.
   replicas: 1
   resources:
     requests: {cpu: 100m, memory: 256Mi}
@@ -45,10 +85,14 @@ connect:
     status.storage.topic: connect-status
 
 sql:
-  # 0 leaves SQL out.
   replicas: 1
   resources:
     requests: {cpu: 100m, memory: 512Mi}
-  settings:
-    ksql.internal.topic.replicas: 3
-    ksql.internal.topic.min.insync.replicas: 2
+  settings: {}
+
+console:
+  # Sessions are in memory, so several consoles behind an ingress need sticky sessions.
+  replicas: 1
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+  settings: {}

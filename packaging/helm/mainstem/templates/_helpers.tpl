@@ -1,3 +1,7 @@
+{{/*
+`helm upgrade --reuse-values` has no values that the installed chart lacked. So templates read them as `(.Values.a).b`, with defaults.
+*/}}
+
 {{- define "mainstem.labels" -}}
 app.kubernetes.io/name: mainstem
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -24,32 +28,52 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- join "," $voters }}
 {{- end }}
 
-{{/* Settings as arguments. toJson keeps large numbers from being written with an exponent. */}}
+{{/* The domain of the pods of the registry, Connect and SQL in a secured cluster. */}}
+{{- define "mainstem.partsDomain" -}}
+{{ .Release.Name }}-parts.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{/* Not empty if the cluster has TLS, logins and ACLs. */}}
+{{- define "mainstem.secured" -}}
+{{- if and (.Values.security).tlsSecret (.Values.security).passwordSecret -}}
+true
+{{- else if or (.Values.security).tlsSecret (.Values.security).passwordSecret }}
+{{- fail "set both `security.tlsSecret` and `security.passwordSecret`" }}
+{{- end }}
+{{- end }}
+
+{{/* JSON: the port and the URL of each part that is installed. */}}
+{{- define "mainstem.parts" -}}
+{{- $scheme := include "mainstem.secured" . | empty | ternary "http" "https" }}
+{{- $parts := dict }}
+{{- range $name, $port := dict "registry" 8081 "connect" 8083 "sql" 8088 "console" 8080 }}
+{{- if gt (int (get $.Values $name | default dict).replicas) 0 }}
+{{- $url := printf "%s://%s-%s.%s.svc:%d" $scheme $.Release.Name $name $.Release.Namespace $port }}
+{{- $_ := set $parts $name (dict "port" $port "scheme" $scheme "url" $url) }}
+{{- end }}
+{{- end }}
+{{- toJson $parts }}
+{{- end }}
+
+{{/* JSON: the id and the outside address of each node and broker, by the name of its pod. */}}
+{{- define "mainstem.members" -}}
+{{- $external := .Values.external | default dict }}
+{{- $members := dict }}
+{{- range $id := concat (until (int .Values.nodes)) (untilStep 100 (int (add 100 .Values.brokers)) 1) }}
+{{- $host := $external.host | default "" | replace "{id}" (toString $id) }}
+{{- $port := $external.port | default 9094 }}
+{{- if eq (toString $external.type) "NodePort" }}
+{{- $port = add ($external.firstNodePort | default 30100) $id }}
+{{- end }}
+{{- $pod := printf "%s-%s-%d" $.Release.Name (lt $id 100 | ternary "node" "broker") $id }}
+{{- $_ := set $members $pod (dict "id" $id "pod" $pod "host" $host "port" $port) }}
+{{- end }}
+{{- toJson $members }}
+{{- end }}
+
+{{/* Takes a flag and settings, and makes arguments. toJson keeps large numbers from being written with an exponent. */}}
 {{- define "mainstem.overrides" -}}
-{{- range $key, $value := . }}
-- {{ printf "--override=%s=%s" $key (ternary (toString $value) (toJson $value) (kindIs "string" $value)) | quote }}
+{{- range $key, $value := .settings }}
+- {{ printf "%s%s=%s" $.flag $key (ternary (toString $value) (toJson $value) (kindIs "string" $value)) | quote }}
 {{- end }}
-{{- end }}
-
-{{- define "mainstem.pod" -}}
-# The variables of services would be read as settings.
-enableServiceLinks: false
-automountServiceAccountToken: false
-terminationGracePeriodSeconds: 120
-imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
-{{- end }}
-
-{{- define "mainstem.container" -}}
-name: mainstem
-image: {{ required "set `image` to an image that was built from packaging/Containerfile" .Values.image | quote }}
-securityContext:
-  allowPrivilegeEscalation: false
-  capabilities: {drop: [ALL]}
 {{- end }}

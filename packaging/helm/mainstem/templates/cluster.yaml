@@ -36,11 +36,14 @@ spec:
     matchLabels:
       {{- include "mainstem.labels" . | nindent 6 }}
       app.kubernetes.io/component: cluster
-{{- $host := printf "$(POD_NAME).%s" (include "mainstem.domain" .) }}
+{{- $members := include "mainstem.members" . | fromJson }}
 {{- $clusterId := .Values.clusterId | default (printf "%s/%s" .Release.Namespace .Release.Name | sha256sum | trunc 21 | printf "%sA") }}
 {{- range $role := list "node" "broker" }}
 {{- $isNode := eq $role "node" }}
 {{- if or $isNode (gt (int $.Values.brokers) 0) }}
+{{- $pod := dict "root" $ "values" $.Values "component" "cluster" }}
+{{- $first := get $members (printf "%s-%s-%d" $.Release.Name $role (ternary 0 100 $isNode)) }}
+{{- $settings := include "mainstem.nodeSettings" (dict "root" $ "member" $first) }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -55,6 +58,7 @@ spec:
   # Each node waits for a majority, so none can start alone.
   podManagementPolicy: Parallel
   minReadySeconds: 30
+  updateStrategy: {type: {{ $.Values.updateStrategy | default "RollingUpdate" }}}
   selector:
     matchLabels:
       {{- include "mainstem.labels" $ | nindent 6 }}
@@ -62,45 +66,21 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "mainstem.labels" $ | nindent 8 }}
-        app.kubernetes.io/component: cluster
+        {{- include "mainstem.podLabels" $pod | nindent 8 }}
         mainstem/role: {{ $role }}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9644"
+      {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9644" "mainstem/settings" (sha256sum $settings) }}
+      annotations: {{ merge (dict) ($.Values.podAnnotations | default dict) $annotations | toJson }}
     spec:
-      {{- include "mainstem.pod" $ | nindent 6 }}
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "mainstem.labels" $ | nindent 14 }}
-              app.kubernetes.io/component: cluster
+      {{- include "mainstem.pod" $pod | nindent 6 }}
       containers:
-        - {{ include "mainstem.container" $ | indent 10 | trim }}
+        - {{ include "mainstem.container" $pod | indent 10 | trim }}
           args:
             - server
-            - --override=node.id=$(POD_INDEX)
-            - --override=controller.quorum.voters={{ include "mainstem.voters" $ }}
-            - --override=controller.listener.names=CONTROLLER
-            {{- if $isNode }}
-            - --override=process.roles=broker,controller
-            - --override=listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:9093
-            - --override=advertised.listeners=PLAINTEXT://{{ $host }}:9092,CONTROLLER://{{ $host }}:9093
-            {{- else }}
-            - --override=process.roles=broker
-            - --override=listeners=PLAINTEXT://0.0.0.0:9092
-            - --override=advertised.listeners=PLAINTEXT://{{ $host }}:9092
-            {{- end }}
-            {{- include "mainstem.overrides" $.Values.settings | indent 12 }}
+            - /etc/mainstem/settings/$(POD_NAME).properties
+            {{- include "mainstem.overrides" (dict "flag" "--override=" "settings" $.Values.settings) | indent 12 }}
           env:
             - {name: CLUSTER_ID, value: {{ $clusterId | quote }}}
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_INDEX
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- include "mainstem.env" $pod | nindent 12 }}
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: controller, containerPort: 9093}
@@ -113,9 +93,6 @@ spec:
             httpGet: {port: 9644, path: /readyz}
             timeoutSeconds: 5
             periodSeconds: 5
-          resources: {{ toJson $.Values.resources }}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/mainstem}
   volumeClaimTemplates:
     - metadata:
         name: data
