@@ -1,19 +1,29 @@
-//! What people download: a tar file and a Debian package, made from one binary and the files in `packaging/`.
+//! What people download: archives, wheels, Debian packages and the image, made from binaries and the files in `packaging/`.
+//!
+//! Packing runs on Linux for every target, so a binary that was compiled on macOS or Windows is brought here.
 
-use crate::{steps, workspace};
-use anyhow::{Context, Result, bail};
-use serde_json::Value;
+mod archive;
+mod debian;
+mod files;
+mod image;
+mod licences;
+mod platform;
+mod wheel;
+
+use crate::{cross, interop::provision::debian_packages, steps, workspace};
+use anyhow::{Context, Result, bail, ensure};
+use files::{PROGRAM, TEXT, packaging, write};
+pub(crate) use image::PACKAGES as IMAGE_PACKAGES;
+pub(crate) use platform::Platform;
+use platform::System;
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    env::consts::{ARCH, OS},
-    fs::{self, Permissions},
-    os::unix::fs::PermissionsExt,
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
-const PROGRAM: u32 = 0o755;
-const TEXT: u32 = 0o644;
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const PROFILE: &str = "dist";
 
 /// Each shell, and where it looks for completions below a prefix such as `/usr`.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -24,188 +34,184 @@ const COMPLETIONS: [(&str, &str); 3] = [
 
 /// Runs `cargo xtask dist` with these arguments.
 pub fn run(arguments: &[String]) -> Result<()> {
-    let binary = match arguments {
-        [] => workspace::build_binary("dist")?,
-        [flag, path] if flag == "--binary" => fs::canonicalize(path).with_context(|| path.clone())?,
-        other => bail!("only `--binary PATH` may follow, not `{}`", other.join(" ")),
-    };
     // Cargo keeps its own files of the profile in this folder, too.
-    let packages = pack(&binary, &workspace::target().join("dist"))?;
-    println!("dist: {}", packages.tar.display());
-    match packages.debian {
-        Some(debian) => println!("dist: {}", debian.display()),
-        None => {
-            println!("dist: skipped the Debian package, which needs `dpkg-shlibdeps` of Debian's `dpkg-dev`");
+    let output = std::path::absolute(workspace::target().join(PROFILE))?;
+    let host = Platform::host()?;
+    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [] => pack_all_targets(&output)?,
+        ["--target", "host"] => pack_all_formats(&workspace::build_binary(PROFILE)?, host, &output)?,
+        ["--target", triple] => {
+            let target = cross::Target::ALL.into_iter().find(|target| target.triple() == triple);
+            let known = cross::Target::ALL.map(cross::Target::triple).join(", ");
+            let target =
+                target.with_context(|| format!("cannot compile for `{triple}`; use host, {known}"))?;
+            pack_all_formats(&build(target, PROFILE)?, Platform::named(triple)?, &output)?;
+        }
+        ["--binary", path] => pack_all_formats(Path::new(path), host, &output)?,
+        ["--binary", path, "--target", triple] | ["--target", triple, "--binary", path] => {
+            pack_all_formats(Path::new(path), Platform::named(triple)?, &output)?;
+        }
+        _ => bail!("only `--target TARGET` and `--binary PATH` may follow, not `{}`", arguments.join(" ")),
+    }
+    println!("dist: {}", write_checksums(&output)?.display());
+    Ok(())
+}
+
+/// Compiles for a target, and installs the licence that goes with a static binary.
+pub(crate) fn build(target: cross::Target, profile: &str) -> Result<PathBuf> {
+    if Platform::named(target.triple())?.is_static() {
+        debian_packages(&[(licences::MUSL, "musl")])?;
+    }
+    cross::build(target, profile)
+}
+
+/// Packs each target that can be linked here. This machine always gets its packages, if need be from its own compiler.
+fn pack_all_targets(output: &Path) -> Result<()> {
+    let mut has_host = false;
+    for target in cross::Target::ALL {
+        let platform = Platform::named(target.triple())?;
+        match build(target, PROFILE) {
+            Ok(binary) => {
+                pack_all_formats(&binary, platform, output)?;
+                has_host |= platform.runs_here();
+            }
+            Err(error) => println!("dist: skipped {}: {error:#}", target.triple()),
+        }
+    }
+    if !has_host {
+        println!(
+            "dist: the binary for this machine is not static, so it needs a C library as new as this one"
+        );
+        pack_all_formats(&workspace::build_binary(PROFILE)?, Platform::host()?, output)?;
+    }
+    Ok(())
+}
+
+fn pack_all_formats(binary: &Path, platform: Platform, output: &Path) -> Result<()> {
+    let binary = fs::canonicalize(binary).with_context(|| binary.display().to_string())?;
+    let contents = Contents::new(&binary, platform)?;
+    let mut formats = vec![Format::Archive, Format::Wheel];
+    if platform.system() == System::Linux {
+        formats.extend([Format::Debian, Format::Image]);
+    }
+    for format in formats {
+        match format.obstacle(platform) {
+            Some(reason) => println!("dist: skipped for {}: {reason}", platform.triple),
+            None => println!("dist: {}", contents.pack(format, output)?.display()),
         }
     }
     Ok(())
 }
 
-pub(crate) struct Packages {
-    pub(crate) tar: PathBuf,
-    /// `None` on a machine without Debian's tools.
-    pub(crate) debian: Option<PathBuf>,
-}
-
-/// Packs a binary for this machine's platform into `output`.
-pub(crate) fn pack(binary: &Path, output: &Path) -> Result<Packages> {
-    let version = steps::quiet(Command::new(binary).arg("--version"))?;
-    let version = version.split_whitespace().nth(1).context("`--version` prints no version")?;
-    let staging = output.join("staging");
-    if staging.exists() {
-        fs::remove_dir_all(&staging)?;
+/// Writes `SHA256SUMS` for the packages of this version in a folder, also for those of earlier runs.
+pub(crate) fn write_checksums(output: &Path) -> Result<PathBuf> {
+    let release = VERSION.split('-').next().unwrap_or(VERSION);
+    let mut names = Vec::new();
+    for entry in fs::read_dir(output)? {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
     }
-    let contents = Contents { binary, version, notices: third_party_notices()? };
-    let tar = contents.tar(&staging, output)?;
-    let has_dpkg = steps::quiet(Command::new("dpkg-shlibdeps").arg("--version")).is_ok();
-    let debian = has_dpkg.then(|| contents.debian(&staging, output)).transpose()?;
-    fs::remove_dir_all(&staging)?;
-    Ok(Packages { tar, debian })
+    names.retain(|name| name.starts_with("mainstem") && name.contains(release));
+    names.sort();
+    let line = |name: &String| Ok(format!("{}  {name}\n", files::sha256(&output.join(name))?));
+    let file = output.join("SHA256SUMS");
+    write(&file, names.iter().map(line).collect::<Result<String>>()?, TEXT)?;
+    Ok(file)
 }
 
-struct Contents<'a> {
+/// A kind of package.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Format {
+    Archive,
+    Wheel,
+    Debian,
+    Image,
+}
+
+impl Format {
+    /// Returns why this machine cannot make it.
+    fn obstacle(self, platform: Platform) -> Option<String> {
+        let (what, packages): (&str, &[(&str, &str)]) = match self {
+            Self::Archive if platform.system() != System::Windows => return None,
+            Self::Archive => ("the archive", &[("/usr/bin/zip", "zip")]),
+            Self::Wheel => ("the wheel", &[("/usr/bin/zip", "zip")]),
+            Self::Debian => ("the Debian package", &[("/usr/bin/dpkg-shlibdeps", "dpkg-dev")]),
+            Self::Image if !platform.runs_here() => {
+                return Some("the image needs a machine with that processor".to_owned());
+            }
+            Self::Image => ("the image", IMAGE_PACKAGES),
+        };
+        let missing = packages.iter().filter(|(file, _)| !Path::new(file).exists());
+        let missing: Vec<&str> = missing.map(|(_, package)| *package).collect();
+        (!missing.is_empty()).then(|| format!("{what} needs Debian's packages {}", missing.join(" ")))
+    }
+}
+
+/// A binary, and what goes with it into every package.
+pub(crate) struct Contents<'a> {
     binary: &'a Path,
-    version: &'a str,
-    notices: String,
+    platform: Platform,
+    /// File names and texts.
+    licences: [(&'static str, String); 2],
 }
 
-impl Contents<'_> {
-    /// One folder that has the layout of `/usr/local`.
-    fn tar(&self, staging: &Path, output: &Path) -> Result<PathBuf> {
-        let name = format!("mainstem-{}-{ARCH}-{OS}", self.version);
-        let prefix = staging.join(&name);
-        self.install(&prefix, "/usr/local")?;
-        write(&prefix.join("share/mainstem/server.properties"), packaging("server.properties")?, TEXT)?;
-        write(
-            &prefix.join("share/doc/mainstem/LICENSE"),
-            fs::read(workspace::root().join("LICENSE"))?,
-            TEXT,
-        )?;
-        open_folders(&prefix)?;
-        let file = output.join(format!("{name}.tar.gz"));
-        let mut tar = Command::new("tar");
-        tar.args(["--owner=0", "--group=0", "--numeric-owner", "-czf"]).arg(&file);
-        steps::quiet(tar.arg("-C").arg(staging).arg(name))?;
-        Ok(file)
+impl<'a> Contents<'a> {
+    pub(crate) fn new(binary: &'a Path, platform: Platform) -> Result<Self> {
+        ensure!(
+            platform.is_format_of(&fs::read(binary)?),
+            "{} is no program for {}; name its target with `--target`",
+            binary.display(),
+            platform.triple
+        );
+        let own = fs::read_to_string(workspace::root().join("LICENSE"))?;
+        Ok(Self {
+            binary,
+            platform,
+            licences: [("LICENSE", own), ("THIRD-PARTY-LICENSES", licences::notices(platform)?)],
+        })
     }
 
-    fn debian(&self, staging: &Path, output: &Path) -> Result<PathBuf> {
-        let root = staging.join("debian/mainstem");
-        self.install(&root.join("usr"), "/usr")?;
-        write(&root.join("etc/mainstem/server.properties"), packaging("server.properties")?, TEXT)?;
-        write(&root.join("usr/share/doc/mainstem/copyright"), packaging("debian/copyright")?, TEXT)?;
-
-        // dpkg-shlibdeps wants to run in a source package.
-        write(
-            &staging.join("debian/control"),
-            "Source: mainstem\n\nPackage: mainstem\nArchitecture: any\n",
-            TEXT,
-        )?;
-        let in_root =
-            |script: &str| steps::quiet(Command::new("sh").args(["-ec", script]).current_dir(&root));
-        let sums = in_root("find usr -type f -exec md5sum {} +")?;
-        write(&root.join("DEBIAN/md5sums"), sums, TEXT)?;
-        let mut shlibdeps = Command::new("dpkg-shlibdeps");
-        let libraries =
-            steps::quiet(shlibdeps.arg("-O").arg(root.join("usr/bin/mainstem")).current_dir(staging))?;
-        let libraries = libraries.trim().strip_prefix("shlibs:Depends=").context("no libraries are named")?;
-        let size = in_root("du -sk --apparent-size . | cut -f1")?;
-        let architecture = steps::quiet(Command::new("dpkg").arg("--print-architecture"))?;
-        // A pre-release sorts before its release with `~`.
-        let (version, architecture) = (self.version.replace('-', "~"), architecture.trim());
-        let control = packaging("debian/control")?
-            .replace("@VERSION@", &version)
-            .replace("@ARCHITECTURE@", architecture)
-            .replace("@SIZE@", size.trim())
-            .replace("@LIBRARIES@", libraries);
-        write(&root.join("DEBIAN/control"), control, TEXT)?;
-        for (name, mode) in
-            [("conffiles", TEXT), ("postinst", PROGRAM), ("prerm", PROGRAM), ("postrm", PROGRAM)]
-        {
-            write(&root.join("DEBIAN").join(name), packaging(&format!("debian/{name}"))?, mode)?;
+    /// Writes a package into the folder `output`, and returns its path.
+    pub(crate) fn pack(&self, format: Format, output: &Path) -> Result<PathBuf> {
+        let staging = output.join("staging");
+        if staging.exists() {
+            fs::remove_dir_all(&staging)?;
         }
-        open_folders(&root)?;
-        let file = output.join(format!("mainstem_{version}_{architecture}.deb"));
-        steps::quiet(
-            Command::new("dpkg-deb").args(["--root-owner-group", "-Zgzip", "--build"]).args([&root, &file]),
-        )?;
+        let pack = match format {
+            Format::Archive => archive::pack,
+            Format::Wheel => wheel::pack,
+            Format::Debian => debian::pack,
+            Format::Image => image::pack,
+        };
+        let file = pack(self, &staging, output)?;
+        fs::remove_dir_all(&staging)?;
         Ok(file)
     }
 
-    /// Writes what both packages have into `folder`, which becomes `prefix` on the user's machine.
+    /// Writes what an archive and a Debian package share into `folder`, which becomes `prefix` on the user's machine.
     fn install(&self, folder: &Path, prefix: &str) -> Result<()> {
-        write(&folder.join("bin/mainstem"), fs::read(self.binary)?, PROGRAM)?;
-        let unit = packaging("mainstem.service")?.replace("/usr/local/bin/", &format!("{prefix}/bin/"));
-        write(&folder.join("lib/systemd/system/mainstem.service"), unit, TEXT)?;
+        write(&folder.join("bin").join(self.platform.binary_name()), fs::read(self.binary)?, PROGRAM)?;
         write(
             &folder.join("share/mainstem/grafana-dashboard.json"),
             packaging("grafana-dashboard.json")?,
             TEXT,
         )?;
-        write(&folder.join("share/doc/mainstem/THIRD-PARTY-LICENSES"), &self.notices, TEXT)?;
-        for (shell, path) in COMPLETIONS {
-            let script = steps::quiet(Command::new(self.binary).args(["completion", shell]))?;
-            write(&folder.join(path), script, TEXT)?;
+        self.write_licences(&folder.join("share/doc/mainstem"))?;
+        if self.platform.system() == System::Linux {
+            let unit = packaging("mainstem.service")?.replace("/usr/local/bin/", &format!("{prefix}/bin/"));
+            write(&folder.join("lib/systemd/system/mainstem.service"), unit, TEXT)?;
+            write(&folder.join("share/mainstem/server.properties"), packaging("server.properties")?, TEXT)?;
+        }
+        // The binary itself prints them.
+        if self.platform.runs_here() {
+            for (shell, path) in COMPLETIONS {
+                let script = steps::quiet(Command::new(self.binary).args(["completion", shell]))?;
+                write(&folder.join(path), script, TEXT)?;
+            }
         }
         Ok(())
     }
-}
 
-fn packaging(name: &str) -> Result<String> {
-    let path = workspace::root().join("packaging").join(name);
-    fs::read_to_string(&path).with_context(|| path.display().to_string())
-}
-
-fn write(path: &Path, contents: impl AsRef<[u8]>, mode: u32) -> Result<()> {
-    fs::create_dir_all(path.parent().context("a file lies in a folder")?)?;
-    fs::write(path, contents).with_context(|| path.display().to_string())?;
-    Ok(fs::set_permissions(path, Permissions::from_mode(mode))?)
-}
-
-/// Lets everybody read the folders, whatever the umask is.
-fn open_folders(folder: &Path) -> Result<()> {
-    fs::set_permissions(folder, Permissions::from_mode(PROGRAM))?;
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            open_folders(&path)?;
-        }
+    fn write_licences(&self, folder: &Path) -> Result<()> {
+        self.licences.iter().try_for_each(|(name, text)| write(&folder.join(name), text, TEXT))
     }
-    Ok(())
-}
-
-/// Returns the licences of the crates in the binary. Most of them ask that their text goes with it.
-fn third_party_notices() -> Result<String> {
-    let cargo =
-        |line: &str| steps::quiet(workspace::cargo().args(line.split(' ')).current_dir(workspace::root()));
-    let tree = cargo("tree --locked --package mainstem --edges normal,no-proc-macro --prefix none")?;
-    let linked: BTreeSet<&str> = tree.lines().map(|line| line.trim_end_matches(" (*)")).collect();
-    let metadata: Value =
-        serde_json::from_str(&cargo("metadata --format-version=1 --locked --filter-platform=host-tuple")?)?;
-    let mut notices =
-        "The binary contains these crates. Their sources are at https://crates.io.\n\n".to_owned();
-    let mut users_of_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for package in metadata["packages"].as_array().context("cargo metadata has no packages")? {
-        let field = |name: &str| package[name].as_str().unwrap_or_default();
-        // The tree has a path behind the version of a crate of ours.
-        let name = format!("{} v{}", field("name"), field("version"));
-        if !linked.contains(name.as_str()) {
-            continue;
-        }
-        notices += &format!("{name}: {}\n", field("license"));
-        for entry in fs::read_dir(Path::new(field("manifest_path")).with_file_name(""))? {
-            let entry = entry?;
-            let file = entry.file_name().to_string_lossy().to_uppercase();
-            if ["LICEN", "COPYING", "NOTICE"].iter().any(|start| file.starts_with(start))
-                && entry.path().is_file()
-            {
-                let text = String::from_utf8_lossy(&fs::read(entry.path())?).trim().to_owned();
-                users_of_text.entry(text).or_default().push(name.clone());
-            }
-        }
-    }
-    for (text, users) in users_of_text {
-        notices += &format!("\n==== {}\n\n{text}\n", users.join(", "));
-    }
-    Ok(notices)
 }
