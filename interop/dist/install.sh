@@ -7,6 +7,7 @@ set -eu
 [ $$ = 1 ] || { echo "run this with: cargo xtask interop dist" >&2; exit 2; }
 scratch=$1 kind=$2 file=${3:-}
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin
+manual=$(dirname "$0")/../../docs/operations
 settings=/etc/mainstem/server.properties
 
 mount -t tmpfs tmpfs "$scratch"
@@ -20,61 +21,77 @@ rm -rf /var/lib/mainstem /etc/mainstem
 ip link set lo up
 cd /
 
-as_mainstem() {
-    setpriv --reuid=mainstem --regid=mainstem --clear-groups -- "$@"
+# The manual's commands find these in place of systemd, sudo and the machine that keeps the backups.
+mkdir -p /run/bin /var/backups /var/other-machine
+PATH=/run/bin:$PATH
+cp "$(dirname "$0")/systemctl.sh" /run/bin/systemctl
+cat >/run/bin/sudo <<'END'
+#!/bin/sh
+exec "$@"
+END
+cat >/run/bin/scp <<'END'
+#!/bin/sh
+exec cp "$1" /var/other-machine
+END
+chmod +x /run/bin/*
+
+# block PAGE HEADING: prints the first block of code below a heading of the manual.
+block() {
+    awk -v heading="$2" '$0 ~ "^#+ " heading "$" { found = 1 } found && /^```/ { if (inside++) exit; next } inside' "$manual/$1" | grep .
 }
 
-# Starts the server as the unit does, and waits until it takes a connection.
-start() {
-    systemd-analyze verify "$unit"
-    # shellcheck disable=SC2046
-    setpriv --reuid=mainstem --regid=mainstem --clear-groups -- $(sed -n 's/^ExecStart=//p' "$unit") >"$scratch/log" 2>&1 &
-    server=$!
-    for _ in $(seq 300); do
-        [ -z "$(ss -Hltn 'sport = 9092')" ] || return 0
-        sleep 0.1
-    done
-    cat "$scratch/log"
-    return 1
-}
-
-stop() {
-    kill "$server"
-    wait "$server"
+follow() {
+    commands=$(block "$@")
+    sh -exc "$commands"
 }
 
 write_a_record() {
-    as_mainstem mainstem storage format --config $settings
-    start
+    systemd-analyze verify "$unit"
+    setpriv --reuid=mainstem --regid=mainstem --clear-groups -- mainstem storage format --config $settings
+    systemctl start mainstem
     mainstem topic create greetings
     echo hello | mainstem produce greetings
-    stop
+    systemctl stop mainstem
 }
 
 read_the_record() {
-    start
+    systemctl start mainstem
     [ "$(mainstem consume greetings --offset start -e)" = hello ]
-    stop
+    systemctl stop mainstem
+}
+
+# Restores from the copy that has left the machine.
+back_up_and_restore() {
+    systemctl start mainstem
+    follow backup.md 'Every night'
+    echo 'after the backup' | mainstem produce greetings
+    cp /var/other-machine/mainstem-*.tar.gz /var/backups/mainstem.tar.gz
+    follow backup.md 'Check a backup'
+    follow backup.md Restore
+    read_the_record
 }
 
 set -x
 case $kind in
 tar)
-    unit=/usr/local/lib/systemd/system/mainstem.service
-    tar -xzf "$file" --strip-components=1 --no-overwrite-dir -C /usr/local
-    id mainstem || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin mainstem
-    install -D --mode=0644 /usr/local/share/mainstem/server.properties $settings
-    install --directory --owner=mainstem --group=mainstem --mode=0750 /var/lib/mainstem
+    export unit=/usr/local/lib/systemd/system/mainstem.service
+    ! id mainstem || userdel mainstem
+    cd "$(dirname "$file")"
+    follow running-as-a-service.md 'From the archive'
+    cd /
+    mkdir /etc/systemd/system/mainstem.service.d
     write_a_record
-    read_the_record
+    back_up_and_restore
+    tar -tzf /var/backups/mainstem.tar.gz etc/systemd/system/mainstem.service.d
     ;;
 deb)
-    unit=/usr/lib/systemd/system/mainstem.service
+    export unit=/usr/lib/systemd/system/mainstem.service
     rm -f /usr/local/bin/mainstem
     dpkg --install --force-confmiss "$file"
     [ -z "$(dpkg --verify mainstem)" ]
     bash -c '. /usr/share/bash-completion/completions/mainstem && complete -p mainstem'
     write_a_record
+    back_up_and_restore
     echo num.partitions=3 >>$settings
     dpkg --install "$file"
     grep -q num.partitions=3 $settings
