@@ -1,31 +1,75 @@
-//! The tar file and the Debian package of the binary under test, installed and run as the manual says.
+//! The packages of the binary under test, installed and run as the manual says.
 //!
-//! `interop/dist/install.sh` does that in namespaces of its own, where `/etc`, `/usr` and `/var` are overlays. So the
+//! `interop/dist/install.sh` installs a service in namespaces of its own, where `/etc`, `/usr` and `/var` are overlays. So the
 //! package's scripts run for real, and the machine stays as it was.
 
-use super::{broker, process, session::Session};
-use crate::{dist, workspace};
-use anyhow::{Context, Result};
-use std::{ffi::OsStr, fs, time::Duration};
+use super::{
+    broker,
+    deployment::{Check, empty_folder, isolated, run_checks},
+    process,
+    session::Session,
+};
+use crate::{
+    cross::{self, Target},
+    dist::{self, Contents, Format, Platform},
+    workspace,
+};
+use anyhow::Result;
+use std::{ffi::OsStr, path::Path, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 
+const CHECKS: [Check; 5] = [
+    ("packages.checksums", "sha256sum accepts every package"),
+    ("packages.wheel", "the README's five minutes with the installed wheel"),
+    ("packages.tutorials", "the commands of Kafka's tutorials in the archive"),
+    ("chart.plain", "Helm: three nodes, a broker and every part, without security"),
+    ("chart.single", "Helm: one secured node behind a node port"),
+];
+const STATIC_CHECKS: [Check; 2] = [
+    ("packages.static", "the README's five minutes on a system without any library"),
+    ("packages.wheel", "the same with the installed wheel"),
+];
+
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let packages = dist::pack(&broker::binary(), &session.folder("packages"))?;
-    let debian = packages.debian.context("no Debian package was made")?;
-    let scratch = session.folder("scratch");
-    fs::create_dir_all(&scratch)?;
+    let (binary, packages) = (broker::binary(), empty_folder(session.folder("packages"))?);
+    let contents = Contents::new(&binary, Platform::host()?)?;
+    check_services(session, &contents, &packages)?;
+    contents.pack(Format::Wheel, &packages)?;
+    contents.pack(Format::Image, &packages)?;
+    dist::write_checksums(&packages)?;
+    run_checks(session, &CHECKS, &packages);
+    Ok(())
+}
+
+/// Compiles the static binary for Linux, and checks its packages.
+pub(super) fn run_static(session: &mut Session<'_>) -> Result<()> {
+    if let Err(error) = cross::provision(Target::Linux) {
+        session.skip("the static binary", &format!("{error:#}"));
+        return Ok(());
+    }
+    let (binary, packages) = (dist::build(Target::Linux, "dev")?, empty_folder(session.folder("packages"))?);
+    let contents = Contents::new(&binary, Platform::named(Target::Linux.triple())?)?;
+    check_services(session, &contents, &packages)?;
+    contents.pack(Format::Wheel, &packages)?;
+    run_checks(session, &STATIC_CHECKS, &packages);
+    Ok(())
+}
+
+/// Packs the archive and the Debian package, and installs each as a service.
+fn check_services(session: &mut Session<'_>, contents: &Contents<'_>, packages: &Path) -> Result<()> {
+    let scratch = empty_folder(session.folder("scratch"))?;
     let install = |arguments: &[&OsStr]| {
-        let mut command = process::command("unshare");
-        command.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "--", "sh"]);
+        let mut command = isolated("sh");
         command.arg(workspace::root().join("interop/dist/install.sh")).arg(&scratch).args(arguments);
         process::capture(&mut command, b"", TIMEOUT)?.ok().map(drop)
     };
     let obstacle = install(&["nothing".as_ref()]).err();
-    for (name, kind, file) in [
-        ("the tar file installs and runs", "tar", &packages.tar),
-        ("the Debian package installs and runs, and a purge keeps the data", "deb", &debian),
+    for (name, kind, format) in [
+        ("the tar file installs and runs, and its nightly backup restores", "tar", Format::Archive),
+        ("the same for the Debian package, and a purge keeps the data", "deb", Format::Debian),
     ] {
+        let file = contents.pack(format, packages)?;
         match &obstacle {
             Some(error) => session.skip(name, &format!("this machine cannot make overlays: {error}")),
             None => session.check(name, || install(&[kind.as_ref(), file.as_os_str()])),
