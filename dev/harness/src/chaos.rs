@@ -11,7 +11,6 @@
 
 mod cluster;
 mod damage;
-pub(crate) mod deployment;
 mod disk;
 mod health;
 mod isolation;
@@ -239,11 +238,6 @@ fn folder_of(row: &str, seed: u64) -> PathBuf {
 /// The process of a round, which [`run`] starts.
 pub fn run_round(words: &[String]) -> Result<()> {
     isolation::check_inside()?;
-    if let [command, rest @ ..] = words
-        && command == deployment::COMMAND
-    {
-        return deployment::run_inside(rest);
-    }
     let [row, episodes, seed, mainstem, load, tools, released @ ..] = words else {
         bail!("`cargo xtask chaos` runs this itself")
     };

@@ -4,7 +4,7 @@
 //! - [`chaos`]: three nodes whose processes, disks and networks fail.
 //! - [`cross`]: the binary for other systems.
 //! - [`mod@bench`]: benchmarks beside Apache Kafka.
-//! - [`dist`]: the tar file and the Debian package, which a suite installs.
+//! - [`dist`]: archives, wheels, Debian packages and the image, which suites install.
 //!
 //! `cargo xtask` is the command line of all of them. Everything that they download or build lands under `target/`.
 #![forbid(unsafe_code)]

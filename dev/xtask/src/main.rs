@@ -23,7 +23,9 @@ cargo xtask COMMAND
   unify [--check]        write the list of features that all test builds share, or prove that it is complete
   tidy                   the rules of the workspace that no other tool knows
   docs                   write the generated pages under docs/
-  dist [--binary PATH]   a tar file and a Debian package in target/dist, of a fully optimised build or of this binary
+  dist                   archives, wheels, Debian packages and the image in target/dist, for each target that links here
+          --target host|TRIPLE      only for this machine, or for this target
+          --binary PATH             of this binary, instead of a fully optimised build
   shared-tests           the tests that read $MAINSTEM_SHARED or ../shared; they are skipped without that folder
   interop [NAME...]      real clients against our binary; without a name, the fixed set that the gate runs
           --all                     every suite

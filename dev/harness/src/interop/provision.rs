@@ -31,7 +31,6 @@ const MYSQL: &str = "mysql-server=9";
 const POWERSHELL: &str = "powershell=7";
 /// What drives a browser, what checks a page's accessibility, and an identity provider for single sign-on.
 const BROWSER_TOOLS: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "oidc-provider@8.8.1"];
-const DEPLOYMENT_TOOLS: &[&str] = &["kubernetes-helm=4", "docker-compose=5"];
 const RDKAFKA_SYS: &str = "4.10.0+2.12.1";
 const KAFKA_PYTHON: &str = "kafka-python==3.0.13";
 const KAFKAJS: &str = "kafkajs@2.2.4";
@@ -94,7 +93,7 @@ pub(crate) enum Need {
     Hosts,
     /// Programs that make and check a Debian package.
     Packaging,
-    /// Helm, Compose, and a reader of YAML.
+    /// Helm, Compose, and programs that make and check an image.
     Deployment,
 }
 
@@ -149,9 +148,14 @@ impl Need {
                 ("/usr/sbin/mkfs.ext4", "e2fsprogs"),
                 ("/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1", "libfaketime"),
             ],
-            Self::Deployment => &[("/usr/lib/python3/dist-packages/yaml", "python3-yaml")],
+            Self::Deployment => &[
+                ("/usr/bin/skopeo", "skopeo"),
+                ("/usr/bin/umoci", "umoci"),
+                ("/usr/bin/pip3", "python3-pip"),
+            ],
             Self::Packaging => &[
                 ("/usr/bin/dpkg-shlibdeps", "dpkg-dev"),
+                ("/usr/bin/zip", "zip"),
                 ("/usr/bin/systemd-analyze", "systemd"),
                 ("/usr/sbin/ip", "iproute2"),
             ],
@@ -193,7 +197,7 @@ impl Need {
             Self::Browser => browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
-            Self::Deployment => conda(tools, "deployment", DEPLOYMENT_TOOLS),
+            Self::Deployment => super::deployment::install(tools),
             Self::Kcat
             | Self::Openssl
             | Self::Databases
