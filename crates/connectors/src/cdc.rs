@@ -6,6 +6,7 @@
 //! `reader` decides what is read next, from a `database`. `snapshot` and `incremental` read rows, `table` and `field` convert them, and
 //! `events` makes the records. `signals` steer the incremental snapshots.
 
+mod connector;
 mod database;
 mod events;
 mod field;
@@ -26,6 +27,7 @@ mod table;
 mod task;
 
 use connect_api::plugin::ConnectorPlugin;
+pub(crate) use database::Operation;
 pub(crate) use field::PLACEHOLDER_UUID;
 use flavor::Flavor;
 
@@ -44,5 +46,5 @@ fn plugin(flavor: Flavor, name: &str) -> ConnectorPlugin {
     ConnectorPlugin::source(class, settings::definition(flavor), move |config| {
         task::Task::new(config, flavor)
     })
-    .with_connector(move |config| task::CaptureConnector::new(config, flavor))
+    .with_connector(move |config| connector::CaptureConnector::new(config, flavor))
 }

@@ -42,11 +42,31 @@ pub(super) enum Entry {
     },
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Create,
+    Update,
+    Delete,
+    Truncate,
+}
+
+impl Operation {
+    /// Reads Debezium's code of an operation. The row of a snapshot counts as created.
+    pub(crate) fn parse(code: &str) -> Option<Self> {
+        match code {
+            "c" | "r" => Some(Self::Create),
+            "u" => Some(Self::Update),
+            "d" => Some(Self::Delete),
+            "t" => Some(Self::Truncate),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Change {
     pub(super) table: u32,
-    /// `c`, `u` or `d`.
-    pub(super) operation: char,
+    pub(super) operation: Operation,
     pub(super) before: Option<Row>,
     pub(super) after: Option<Row>,
 }

@@ -1,7 +1,7 @@
 //! Makes Debezium's records of changes, transactions, messages and heartbeats.
 
 use super::{
-    database::{Database, Origin, now},
+    database::{Database, Operation, Origin, now},
     field::{Kind, named, structure},
     flavor::Flavor,
     names::{self, TableId},
@@ -100,7 +100,7 @@ impl Events {
         table: &mut Table,
         before: Option<&Row>,
         after: Option<&Row>,
-        operation: char,
+        operation: Operation,
     ) -> Result<()> {
         if self.settings.skipped.contains(&operation) {
             return Ok(());
@@ -119,7 +119,7 @@ impl Events {
                 return Ok(());
             }
         };
-        if operation != 'u' {
+        if operation != Operation::Update {
             self.push_change(database, table, key, [old, new, source], None);
             return Ok(());
         }
@@ -164,7 +164,7 @@ impl Events {
     }
 
     pub(super) fn truncate(&mut self, database: &mut dyn Database, table: &Table) {
-        if !self.settings.skipped.contains(&'t') {
+        if !self.settings.skipped.contains(&Operation::Truncate) {
             let source = self.source(database.origin(table.id(), false), Value::Null);
             let transaction = self.count(database, Some(table.id()));
             self.push_row(table, Data::null(), [Value::Null, Value::Null, source, transaction], "t", None);

@@ -1,7 +1,7 @@
 //! Reads the snapshot and the log through one connection. After any error it is dropped, and the next one begins at the last offset.
 
 use super::{
-    database::{self, Change, Database, Entry, rows},
+    database::{self, Change, Database, Entry, Operation, rows},
     events::Events,
     incremental::{Incremental, is_watermark},
     settings::{Settings, SnapshotMode},
@@ -34,11 +34,11 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// `is_restart` says that a task begins, as opposed to one that connects again.
+    /// `is_start` says that a task begins, as opposed to one that connects again.
     pub(super) async fn open(
         settings: &Arc<Settings>,
         mut offset: Option<&Document>,
-        is_restart: bool,
+        is_start: bool,
     ) -> Result<Self> {
         let (mode, mut database) = (settings.snapshot_mode, database::connect(settings).await?);
         let signals = settings.follows_log().then(|| SignalTopic::open(settings, offset)).flatten();
@@ -56,7 +56,7 @@ impl Reader {
         let progress = match (mode, offset) {
             (SnapshotMode::NoData, _) => None,
             (_, None) => Some(Progress::default()),
-            (SnapshotMode::Always, Some(offset)) if is_restart => {
+            (SnapshotMode::Always, Some(offset)) if is_start => {
                 Some(Progress::of(offset).unwrap_or_default())
             }
             (_, Some(offset)) => Progress::of(offset),
@@ -151,9 +151,12 @@ impl Reader {
             && let Some(snapshot) = &mut self.snapshot
         {
             let count = self.events.ready.len();
-            self.bytes += snapshot.read(&mut *self.database, &mut self.events).await?;
+            let (bytes, successor) = snapshot.read(&mut *self.database, &mut self.events).await?;
+            self.bytes += bytes;
             self.cover_before_failure(count);
-            self.snapshot.iter_mut().for_each(Snapshot::advance);
+            if let Some(snapshot) = &mut self.snapshot {
+                snapshot.advance(successor);
+            }
             if self.snapshot.take_if(|snapshot| snapshot.is_finished()).is_some() {
                 tracing::info!(connector = self.settings.name, "the snapshot is complete");
                 self.database.end_snapshot().await?;
@@ -238,7 +241,9 @@ impl Reader {
             self.incremental.replace(&table.description, before, after, self.events.ready.len() > count);
             self.cover_before_failure(count);
         }
-        if let Some(row) = after.filter(|_| is_signal && operation == 'c' && !self.database.is_repeated()) {
+        if let Some(row) =
+            after.filter(|_| is_signal && operation == Operation::Create && !self.database.is_repeated())
+        {
             let signal = Signal::of_row(row);
             if self.settings.obeys_signal_table || is_watermark(row) {
                 self.incremental.signal(&mut *self.database, &mut self.events, signal).await?;

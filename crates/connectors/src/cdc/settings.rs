@@ -4,7 +4,7 @@ mod definitions;
 mod policy;
 
 use super::{
-    database::finding,
+    database::{Operation, finding},
     field::{BinaryMode, DecimalMode, Modes, TimeMode, from_hex},
     flavor::Flavor,
     mask::{self, Mask},
@@ -61,8 +61,8 @@ pub(super) struct Settings {
     pub(super) field_names: Adjustment,
     pub(super) on_bad_value: OnFailure,
     pub(super) on_bad_event: OnFailure,
-    /// The codes of the operations that get no events.
-    pub(super) skipped: Vec<char>,
+    /// The operations that get no events.
+    pub(super) skipped: Vec<Operation>,
     pub(super) skip_unchanged: bool,
     pub(super) tombstones: bool,
     pub(super) schema_changes: bool,
@@ -117,7 +117,7 @@ impl Settings {
         let statements = config.string("database.initial.statements").replace(";;", "\0");
         let statements =
             statements.split(';').filter(|it| !it.trim().is_empty()).map(|it| it.replace('\0', ";"));
-        let skipped = config.list("skipped.operations").iter().filter_map(|code| code.parse().ok());
+        let skipped = config.list("skipped.operations").iter().filter_map(|code| Operation::parse(code));
         let has_channel = |name: &str| config.list("signal.enabled.channels").iter().any(|it| it == name);
         let gtid_sources = match is_postgres {
             true => Filter::default(),

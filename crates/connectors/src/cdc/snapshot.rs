@@ -40,24 +40,28 @@ impl Progress {
 }
 
 /// A table with the row that is sent next. A row's marker depends on what follows it.
-struct OpenTable {
+pub(super) struct OpenTable {
     scan: Scan,
     row: Row,
     is_first_row: bool,
 }
 
+/// What follows the row that was just read.
+pub(super) enum Successor {
+    Row(Row),
+    Table(Box<OpenTable>),
+    End,
+}
+
 pub(super) struct Snapshot {
     settings: Arc<Settings>,
     tables: VecDeque<TableId>,
-    open: Option<OpenTable>,
+    open: Option<Box<OpenTable>>,
     is_first_table: bool,
     /// `None` at the end.
     progress: Option<Progress>,
     /// The row that was sent last, unless `progress` covers it.
     sent: Option<Row>,
-    /// The table that follows the one whose last row was just sent.
-    following: Option<Option<OpenTable>>,
-    next_row: Option<Row>,
 }
 
 impl Snapshot {
@@ -71,8 +75,6 @@ impl Snapshot {
             is_first_table: progress.table == TableId::default(),
             progress: Some(progress),
             sent: None,
-            following: None,
-            next_row: None,
         }
     }
 
@@ -109,48 +111,54 @@ impl Snapshot {
         );
     }
 
-    /// Adds the record of the next row, and returns its size. [`Snapshot::advance`] must follow.
-    pub(super) async fn read(&mut self, database: &mut dyn Database, events: &mut Events) -> Result<usize> {
+    /// Adds the record of the next row. Returns its size, and the argument for [`Snapshot::advance`].
+    pub(super) async fn read(
+        &mut self,
+        database: &mut dyn Database,
+        events: &mut Events,
+    ) -> Result<(usize, Successor)> {
         if self.open.is_none() {
             self.open = self.open_next(database).await?;
         }
-        let Some(open) = &self.open else {
-            self.following = Some(None);
-            return Ok(0);
-        };
+        let Some(open) = &self.open else { return Ok((0, Successor::End)) };
         let is_first = open.is_first_row && self.is_first_table;
-        self.next_row = open.scan.next(database).await?;
-        if self.next_row.is_none() {
-            self.following = Some(self.open_next(database).await?);
-        }
+        let successor = match open.scan.next(database).await? {
+            Some(row) => Successor::Row(row),
+            None => self.open_next(database).await?.map_or(Successor::End, Successor::Table),
+        };
         let open = self.open.as_mut().expect("it was just read");
-        let marker = match &self.following {
-            Some(None) => "last",
+        let marker = match successor {
+            Successor::End => "last",
             _ if is_first => "first",
-            Some(Some(_)) => "last_in_data_collection",
-            None if open.is_first_row => "first_in_data_collection",
-            None => "true",
+            Successor::Table(_) => "last_in_data_collection",
+            Successor::Row(_) if open.is_first_row => "first_in_data_collection",
+            Successor::Row(_) => "true",
         };
         events.read(database, &mut open.scan.table, &open.row, marker)?;
-        Ok(size(&open.row))
+        Ok((size(&open.row), successor))
     }
 
     /// Moves the progress behind the row that was just read.
-    pub(super) fn advance(&mut self) {
+    pub(super) fn advance(&mut self, successor: Successor) {
         let start_of = |open: &OpenTable| Progress { table: open.scan.table.id().clone(), after: None };
-        if let Some(following) = self.following.take() {
-            self.progress = following.as_ref().map(start_of);
-            (self.open, self.sent, self.is_first_table) = (following, None, false);
-        } else if let Some((open, next)) = self.open.as_mut().zip(self.next_row.take()) {
-            if std::mem::take(&mut open.is_first_row) {
-                self.progress = Some(start_of(open));
+        match successor {
+            Successor::Row(next) => {
+                let open = self.open.as_mut().expect("the row is of the open table");
+                if std::mem::take(&mut open.is_first_row) {
+                    self.progress = Some(start_of(open));
+                }
+                self.sent = Some(std::mem::replace(&mut open.row, next));
             }
-            self.sent = Some(std::mem::replace(&mut open.row, next));
+            Successor::Table(next) => {
+                self.progress = Some(start_of(&next));
+                (self.open, self.sent, self.is_first_table) = (Some(next), None, false);
+            }
+            Successor::End => (self.progress, self.open) = (None, None),
         }
     }
 
     /// Opens the next table that has rows.
-    async fn open_next(&mut self, database: &mut dyn Database) -> Result<Option<OpenTable>> {
+    async fn open_next(&mut self, database: &mut dyn Database) -> Result<Option<Box<OpenTable>>> {
         let flavor = self.settings.flavor;
         while let Some(id) = self.tables.pop_front() {
             let Some(description) = database.describe(&id).await? else { continue };
@@ -166,7 +174,7 @@ impl Snapshot {
             };
             scan.begin(database, &sql).await?;
             if let Some(row) = scan.next(database).await? {
-                return Ok(Some(OpenTable { scan, row, is_first_row: true }));
+                return Ok(Some(Box::new(OpenTable { scan, row, is_first_row: true })));
             }
             self.is_first_table = false;
         }

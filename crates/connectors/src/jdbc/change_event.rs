@@ -1,7 +1,7 @@
 //! Pure: reads the change events of Debezium's format for the sink: their operation, their row, and the types of their fields.
 
 use crate::{
-    cdc::PLACEHOLDER_UUID,
+    cdc::{Operation, PLACEHOLDER_UUID},
     database::{
         address::Dialect,
         cell::{Cell, parse_time},
@@ -14,14 +14,6 @@ use schema::data::{Decimal, Schema, Value, View};
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
 const PLACEHOLDER_IN_BASE64: &str = "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Operation {
-    Create,
-    Update,
-    Delete,
-    Truncate,
-}
-
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChangeEvent<'a> {
     pub(crate) operation: Operation,
@@ -32,12 +24,11 @@ pub(crate) struct ChangeEvent<'a> {
 impl<'a> ChangeEvent<'a> {
     /// Returns `None` for any other value.
     pub(crate) fn of(value: View<'a>) -> Option<Self> {
-        let (operation, row) = match value.get("op")?.value.as_str()? {
-            "c" | "r" => (Operation::Create, "after"),
-            "u" => (Operation::Update, "after"),
-            "d" => (Operation::Delete, "before"),
-            "t" => (Operation::Truncate, "source"),
-            _ => return None,
+        let operation = Operation::parse(value.get("op")?.value.as_str()?)?;
+        let row = match operation {
+            Operation::Create | Operation::Update => "after",
+            Operation::Delete => "before",
+            Operation::Truncate => "source",
         };
         let is_nested = |part: &View<'_>| matches!(part.value, Value::Struct(_) | Value::Map(_));
         value.get("source").filter(is_nested)?;

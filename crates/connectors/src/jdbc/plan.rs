@@ -5,15 +5,18 @@
 mod tests;
 
 use super::{
-    change_event::{self, ChangeEvent, Operation},
+    change_event::{self, ChangeEvent},
     write::{Change, NewColumn, Shape},
 };
-use crate::database::{
-    address::Dialect,
-    cell::{Cell, Zone, fit, fit_epoch, keep_digits},
-    column::{Column, Kind},
-    names::{TableName, is_simple},
-    table::Table,
+use crate::{
+    cdc::Operation,
+    database::{
+        address::Dialect,
+        cell::{Cell, Zone, fit, fit_epoch, keep_digits},
+        column::{Column, Kind},
+        names::{TableName, is_simple},
+        table::Table,
+    },
 };
 use connect_api::{connector::Finding, record::SinkRecord};
 use schema::data::{Schema, Text, Value, View};

@@ -5,7 +5,7 @@
 pub(crate) use super::table_map::Server;
 use super::{
     super::{
-        database::{Change, Entry},
+        database::{Change, Entry, Operation},
         names::TableId,
         settings::{OnFailure, Settings},
         table::{Column, Description},
@@ -67,7 +67,7 @@ struct Transaction {
 #[derive(Debug)]
 struct Rows {
     table: u32,
-    operation: char,
+    operation: Operation,
     body: Vec<u8>,
     at: usize,
     /// The last one that was read.
@@ -395,11 +395,12 @@ impl Log {
             let extra = input.size(2)?.checked_sub(2)?;
             input.take(extra)?;
         }
-        let operation = ['c', 'u', 'd'][usize::from(if kind >= 30 { kind - 30 } else { kind - 23 })];
+        let operation = [Operation::Create, Operation::Update, Operation::Delete]
+            [usize::from(if kind >= 30 { kind - 30 } else { kind - 23 })];
         let count = input
             .packed()
             .filter(|count| *count > 0 && *count == self.tables[table as usize].encodings.len())?;
-        for _ in 0..=u8::from(operation == 'u') {
+        for _ in 0..=u8::from(operation == Operation::Update) {
             let present = input.take(count.div_ceil(8))?;
             if (0..count).any(|index| present[index / 8] >> (index % 8) & 1 == 0) {
                 return self.refuse(
@@ -424,7 +425,8 @@ impl Log {
         let mut row = |is_there: bool| {
             is_there.then(|| self.decoder.row(encodings, &mut input).ok_or("a row is malformed")).transpose()
         };
-        let (before, after) = (row(rows.operation != 'c')?, row(rows.operation != 'd')?);
+        let (before, after) =
+            (row(rows.operation != Operation::Create)?, row(rows.operation != Operation::Delete)?);
         let change = Change { table: rows.table, operation: rows.operation, before, after };
         (self.source.row, rows.at) = (rows.id.1, rows.body.len() - input.0.len());
         rows.id.1 += 1;

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        database::{Database, Entry, Origin, TextRow, explain, now, records, rows},
+        database::{Database, Entry, Operation, Origin, TextRow, explain, now, records, rows},
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
         settings::{Settings, word},
@@ -310,8 +310,8 @@ impl Postgres {
             }
             Message::Change(change) => {
                 let kind = match change.operation {
-                    'c' => "INSERT",
-                    'u' => "UPDATE",
+                    Operation::Create => "INSERT",
+                    Operation::Update => "UPDATE",
                     _ => "DELETE",
                 };
                 self.count(lsn, kind);

@@ -3,7 +3,7 @@
 //! Source: the chapters "Streaming Replication Protocol" and "Logical Replication Message Formats" of PostgreSQL's manual.
 
 use super::super::{
-    database::Change,
+    database::{Change, Operation},
     names::TableId,
     table::{Raw, Row},
 };
@@ -76,9 +76,9 @@ pub(crate) fn decode(mut data: Bytes) -> Option<(u64, Message)> {
         b'C' => Message::Commit { end: take(data, 17)?.slice(9..).get_u64() },
         b'O' => Message::Origin { lsn: data.try_get_u64().ok()?, name: text(data)? },
         b'R' => Message::Relation(relation(data)?),
-        b'I' => Message::Change(change(data, 'c')?),
-        b'U' => Message::Change(change(data, 'u')?),
-        b'D' => Message::Change(change(data, 'd')?),
+        b'I' => Message::Change(change(data, Operation::Create)?),
+        b'U' => Message::Change(change(data, Operation::Update)?),
+        b'D' => Message::Change(change(data, Operation::Delete)?),
         b'T' => {
             let count = take(data, 5)?.get_u32();
             Message::Truncate((0..count).map(|_| data.try_get_u32().ok()).collect::<Option<_>>()?)
@@ -122,7 +122,7 @@ fn relation(data: &mut Bytes) -> Option<Relation> {
     Some(Relation { oid, id, identity, columns: (0..count).map(column).collect::<Option<_>>()? })
 }
 
-fn change(data: &mut Bytes, operation: char) -> Option<Change> {
+fn change(data: &mut Bytes, operation: Operation) -> Option<Change> {
     let mut change = Change { table: data.try_get_u32().ok()?, operation, before: None, after: None };
     while let Ok(kind) = data.try_get_u8() {
         match kind {
@@ -133,7 +133,8 @@ fn change(data: &mut Bytes, operation: char) -> Option<Change> {
             _ => return None,
         }
     }
-    let is_whole = if operation == 'd' { change.before.is_some() } else { change.after.is_some() };
+    let is_whole =
+        if operation == Operation::Delete { change.before.is_some() } else { change.after.is_some() };
     is_whole.then_some(change)
 }
 

@@ -106,8 +106,7 @@ impl Postgres {
 
     /// Creates or completes the publication. Fails with the first problem that would keep the log from being read.
     pub(super) async fn prepare(&mut self) -> Result<()> {
-        let (mut findings, statement) = self.check_replication().await?;
-        findings.retain(|finding| !finding.message.contains(IN_USE));
+        let (findings, statement) = self.check_replication().await?;
         if let Some(finding) = findings.into_iter().next() {
             return Err(finding.into());
         }
@@ -131,6 +130,7 @@ impl Postgres {
         let mut findings = Vec::new();
         if self.settings.follows_log() {
             findings = self.check_replication().await?.0;
+            findings.extend(self.check_slot_is_free().await?);
         }
         findings.extend(self.check_tables().await?);
         Ok(findings)
@@ -212,17 +212,24 @@ impl Postgres {
         Ok((findings, Some(sql)))
     }
 
+    /// A slot in use is no reason for a task to fail. Its last user may not have noticed the end of its connection yet.
+    async fn check_slot_is_free(&mut self) -> Result<Option<Finding>> {
+        let usable = self.slot().await?.filter(|slot| self.check_slot(slot).is_none());
+        let Some(pid) = usable.map(|slot| slot.other_user).filter(|pid| !pid.is_empty()) else {
+            return Ok(None);
+        };
+        let advice =
+            format!("choose another name, or stop that client, or run: SELECT pg_terminate_backend({pid});");
+        Ok(Some(finding("slot.name", format!("names a slot that is in use by the process {pid}; {advice}"))))
+    }
+
     fn check_slot(&self, slot: &Slot) -> Option<String> {
         let other = format!("choose another name, or run: {};", self.drop_slot());
-        let Slot { plugin, other_database, other_user, .. } = slot;
+        let Slot { plugin, other_database, .. } = slot;
         if !other_database.is_empty() {
             Some(format!("names a slot of the database `{other_database}`; {other}"))
         } else if plugin != "pgoutput" {
             Some(format!("names a slot for `{plugin}`, not for pgoutput; {other}"))
-        } else if !other_user.is_empty() {
-            Some(format!(
-                "names a slot that {IN_USE} {other_user}; choose another name, or stop that client, or run: SELECT pg_terminate_backend({other_user});"
-            ))
         } else {
             None
         }
@@ -303,6 +310,3 @@ impl Postgres {
         is_read && self.settings.captures(&table.id)
     }
 }
-
-/// A slot in use is no reason for a task to fail. Its last user may not have noticed the end of its connection yet.
-const IN_USE: &str = "is in use by the process";
