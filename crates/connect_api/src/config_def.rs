@@ -16,6 +16,7 @@
 //! # Ok::<(), mainstem_connect_api::config_def::Error>(())
 //! ```
 mod config;
+pub mod keys;
 mod markdown;
 mod review;
 #[cfg(test)]
@@ -142,8 +143,10 @@ impl fmt::Debug for Key {
     }
 }
 
+// Definitions call the generic methods hundreds of times. Inlined, they would cost much compile time and gain nothing.
 impl Key {
     /// Creates a required setting of medium importance.
+    #[inline(never)]
     pub fn new(name: impl Into<String>, kind: Type) -> Self {
         let name = name.into();
         Self {
@@ -162,6 +165,7 @@ impl Key {
     }
 
     /// Sets the default, written as people write values.
+    #[inline(never)]
     pub fn default(mut self, text: impl Into<String>) -> Self {
         self.default = Default::Text(text.into());
         self
@@ -180,12 +184,14 @@ impl Key {
     }
 
     /// Sets the text that explains the setting.
+    #[inline(never)]
     pub fn doc(mut self, documentation: impl Into<String>) -> Self {
         self.documentation = documentation.into();
         self
     }
 
     /// Sets the heading under which forms show the setting, and its order there.
+    #[inline(never)]
     pub fn group(mut self, name: impl Into<String>, order: i32) -> Self {
         self.group = Some((name.into(), order));
         self
@@ -198,6 +204,7 @@ impl Key {
     }
 
     /// Sets its label in a form. The default is its key.
+    #[inline(never)]
     pub fn display_name(mut self, name: impl Into<String>) -> Self {
         self.display_name = name.into();
         self
@@ -210,6 +217,7 @@ impl Key {
     }
 
     /// Adds a check of the parsed value. It returns the reason why a value cannot be used.
+    #[inline(never)]
     pub fn check(mut self, check: impl Fn(&Value) -> Result<(), String> + Send + Sync + 'static) -> Self {
         self.validators.push(Arc::new(check));
         self
@@ -241,6 +249,16 @@ impl Key {
                 _ => true,
             };
             if all_fit { Ok(()) } else { Err(format!("String must be one of: {}", allowed.join(", "))) }
+        })
+    }
+
+    /// Rejects a text that is not one of these words, in any case.
+    pub fn one_of_any_case(self, allowed: &'static [&'static str]) -> Self {
+        self.check(move |value| match value {
+            Value::String(text) if !allowed.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
+                Err(format!("String must be one of (case insensitive): {}", allowed.join(", ")))
+            }
+            _ => Ok(()),
         })
     }
 
@@ -310,6 +328,19 @@ impl ConfigDef {
         self
     }
 
+    /// Creates a definition with these settings. It panics as [`ConfigDef::define`] does.
+    pub fn of(keys: Vec<Key>) -> Self {
+        keys.into_iter().fold(Self::new(), Self::define)
+    }
+
+    /// Adds settings under one heading, in their order.
+    pub fn define_group(mut self, heading: &str, keys: Vec<Key>) -> Self {
+        for (key, order) in keys.into_iter().zip(1..) {
+            self = self.define(key.group(heading, order));
+        }
+        self
+    }
+
     /// Adds all settings of `other` with a prefix, under one heading. Their places there begin at `order`.
     pub fn embed(mut self, prefix: &str, group: &str, order: i32, other: &Self) -> Self {
         for (place, key) in (order..).zip(&other.keys) {
@@ -371,4 +402,9 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let similarity = |there: &str| strsim::normalized_damerau_levenshtein(there, name);
     let rated = candidates.into_iter().map(|there| (similarity(there), there));
     rated.filter(|(rate, _)| *rate >= 0.8).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, there)| there)
+}
+
+/// Returns whether the worker skips the bad records of a connector with these settings (`errors.tolerance=all`).
+pub fn tolerates_errors(settings: &Settings) -> bool {
+    settings.get("errors.tolerance").is_some_and(|value| value.trim().eq_ignore_ascii_case("all"))
 }

@@ -92,6 +92,13 @@ pub struct Finding {
     pub message: String,
 }
 
+impl Finding {
+    /// Creates a finding about the setting `key`.
+    pub fn new(key: &str, message: impl Into<String>) -> Self {
+        Self { key: key.to_owned(), message: message.into() }
+    }
+}
+
 /// Reads records from another system.
 pub trait SourceTask: Send {
     /// Offers a part of the committed positions before [`SourceTask::start`]. A source with very many source partitions keeps what it

@@ -11,6 +11,7 @@ pub struct Error {
     message: String,
     retriable: bool,
     is_unrelated_to_record: bool,
+    allows_restart: bool,
     source: Option<Box<dyn StdError + Send + Sync>>,
     record: Option<Box<SourceRecord>>,
     finding: Option<Box<Finding>>,
@@ -21,11 +22,14 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 impl Error {
     /// An error that the same call would cause again.
+    #[cold]
+    #[inline(never)]
     pub fn new(message: impl Into<String>) -> Self {
         Self {
             message: message.into(),
             retriable: false,
             is_unrelated_to_record: false,
+            allows_restart: true,
             source: None,
             record: None,
             finding: None,
@@ -33,6 +37,8 @@ impl Error {
     }
 
     /// An error that may be gone after a while, such as a database that is unavailable. The worker calls again.
+    #[cold]
+    #[inline(never)]
     pub fn retriable(message: impl Into<String>) -> Self {
         Self { retriable: true, ..Self::new(message) }
     }
@@ -49,7 +55,19 @@ impl Error {
         self.is_unrelated_to_record
     }
 
+    /// Says that a new task would do harm, so the worker leaves the task failed until somebody restarts it.
+    pub fn without_restart(self) -> Self {
+        Self { allows_restart: false, ..self }
+    }
+
+    /// Returns whether the worker may start a task again by itself after this error.
+    pub fn allows_restart(&self) -> bool {
+        self.allows_restart
+    }
+
     /// Adds the cause.
+    #[cold]
+    #[inline(never)]
     pub fn because(mut self, source: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         self.source = Some(source.into());
         self

@@ -140,7 +140,7 @@ impl ConnectorPlugin {
         task: impl Fn(&Config) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
         let create: Create<dyn SourceTask> = Arc::new(move |config| Ok(Box::new(task(config)?)));
-        Self { connector: single(class, definition), task: TaskPlugin::Source(create) }
+        Self { connector: equal_tasks(class.into(), definition, 1), task: TaskPlugin::Source(create) }
     }
 
     /// Describes a sink connector whose tasks all have its own settings. They share the partitions of the topics.
@@ -150,11 +150,7 @@ impl ConnectorPlugin {
         task: impl Fn(&Config) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
         let create: Create<dyn SinkTask> = Arc::new(move |config| Ok(Box::new(task(config)?)));
-        let plugin = Plugin::new(class, definition, |config| {
-            let connector: Box<dyn Connector> = Box::new(Equal(config.settings().clone()));
-            Ok(connector)
-        });
-        Self { connector: plugin, task: TaskPlugin::Sink(create) }
+        Self { connector: equal_tasks(class.into(), definition, usize::MAX), task: TaskPlugin::Sink(create) }
     }
 
     /// The earlier name of [`ConnectorPlugin::with_connector`].
@@ -197,27 +193,20 @@ impl ConnectorPlugin {
     }
 }
 
-fn single(class: impl Into<String>, definition: ConfigDef) -> Plugin<dyn Connector> {
-    Plugin::new(class, definition, |config| {
-        let connector: Box<dyn Connector> = Box::new(Single(config.settings().clone()));
-        Ok(connector)
+fn equal_tasks(class: String, definition: ConfigDef, limit: usize) -> Plugin<dyn Connector> {
+    Plugin::<dyn Connector>::new(class, definition, move |config| {
+        Ok(Box::new(EqualTasks { settings: config.settings().clone(), limit }))
     })
 }
 
-/// Has one task.
-struct Single(Settings);
-
-impl Connector for Single {
-    fn tasks(&mut self, _: usize) -> Step<'_, Result<Vec<Settings>>> {
-        Box::pin(async { Ok(vec![self.0.clone()]) })
-    }
+/// A connector whose tasks all have its own settings.
+struct EqualTasks {
+    settings: Settings,
+    limit: usize,
 }
 
-/// Has as many equal tasks as it may.
-struct Equal(Settings);
-
-impl Connector for Equal {
+impl Connector for EqualTasks {
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
-        Box::pin(async move { Ok(vec![self.0.clone(); max_tasks]) })
+        Box::pin(async move { Ok(vec![self.settings.clone(); max_tasks.min(self.limit)]) })
     }
 }

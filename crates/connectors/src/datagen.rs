@@ -12,6 +12,7 @@ use connect_api::{
         Config, ConfigDef,
         Importance::{High, Low},
         Key, Policy, Settings, Type,
+        keys::{long, required, text},
     },
     connector::{Connector, Finding, SourceTask, Step},
     plugin::ConnectorPlugin,
@@ -32,50 +33,46 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns `DatagenConnector`, which generates records.
 pub fn source() -> ConnectorPlugin {
-    let definition = ConfigDef::new()
-        .define(Key::new("kafka.topic", Type::String).importance(High).non_empty().doc("Topic to write to."))
-        .define(
-            Key::new("quickstart", Type::String)
-                .default("")
-                .importance(High)
-                .check(|value| match value.to_string().as_str() {
-                    "" => Ok(()),
-                    name => Quickstart::named(name).map(drop),
-                })
-                .doc(format!("What the records are about: {}.", quickstarts::names().join(", "))),
-        )
-        .define(Key::new("schema.string", Type::String).default("").doc(
+    let definition = ConfigDef::of(vec![
+        required("kafka.topic", "Topic to write to."),
+        text("quickstart", "", &format!("What the records are about: {}.", quickstarts::names().join(", ")))
+            .importance(High)
+            .check(|value| match value.to_string().as_str() {
+                "" => Ok(()),
+                name => Quickstart::named(name).map(drop),
+            }),
+        text(
+            "schema.string",
+            "",
             "Avro schema of the records, in place of a quickstart. `arg.properties` in its types describe the values.",
-        ))
-        .define(Key::new("schema.filename", Type::String).default("").doc("File on the worker with such a schema."))
-        .define(
-            Key::new("max.interval", Type::Long)
-                .default("500")
-                .importance(High)
-                .doc("Maximum pause between two records, in milliseconds. 0 makes them as fast as possible."),
+        ),
+        text("schema.filename", "", "File on the worker with such a schema."),
+        long(
+            "max.interval",
+            500,
+            "Maximum pause between two records, in milliseconds. 0 makes them as fast as possible.",
         )
-        .define(
-            Key::new("iterations", Type::Long)
-                .default("-1")
-                .importance(High)
-                .doc("Number of records from each task. Without end if it is less than 1."),
-        )
-        .define(Key::new("random.seed", Type::Long).optional().importance(Low).doc(
-            "Number that decides about all values. Two connectors with the same one make the same records.",
-        ))
-        .define(
-            Key::new("schema.keyfield", Type::String)
-                .default("")
-                .doc("Field that becomes the key. Empty for that of the quickstart, or for no key with a schema."),
-        )
-        .with_policy(
-            Policy::new()
-                .without_effect(
-                    ["maxInterval"],
-                    "it is an option of ksql-datagen; the connector reads `max.interval`",
-                )
-                .without_effect(["generate.timeout"], "a record takes no time to generate"),
-        );
+        .importance(High),
+        long("iterations", -1, "Number of records from each task. Without end if it is less than 1.")
+            .importance(High),
+        Key::new("random.seed", Type::Long)
+            .optional()
+            .importance(Low)
+            .doc("Number that decides about all values. Two connectors with the same one make the same records."),
+        text(
+            "schema.keyfield",
+            "",
+            "Field that becomes the key. Empty for that of the quickstart, or for no key with a schema.",
+        ),
+    ])
+    .with_policy(
+        Policy::new()
+            .without_effect(
+                ["maxInterval"],
+                "it is an option of ksql-datagen; the connector reads `max.interval`",
+            )
+            .without_effect(["generate.timeout"], "a record takes no time to generate"),
+    );
     ConnectorPlugin::source("io.confluent.kafka.connect.datagen.DatagenConnector", definition, |config| {
         Task::new(config)
     })
@@ -110,11 +107,11 @@ enum Records {
 impl Records {
     fn new(config: &Config) -> Result<Self, Finding> {
         const SOURCES: [&str; 3] = ["quickstart", "schema.string", "schema.filename"];
-        let finding = |key: &str, message: String| Finding { key: key.to_owned(), message };
+        let finding = |key: &str, message: String| Finding::new(key, message);
         let given: Vec<&str> = SOURCES.into_iter().filter(|key| !config.string(key).is_empty()).collect();
         let [key] = given[..] else {
             let message = "set exactly one of `quickstart`, `schema.string` and `schema.filename`".to_owned();
-            return Err(finding(given.last().unwrap_or(&"quickstart"), message));
+            return Err(Finding::new(given.last().unwrap_or(&"quickstart"), message));
         };
         let of_schema = |text: &str| RandomAvro::new(text).map(|schema| Self::Schema(schema.into()));
         let value = config.string(key);
@@ -130,7 +127,7 @@ impl Records {
                 }
             },
         };
-        records.map_err(|message| finding(key, message))
+        records.map_err(|message| Finding::new(key, message))
     }
 
     /// Returns the index of the field that becomes the key, and the key's schema.
@@ -181,8 +178,7 @@ impl Task {
             Records::Schema(records) => Arc::clone(records.schema()),
         };
         let key = records.key(&schema, config.string("schema.keyfield"));
-        let (key, key_schema) =
-            key.map_err(|message| Finding { key: "schema.keyfield".to_owned(), message })?;
+        let (key, key_schema) = key.map_err(|message| Finding::new("schema.keyfield", message))?;
         Ok(Self {
             key,
             topic: config.string("kafka.topic").into(),

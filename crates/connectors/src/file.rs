@@ -10,31 +10,25 @@ use connect_api::{
     config_def::{
         ConfigDef,
         Importance::{High, Low},
-        Key, Policy, Type,
+        Policy, keys,
     },
     plugin::ConnectorPlugin,
 };
 
 /// Returns `FileStreamSourceConnector`, which sends the lines of a file and follows it as it grows.
 pub fn source() -> ConnectorPlugin {
-    let definition = ConfigDef::new()
-        .define(
-            Key::new("file", Type::String)
-                .optional()
-                .importance(High)
-                .doc("File to read. Without it, the standard input is read."),
-        )
-        .define(Key::new("topic", Type::String).importance(High).non_empty().doc("Topic for the lines."))
-        .define(
-            Key::new("batch.size", Type::Int)
-                .default("2000")
-                .at_least(1)
-                .importance(Low)
-                .doc("Maximum number of lines in one batch."),
-        )
-        .define(Key::new("last.line.delay.ms", Type::Long).default("-1").importance(Low).doc(
+    let definition = ConfigDef::of(vec![
+        keys::optional("file", "File to read. Without it, the standard input is read.").importance(High),
+        keys::required("topic", "Topic for the lines."),
+        keys::int("batch.size", 2000, "Maximum number of lines in one batch.").at_least(1).importance(Low),
+        keys::long(
+            "last.line.delay.ms",
+            -1,
             "Editors often leave the last line without an end. It is sent when the file has not changed for this time. -1 waits for its end, as Kafka does, because the writer of a log can pause within a line.",
-        )).with_policy(Policy::new());
+        )
+        .importance(Low),
+    ])
+    .with_policy(Policy::new());
     ConnectorPlugin::source("org.apache.kafka.connect.file.FileStreamSourceConnector", definition, |config| {
         Ok(source::Task::new(config))
     })
@@ -45,10 +39,8 @@ pub fn source() -> ConnectorPlugin {
 pub fn sink() -> ConnectorPlugin {
     let definition = ConfigDef::new()
         .define(
-            Key::new("file", Type::String)
-                .optional()
-                .importance(High)
-                .doc("File to append to. Without it, records go to the standard output."),
+            keys::optional("file", "File to append to. Without it, records go to the standard output.")
+                .importance(High),
         )
         .with_policy(Policy::new());
     ConnectorPlugin::sink("org.apache.kafka.connect.file.FileStreamSinkConnector", definition, |config| {

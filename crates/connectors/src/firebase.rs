@@ -14,7 +14,8 @@ use connect_api::{
     config_def::{
         ConfigDef,
         Importance::{High, Low},
-        Key, Policy, Type,
+        Policy,
+        keys::{optional, required, secret, text},
     },
     plugin::ConnectorPlugin,
 };
@@ -23,38 +24,40 @@ use connect_api::{
 pub fn firestore_sink() -> ConnectorPlugin {
     let definition = with_credentials()
         .define(
-            Key::new("collection", Type::String)
-                .default("${topic}")
-                .non_empty()
-                .importance(High)
-                .doc("Collection for the documents, or the path of a subcollection. `${topic}` stands for the record's topic."),
-        )
-        .define(Key::new("insert.mode", Type::String).default("set").one_of(&["set", "update"]).doc(
-            "`set` replaces the document. `update` replaces the fields that the record has, and keeps the others.",
-        ))
-        .define(
-            Key::new("gcp.firebase.project.id", Type::String)
-                .optional()
-                .doc("The project. Default: that of the service account."),
+            text(
+                "collection",
+                "${topic}",
+                "Collection for the documents, or the path of a subcollection. `${topic}` stands for the record's topic.",
+            )
+            .non_empty()
+            .importance(High),
         )
         .define(
-            Key::new("firestore.database", Type::String)
-                .default("(default)")
-                .non_empty()
-                .doc("The database in the project."),
+            text(
+                "insert.mode",
+                "set",
+                "`set` replaces the document. `update` replaces the fields that the record has, and keeps the others.",
+            )
+            .one_of(&["set", "update"]),
+        )
+        .define(optional("gcp.firebase.project.id", "The project. Default: that of the service account."))
+        .define(text("firestore.database", "(default)", "The database in the project.").non_empty())
+        .define(
+            text(
+                "firestore.url",
+                "https://firestore.googleapis.com",
+                "Address of Firestore. An emulator has one with `http://`, and needs no credentials.",
+            )
+            .importance(Low),
         )
         .define(
-            Key::new("firestore.url", Type::String)
-                .default("https://firestore.googleapis.com")
-                .importance(Low)
-                .doc("Address of Firestore. An emulator has one with `http://`, and needs no credentials."),
-        )
-        .define(
-            Key::new("firestore.positions.collection", Type::String)
-                .default("_connect_positions")
-                .non_empty()
-                .importance(Low)
-                .doc("Collection with one document for each partition, which keeps a replaced task from writing."),
+            text(
+                "firestore.positions.collection",
+                "_connect_positions",
+                "Collection with one document for each partition, which keeps a replaced task from writing.",
+            )
+            .non_empty()
+            .importance(Low),
         )
         .with_policy(Policy::new());
     ConnectorPlugin::sink(
@@ -68,13 +71,22 @@ pub fn firestore_sink() -> ConnectorPlugin {
 /// Returns `FirebaseSinkConnector`, which writes records to the Realtime Database. It has the settings of Confluent's.
 pub fn realtime_sink() -> ConnectorPlugin {
     let definition = with_credentials()
-        .define(Key::new("gcp.firebase.database.reference", Type::String).non_empty().importance(High).doc(
+        .define(required(
+            "gcp.firebase.database.reference",
             "Address of the database with the path below which each topic gets a node. That of an emulator begins with `http://` and ends with `?ns=NAME`.",
         ))
-        .define(Key::new("insert.mode", Type::String).default("update").one_of(&["set", "update", "push"]).doc(
-            "`set` replaces the node of the record's key. `update` replaces the fields that the record has, and keeps the others. `push` adds a child for each record.",
-        ))
-        .with_policy(Policy::new().without_effect(["confluent.license", "confluent.topic", "confluent.topic.*"], "no licence is needed"));
+        .define(
+            text(
+                "insert.mode",
+                "update",
+                "`set` replaces the node of the record's key. `update` replaces the fields that the record has, and keeps the others. `push` adds a child for each record.",
+            )
+            .one_of(&["set", "update", "push"]),
+        )
+        .with_policy(Policy::new().without_effect(
+            ["confluent.license", "confluent.topic", "confluent.topic.*"],
+            "no licence is needed",
+        ));
     ConnectorPlugin::sink(
         "io.confluent.connect.firebase.FirebaseSinkConnector",
         definition,
@@ -86,14 +98,11 @@ pub fn realtime_sink() -> ConnectorPlugin {
 fn with_credentials() -> ConfigDef {
     ConfigDef::new()
         .define(
-            Key::new("gcp.firebase.credentials.path", Type::String)
-                .optional()
-                .importance(High)
-                .doc("File on each worker with the key of a service account, in JSON."),
+            optional(
+                "gcp.firebase.credentials.path",
+                "File on each worker with the key of a service account, in JSON.",
+            )
+            .importance(High),
         )
-        .define(
-            Key::new("gcp.firebase.credentials.json", Type::Password)
-                .optional()
-                .doc("The content of that file, in place of its path."),
-        )
+        .define(secret("gcp.firebase.credentials.json", "The content of that file, in place of its path."))
 }

@@ -17,6 +17,7 @@ pub mod datagen;
 pub mod elasticsearch;
 pub mod file;
 pub mod firebase;
+mod hex;
 pub mod http;
 #[cfg_attr(
     not(feature = "databases"),

@@ -52,8 +52,8 @@ pub(crate) fn jwt_bearer_grant(request: Request, name: &str, value: &str) -> Req
 }
 
 /// Returns an error about a setting. `message` is the rest of a sentence that begins with its key.
-pub(crate) fn refusal(key: &str, message: String) -> Error {
-    Finding { key: key.to_owned(), message }.into()
+pub(crate) fn refusal(key: &str, message: impl Into<String>) -> Error {
+    Finding::new(key, message).into()
 }
 
 /// An access token, which is renewed before it expires.

@@ -2,15 +2,11 @@
 
 use connect_api::{
     Error, Result,
-    config_def::{Config, ConfigDef, Importance, Key, Notice, Policy, Type, Value, Verdict},
+    config_def::{Config, ConfigDef, Importance, Key, Notice, Verdict, keys},
     connector::Finding,
 };
 use jiff::tz::TimeZone;
 use std::fmt::Display;
-
-pub(crate) fn define(keys: Vec<Key>, policy: Policy) -> ConfigDef {
-    keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(policy)
-}
 
 /// Settings with these prefixes have an effect only if the setting with this key has one of these values.
 pub(crate) type Condition = (&'static [&'static str], &'static str, &'static [&'static str]);
@@ -41,57 +37,17 @@ pub(crate) fn with_conditions(definition: ConfigDef, conditions: &'static [Condi
     })
 }
 
-pub(crate) fn required(name: &str, doc: &str) -> Key {
-    Key::new(name, Type::String).non_empty().importance(Importance::High).doc(doc)
-}
-
-pub(crate) fn optional(name: &str, doc: &str) -> Key {
-    Key::new(name, Type::String).optional().doc(doc)
-}
-
-pub(crate) fn secret(name: &str, doc: &str) -> Key {
-    Key::new(name, Type::Password).optional().doc(doc)
-}
-
-pub(crate) fn text(name: &str, default: &str, doc: &str) -> Key {
-    Key::new(name, Type::String).default(default).doc(doc)
-}
-
-pub(crate) fn list(name: &str, default: &str, doc: &str) -> Key {
-    Key::new(name, Type::List).default(default).doc(doc)
-}
-
 pub(crate) fn flag(name: &str, default: bool, doc: &str) -> Key {
-    Key::new(name, Type::Boolean).default(default.to_string()).importance(Importance::Low).doc(doc)
+    keys::flag(name, default, doc).importance(Importance::Low)
 }
 
 pub(crate) fn number(name: &str, default: i64, min: i64, doc: &str) -> Key {
-    Key::new(name, Type::Long).default(default.to_string()).at_least(min).doc(doc)
-}
-
-/// Declares a setting whose value is one of `allowed`, in any case. The first is the default.
-pub(crate) fn choice(name: &str, allowed: &'static [&'static str], doc: &str) -> Key {
-    text(name, allowed[0], doc).check(move |value| match value {
-        Value::String(text) if !allowed.iter().any(|it| it.eq_ignore_ascii_case(text)) => {
-            Err(format!("String must be one of: {}", allowed.join(", ")))
-        }
-        _ => Ok(()),
-    })
-}
-
-/// Returns the value of a [`choice`] in lower case.
-pub(crate) fn chosen(config: &Config, key: &str) -> String {
-    config.string(key).to_ascii_lowercase()
+    keys::long(name, default, doc).at_least(min)
 }
 
 /// Returns a text that is there and not empty.
 pub(crate) fn given<'a>(config: &'a Config, key: &str) -> Option<&'a str> {
-    config.optional_string(key).filter(|text| !text.is_empty())
-}
-
-/// Returns a number that cannot be negative. Zero stands for one that is.
-pub(crate) fn count(config: &Config, key: &str) -> usize {
-    usize::try_from(config.int(key)).unwrap_or(0)
+    config.non_empty_string(key)
 }
 
 /// Returns the name of a Java class without its package.
@@ -100,18 +56,15 @@ pub(crate) fn simple_name(class: &str) -> &str {
 }
 
 /// Returns an error about a setting. `message` is the rest of a sentence that begins with its key.
+#[cold]
+#[inline(never)]
 pub(crate) fn refusal(key: &str, message: impl Display) -> Error {
-    Finding { key: key.to_owned(), message: message.to_string() }.into()
+    Finding::new(key, message.to_string()).into()
 }
 
 pub(crate) fn zone(config: &Config, key: &str) -> Result<TimeZone> {
     let Some(name) = given(config, key) else { return Ok(TimeZone::UTC) };
     java::time::zone(name).map_err(|error| refusal(key, format!("is no time zone: {error}")))
-}
-
-/// Returns whether the worker skips bad records of this connector.
-pub(crate) fn tolerates_errors(config: &Config) -> bool {
-    config.settings().get("errors.tolerance").is_some_and(|value| value.trim().eq_ignore_ascii_case("all"))
 }
 
 pub(crate) fn now_ms() -> i64 {

@@ -169,6 +169,21 @@ impl Config {
         }
     }
 
+    /// Returns a text, or `None` if the setting is absent or empty.
+    pub fn non_empty_string(&self, key: &str) -> Option<&str> {
+        self.optional_string(key).filter(|text| !text.is_empty())
+    }
+
+    /// Returns a text that is always there in lower case, for a setting whose case does not count.
+    pub fn lowercase(&self, key: &str) -> String {
+        self.string(key).to_ascii_lowercase()
+    }
+
+    /// Returns a count or a size that is always there. A negative number becomes 0.
+    pub fn count(&self, key: &str) -> usize {
+        usize::try_from(self.int(key).max(0)).unwrap_or(usize::MAX)
+    }
+
     /// Returns a boolean that is always there.
     pub fn boolean(&self, key: &str) -> bool {
         match self.get(key) {

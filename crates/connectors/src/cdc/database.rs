@@ -200,10 +200,6 @@ pub(super) fn explain(error: driver::Error) -> Error {
     }
 }
 
-pub(super) fn finding(key: &str, message: impl Into<String>) -> Finding {
-    Finding { key: key.to_owned(), message: message.into() }
-}
-
 /// Returns microseconds since 1970.
 pub(super) fn now() -> i64 {
     jiff::Timestamp::now().as_microsecond()

@@ -8,6 +8,7 @@ use super::{
     settings::{OnFailure, Settings},
     table::{Raw, Row, Table, transaction_block},
 };
+use crate::hex::uuid;
 use connect_api::{
     Result,
     record::{Header, Record, SourcePartition, SourceRecord},
@@ -55,8 +56,7 @@ pub(super) struct Events {
 impl Events {
     pub(super) fn new(settings: &Arc<Settings>) -> Self {
         let (flavor, prefix) = (settings.flavor.name(), settings.prefix.as_str());
-        let run = format!("{:032x}", rand::random::<u128>());
-        let run = [&run[..8], &run[8..12], &run[12..16], &run[16..20], &run[20..]].join("-");
+        let run = uuid(rand::random());
         let context =
             [("connectorLogicalName", prefix), ("taskId", "0"), ("connectorName", flavor), ("runId", &run)];
         let header = |(name, value): (&str, &str)| Header {

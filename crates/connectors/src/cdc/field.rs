@@ -7,13 +7,13 @@ mod text;
 mod time;
 mod vector;
 
+use crate::hex::{from_hex, to_hex};
 use base64::{
     Engine,
     engine::general_purpose::{STANDARD, URL_SAFE},
 };
 pub(super) use geometry::Shape;
 use schema::data::{Decimal, Schema, Text, Value};
-pub(super) use text::{from_hex, to_hex};
 pub(super) use time::{TimeMode, write_date, write_time};
 pub(super) use vector::Vector;
 

@@ -1,10 +1,11 @@
 //! Pure: what differs between the databases in the schemas of events and in SQL.
 
 use super::{
-    field::{Kind, named, structure, to_hex},
+    field::{Kind, named, structure},
     names::TableId,
     table::{Column, Description},
 };
+use crate::hex::to_hex;
 use connect_api::connector::Finding;
 use schema::data::Schema;
 
@@ -80,7 +81,7 @@ impl Flavor {
     pub(super) fn missing_signal_table(self, id: &TableId) -> Finding {
         let columns = "id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data varchar(2048)";
         let message = format!("names no table; run: CREATE TABLE {} ({columns});", self.table(id));
-        Finding { key: "signal.data.collection".to_owned(), message }
+        Finding::new("signal.data.collection", message)
     }
 
     /// Whether comparing the column with the text of a value agrees with `ORDER BY`.

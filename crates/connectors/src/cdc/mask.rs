@@ -1,6 +1,7 @@
 //! Pure: the settings `column.mask.*` and `column.truncate.*`.
 
-use super::{field::to_hex, names::Patterns};
+use super::names::Patterns;
+use crate::hex::to_hex;
 use connect_api::{config_def::Settings, connector::Finding};
 use ring::digest::{self, Algorithm};
 use schema::data::{Schema, Value};

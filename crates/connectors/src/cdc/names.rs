@@ -43,9 +43,8 @@ impl Patterns {
             false
         };
         let compile = |text: &str| {
-            AnchoredPattern::new(&format!("(?i){}", text.replace("\\,", ","))).map_err(|error| Finding {
-                key: key.to_owned(),
-                message: format!("has `{text}`, which is not a regular expression: {error}"),
+            AnchoredPattern::new(&format!("(?i){}", text.replace("\\,", ","))).map_err(|error| {
+                Finding::new(key, format!("has `{text}`, which is not a regular expression: {error}"))
             })
         };
         let texts = list.split(separates).map(str::trim).filter(|text| !text.is_empty());

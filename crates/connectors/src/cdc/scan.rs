@@ -2,10 +2,10 @@
 
 use super::{
     database::Database,
-    field::{from_hex, to_hex},
     flavor::Flavor,
     table::{Raw, Row, Table},
 };
+use crate::hex::{from_hex, to_hex};
 use connect_api::Result;
 use serde_json::Value as Json;
 

@@ -4,13 +4,16 @@ mod definitions;
 mod policy;
 
 use super::{
-    database::{Operation, finding},
-    field::{BinaryMode, DecimalMode, Modes, TimeMode, from_hex},
+    database::Operation,
+    field::{BinaryMode, DecimalMode, Modes, TimeMode},
     flavor::Flavor,
     mask::{self, Mask},
     names::{self, Adjustment, Filter, Patterns, TableId},
 };
-use crate::database::address::{Address, Dialect};
+use crate::{
+    database::address::{Address, Dialect},
+    hex::from_hex,
+};
 use connect_api::{config_def::Config, connector::Finding, record::SourcePartition};
 pub(super) use definitions::definition;
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -101,13 +104,12 @@ impl Settings {
         let is_postgres = flavor == Flavor::Postgres;
         let prefix = renamed(config, "topic.prefix", "database.server.name")?;
         if prefix.is_empty() || !prefix.chars().all(names::is_topic_character) {
-            return Err(finding("topic.prefix", "must be a name of letters, digits, `.`, `_` and `-`"));
+            return Err(Finding::new("topic.prefix", "must be a name of letters, digits, `.`, `_` and `-`"));
         }
         let delimiter = config.string("topic.delimiter");
         let heartbeat_prefix = optional(config, "heartbeat.topics.prefix");
         let heartbeat_prefix = heartbeat_prefix.as_deref().unwrap_or(config.string("topic.heartbeat.prefix"));
         let patterns = |key| Patterns::parse(key, config.string(key));
-        let count = |key| usize::try_from(config.int(key)).unwrap_or(1);
         let namespaces = match is_postgres {
             true => ["schema.include.list", "schema.whitelist", "schema.exclude.list", "schema.blacklist"],
             false => {
@@ -147,13 +149,13 @@ impl Settings {
             propagated_types: patterns("datatype.propagate.source.type")?,
             modes: modes(config, flavor)?,
             include_unknown: config.boolean("include.unknown.datatypes"),
-            schema_names: adjustment(&word(config, "schema.name.adjustment.mode")),
+            schema_names: adjustment(&config.lowercase("schema.name.adjustment.mode")),
             field_names: match config.boolean("sanitize.field.names") {
                 true => Adjustment::Underscore,
-                false => adjustment(&word(config, "field.name.adjustment.mode")),
+                false => adjustment(&config.lowercase("field.name.adjustment.mode")),
             },
-            on_bad_value: on_failure(&word(config, "event.converting.failure.handling.mode")),
-            on_bad_event: on_failure(&word(config, "event.processing.failure.handling.mode")),
+            on_bad_value: on_failure(&config.lowercase("event.converting.failure.handling.mode")),
+            on_bad_event: on_failure(&config.lowercase("event.processing.failure.handling.mode")),
             skipped: skipped.collect(),
             skip_unchanged: config.boolean("skip.messages.without.change"),
             tombstones: config.boolean("tombstones.on.delete"),
@@ -168,8 +170,8 @@ impl Settings {
             heartbeat_interval: config.millis("heartbeat.interval.ms").filter(|interval| !interval.is_zero()),
             heartbeat_query: optional(config, "heartbeat.action.query"),
             position_interval: config.millis("status.update.interval.ms").unwrap_or_default(),
-            batch_records: count("max.batch.size"),
-            snapshot_mode: match &*word(config, "snapshot.mode") {
+            batch_records: config.count("max.batch.size"),
+            snapshot_mode: match &*config.lowercase("snapshot.mode") {
                 "initial" | "exported" => SnapshotMode::Initial,
                 "initial_only" => SnapshotMode::InitialOnly,
                 "when_needed" => SnapshotMode::WhenNeeded,
@@ -189,8 +191,9 @@ impl Settings {
             gtid_sources,
             filters_sources: !is_postgres && config.boolean("gtid.source.filter.dml.events"),
             identities: if is_postgres { identities(config)? } else { Vec::new() },
-            chunk_rows: count("incremental.snapshot.chunk.size"),
-            deletes_watermarks: word(config, "incremental.snapshot.watermarking.strategy") == "insert_delete",
+            chunk_rows: config.count("incremental.snapshot.chunk.size"),
+            deletes_watermarks: config.lowercase("incremental.snapshot.watermarking.strategy")
+                == "insert_delete",
             delimiter: delimiter.to_owned(),
             prefix,
             config: config.clone(),
@@ -222,10 +225,6 @@ impl Settings {
     }
 }
 
-pub(super) fn word(config: &Config, key: &str) -> String {
-    config.string(key).to_ascii_lowercase()
-}
-
 pub(super) fn optional(config: &Config, key: &str) -> Option<String> {
     config.optional_string(key).filter(|text| !text.is_empty()).map(str::to_owned)
 }
@@ -233,7 +232,7 @@ pub(super) fn optional(config: &Config, key: &str) -> Option<String> {
 /// Returns a setting that had another name in Debezium 1.
 fn renamed(config: &Config, key: &str, old_key: &str) -> Result<String, Finding> {
     match (optional(config, key), optional(config, old_key)) {
-        (Some(value), Some(old)) if value != old && key != "topic.prefix" => Err(finding(
+        (Some(value), Some(old)) if value != old && key != "topic.prefix" => Err(Finding::new(
             old_key,
             format!("is the old name of {key}, which has another value; remove one of them"),
         )),
@@ -279,12 +278,12 @@ fn address(config: &Config, flavor: Flavor) -> Address {
 
 fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
     let mut modes = Modes {
-        decimal: match &*word(config, "decimal.handling.mode") {
+        decimal: match &*config.lowercase("decimal.handling.mode") {
             "double" => DecimalMode::Double,
             "string" => DecimalMode::Text,
             _ => DecimalMode::Precise,
         },
-        time: match &*word(config, "time.precision.mode") {
+        time: match &*config.lowercase("time.precision.mode") {
             "adaptive" => TimeMode::Adaptive,
             "connect" => TimeMode::Connect,
             "isostring" => TimeMode::IsoText,
@@ -292,7 +291,7 @@ fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
             "nanoseconds" => TimeMode::Nanoseconds,
             _ => TimeMode::AdaptiveTimeMicroseconds,
         },
-        binary: match &*word(config, "binary.handling.mode") {
+        binary: match &*config.lowercase("binary.handling.mode") {
             "base64" => BinaryMode::Base64,
             "base64-url-safe" => BinaryMode::Base64UrlSafe,
             "hex" => BinaryMode::Hex,
@@ -304,13 +303,13 @@ fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
         const KEY: &str = "unavailable.value.placeholder";
         let text = config.string(KEY);
         let placeholder = text.strip_prefix("hex:").map_or(Some(text.into()), from_hex);
-        modes.placeholder =
-            placeholder.ok_or_else(|| finding(KEY, "needs pairs of hexadecimal digits behind `hex:`"))?;
-        modes.hstore_as_map = word(config, "hstore.handling.mode") == "map";
-        modes.interval_as_text = word(config, "interval.handling.mode") == "string";
+        modes.placeholder = placeholder
+            .ok_or_else(|| Finding::new(KEY, "needs pairs of hexadecimal digits behind `hex:`"))?;
+        modes.hstore_as_map = config.lowercase("hstore.handling.mode") == "map";
+        modes.interval_as_text = config.lowercase("interval.handling.mode") == "string";
         modes.money_scale = config.int("money.fraction.digits").try_into().unwrap_or(2);
     } else {
-        modes.unsigned_as_decimal = word(config, "bigint.unsigned.handling.mode") == "precise";
+        modes.unsigned_as_decimal = config.lowercase("bigint.unsigned.handling.mode") == "precise";
     }
     Ok(modes)
 }
@@ -335,7 +334,7 @@ fn key_columns(text: &str) -> Result<Vec<(Patterns, String, Patterns)>, Finding>
     const KEY: &str = "message.key.columns";
     let mut all = Vec::new();
     for entry in text.split(';').map(str::trim).filter(|entry| !entry.is_empty()) {
-        let wrong = || finding(KEY, format!("has `{entry}`; write it as in public.orders:shop,number"));
+        let wrong = || Finding::new(KEY, format!("has `{entry}`; write it as in public.orders:shop,number"));
         let (tables, columns) = entry.split_once(':').ok_or_else(wrong)?;
         for column in columns.split(',').map(str::trim) {
             all.push((Patterns::parse(KEY, tables)?, column.to_owned(), Patterns::parse(KEY, column)?));
@@ -347,7 +346,7 @@ fn key_columns(text: &str) -> Result<Vec<(Patterns, String, Patterns)>, Finding>
 fn identities(config: &Config) -> Result<Vec<(Patterns, String)>, Finding> {
     const KEY: &str = "replica.identity.autoset.values";
     let identity = |entry: &String| {
-        let wrong = || finding(KEY, format!("has `{entry}`; write it as in public.orders:FULL"));
+        let wrong = || Finding::new(KEY, format!("has `{entry}`; write it as in public.orders:FULL"));
         let (tables, identity) = entry.rsplit_once(':').ok_or_else(wrong)?;
         let (word, index) = identity.trim().split_once(' ').unwrap_or((identity.trim(), ""));
         let clause = match (word.to_ascii_uppercase(), index.trim()) {
@@ -366,17 +365,17 @@ fn snapshot_queries(config: &Config) -> Result<HashMap<String, String>, Finding>
     const KEY: &str = "snapshot.select.statement.overrides";
     let queries = config.with_prefix("snapshot.select.statement.overrides.");
     if let Some(table) = queries.keys().find(|table| !config.list(KEY).contains(table)) {
-        return Err(finding(KEY, format!("must name `{table}`, or its query is not used")));
+        return Err(Finding::new(KEY, format!("must name `{table}`, or its query is not used")));
     }
     let query = |table: &String| {
-        let missing = || finding(KEY, format!("names `{table}`; put its query into {KEY}.{table}"));
+        let missing = || Finding::new(KEY, format!("names `{table}`; put its query into {KEY}.{table}"));
         Ok((table.replace('"', ""), queries.get(table).ok_or_else(missing)?.clone()))
     };
     config.list(KEY).iter().map(query).collect()
 }
 
 fn signal_table(name: &str) -> Result<TableId, Finding> {
-    let wrong = || finding("signal.data.collection", "must have two parts, as in public.signals");
+    let wrong = || Finding::new("signal.data.collection", "must have two parts, as in public.signals");
     name.replace('"', "")
         .split_once('.')
         .map(|(namespace, name)| TableId::new(namespace, name))

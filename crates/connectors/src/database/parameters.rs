@@ -208,6 +208,17 @@ pub(crate) fn judge(dialect: Dialect, name: &str, value: &str) -> Verdict {
     policy.judge(name, value)
 }
 
+/// Judges a parameter that is given as the connector's setting `key`.
+pub(crate) fn judge_setting(dialect: Dialect, key: &str, name: &str, value: &str) -> Verdict {
+    let mut verdict = judge(dialect, name, value);
+    match &mut verdict {
+        Verdict::Obeyed => {}
+        Verdict::NoEffect(notice) => notice.key = key.to_owned(),
+        Verdict::Refused(refusal) => refusal.key = key.to_owned(),
+    }
+    verdict
+}
+
 /// Returns the reference of a driver's parameters.
 #[cfg(test)]
 pub(crate) fn to_markdown(dialect: Dialect) -> String {

@@ -1,7 +1,7 @@
 //! Pure: turns a record into an action of the bulk API.
 
 use super::mapping::Mapping;
-use crate::service::{choice, endpoint, json, refusal};
+use crate::service::{choice, endpoint, refusal};
 use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
 use schema::data::{Value, View};
 use serde_json::json;
@@ -49,7 +49,7 @@ impl Layout {
         for (key, is_set) in [("write.method", upserts), ("behavior.on.null.values", deletes)] {
             if is_set && (is_data_stream || has_generated_ids) {
                 let message = "changes documents, which needs an index and ids from the keys; remove it";
-                return Err(refusal(key, message.to_owned()));
+                return Err(refusal(key, message));
             }
         }
         let flag = |all, some| TopicFlag(config.boolean(all), config.list(some).to_vec());

@@ -22,10 +22,7 @@ impl Indexes {
         let is = |word| choice::is(config, "external.resource.usage", word);
         let are_external = !is("DISABLED");
         if are_external == config.list(MAPPING).is_empty() {
-            return Err(refusal(
-                MAPPING,
-                "and `external.resource.usage` need each other; set both".to_owned(),
-            ));
+            return Err(refusal(MAPPING, "and `external.resource.usage` need each other; set both"));
         }
         let key = if are_external { "topic.to.external.resource.mapping" } else { "topic.index.map" };
         let pair = |pair: &String| match pair.split_once(':') {
@@ -41,7 +38,7 @@ impl Indexes {
             (None, None) => None,
             _ => {
                 let message = "and `data.stream.dataset` need each other; set both";
-                return Err(refusal("data.stream.type", message.to_owned()));
+                return Err(refusal("data.stream.type", message));
             }
         };
         Ok(Self {

@@ -53,7 +53,6 @@ impl Task {
         client.connect_timeout = config.millis("connection.timeout.ms").unwrap_or_default();
         client.timeout = config.millis("read.timeout.ms");
         let (indexes, password) = (Indexes::new(config)?, endpoint::secret(config, "connection.password"));
-        let size = |key| usize::try_from(config.int(key)).unwrap_or(usize::MAX);
         let skips =
             ["warn", "ignore"].iter().any(|it| choice::is(config, "behavior.on.malformed.documents", it));
         Ok(Self {
@@ -65,8 +64,8 @@ impl Task {
             layout: Layout::new(config, indexes.are_data_streams)?,
             indexes,
             prepared: HashSet::new(),
-            max_actions: size("batch.size"),
-            max_bytes: size("bulk.size.bytes"),
+            max_actions: config.count("batch.size"),
+            max_bytes: config.count("bulk.size.bytes"),
             on_invalid: OnBadRecord::new(config, config.boolean("drop.invalid.message")),
             on_malformed: OnBadRecord::new(config, skips),
         })

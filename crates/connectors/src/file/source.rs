@@ -34,7 +34,7 @@ impl connector::Connector for Connector {
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         let name = self.0.get("file").filter(|name| std::path::Path::new(name).is_dir());
-        let finding = name.map(|name| Finding { key: "file".to_owned(), message: is_folder(name) });
+        let finding = name.map(|name| Finding::new("file", is_folder(name)));
         Box::pin(async move { finding.into_iter().collect() })
     }
 

@@ -52,7 +52,7 @@ impl Task {
             .map_err(|error| refusal("firestore.url", format!("is no URL: {error}")))?;
         let session = Session::new(config, "Firestore", url, SCOPE)?;
         let project = config.optional_string("gcp.firebase.project.id").or(session.project());
-        let project = project.ok_or_else(|| refusal("gcp.firebase.project.id", "is missing".to_owned()))?;
+        let project = project.ok_or_else(|| refusal("gcp.firebase.project.id", "is missing"))?;
         let root = format!("projects/{project}/databases/{}/documents", config.string("firestore.database"));
         let connector = document::id(config.settings().get("name").map_or("", String::as_str));
         let positions =

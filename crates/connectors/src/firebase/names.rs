@@ -1,6 +1,6 @@
 //! Pure: the names under which records are stored.
 
-use crate::service::json;
+use crate::{hex::to_hex, service::json};
 use connect_api::{Error, Result, record::SinkRecord};
 use ring::digest::{SHA256, digest};
 use schema::data::{Value, View};
@@ -27,10 +27,7 @@ pub(super) fn key_text(key: View<'_>) -> Result<Option<String>> {
 /// The timestamp keeps a topic that was created again from overwriting the records of the old one.
 pub(super) fn of_place(record: &SinkRecord) -> String {
     let place = format!("{} {} {:?}", record.at, record.offset, record.record.timestamp);
-    digest(&SHA256, place.as_bytes()).as_ref()[..16].iter().fold(String::new(), |mut name, byte| {
-        let _ = write!(name, "{byte:02x}");
-        name
-    })
+    to_hex(&digest(&SHA256, place.as_bytes()).as_ref()[..16])
 }
 
 /// Writes `%` and each forbidden ASCII character as `%XX`. Different texts stay different.

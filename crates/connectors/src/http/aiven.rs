@@ -4,7 +4,10 @@ use super::{settings, sink::Task, target::Target};
 use crate::service::{choice, endpoint, refusal};
 use connect_api::{
     Result,
-    config_def::{Config, ConfigDef, Importance::High, Key, Policy, Settings, Type},
+    config_def::{
+        Config, ConfigDef, Policy, Settings,
+        keys::{choice, flag, int, optional, required, secret, text},
+    },
 };
 
 const TLS_PREFIX: &str = "http.";
@@ -12,34 +15,52 @@ const TLS_PREFIX: &str = "http.";
 const SEPARATOR: &str = "\u{7f}";
 
 pub(super) fn definition() -> ConfigDef {
-    let text = |name: &str, doc: &str| Key::new(name, Type::String).optional().doc(doc);
-    let secret = |name: &str, doc: &str| Key::new(name, Type::Password).optional().doc(doc);
-    let number = |name: &str, default: &str, doc: &str| {
-        Key::new(name, Type::Int).default(default).at_least(1).doc(doc)
-    };
-    let keys = [
-        Key::new("http.url", Type::String)
-            .non_empty()
-            .importance(High)
-            .doc("The URL that gets a POST request for each record. Certificates are set with Kafka's `ssl.*` settings behind `http.`."),
-        choice::key("http.authorization.type", &["none", "static", "oauth2"]).doc("The login. `oauth2` is the grant `client_credentials`."),
+    let keys = vec![
+        required(
+            "http.url",
+            "The URL that gets a POST request for each record. Certificates are set with Kafka's `ssl.*` settings behind `http.`.",
+        ),
+        choice(
+            "http.authorization.type",
+            &["none", "static", "oauth2"],
+            "The login. `oauth2` is the grant `client_credentials`.",
+        ),
         secret("http.headers.authorization", "The header `Authorization`, for `static`."),
-        text("http.headers.content.type", "The header `Content-Type`."),
-        secret("http.headers.additional", "More headers, as `NAME:VALUE` with commas between them. They are hidden, because they often have a token."),
-        text("oauth2.access.token.url", "The URL that issues tokens."),
-        text("oauth2.client.id", "The client's id."),
+        optional("http.headers.content.type", "The header `Content-Type`."),
+        secret(
+            "http.headers.additional",
+            "More headers, as `NAME:VALUE` with commas between them. They are hidden, because they often have a token.",
+        ),
+        optional("oauth2.access.token.url", "The URL that issues tokens."),
+        optional("oauth2.client.id", "The client's id."),
         secret("oauth2.client.secret", "The client's secret."),
-        text("oauth2.client.scope", "The scope of the token."),
-        choice::key("oauth2.client.authorization.mode", &["header", "url"])
-            .doc("Whether id and secret are sent with Basic authentication, or in the form."),
-        Key::new("oauth2.response.token.property", Type::String).default("access_token").doc("The field of the response that has the token."),
-        Key::new("batching.enabled", Type::Boolean).default("false").doc("Whether a request has several records."),
-        number("batch.max.size", "500", "Maximum number of records in such a request. They have the same partition."),
-        text("batch.prefix", "The text before its records."),
-        text("batch.suffix", "The text behind them. Default: a line break."),
-        text("batch.separator", "The text between them. Default: a line break."),
-        choice::key("decimal.format", &["BASE64", "NUMERIC"]).doc("Whether decimals are Base64 or numbers, as with `JsonConverter`."),
-        number("http.timeout", "30", "Maximum time for a request, in seconds.").at_most(86_400),
+        optional("oauth2.client.scope", "The scope of the token."),
+        choice(
+            "oauth2.client.authorization.mode",
+            &["header", "url"],
+            "Whether id and secret are sent with Basic authentication, or in the form.",
+        ),
+        text(
+            "oauth2.response.token.property",
+            "access_token",
+            "The field of the response that has the token.",
+        ),
+        flag("batching.enabled", false, "Whether a request has several records."),
+        int(
+            "batch.max.size",
+            500,
+            "Maximum number of records in such a request. They have the same partition.",
+        )
+        .at_least(1),
+        optional("batch.prefix", "The text before its records."),
+        optional("batch.suffix", "The text behind them. Default: a line break."),
+        optional("batch.separator", "The text between them. Default: a line break."),
+        choice(
+            "decimal.format",
+            &["BASE64", "NUMERIC"],
+            "Whether decimals are Base64 or numbers, as with `JsonConverter`.",
+        ),
+        int("http.timeout", 30, "Maximum time for a request, in seconds.").at_least(1).at_most(86_400),
     ];
     let mut policy = Policy::new()
         .obey(["http.ssl.*"])
@@ -61,7 +82,7 @@ pub(super) fn definition() -> ConfigDef {
     ] {
         policy = policy.refuse_unless(key, allowed, "tokens are requested as RFC 6749 says; remove it");
     }
-    keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(policy).with_review(|settings| {
+    ConfigDef::of(keys).with_policy(policy).with_review(|settings| {
         let mut tls = settings.clone();
         tls.retain(|key, _| is_of_tls(key));
         endpoint::review_tls(TLS_PREFIX, &tls)
@@ -80,7 +101,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
 fn translate(config: &Config) -> Result<Settings> {
     let given = config.settings();
     let login = |word| choice::is(config, "http.authorization.type", word);
-    let required = |key: &str| {
+    let for_login = |key: &str| {
         let missing = || {
             refusal(
                 key,
@@ -98,21 +119,15 @@ fn translate(config: &Config) -> Result<Settings> {
         .map(str::to_owned)
         .collect();
     if headers.iter().any(|header| !header.contains(':')) {
-        return Err(refusal(
-            "http.headers.additional",
-            "has a header that does not look like `NAME:VALUE`".to_owned(),
-        ));
+        return Err(refusal("http.headers.additional", "has a header that does not look like `NAME:VALUE`"));
     }
     headers.extend(
         endpoint::text(config, "http.headers.content.type").map(|kind| format!("Content-Type:{kind}")),
     );
     if login("static") {
-        headers.push(format!("Authorization:{}", required("http.headers.authorization")?));
+        headers.push(format!("Authorization:{}", for_login("http.headers.authorization")?));
     } else if !endpoint::secret(config, "http.headers.authorization").is_empty() {
-        return Err(refusal(
-            "http.headers.authorization",
-            "is set; choose http.authorization.type=static".to_owned(),
-        ));
+        return Err(refusal("http.headers.authorization", "is set; choose http.authorization.type=static"));
     }
     let (headers, timeout) = (headers.join(SEPARATOR), (config.int("http.timeout") * 1000).to_string());
     let exact = |key: &str, default| given.get(key).map_or(default, String::as_str);
@@ -133,12 +148,12 @@ fn translate(config: &Config) -> Result<Settings> {
         own.extend(defaults.map(|(key, default)| (key, exact(key, default))));
     }
     if login("oauth2") {
-        Target::parse("oauth2.access.token.url", required("oauth2.access.token.url")?)?;
+        Target::parse("oauth2.access.token.url", for_login("oauth2.access.token.url")?)?;
         own.extend([
             ("auth.type", "OAUTH2"),
-            ("oauth2.token.url", required("oauth2.access.token.url")?),
-            ("oauth2.client.id", required("oauth2.client.id")?),
-            ("oauth2.client.secret", required("oauth2.client.secret")?),
+            ("oauth2.token.url", for_login("oauth2.access.token.url")?),
+            ("oauth2.client.id", for_login("oauth2.client.id")?),
+            ("oauth2.client.secret", for_login("oauth2.client.secret")?),
             ("oauth2.client.scope", exact("oauth2.client.scope", "")),
             ("oauth2.client.auth.mode", config.string("oauth2.client.authorization.mode")),
             ("oauth2.token.property", config.string("oauth2.response.token.property")),

@@ -61,7 +61,7 @@ impl Task {
         for key in ["headers", "sensitive.headers"] {
             let all = endpoint::secret(config, key).split(config.string("header.separator"));
             for header in all.filter(|header| !header.trim().is_empty()) {
-                let wrong = || refusal(key, "has a header that does not look like `NAME:VALUE`".to_owned());
+                let wrong = || refusal(key, "has a header that does not look like `NAME:VALUE`");
                 let (name, value) = header.split_once(':').ok_or_else(wrong)?;
                 headers.push((name.trim().to_owned(), value.trim().to_owned()));
             }
@@ -71,10 +71,7 @@ impl Task {
             .find(|it| choice::is(config, "request.method", it.as_str()));
         let target = Target::parse("http.api.url", config.string("http.api.url"))?;
         if config.boolean("ssl.enabled") && !target.server.is_https() {
-            return Err(refusal(
-                "http.api.url",
-                "must begin with `https://`, since ssl.enabled is true".to_owned(),
-            ));
+            return Err(refusal("http.api.url", "must begin with `https://`, since ssl.enabled is true"));
         }
         Ok(Self {
             settings: config.settings().clone(),
@@ -84,7 +81,7 @@ impl Task {
             headers,
             login: Login::new(config)?,
             format,
-            max_records: usize::try_from(config.int("batch.max.size")).unwrap_or(1),
+            max_records: config.count("batch.max.size"),
             on_tombstone: config.string("behavior.on.null.values").to_lowercase(),
             on_error: OnBadRecord::new(config, !choice::is(config, "behavior.on.error", "fail")),
             reporter: Reporter::new(config),

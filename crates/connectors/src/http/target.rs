@@ -17,10 +17,7 @@ impl Target {
         let end = text[authority..].find(['/', '?']).map_or(text.len(), |end| authority + end);
         let (server, path) = text.split_at(end);
         if server.contains("${") {
-            return Err(refusal(
-                key,
-                "has a placeholder in its host; only the path and the query can".to_owned(),
-            ));
+            return Err(refusal(key, "has a placeholder in its host; only the path and the query can"));
         }
         let server = Url::parse(server).map_err(|error| refusal(key, format!("is no URL: {error}")))?;
         let slash = if path.starts_with('/') { "" } else { "/" };

@@ -43,7 +43,7 @@ impl MissingTable {
                 ("table.whitelist", format!("there is no table `{wanted}`{advice}"))
             }
         };
-        Finding { key: key.to_owned(), message }
+        Finding::new(key, message)
     }
 
     /// Says what the connector waits for.

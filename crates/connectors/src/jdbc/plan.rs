@@ -220,10 +220,8 @@ impl Rules {
         let missing = |key: &str, names: &[String]| {
             let missing: Vec<String> =
                 names.iter().filter(|name| table.column(name).is_none()).cloned().collect();
-            (!missing.is_empty()).then(|| Finding {
-                key: key.to_owned(),
-                message: format!("the table `{name}` has no column {}", list(&missing)),
-            })
+            (!missing.is_empty())
+                .then(|| Finding::new(key, format!("the table `{name}` has no column {}", list(&missing))))
         };
         [missing("pk.fields", keys), missing("fields.whitelist", &self.fields)].into_iter().flatten()
     }

@@ -31,7 +31,7 @@ pub(crate) struct Access {
 impl Access {
     fn new(config: &Config) -> Result<Self, Finding> {
         let address = Address::parse(config.string("connection.url"));
-        let mut address = address.map_err(|error| finding("connection.url", error.to_string()))?;
+        let mut address = address.map_err(|error| Finding::new("connection.url", error.to_string()))?;
         address.parameters.extend(driver_settings(config.settings()));
         address.user = optional(config, "connection.user").or(address.user);
         address.password = config
@@ -43,7 +43,7 @@ impl Access {
                 dialect: address.dialect,
                 always: config.string("quote.sql.identifiers").eq_ignore_ascii_case("always"),
             },
-            zone: zone(config.string("db.timezone")).map_err(|reason| finding("db.timezone", reason))?,
+            zone: zone(config.string("db.timezone")).map_err(|reason| Finding::new("db.timezone", reason))?,
             attempts: u32::try_from(config.int("connection.attempts")).unwrap_or(1),
             backoff: config.millis("connection.backoff.ms").unwrap_or_default(),
             address,
@@ -62,10 +62,6 @@ fn driver_settings(settings: &Settings) -> impl Iterator<Item = (String, String)
     with_prefix(settings, "connection.").into_iter().filter(move |(key, _)| !is_own(key))
 }
 
-fn finding(key: &str, message: impl Into<String>) -> Finding {
-    Finding { key: key.to_owned(), message: message.into() }
-}
-
 fn zone(name: &str) -> Result<Zone, String> {
     if matches!(name, "UTC" | "Etc/UTC" | "GMT" | "Z") {
         return Ok(Zone::new(TimeZone::UTC));
@@ -77,8 +73,4 @@ fn zone(name: &str) -> Result<Zone, String> {
 
 fn optional(config: &Config, key: &str) -> Option<String> {
     config.optional_string(key).map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
-}
-
-fn lower(config: &Config, key: &str) -> String {
-    config.string(key).to_ascii_lowercase()
 }

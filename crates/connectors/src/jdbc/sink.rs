@@ -62,7 +62,7 @@ impl SinkConnector {
                 Some(_) if self.settings.auto_evolve => {}
                 Some(found) => findings.extend(self.settings.rules.mismatches(&table, &found)),
                 None if self.settings.auto_create => {}
-                None => findings.push(Finding { key: "auto.create".to_owned(), message: no_table(&table) }),
+                None => findings.push(Finding::new("auto.create", no_table(&table))),
             }
         }
         Ok(findings)
@@ -100,7 +100,7 @@ impl Connector for SinkConnector {
             return Vec::new();
         };
         let key = if rules.key_mode == KeyMode::None { "topics" } else { "pk.fields" };
-        vec![Finding { key: key.to_owned(), message: reason.to_string() }]
+        vec![Finding::new(key, reason.to_string())]
     }
 }
 

@@ -38,7 +38,7 @@ pub(crate) fn explain(error: DatabaseError) -> Error {
 /// The setting to blame for an error while connecting.
 pub(crate) fn finding(error: &DatabaseError) -> Finding {
     let key = if error.class == ErrorClass::Authentication { "connection.user" } else { "connection.url" };
-    Finding { key: key.to_owned(), message: error.message.clone() }
+    Finding::new(key, error.message.clone())
 }
 
 fn select(settings: &Source, rows: Rows, order: Order) -> Select {

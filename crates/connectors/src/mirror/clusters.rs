@@ -101,8 +101,8 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
     match (own.contains_key("bootstrap.servers"), side, config.clients()) {
         (true, ..) => Ok(own),
         (_, Side::Target, Some(worker)) => Ok(connection(&worker.producer).into_iter().chain(own).collect()),
-        (_, Side::Target, None) => Err(refusal("target.cluster.bootstrap.servers", "is missing".to_owned())),
-        (_, Side::Source, _) => Err(refusal("source.cluster.bootstrap.servers", "is missing".to_owned())),
+        (_, Side::Target, None) => Err(refusal("target.cluster.bootstrap.servers", "is missing")),
+        (_, Side::Source, _) => Err(refusal("source.cluster.bootstrap.servers", "is missing")),
     }
 }
 
@@ -132,7 +132,7 @@ pub(super) async fn target(config: &Config) -> Result<Admin> {
         if cluster_id(&written) != cluster_id(&target) {
             let message = "is not the cluster to which the worker writes; run the worker on the target, or set \
                            producer.override.bootstrap.servers";
-            return Err(refusal("target.cluster.bootstrap.servers", message.to_owned()));
+            return Err(refusal("target.cluster.bootstrap.servers", message));
         }
     }
     Ok(target)

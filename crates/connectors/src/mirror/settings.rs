@@ -1,11 +1,11 @@
 //! The settings of the three connectors. People give all of them the same, so each accepts those of the others.
 
 use super::clusters;
-use crate::service::choice;
 use connect_api::config_def::{
     ConfigDef,
     Importance::{High, Low},
     Key, Policy, Type,
+    keys::{choice, flag, list, long, text},
 };
 
 pub(super) fn source() -> ConfigDef {
@@ -50,10 +50,6 @@ fn definition(
         .with_review(clusters::review)
 }
 
-fn flag(name: &str, default: bool, doc: &str) -> Key {
-    Key::new(name, Type::Boolean).default(default.to_string()).doc(doc)
-}
-
 fn interval(name: &str, default: &str, doc: &str) -> Key {
     Key::new(name, Type::Long)
         .default(default)
@@ -62,7 +58,7 @@ fn interval(name: &str, default: &str, doc: &str) -> Key {
 }
 
 fn patterns(name: &str, default: &str, doc: &str) -> Key {
-    Key::new(name, Type::List).default(default).doc(format!("Regular expressions for {doc}."))
+    list(name, default, &format!("Regular expressions for {doc}."))
 }
 
 fn old_name(name: &str, new: &str) -> Key {
@@ -79,12 +75,17 @@ fn replicas(name: &str, of: &str, default: u8) -> Key {
 fn common() -> Vec<Key> {
     vec![
         flag("enabled", true, "Whether the connector has tasks.").importance(Low),
-        Key::new("source.cluster.alias", Type::String).default("source").importance(High).doc(
+        text(
+            "source.cluster.alias",
+            "source",
             "Name of the source cluster. Its address and login are client settings behind `source.cluster.`, such as `source.cluster.bootstrap.servers`.",
+        )
+        .importance(High),
+        text(
+            "target.cluster.alias",
+            "target",
+            "Name of the target cluster. Its client settings are behind `target.cluster.`. Default: those of the worker.",
         ),
-        Key::new("target.cluster.alias", Type::String)
-            .default("target")
-            .doc("Name of the target cluster. Its client settings are behind `target.cluster.`. Default: those of the worker."),
         Key::new("replication.policy.class", Type::Class)
             .default("org.apache.kafka.connect.mirror.DefaultReplicationPolicy")
             .one_of(&[
@@ -94,9 +95,13 @@ fn common() -> Vec<Key> {
             ])
             .importance(High)
             .doc("The default puts the source's alias before the name of each topic. `IdentityReplicationPolicy` keeps the names."),
-        Key::new("replication.policy.separator", Type::String).default(".").importance(Low).doc("The text behind that alias."),
-        flag("replication.policy.internal.topic.separator.enabled", true, "Whether the names of internal topics use that separator, too.")
-            .importance(Low),
+        text("replication.policy.separator", ".", "The text behind that alias.").importance(Low),
+        flag(
+            "replication.policy.internal.topic.separator.enabled",
+            true,
+            "Whether the names of internal topics use that separator, too.",
+        )
+        .importance(Low),
     ]
 }
 
@@ -105,7 +110,9 @@ fn topic_keys() -> Vec<Key> {
         patterns("topics", ".*", "the topics to copy").importance(High),
         patterns("topics.exclude", r"mm2.*\.internal, .*\.replica, __.*", "the topics to leave out"),
         old_name("topics.blacklist", "topics.exclude"),
-        choice::key("offset-syncs.topic.location", &["source", "target"]).doc(
+        choice(
+            "offset-syncs.topic.location",
+            &["source", "target"],
             "The cluster with the topic of offset syncs. With `target`, nothing is written to the source.",
         ),
         replicas("offset-syncs.topic.replication.factor", "that topic", 3),
@@ -130,8 +137,11 @@ fn source_keys() -> Vec<Key> {
             "the settings to leave out",
         ),
         old_name("config.properties.blacklist", "config.properties.exclude"),
-        choice::key("use.defaults.from", &["target", "source"])
-            .doc("The cluster whose defaults hold for settings that a topic does not have itself."),
+        choice(
+            "use.defaults.from",
+            &["target", "source"],
+            "The cluster whose defaults hold for settings that a topic does not have itself.",
+        ),
         flag(
             "sync.topic.acls.enabled",
             true,
@@ -139,11 +149,13 @@ fn source_keys() -> Vec<Key> {
         ),
         interval("sync.topic.acls.interval.seconds", "600", "these copies"),
         flag("emit.offset-syncs.enabled", true, "Whether offset syncs are written. Checkpoints need them."),
-        Key::new("offset.lag.max", Type::Long)
-            .default("100")
-            .at_least(0)
-            .importance(Low)
-            .doc("Number of records after which an offset sync is written at once, and not within a second."),
+        long(
+            "offset.lag.max",
+            100,
+            "Number of records after which an offset sync is written at once, and not within a second.",
+        )
+        .at_least(0)
+        .importance(Low),
     ]
 }
 

@@ -43,7 +43,7 @@ impl Topics {
         if policy.keeps_names && clusters::cluster_id(&source) == clusters::cluster_id(&target) {
             let message =
                 "has the id of the target, so each record would be copied to its own topic without end";
-            return Err(refusal("source.cluster.bootstrap.servers", message.to_owned()));
+            return Err(refusal("source.cluster.bootstrap.servers", message));
         }
         Ok(Self {
             filter: Filter::topics(config)?,

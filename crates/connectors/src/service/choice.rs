@@ -2,22 +2,12 @@
 
 use connect_api::{
     Error,
-    config_def::{Config, Key, Type, Value},
+    config_def::{Config, tolerates_errors},
     connector::SinkReply,
     record::SinkRecord,
 };
 
-/// Returns a setting that takes one of these words, in upper or lower case. The first is the default.
-pub(crate) fn key(name: &str, words: &'static [&'static str]) -> Key {
-    Key::new(name, Type::String).default(words[0]).check(move |value| match value {
-        Value::String(text) if !words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
-            Err(format!("String must be one of (case insensitive): {}", words.join(", ")))
-        }
-        _ => Ok(()),
-    })
-}
-
-/// Whether such a setting has this word.
+/// Whether a setting has this word, in any case.
 pub(crate) fn is(config: &Config, key: &str, word: &str) -> bool {
     config.string(key).eq_ignore_ascii_case(word)
 }
@@ -35,9 +25,7 @@ impl OnBadRecord {
     /// `skips` says that a setting of the sink asks to skip. If the worker skips, too, it does so, since it counts the record and
     /// keeps it in the dead letter queue.
     pub(crate) fn new(config: &Config, skips: bool) -> Self {
-        let tolerance = config.settings().get("errors.tolerance");
-        let worker_skips = tolerance.is_some_and(|it| it.trim().eq_ignore_ascii_case("all"));
-        if skips && !worker_skips { Self::Warn } else { Self::Reject }
+        if skips && !tolerates_errors(config.settings()) { Self::Warn } else { Self::Reject }
     }
 
     /// Treats `records[index]`.

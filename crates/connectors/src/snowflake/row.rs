@@ -1,10 +1,13 @@
 //! Pure: turns a record into a line of JSON, whose members are the columns.
 
 use super::names;
-use crate::service::json::{self, Json};
+use crate::{
+    hex::to_hex,
+    service::json::{self, Json},
+};
 use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
 use schema::data::Value;
-use std::{collections::BTreeMap, fmt::Write};
+use std::collections::BTreeMap;
 
 /// Maximum size of the rows in one request.
 pub(super) const MAX_REQUEST_BYTES: usize = 4_000_000;
@@ -127,12 +130,7 @@ fn scalar(json: &mut Json<'_>, value: &Value) -> Result<()> {
         (Value::Decimal(number), _) if number.precision() > MAX_PRECISION => {
             json.string(&number.to_plain_string());
         }
-        (Value::Bytes(bytes), _) => {
-            json.string(&bytes.as_slice().iter().fold(String::new(), |mut hex, byte| {
-                let _ = write!(hex, "{byte:02x}");
-                hex
-            }));
-        }
+        (Value::Bytes(bytes), _) => json.string(&to_hex(bytes.as_slice())),
         (Value::Float32(_) | Value::Float64(_), _) if value.as_f64().is_some_and(f64::is_infinite) => {
             json.string(if value.as_f64() > Some(0.0) { "Inf" } else { "-Inf" });
         }

@@ -14,7 +14,7 @@ use crate::service::refusal;
 use client::TopicPartition;
 use connect_api::{
     Error, Result,
-    config_def::{Config, Settings},
+    config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Durable, Finding, SinkReply, SinkTask, Step},
     record::SinkRecord,
 };
@@ -202,10 +202,8 @@ fn report_refused_rows(channel: &mut Channel, status: &ChannelStatus, settings: 
     let message = format!(
         "Snowflake has refused {count} rows of the channel {name}: {last_error}; `SELECT * FROM ERROR_TABLE({table})` shows them"
     );
-    let tolerates =
-        settings.get("errors.tolerance").is_some_and(|value| value.trim().eq_ignore_ascii_case("all"));
     // The count at the start includes rows that an earlier task has failed for.
-    if tolerates || known.is_none() {
+    if tolerates_errors(settings) || known.is_none() {
         tracing::warn!("{message}");
         return Ok(());
     }

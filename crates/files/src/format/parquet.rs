@@ -11,6 +11,8 @@ mod read;
 mod tree;
 mod write;
 
+use connect_api::config_def::keys;
+
 pub(super) use read::ParquetReader;
 pub(super) use write::ParquetWriter;
 
@@ -25,7 +27,7 @@ pub(crate) enum Precision {
 
 impl Precision {
     pub(crate) fn key() -> connect_api::config_def::Key {
-        crate::settings::choice(
+        keys::choice(
             "time.precision.mode",
             &["adaptive", "connect"],
             "How Parquet's times in microseconds and nanoseconds are read. `adaptive` gives integers in that unit. `connect` gives Connect's times and timestamps, which are cut to milliseconds.",
@@ -33,10 +35,6 @@ impl Precision {
     }
 
     pub(crate) fn new(config: &connect_api::config_def::Config) -> Self {
-        if crate::settings::chosen(config, "time.precision.mode") == "connect" {
-            Self::Milliseconds
-        } else {
-            Self::Exact
-        }
+        if config.lowercase("time.precision.mode") == "connect" { Self::Milliseconds } else { Self::Exact }
     }
 }

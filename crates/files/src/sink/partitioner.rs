@@ -1,8 +1,11 @@
 //! Confluent's partitioners, which choose the folder of a record.
 
-use crate::settings::{choice, chosen, given, list, number, optional, refusal, simple_name, text, zone};
+use crate::settings::{given, number, refusal, simple_name, zone};
 use connect_api::{
-    config_def::{Config, Key},
+    config_def::{
+        Config, Key,
+        keys::{choice, list, optional, text},
+    },
     record::Record,
 };
 use java::SimpleDateFormat;
@@ -98,7 +101,7 @@ impl Partitioner {
                 ));
             }
         };
-        let clock = match chosen(config, "timestamp.extractor").as_str() {
+        let clock = match config.lowercase("timestamp.extractor").as_str() {
             "record" => Clock::Record,
             "recordfield" => Clock::Field(config.string("timestamp.field").to_owned()),
             _ => Clock::Wall,

@@ -7,16 +7,17 @@ use super::{
 };
 use crate::{
     format::{WriteFormat, avro},
-    settings::{
-        Condition, choice, chosen, count, define, flag, given, number, optional, refusal, required,
-        simple_name, text, tolerates_errors, with_conditions,
-    },
+    settings::{Condition, flag, given, number, refusal, simple_name, with_conditions},
     store::{Access, Location},
 };
 use client::TopicPartition;
 use connect_api::{
     Error, Result,
-    config_def::{Config, ConfigDef, Importance, Key, Type},
+    config_def::{
+        Config, ConfigDef, Importance, Key, Type,
+        keys::{choice, optional, required, text},
+        tolerates_errors,
+    },
 };
 use parquet::basic::Compression;
 use schema::avro::Style;
@@ -146,7 +147,7 @@ pub(super) fn definition(target: Target) -> ConfigDef {
             "use behavior.on.null.values=fail with errors.tolerance=all",
         )
         .refuse(["topic.capture.groups.regex"], "rename topics with RegexRouter");
-    with_conditions(define(keys, policy), CONDITIONS)
+    with_conditions(ConfigDef::of(keys).with_policy(policy), CONDITIONS)
 }
 
 pub(crate) fn unknown_format(name: &str) -> Error {
@@ -160,7 +161,8 @@ impl Plan {
     pub(super) fn new(config: &Config, target: Target) -> Result<Self> {
         let (root, mut access) = target.locate(config)?;
         let (format, mut extension) = format(config, target)?;
-        let mut gzip = (chosen(config, compression_key(target)) == "gzip").then(flate2::Compression::default);
+        let mut gzip =
+            (config.lowercase(compression_key(target)) == "gzip").then(flate2::Compression::default);
         if gzip.is_some() && matches!(format, WriteFormat::Avro(_) | WriteFormat::Parquet(_)) {
             return Err(refusal(
                 compression_key(target),
@@ -172,7 +174,7 @@ impl Plan {
             gzip = gzip.map(|default| {
                 config.int("s3.compression.level").try_into().map_or(default, flate2::Compression::new)
             });
-            access.s3.part_size = count(config, "s3.part.size");
+            access.s3.part_size = config.count("s3.part.size");
             access.s3.has_conditional_writes = config.boolean("enable.conditional.writes");
             access.s3.encryption = encryption(config)?;
         }
@@ -210,19 +212,19 @@ impl Plan {
             gzip,
             extension,
             file_delimiter: config.string("file.delim").to_owned(),
-            offset_width: count(config, "filename.offset.zero.pad.width"),
+            offset_width: config.count("filename.offset.zero.pad.width"),
             partitioner,
             flush_size: config.int("flush.size").unsigned_abs(),
             rotate_interval_ms,
             schedule_ms: positive("rotate.schedule.interval.ms"),
             max_open_files: if has_one_folder { 1 } else { max_open_files },
-            compatibility: match chosen(config, "schema.compatibility").as_str() {
+            compatibility: match config.lowercase("schema.compatibility").as_str() {
                 "none" => Compatibility::None,
                 "forward" => Compatibility::Forward,
                 _ => Compatibility::Backward,
             },
-            ignores_tombstones: chosen(config, "behavior.on.null.values") == "ignore",
-            tolerates_errors: tolerates_errors(config),
+            ignores_tombstones: config.lowercase("behavior.on.null.values") == "ignore",
+            tolerates_errors: tolerates_errors(config.settings()),
         })
     }
 
@@ -250,7 +252,7 @@ impl Plan {
 fn format(config: &Config, target: Target) -> Result<(WriteFormat, String)> {
     let (format, extension) = match simple_name(config.string("format.class")) {
         "JsonFormat" => (
-            WriteFormat::Json { has_numeric_decimals: chosen(config, "json.decimal.format") == "numeric" },
+            WriteFormat::Json { has_numeric_decimals: config.lowercase("json.decimal.format") == "numeric" },
             ".json",
         ),
         "CsvFormat" => (WriteFormat::Csv, ".csv"),
@@ -267,12 +269,12 @@ fn format(config: &Config, target: Target) -> Result<(WriteFormat, String)> {
                 enhanced: config.boolean("enhanced.avro.schema.support"),
                 optional_map_keys: config.boolean("allow.optional.map.keys"),
             };
-            let codec =
-                avro::Codec::parse(&chosen(config, "avro.codec")).expect("the setting has one of the names");
+            let codec = avro::Codec::parse(&config.lowercase("avro.codec"))
+                .expect("the setting has one of the names");
             (WriteFormat::Avro(avro::Encoding::new(codec, style)), ".avro")
         }
         "ParquetFormat" => {
-            let (codec, extension) = match chosen(config, "parquet.codec").as_str() {
+            let (codec, extension) = match config.lowercase("parquet.codec").as_str() {
                 "snappy" => (Compression::SNAPPY, ".snappy.parquet"),
                 "gzip" => (Compression::GZIP(Default::default()), ".gz.parquet"),
                 "zstd" => (Compression::ZSTD(Default::default()), ".zstd.parquet"),

@@ -1,12 +1,15 @@
 //! The settings with which Confluent's connectors name their store.
 
 use crate::{
-    settings::{given, optional, refusal, required},
+    settings::{given, refusal},
     store::{Access, Location, hdfs, s3},
 };
 use connect_api::{
     Result,
-    config_def::{Config, Key, Policy},
+    config_def::{
+        Config, Key, Policy,
+        keys::{optional, required},
+    },
 };
 
 /// A family of Confluent's connectors.

@@ -3,10 +3,17 @@
 use super::plan::{Plan, Selection};
 use crate::{
     format::{ReadFormat, csv, json, lines, parquet::Precision, text::Charset},
-    settings::{choice, chosen, count, define, list, number, refusal, required, simple_name, text},
+    settings::{number, refusal, simple_name},
     sink::Target,
 };
-use connect_api::{Result, config_def::Config, plugin::ConnectorPlugin};
+use connect_api::{
+    Result,
+    config_def::{
+        Config, ConfigDef,
+        keys::{choice, list, required, text},
+    },
+    plugin::ConnectorPlugin,
+};
 use java::regex::AnchoredPattern;
 use schema::data::Schema;
 use std::sync::Arc;
@@ -60,11 +67,15 @@ fn plugin(class: &str, target: Target) -> ConnectorPlugin {
         .without_effect(["behavior.on.error"], "the other files go on after a bad one; see errors.tolerance")
         .refuse_unless("format.bytearray.separator", &["", "\\n"], "only lines can be read")
         .refuse_unless("format.json.schema.enable", &["false"], "JSON is read without schemas");
-    super::plugin(class, define(keys, policy), Arc::new(move |config| plan(config, target)))
+    super::plugin(
+        class,
+        ConfigDef::of(keys).with_policy(policy),
+        Arc::new(move |config| plan(config, target)),
+    )
 }
 
 fn plan(config: &Config, target: Target) -> Result<Plan> {
-    let is_backup = chosen(config, "mode") == "restore_backup";
+    let is_backup = config.lowercase("mode") == "restore_backup";
     let selection = match (is_backup, config.list("topic.regex.list")) {
         (true, []) => Selection::Backup(config.string("file.delim").to_owned()),
         (true, _) => return Err(refusal("topic.regex.list", "needs mode=GENERIC")),
@@ -94,7 +105,7 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
     let mut plan = Plan::new(config, target.root_key(), selection, format);
     (plan.roots, plan.access) = (vec![root.join(config.string("topics.dir"))], access);
     plan.scan_interval = config.millis(interval_key(target)).unwrap_or_default();
-    plan.batch_size = count(config, "record.batch.max.size");
+    plan.batch_size = config.count("record.batch.max.size");
     Ok(plan)
 }
 

@@ -9,15 +9,15 @@ use crate::{
         parquet::Precision,
         text::Charset,
     },
-    settings::{
-        Condition, choice, chosen, count, define, flag, given, list, number, optional, refusal, required,
-        simple_name, text, with_conditions,
-    },
+    settings::{Condition, flag, given, number, refusal, simple_name, with_conditions},
     store::{Access, Location, hdfs, s3},
 };
 use connect_api::{
     Result,
-    config_def::{Config, Key, Policy, Type},
+    config_def::{
+        Config, ConfigDef, Key, Policy, Type,
+        keys::{choice, list, optional, required, text},
+    },
     plugin::ConnectorPlugin,
 };
 use java::regex::Pattern;
@@ -107,7 +107,7 @@ pub(super) fn plugin() -> ConnectorPlugin {
     ));
     super::plugin(
         "com.github.mmolimar.kafka.connect.fs.FsSourceConnector",
-        with_conditions(define(keys, policy()), CONDITIONS),
+        with_conditions(ConfigDef::of(keys).with_policy(policy()), CONDITIONS),
         Arc::new(plan),
     )
 }
@@ -274,7 +274,7 @@ fn plan(config: &Config) -> Result<Plan> {
     };
     (plan.scan_interval, plan.max_scans) = (config.millis(interval).unwrap_or_default(), max_scans);
     plan.is_recursive = config.boolean("policy.recursive");
-    if let size @ 1.. = count(config, "file_reader.batch_size") {
+    if let size @ 1.. = config.count("file_reader.batch_size") {
         plan.batch_size = size;
     }
     plan.cleanup = cleanup(config, &plan.roots)?;
@@ -290,7 +290,7 @@ fn plan(config: &Config) -> Result<Plan> {
 
 fn cleanup(config: &Config, roots: &[Location]) -> Result<Cleanup> {
     const KEY: &str = "policy.cleanup.move";
-    Ok(match chosen(config, "policy.cleanup").as_str() {
+    Ok(match config.lowercase("policy.cleanup").as_str() {
         "delete" => Cleanup::Delete,
         "move" => {
             let folder =
@@ -380,7 +380,7 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
             trims_end: is_set("ignore_trailing_whitespaces"),
             keeps_carriage_returns: false,
         },
-        skipped_lines: count(config, &delimited("rows_to_skip")),
+        skipped_lines: config.count(&delimited("rows_to_skip")),
         has_header: is_set("header"),
         comment,
         tolerates_comments: comment.is_none(),

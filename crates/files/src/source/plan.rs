@@ -3,12 +3,12 @@
 use super::spooldir::Envelope;
 use crate::{
     format::ReadFormat,
-    settings::{count, now_ms, number, refusal, tolerates_errors},
+    settings::{now_ms, number, refusal},
     store::{Access, Entry, Location, if_found},
 };
 use connect_api::{
     Result,
-    config_def::{Config, Key},
+    config_def::{Config, Key, tolerates_errors},
 };
 use java::{
     regex::{AnchoredPattern, Pattern},
@@ -137,13 +137,13 @@ impl Plan {
             scan_interval: Duration::ZERO,
             max_scans: None,
             min_age: Duration::ZERO,
-            settle_time: Duration::from_millis(count(config, "file.settle.ms") as u64),
+            settle_time: Duration::from_millis(config.count("file.settle.ms") as u64),
             forget_time: config.int("file.forget.ms").try_into().ok().map(Duration::from_millis),
             batch_size: 2000,
             cleanup: Cleanup::Keep,
             error_cleanup: Cleanup::Keep,
             halts_on_error: false,
-            tolerates_errors: tolerates_errors(config),
+            tolerates_errors: tolerates_errors(config.settings()),
             envelope: None,
         }
     }

@@ -14,15 +14,15 @@ use crate::{
         text::Charset,
         typed::Dates,
     },
-    settings::{
-        Condition, choice, chosen, count, define, flag, given, list, number, optional, refusal, required,
-        text, with_conditions, zone,
-    },
+    settings::{Condition, flag, given, number, refusal, with_conditions, zone},
     store::{Entry, Location},
 };
 use connect_api::{
     Result,
-    config_def::{Config, Key, Policy},
+    config_def::{
+        Config, ConfigDef, Key, Policy,
+        keys::{choice, list, optional, required, text},
+    },
     plugin::ConnectorPlugin,
     record::{Header, Record},
 };
@@ -51,7 +51,7 @@ pub(super) fn plugins() -> Vec<ConnectorPlugin> {
             format!("com.github.jcustenborder.kafka.connect.spooldir.SpoolDir{class:?}SourceConnector");
         super::plugin(
             &name,
-            with_conditions(define(keys(class), policy()), CONDITIONS),
+            with_conditions(ConfigDef::of(keys(class)).with_policy(policy()), CONDITIONS),
             Arc::new(move |config| plan(config, class)),
         )
     };
@@ -189,7 +189,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
         }
     };
     let mut plan = Plan::new(config, "input.path", selection, format(config, class)?);
-    plan.cleanup = match chosen(config, "cleanup.policy").as_str() {
+    plan.cleanup = match config.lowercase("cleanup.policy").as_str() {
         "none" => Cleanup::Keep,
         "delete" => Cleanup::Delete,
         policy => moved("finished.path", policy == "movebydate")?,
@@ -200,7 +200,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
     plan.halts_on_error = config.boolean("halt.on.error");
     plan.min_age = config.millis("file.minimum.age.ms").unwrap_or_default();
     plan.scan_interval = config.millis("empty.poll.wait.ms").unwrap_or_default();
-    plan.batch_size = count(config, "batch.size");
+    plan.batch_size = config.count("batch.size");
     plan.order =
         config.list("files.sort.attributes").iter().map(|name| order(name)).collect::<Result<_>>()?;
     plan.envelope = Some(Envelope::new(config, class)?);
@@ -278,7 +278,7 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
 fn csv_options(config: &Config) -> csv::Options {
     let character = |key| u8::try_from(config.int(key)).ok().filter(|code| *code != 0);
     let is_given = |key: &str| config.settings().contains_key(key);
-    let nulls = chosen(config, "csv.null.field.indicator");
+    let nulls = config.lowercase("csv.null.field.indicator");
     let empty =
         |kind: &str| if nulls == kind || nulls == "both" { Empty::Null } else { Empty::Text(String::new()) };
     let quote = character("csv.quote.char");
@@ -294,7 +294,7 @@ fn csv_options(config: &Config) -> csv::Options {
         },
         detects_separator: !is_given("csv.separator.char"),
         tries_backslash: has_escape && !is_given("csv.escape.char"),
-        skipped_lines: count(config, "csv.skip.lines"),
+        skipped_lines: config.count("csv.skip.lines"),
         has_header: config.boolean("csv.first.row.as.header"),
         empty: [empty("empty_separators"), empty("empty_quotes")],
         ..csv::Options::default()
@@ -319,7 +319,7 @@ const OFFSET_HEADER: usize = 5;
 
 impl Envelope {
     fn new(config: &Config, class: Class) -> Result<Self> {
-        let time = match (chosen(config, "timestamp.mode").as_str(), given(config, "timestamp.field")) {
+        let time = match (config.lowercase("timestamp.mode").as_str(), given(config, "timestamp.field")) {
             ("field", Some(field)) => Time::Field(field.to_owned()),
             ("field", None) => return Err(refusal("timestamp.field", "is needed for timestamp.mode=FIELD")),
             ("file_time", _) => Time::File,

@@ -3,10 +3,10 @@
 use super::{
     Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary, warn_skipped,
 };
-use crate::settings::{flag, given, optional, refusal};
+use crate::settings::{flag, given, refusal};
 use bytes::Bytes;
 use connect_api::{
-    config_def::{Config, Key},
+    config_def::{Config, Key, keys::optional},
     connector::Step,
 };
 use hdfs_native::{Client, ClientBuilder, HdfsError, WriteOptions, client::FileStatus, file::FileReader};

@@ -7,10 +7,13 @@ use super::{
     credentials::{self, Keys, Provider},
     if_found, next_part,
 };
-use crate::settings::{flag, given, optional, refusal, secret, text};
+use crate::settings::{flag, given, refusal};
 use bytes::Bytes;
 use connect_api::{
-    config_def::{Config, Key},
+    config_def::{
+        Config, Key,
+        keys::{optional, secret, text},
+    },
     connector::Step,
 };
 use object_store::{

@@ -1,6 +1,7 @@
 //! Converts geometric values. Most become Well-Known Binary (WKB).
 
-use super::{bytes, from_hex, named, structure};
+use super::{bytes, named, structure};
+use crate::hex::from_hex;
 use schema::data::{Schema, Value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,17 +1,6 @@
-//! Reads PostgreSQL's text forms of arrays, `hstore`, `money`, bits and bytes.
+//! Reads PostgreSQL's text forms of arrays, `hstore`, `money` and bits.
 
 use schema::data::Decimal;
-
-pub(crate) fn to_hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
-}
-
-pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: u8| u8::try_from(char::from(byte).to_digit(16)?).ok();
-    let byte = |pair: &[u8]| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?);
-    text.as_bytes().chunks(2).map(byte).collect()
-}
 
 /// Returns little-endian bytes, without zeros at the end.
 pub(super) fn bits(digits: &str) -> Vec<u8> {

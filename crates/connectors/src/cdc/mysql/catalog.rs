@@ -2,11 +2,11 @@
 
 use super::{
     super::{
-        database::{finding, records, rows},
+        database::{records, rows},
         field::{Kind, Shape, Vector},
         flavor::Flavor,
         names::TableId,
-        settings::{SnapshotMode, word},
+        settings::SnapshotMode,
         table::{Column, Description},
     },
     connection::Mysql,
@@ -135,7 +135,7 @@ impl Mysql {
         }
         let problems = problems
             .into_iter()
-            .map(|problem| finding("database.hostname", format!("names a server {problem}")));
+            .map(|problem| Finding::new("database.hostname", format!("names a server {problem}")));
         Ok(problems.chain(self.check_tables().await?).collect())
     }
 
@@ -149,7 +149,7 @@ impl Mysql {
             tables.into_iter().map(|[database, name, reason]| (TableId::new(&database, &name), reason));
         let captured = tables.filter(|(id, _)| self.settings.captures(id));
         Ok(captured
-            .map(|(id, reason)| finding("table.exclude.list", format!("must name `{id}`, {reason}")))
+            .map(|(id, reason)| Finding::new("table.exclude.list", format!("must name `{id}`, {reason}")))
             .collect())
     }
 
@@ -168,7 +168,7 @@ impl Mysql {
         };
         let has_snapshot = settings.snapshot_mode != SnapshotMode::NoData;
         let locks =
-            has_snapshot && !self.is_mariadb && word(&settings.config, "snapshot.locking.mode") != "none";
+            has_snapshot && !self.is_mariadb && settings.config.lowercase("snapshot.locking.mode") != "none";
         let needs = [
             ("SELECT", has(&["SELECT"], false)),
             (
@@ -190,10 +190,11 @@ impl Mysql {
             let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
             let sql =
                 format!("GRANT {} ON *.* TO {}@{}", missing.join(", "), SQL.quote(user), SQL.quote(host));
-            findings.push(finding("database.user", format!("lacks privileges; run: {sql};")));
+            findings.push(Finding::new("database.user", format!("lacks privileges; run: {sql};")));
         }
         if self.variable("server_id").await? == Some(self.server_id.to_string()) {
-            findings.push(finding("database.server.id", "is the id of the server itself; choose another"));
+            findings
+                .push(Finding::new("database.server.id", "is the id of the server itself; choose another"));
         }
         if let Some(id) = &settings.signal_table
             && self.describe_table(id).await?.is_none()

@@ -2,18 +2,20 @@
 
 use super::{
     super::{
-        database::{Change, Database, Entry, Origin, TextRow, explain, finding, now, records, rows},
-        field::to_hex,
+        database::{Change, Database, Entry, Origin, TextRow, explain, now, records, rows},
         flavor::Flavor,
         names::TableId,
-        settings::{Settings, word},
+        settings::Settings,
         table::{Description, Raw},
     },
     gtid::GtidSet,
     log::{Header, Log, Server},
     position::Position,
 };
-use crate::database::driver::mysql::text::{Binlog, BinlogStart, LogError, TextSession};
+use crate::{
+    database::driver::mysql::text::{Binlog, BinlogStart, LogError, TextSession},
+    hex::to_hex,
+};
 use connect_api::{
     Error, Result,
     connector::{Finding, Step},
@@ -163,14 +165,16 @@ impl Mysql {
             let [file, pos] = self.visible_end().await?;
             return self.position(&file, &pos, String::new()).await;
         }
-        let is_locked = word(&self.settings.config, "snapshot.locking.mode") != "none";
+        let is_locked = self.settings.config.lowercase("snapshot.locking.mode") != "none";
         let lock = if is_locked { Some(self.lock().await?) } else { None };
         let position = self.end_of_log().await?;
         // Only a transaction in the set of GTIDs is sure to be visible.
         if !is_locked && position.gtids.is_none() {
-            return Err(
-                finding("snapshot.locking.mode", "can be `none` only with gtid_mode=ON; remove it").into()
-            );
+            return Err(Finding::new(
+                "snapshot.locking.mode",
+                "can be `none` only with gtid_mode=ON; remove it",
+            )
+            .into());
         }
         self.begin_transaction().await?;
         if let Some(mut session) = lock {

@@ -1,5 +1,6 @@
 //! Pure: global transaction identifiers (GTIDs), and sets of them.
 
+use crate::hex::uuid;
 use std::{collections::BTreeMap, fmt};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,11 +80,6 @@ impl GtidSet {
                 .iter()
                 .all(|(domain, last)| self.domains.get(domain).is_some_and(|own| own.1 >= last.1))
     }
-}
-
-pub(super) fn uuid(number: u128) -> String {
-    let hex = format!("{number:032x}");
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }
 
 impl Gtid {

@@ -5,9 +5,9 @@ use super::{
         field::{write_date, write_time},
         table::{Raw, Row},
     },
-    Input, gtid, json,
+    Input, json,
 };
-use crate::database::cell::SECOND;
+use crate::{database::cell::SECOND, hex::uuid};
 use bytes::BytesMut;
 use std::{
     fmt::Write,
@@ -98,7 +98,7 @@ impl Charset {
             Self::Utf32 => {
                 bytes.as_chunks().0.iter().map(|four| char::from_u32(u32::from_be_bytes(*four))).collect()
             }
-            Self::Uuid => Some(gtid::uuid(u128::from_be_bytes(bytes.try_into().ok()?))),
+            Self::Uuid => Some(uuid(u128::from_be_bytes(bytes.try_into().ok()?))),
             Self::Address => match <[u8; 4]>::try_from(bytes) {
                 Ok(short) => Some(Ipv4Addr::from(short).to_string()),
                 Err(_) => Some(Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),

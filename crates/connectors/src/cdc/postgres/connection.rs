@@ -5,7 +5,7 @@ use super::{
         database::{Database, Entry, Operation, Origin, TextRow, explain, now, records, rows},
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
-        settings::{Settings, word},
+        settings::Settings,
         table::Description,
     },
     pgoutput::{self, Message},
@@ -215,7 +215,7 @@ impl Postgres {
             show_lsn(slot.confirmed),
             show_lsn(known)
         );
-        if word(&self.settings.config, "offset.mismatch.strategy") == "trust_offset" {
+        if self.settings.config.lowercase("offset.mismatch.strategy") == "trust_offset" {
             return Ok(Some(format!(
                 "{moved}; if nothing was lost, set offset.mismatch.strategy=trust_slot"
             )));

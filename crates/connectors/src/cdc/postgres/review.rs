@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        database::{Operation, finding, records},
+        database::{Operation, records},
         flavor::Flavor,
         names::TableId,
     },
@@ -48,7 +48,7 @@ impl Postgres {
                 "ALTER PUBLICATION {} SET (publish = 'insert, update, delete, truncate')",
                 SQL.quote(self.publication())
             );
-            findings.push(finding(
+            findings.push(Finding::new(
                 "publication.name",
                 format!("leaves out operations; name them in skipped.operations, or run: {sql};"),
             ));
@@ -68,7 +68,7 @@ impl Postgres {
                 tables.iter().filter(lacks_key).map(|table| SQL.full_rows(&table.id)).collect();
             if !statements.is_empty() {
                 let problem = "has tables whose updates and deletes cannot be captured, because the log lacks their keys";
-                findings.push(finding("table.include.list", format!("{problem}; {}", run(statements))));
+                findings.push(Finding::new("table.include.list", format!("{problem}; {}", run(statements))));
             }
         }
 
@@ -79,7 +79,7 @@ impl Postgres {
                     "r" => format!("run: ALTER TABLE {} SET LOGGED;", SQL.table(&id)),
                     _ => "name the tables behind it".to_owned(),
                 };
-                findings.push(finding(
+                findings.push(Finding::new(
                     "table.include.list",
                     format!("names `{id}`, whose changes are not in the log; {advice}"),
                 ));

@@ -2,9 +2,9 @@
 
 use super::{
     super::{
-        database::{finding, records, rows},
+        database::{records, rows},
         flavor::Flavor,
-        settings::{SnapshotMode, word},
+        settings::SnapshotMode,
     },
     catalog::Candidate,
     connection::Postgres,
@@ -84,7 +84,7 @@ impl Postgres {
     /// Returns the statement that creates or completes the publication, and the tables that it adds.
     fn publish<'a>(&self, tables: &'a [Candidate], exists: bool) -> Option<(String, Vec<&'a Candidate>)> {
         let (name, mode) =
-            (SQL.quote(self.publication()), word(&self.settings.config, "publication.autocreate.mode"));
+            (SQL.quote(self.publication()), self.settings.config.lowercase("publication.autocreate.mode"));
         let mut added: Vec<_> =
             tables.iter().filter(|table| !table.is_published && self.would_publish(table)).collect();
         if mode != "all_tables" {
@@ -149,7 +149,7 @@ impl Postgres {
         let [wal_level, may_replicate, is_superuser, may_create, user, free_slots, more_slots] =
             records(self, FACTS).await?.pop().unwrap_or_default();
         let mut findings = Vec::new();
-        let mut note = |key: &str, message: String| findings.push(finding(key, message));
+        let mut note = |key: &str, message: String| findings.push(Finding::new(key, message));
         let restart = |problem: &str, setting: &str| {
             format!("names a server {problem}; run: ALTER SYSTEM SET {setting}; and restart the server")
         };
@@ -188,7 +188,7 @@ impl Postgres {
             );
         }
         let Some((sql, added)) = self.publish(&tables, exists) else { return Ok((findings, None)) };
-        let mode = word(&self.settings.config, "publication.autocreate.mode");
+        let mode = self.settings.config.lowercase("publication.autocreate.mode");
         let may_publish =
             mode != "all_tables" && (exists || may_create == "t") && added.iter().all(|table| table.is_owned);
         if mode == "disabled" || is_superuser != "t" && !may_publish {
@@ -220,7 +220,10 @@ impl Postgres {
         };
         let advice =
             format!("choose another name, or stop that client, or run: SELECT pg_terminate_backend({pid});");
-        Ok(Some(finding("slot.name", format!("names a slot that is in use by the process {pid}; {advice}"))))
+        Ok(Some(Finding::new(
+            "slot.name",
+            format!("names a slot that is in use by the process {pid}; {advice}"),
+        )))
     }
 
     fn check_slot(&self, slot: &Slot) -> Option<String> {
@@ -252,8 +255,10 @@ impl Postgres {
         let grants: Vec<_> =
             tables.iter().filter(is_read).filter(|table| !table.may_select).map(grant).collect();
         if !grants.is_empty() {
-            findings
-                .push(finding("database.user", format!("may not read all captured tables; {}", run(grants))));
+            findings.push(Finding::new(
+                "database.user",
+                format!("may not read all captured tables; {}", run(grants)),
+            ));
         }
         if !settings.follows_log() {
             return Ok(findings);
@@ -266,14 +271,14 @@ impl Postgres {
             is_signal(table) || !settings.tables.include.is_empty() && settings.captures(&table.id)
         };
         let named: Vec<_> = tables.iter().filter(is_named).collect();
-        let is_filtered = word(&settings.config, "publication.autocreate.mode") == "filtered";
+        let is_filtered = settings.config.lowercase("publication.autocreate.mode") == "filtered";
         let is_missing =
             |table: &&Candidate| !table.is_published && !table.is_partition && !table.is_partitioned;
         let missing: Vec<_> = named.iter().copied().filter(is_missing).collect();
         if exists && !is_filtered && !missing.is_empty() {
             let sql =
                 format!("ALTER PUBLICATION {} ADD TABLE {}", SQL.quote(self.publication()), list(&missing));
-            findings.push(finding(
+            findings.push(Finding::new(
                 "table.include.list",
                 format!("names tables that the publication lacks; run: {sql};"),
             ));
@@ -296,7 +301,7 @@ impl Postgres {
                 "names `{}`, whose changes are published under the names of its partitions; {advice}",
                 root.id
             );
-            findings.push(finding("table.include.list", message));
+            findings.push(Finding::new("table.include.list", message));
         }
         Ok(findings)
     }

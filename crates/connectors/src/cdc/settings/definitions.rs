@@ -1,57 +1,24 @@
 //! Declares the settings that the connectors obey.
 
 use super::{super::flavor::Flavor, policy};
-use connect_api::config_def::{ConfigDef, Importance, Key, Type, Value};
+use connect_api::config_def::{
+    ConfigDef, Importance, Key, Type, Value,
+    keys::{choice, flag, int, list, optional, required, secret, text},
+};
 
 pub(crate) fn definition(flavor: Flavor) -> ConfigDef {
-    let groups = [
-        ("Connection", connection(flavor)),
-        ("Replication", if flavor == Flavor::Postgres { postgres() } else { mysql(flavor) }),
-        ("Filters", filters(flavor)),
-        ("Snapshots", snapshots()),
-        ("Events", events()),
-        ("Types", types(flavor)),
-    ];
-    let mut definition = ConfigDef::new();
-    for (name, keys) in groups {
-        for (key, order) in keys.into_iter().zip(1..) {
-            definition = definition.define(key.group(name, order));
-        }
-    }
+    let definition = ConfigDef::new()
+        .define_group("Connection", connection(flavor))
+        .define_group("Replication", if flavor == Flavor::Postgres { postgres() } else { mysql(flavor) })
+        .define_group("Filters", filters(flavor))
+        .define_group("Snapshots", snapshots())
+        .define_group("Events", events())
+        .define_group("Types", types(flavor));
     policy::apply(definition, flavor)
 }
 
-fn text(name: &str, default: &str, doc: &str) -> Key {
-    Key::new(name, Type::String).default(default).doc(doc)
-}
-
-fn required(name: &str, doc: &str) -> Key {
-    Key::new(name, Type::String).importance(Importance::High).non_empty().doc(doc)
-}
-
-fn flag(name: &str, default: bool, doc: &str) -> Key {
-    Key::new(name, Type::Boolean).default(default.to_string()).doc(doc)
-}
-
-fn number(name: &str, default: i64, min: i64, doc: &str) -> Key {
-    Key::new(name, Type::Int).default(default.to_string()).at_least(min).doc(doc)
-}
-
-/// A setting that is one of some words, whatever their case. The first is the default.
-fn choice(name: &str, words: &'static [&'static str], doc: &str) -> Key {
-    text(name, words[0], doc).check(move |value| match value {
-        Value::String(text) if !words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
-            Err(format!("String must be one of: {}", words.join(", ")))
-        }
-        _ => Ok(()),
-    })
-}
-
 fn old_name(name: &str, new: &str) -> Key {
-    Key::new(name, Type::String)
-        .optional()
-        .importance(Importance::Low)
-        .doc(format!("The old name of `{new}`."))
+    optional(name, &format!("The old name of `{new}`.")).importance(Importance::Low)
 }
 
 fn connection(flavor: Flavor) -> Vec<Key> {
@@ -65,30 +32,27 @@ fn connection(flavor: Flavor) -> Vec<Key> {
         .importance(Importance::High),
         old_name("database.server.name", "topic.prefix"),
         required("database.hostname", "The host of the database server."),
-        number("database.port", port, 1, "Its port.").at_most(65_535),
+        int("database.port", port, "Its port.").at_least(1).at_most(65_535),
         required("database.user", "The user's name in the database."),
-        Key::new("database.password", Type::Password)
-            .optional()
-            .importance(Importance::High)
-            .doc("The user's password."),
+        secret("database.password", "The user's password.").importance(Importance::High),
         text(
             "database.initial.statements",
             "",
             "Statements for each new connection that runs queries, separated by `;`.",
         ),
-        number(
+        int(
             "errors.max.retries",
             -1,
-            -1,
             "How often in a row to connect again before the task fails. -1 has no limit.",
-        ),
-        number("max.batch.size", 2048, 1, "Maximum number of records in a poll."),
-        number(
+        )
+        .at_least(-1),
+        int("max.batch.size", 2048, "Maximum number of records in a poll.").at_least(1),
+        int(
             "status.update.interval.ms",
             10_000,
-            1,
             "How often the position in the log is committed while no captured table changes.",
-        ),
+        )
+        .at_least(1),
     ]
 }
 
@@ -127,7 +91,9 @@ fn postgres() -> Vec<Key> {
             false,
             "Creates the publication so that the changes of partitions count as those of their partitioned table.",
         ),
-        Key::new("replica.identity.autoset.values", Type::List).default("").doc(
+        list(
+            "replica.identity.autoset.values",
+            "",
             "Sets the replica identity of captured tables at each start, as in `public.orders:FULL,public.log.*:INDEX NAME`. The user must own them.",
         ),
         text(
@@ -140,37 +106,25 @@ fn postgres() -> Vec<Key> {
 }
 
 fn mysql(flavor: Flavor) -> Vec<Key> {
-    let optional = |name, kind, doc: &str| Key::new(name, kind).optional().doc(doc);
     let mut keys = vec![
-        optional(
-            "database.server.id",
-            Type::Long,
-            "The connector's id as a replica. No other replica may have it. Random if unset.",
-        )
-        .at_least(1)
-        .at_most(u32::MAX.into()),
+        Key::new("database.server.id", Type::Long)
+            .optional()
+            .doc("The connector's id as a replica. No other replica may have it. Random if unset.")
+            .at_least(1)
+            .at_most(u32::MAX.into()),
         optional(
             "database.ssl.mode",
-            Type::String,
             "`disabled`, `preferred` (if unset), `required`, `verify_ca` or `verify_identity`. `database.serverSslCert` names a PEM file to trust.",
         ),
-        optional(
-            "connect.timeout.ms",
-            Type::String,
-            "How long an attempt to connect may take. Ten seconds if unset.",
-        ),
+        optional("connect.timeout.ms", "How long an attempt to connect may take. Ten seconds if unset."),
         choice(
             "snapshot.locking.mode",
             &["minimal", "minimal_percona", "minimal_percona_no_table_locks", "extended", "none"],
             "On MySQL, writes wait for a moment while a snapshot begins. `none` takes no lock and needs GTIDs; a change of that moment can then \
              follow a row that has it already. MariaDB needs no lock.",
         ),
-        number(
-            "snapshot.lock.timeout.ms",
-            10_000,
-            0,
-            "How long to wait for that lock before the next attempt.",
-        ),
+        int("snapshot.lock.timeout.ms", 10_000, "How long to wait for that lock before the next attempt.")
+            .at_least(0),
         flag(
             "include.schema.changes",
             true,
@@ -257,24 +211,45 @@ fn snapshots() -> Vec<Key> {
              all rows when the log has a gap, and `always` at each start. `exported` is an old name of `initial`. `never`, `schema_only`, \
              `recovery` and `schema_only_recovery` mean `no_data`.",
         ),
-        text("snapshot.include.collection.list", "", "Regular expressions for the captured tables that the snapshot reads. Empty for all."),
-        Key::new("snapshot.select.statement.overrides", Type::List).default("").doc(
+        text(
+            "snapshot.include.collection.list",
+            "",
+            "Regular expressions for the captured tables that the snapshot reads. Empty for all.",
+        ),
+        list(
+            "snapshot.select.statement.overrides",
+            "",
             "Tables that the snapshot reads with a query of yours. It stands in this setting's name with `.` and the table behind it.",
         ),
         text("signal.data.collection", "", "The table whose new rows start and stop incremental snapshots."),
-        Key::new("signal.enabled.channels", Type::List)
-            .default("source")
-            .one_of(&["source", "kafka", "jmx", "in-process", "file"])
-            .doc("Where signals come from: `source` is that table, and `kafka` a topic. There are no other channels."),
-        text("signal.kafka.topic", "", "The topic with signals, whose key is `topic.prefix`. Default: `PREFIX-signal`."),
+        list(
+            "signal.enabled.channels",
+            "source",
+            "Where signals come from: `source` is that table, and `kafka` a topic. There are no other channels.",
+        )
+        .one_of(&["source", "kafka", "jmx", "in-process", "file"]),
+        text(
+            "signal.kafka.topic",
+            "",
+            "The topic with signals, whose key is `topic.prefix`. Default: `PREFIX-signal`.",
+        ),
         text(
             "signal.kafka.bootstrap.servers",
             "",
             "The cluster of that topic, with a consumer's settings behind `signal.consumer.`. Default: the worker's.",
         ),
-        text("signal.kafka.groupId", "kafka-signal", "The group at whose offsets a connector that moves over from Debezium goes on."),
-        flag("read.only", false, "Whether incremental snapshots write no watermarks. Without a signal table, they never do."),
-        number("incremental.snapshot.chunk.size", 1024, 1, "Rows that an incremental snapshot reads at once."),
+        text(
+            "signal.kafka.groupId",
+            "kafka-signal",
+            "The group at whose offsets a connector that moves over from Debezium goes on.",
+        ),
+        flag(
+            "read.only",
+            false,
+            "Whether incremental snapshots write no watermarks. Without a signal table, they never do.",
+        ),
+        int("incremental.snapshot.chunk.size", 1024, "Rows that an incremental snapshot reads at once.")
+            .at_least(1),
         choice(
             "incremental.snapshot.watermarking.strategy",
             &["insert_insert", "insert_delete"],
@@ -288,9 +263,12 @@ fn events() -> Vec<Key> {
     const FAILURES: &[&str] = &["fail", "warn", "skip", "ignore"];
     vec![
         flag("tombstones.on.delete", true, "Sends a tombstone after each delete."),
-        Key::new("skipped.operations", Type::List).default("t").one_of(&["c", "u", "d", "t", "none"]).doc(
+        list(
+            "skipped.operations",
+            "t",
             "Operations without events: `c` (insert), `u` (update), `d` (delete), `t` (truncate), or `none`.",
-        ),
+        )
+        .one_of(&["c", "u", "d", "t", "none"]),
         flag(
             "skip.messages.without.change",
             false,
@@ -307,12 +285,12 @@ fn events() -> Vec<Key> {
             "Sends `BEGIN` and `END` records, and fills the field `transaction`.",
         ),
         flag("extended.headers.enabled", true, "Adds the headers `__debezium.context.*`."),
-        number(
+        int(
             "heartbeat.interval.ms",
             0,
-            0,
             "Time between two heartbeat records. 0 sends none; the log is released all the same.",
-        ),
+        )
+        .at_least(0),
         text("heartbeat.action.query", "", "A statement that runs with each heartbeat."),
         text("topic.delimiter", ".", "What separates the parts of a topic's name.").non_empty(),
         text(
@@ -385,8 +363,12 @@ fn types(flavor: Flavor) -> Vec<Key> {
     if flavor == Flavor::Postgres {
         keys.extend([
             choice("hstore.handling.mode", &["json", "map"], "`hstore` as `json` text or as `map`."),
-            choice("interval.handling.mode", &["numeric", "string"], "Intervals as microseconds (`numeric`) or in ISO 8601 (`string`)."),
-            number("money.fraction.digits", 2, 0, "The scale of `money`.").at_most(18),
+            choice(
+                "interval.handling.mode",
+                &["numeric", "string"],
+                "Intervals as microseconds (`numeric`) or in ISO 8601 (`string`).",
+            ),
+            int("money.fraction.digits", 2, "The scale of `money`.").at_least(0).at_most(18),
             text(
                 "unavailable.value.placeholder",
                 "__debezium_unavailable_value",

@@ -159,13 +159,7 @@ fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
     let dialect = if flavor == Flavor::Postgres { Dialect::Postgres } else { Dialect::Mysql };
     let judge = |(key, value): (&String, &String)| {
         let name = parameter(key).filter(|_| !known.knows(key))?;
-        let mut verdict = parameters::judge(dialect, name, value);
-        match &mut verdict {
-            Verdict::Obeyed => {}
-            Verdict::NoEffect(notice) => notice.key.clone_from(key),
-            Verdict::Refused(refusal) => refusal.key.clone_from(key),
-        }
-        Some(verdict)
+        Some(parameters::judge_setting(dialect, key, name, value))
     };
     let mut verdicts: Vec<_> = settings.iter().filter_map(judge).collect();
     let consumer = Policy::new().include(SIGNAL_CONSUMER, client::properties::consumer_policy());

@@ -2,193 +2,139 @@
 
 use super::{Mode, driver_settings, zone};
 use crate::database::{address::Address, cell::Granularity, column::NumericMapping, parameters};
-use connect_api::config_def::{ConfigDef, Importance, Key, Policy, Refusal, Settings, Type, Value, Verdict};
-
-fn key(name: &str, kind: Type, importance: Importance, doc: &str) -> Key {
-    Key::new(name, kind).importance(importance).doc(doc)
-}
-
-/// Rejects a text that is not one of these words, whatever their case.
-fn word(allowed: &'static [&'static str]) -> impl Fn(&Value) -> Result<(), String> + Send + Sync {
-    move |value| match value {
-        Value::String(text) if !allowed.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
-            Err(format!("String must be one of: {}", allowed.join(", ")))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Adds the settings under one heading, in their order.
-fn group(mut definition: ConfigDef, name: &str, keys: Vec<Key>) -> ConfigDef {
-    for (key, order) in keys.into_iter().zip(1..) {
-        definition = definition.define(key.group(name, order));
-    }
-    definition
-}
+use connect_api::config_def::{
+    ConfigDef,
+    Importance::{High, Low},
+    Key, Policy, Refusal, Settings, Type, Value, Verdict,
+    keys::{choice, flag, int, list, long, optional, secret, text},
+};
 
 fn access_keys() -> Vec<Key> {
-    use Importance::{High, Low, Medium};
     vec![
-        key(
-            "connection.url",
-            Type::String,
-            High,
-            "The database as a JDBC URL, such as jdbc:postgresql://localhost:5432/shop, jdbc:mysql://localhost/shop, \
-             jdbc:mariadb://localhost/shop or jdbc:sqlite:/var/lib/shop.db. Options such as sslmode follow after `?`.",
-        ),
-        key("connection.user", Type::String, High, "The user's name in the database.").optional(),
-        key("connection.password", Type::Password, High, "The user's password.").optional(),
-        key("connection.attempts", Type::Int, Low, "How often to try to connect before the failure is reported.")
-            .default("3")
+        Key::new("connection.url", Type::String)
+            .importance(High)
+            .doc("The database as a JDBC URL, such as jdbc:postgresql://localhost:5432/shop, jdbc:mysql://localhost/shop, \
+             jdbc:mariadb://localhost/shop or jdbc:sqlite:/var/lib/shop.db. Options such as sslmode follow after `?`."),
+        optional("connection.user", "The user's name in the database.").importance(High),
+        secret("connection.password", "The user's password.").importance(High),
+        int("connection.attempts", 3, "How often to try to connect before the failure is reported.")
+            .importance(Low)
             .at_least(1),
-        key("connection.backoff.ms", Type::Long, Low, "Time between two attempts to connect.")
-            .default("10000")
+        long("connection.backoff.ms", 10_000, "Time between two attempts to connect.")
+            .importance(Low)
             .at_least(0),
-        key(
+        text(
             "dialect.name",
-            Type::String,
-            Low,
+            "",
             "Accepted for Confluent's connector. The address says which database it is.",
         )
-        .default(""),
-        key(
+        .importance(Low),
+        text(
             "db.timezone",
-            Type::String,
-            Medium,
+            "UTC",
             "The time zone of times that the database shows without one, such as Europe/Berlin. On MySQL and MariaDB, that is also `TIMESTAMP`.",
         )
-        .default("UTC")
         .check(|value| match value {
             Value::String(name) => zone(name).map(drop),
             _ => Ok(()),
         }),
-        key(
+        choice(
             "quote.sql.identifiers",
-            Type::String,
-            Medium,
+            &["always", "never"],
             "`always` quotes names of tables and columns, so that their case counts. `never` leaves simple names as they are.",
-        )
-        .default("always")
-        .check(word(&["always", "never"])),
+        ),
     ]
 }
 
 /// Defines settings of Confluent's connector that the policy names or refuses, so that forms still show them.
 fn accepted(names: &[&str]) -> Vec<Key> {
     let doc = "Accepted for configurations of Confluent's connector. It has no effect here, or only some values are allowed.";
-    names.iter().map(|name| key(name, Type::String, Importance::Low, doc).optional()).collect()
+    names.iter().map(|name| optional(name, doc).importance(Low)).collect()
 }
 
 /// Returns the settings of `JdbcSourceConnector`.
 pub(crate) fn source_definition() -> ConfigDef {
-    use Importance::{High, Low, Medium};
     let database = [
-        key("table.whitelist", Type::List, Medium, "Tables to copy, by name. Empty for all.").default(""),
-        key("table.blacklist", Type::List, Medium, "Tables not to copy, by name.").default(""),
-        key(
+        list("table.whitelist", "", "Tables to copy, by name. Empty for all."),
+        list("table.blacklist", "", "Tables not to copy, by name."),
+        list(
             "table.include.list",
-            Type::List,
-            Medium,
+            "",
             "Tables to copy: regular expressions that fit the whole of SCHEMA.TABLE.",
-        )
-        .default(""),
-        key(
+        ),
+        list(
             "table.exclude.list",
-            Type::List,
-            Medium,
+            "",
             "Tables not to copy: regular expressions that fit the whole of SCHEMA.TABLE.",
-        )
-        .default(""),
-        key("catalog.pattern", Type::String, Medium, "Catalogs whose tables are copied; `%` is any text.").optional(),
-        key("schema.pattern", Type::String, High, "Schemas whose tables are copied; `%` is any text.").optional(),
-        key("table.types", Type::List, Low, "Kinds of tables to copy: TABLE, VIEW.").default("TABLE"),
-        key("numeric.precision.mapping", Type::Boolean, Low, "Deprecated: use numeric.mapping=precision_only.")
-            .default("false"),
-        key(
+        ),
+        optional("catalog.pattern", "Catalogs whose tables are copied; `%` is any text."),
+        optional("schema.pattern", "Schemas whose tables are copied; `%` is any text.").importance(High),
+        list("table.types", "TABLE", "Kinds of tables to copy: TABLE, VIEW.").importance(Low),
+        flag("numeric.precision.mapping", false, "Deprecated: use numeric.mapping=precision_only.")
+            .importance(Low),
+        optional(
             "numeric.mapping",
-            Type::String,
-            Low,
             "What becomes of NUMERIC and DECIMAL columns. `none`: Connect's Decimal. `precision_only`: columns without decimals \
              become integers where they fit. `best_fit`: those with decimals become FLOAT64 too, if they have fewer than 19 \
              digits. `best_fit_eager_double`: whatever their digits.",
         )
-        .optional()
-        .check(word(NumericMapping::NAMES)),
+        .importance(Low)
+        .one_of_any_case(NumericMapping::NAMES),
     ];
     let mode = vec![
-        key(
-            "mode",
-            Type::String,
-            High,
-            "How new rows are found. `bulk` copies whole tables each time. `incrementing` finds new rows by a column that only \
+        text("mode", "", "How new rows are found. `bulk` copies whole tables each time. `incrementing` finds new rows by a column that only \
              grows. `timestamp` finds new and changed rows by the time of their last change. `timestamp+incrementing` uses both, \
-             and so repeats the fewest rows after a restart.",
-        )
-        .default("")
-        .check(word(Mode::NAMES)),
-        key(
+             and so repeats the fewest rows after a restart.")
+            .importance(High)
+            .one_of_any_case(Mode::NAMES),
+        text(
             "incrementing.column.name",
-            Type::String,
-            Medium,
+            "",
             "The column that only grows. Empty for the one that the database numbers itself.",
-        )
-        .default(""),
-        key("incrementing.column.mapping", Type::List, Medium, "The column by table: PATTERN:COLUMN.").default(""),
-        key(
+        ),
+        list("incrementing.column.mapping", "", "The column by table: PATTERN:COLUMN."),
+        list(
             "timestamp.column.name",
-            Type::List,
-            Medium,
+            "",
             "Columns with the time of the last change. The first that is not null counts.",
+        ),
+        list("timestamp.columns.mapping", "", "The columns by table: PATTERN:[COLUMN|COLUMN]."),
+        Key::new("timestamp.initial", Type::Long)
+            .importance(Low)
+            .doc("Where to begin if nothing was copied yet, in milliseconds since 1970. -1 is the time of the first start. Unset: with the oldest row.")
+            .optional(),
+        flag("validate.non.null", true, "Refuses tables whose ordering columns can be null.").importance(Low),
+        text("query", "", "A query to copy in place of tables. It can have conditions of its own. Its records go to the topic topic.prefix."),
+        secret("query.masked", "The same as query, but not shown anywhere."),
+        text(
+            "query.suffix",
+            "",
+            "Text for the end of each query, such as `LIMIT 1000`. In the mode timestamp, rows with the time of the last one exceed a limit.",
         )
-        .default(""),
-        key("timestamp.columns.mapping", Type::List, Medium, "The columns by table: PATTERN:[COLUMN|COLUMN].").default(""),
-        key(
-            "timestamp.initial",
-            Type::Long,
-            Low,
-            "Where to begin if nothing was copied yet, in milliseconds since 1970. -1 is the time of the first start. Unset: with the oldest row.",
-        )
-        .optional(),
-        key("validate.non.null", Type::Boolean, Low, "Refuses tables whose ordering columns can be null.").default("true"),
-        key(
-            "query",
-            Type::String,
-            Medium,
-            "A query to copy in place of tables. It can have conditions of its own. Its records go to the topic topic.prefix.",
-        )
-        .default(""),
-        key("query.masked", Type::Password, Medium, "The same as query, but not shown anywhere.").optional(),
-        key("query.suffix", Type::String, Low, "Text for the end of each query, such as `LIMIT 1000`. In the mode timestamp, rows with the time of the last one exceed a limit.").default(""),
-        key(
+        .importance(Low),
+        text(
             "timestamp.granularity",
-            Type::String,
-            Low,
+            "connect_logical",
             "How timestamps appear in records: connect_logical has milliseconds; the others are numbers or texts with more.",
         )
-        .default("connect_logical")
-        .check(word(Granularity::NAMES)),
+        .importance(Low)
+        .one_of_any_case(Granularity::NAMES),
     ];
     let connector = vec![
-        key(
-            "topic.prefix",
-            Type::String,
-            High,
-            "The beginning of each topic's name, before the name of the table. For a query, the whole name.",
-        ),
-        key("poll.interval.ms", Type::Int, High, "Time between two polls for new rows.").default("5000").at_least(0),
-        key("batch.max.rows", Type::Int, Low, "Maximum number of rows in one batch.").default("1000").at_least(1),
-        key("table.poll.interval.ms", Type::Long, Low, "Time between two polls for new tables.")
-            .default("60000")
+        Key::new("topic.prefix", Type::String)
+            .importance(High)
+            .doc("The beginning of each topic's name, before the name of the table. For a query, the whole name."),
+        int("poll.interval.ms", 5000, "Time between two polls for new rows.").importance(High).at_least(0),
+        int("batch.max.rows", 1000, "Maximum number of rows in one batch.").importance(Low).at_least(1),
+        long("table.poll.interval.ms", 60_000, "Time between two polls for new tables.")
+            .importance(Low)
             .at_least(1),
-        key(
-            "timestamp.delay.interval.ms",
-            Type::Long,
-            High,
-            "How long a row is held back after it was first seen, so that rows that commit late are not missed. Unset: 5 s for \
+        Key::new("timestamp.delay.interval.ms", Type::Long)
+            .importance(High)
+            .doc("How long a row is held back after it was first seen, so that rows that commit late are not missed. Unset: 5 s for \
              MySQL and MariaDB. On PostgreSQL rows also wait for open transactions, so 1 s is enough, and 0 in the mode incrementing; \
-             the same for SQLite, which has one writer. A negative number also lets in rows whose time is so far in the future.",
-        )
-        .optional(),
+             the same for SQLite, which has one writer. A negative number also lets in rows whose time is so far in the future.")
+            .optional(),
     ];
     let others = accepted(&[
         "max.buffer.size",
@@ -199,7 +145,6 @@ pub(crate) fn source_definition() -> ConfigDef {
         "date.calendar.system",
     ]);
     let database = access_keys().into_iter().chain(database).collect();
-    let definition = group(group(ConfigDef::new(), "Database", database), "Mode", mode);
     let policy = Policy::new()
         .without_effect(["max.buffer.size", "poll.linger.ms"], "rows are read when the worker asks for them")
         .without_effect(
@@ -215,10 +160,12 @@ pub(crate) fn source_definition() -> ConfigDef {
             &["DEFAULT", "READ_COMMITTED", "REPEATABLE_READ"],
             "each query reads committed rows; use DEFAULT, READ_COMMITTED or REPEATABLE_READ",
         );
-    with_common_rules(
-        group(group(definition, "Connector", connector), "Compatibility", others).with_policy(policy),
-    )
-    .with_review(review_parameters)
+    let definition = ConfigDef::new()
+        .define_group("Database", database)
+        .define_group("Mode", mode)
+        .define_group("Connector", connector)
+        .define_group("Compatibility", others);
+    with_common_rules(definition.with_policy(policy)).with_review(review_parameters)
 }
 
 fn with_common_rules(definition: ConfigDef) -> ConfigDef {
@@ -265,14 +212,7 @@ pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
         }
     });
     let as_settings = driver_settings(settings).map(|(name, value)| {
-        let (mut verdict, key) =
-            (parameters::judge(address.dialect, &name, &value), format!("connection.{name}"));
-        match &mut verdict {
-            Verdict::Obeyed => {}
-            Verdict::NoEffect(notice) => notice.key = key,
-            Verdict::Refused(refusal) => refusal.key = key,
-        }
-        verdict
+        parameters::judge_setting(address.dialect, &format!("connection.{name}"), &name, &value)
     });
     in_url.chain(as_settings).collect()
 }
@@ -284,124 +224,90 @@ pub(crate) fn sink_definition() -> ConfigDef {
 
 /// The same, without the review of the driver's parameters.
 pub(super) fn sink_keys() -> ConfigDef {
-    use Importance::{High, Medium};
     let writes = vec![
-        key(
+        choice(
             "insert.mode",
-            Type::String,
-            High,
+            &["insert", "upsert", "update"],
             "`insert` adds rows. `upsert` replaces the row with the same key. `update` changes rows that are there.",
         )
-        .default("insert")
-        .check(word(&["insert", "upsert", "update"])),
-        key("batch.size", Type::Int, Medium, "Maximum number of records in one transaction.").default("3000").at_least(1),
-        key(
+        .importance(High),
+        int("batch.size", 3000, "Maximum number of records in one transaction.").at_least(1),
+        flag(
             "use.reduction.buffer",
-            Type::Boolean,
-            Importance::Low,
+            false,
             "Whether an upsert may be left out if the same batch has a later one with its key. Triggers and constraints then do not see it.",
         )
-        .default("false"),
-        key(
+        .importance(Low),
+        flag(
             "delete.enabled",
-            Type::Boolean,
-            Medium,
+            false,
             "Deletes the row of a record without a value. Needs pk.mode=record_key.",
-        )
-        .default("false"),
+        ),
     ];
     let mapping = vec![
-        key(
+        text(
             "table.name.format",
-            Type::String,
-            Medium,
+            "${topic}",
             "The table for a topic; `${topic}` is the topic's name. Dots divide it into schema and table, unless it is in quotes.",
         )
-            .default("${topic}")
-            .non_empty(),
-        key(
+        .non_empty(),
+        flag(
             "table.name.normalize",
-            Type::Boolean,
-            Medium,
+            false,
             "Replaces all characters but letters, digits and `_` in the names of tables by `_`.",
-        )
-        .default("false"),
-        key(
+        ),
+        choice(
             "pk.mode",
-            Type::String,
-            High,
+            &["none", "kafka", "record_key", "record_value"],
             "What identifies a row. `none`: nothing. `kafka`: topic, partition and offset of the record, so that a record that \
              comes twice is written once. `record_key` and `record_value`: fields of the key or the value.",
         )
-        .default("none")
-        .check(word(&["none", "kafka", "record_key", "record_value"])),
-        key(
+        .importance(High),
+        list(
             "pk.fields",
-            Type::List,
-            Medium,
+            "",
             "The fields of the key. Empty for all fields; for pk.mode=kafka, __connect_topic, __connect_partition and \
              __connect_offset. If the record's key is a plain value, the name of its column.",
-        )
-        .default(""),
-        key("fields.whitelist", Type::List, Medium, "Fields of the value to write. Empty for all.").default(""),
-        key(
+        ),
+        list("fields.whitelist", "", "Fields of the value to write. Empty for all."),
+        flag(
             "replace.null.with.default",
-            Type::Boolean,
-            Medium,
+            true,
             "Writes the default of a field's schema where a record has null.",
-        )
-        .default("true"),
-        key(
+        ),
+        optional(
             "string.output.value.column.name",
-            Type::String,
-            Medium,
             "The column for values that are plain texts or numbers. Unset: such records are refused.",
-        )
-        .optional(),
-        key(
+        ),
+        list(
             "timestamp.fields.list",
-            Type::List,
-            Medium,
+            "",
             "Fields whose numbers or texts count the time since 1970. They are written as timestamps.",
-        )
-        .default(""),
-        key("timestamp.precision.mode", Type::String, Medium, "What the fields in timestamp.fields.list count: microseconds or nanoseconds.")
-            .default("microseconds")
-            .check(word(&["microseconds", "nanoseconds"])),
-        key(
+        ),
+        choice(
+            "timestamp.precision.mode",
+            &["microseconds", "nanoseconds"],
+            "What the fields in timestamp.fields.list count: microseconds or nanoseconds.",
+        ),
+        choice(
             "date.timezone",
-            Type::String,
-            Medium,
+            &["UTC", "DB_TIMEZONE"],
             "`UTC` writes a date as it is. `DB_TIMEZONE`, which can shift it by a day, is refused unless db.timezone is UTC.",
-        )
-        .default("UTC")
-        .check(word(&["UTC", "DB_TIMEZONE"])),
+        ),
     ];
     let tables = vec![
-        key(
-            "auto.create",
-            Type::Boolean,
-            Medium,
-            "Creates tables that are missing, from the schema of the records.",
-        )
-        .default("false"),
-        key("auto.evolve", Type::Boolean, Medium, "Adds columns that are missing.").default("false"),
+        flag("auto.create", false, "Creates tables that are missing, from the schema of the records."),
+        flag("auto.evolve", false, "Adds columns that are missing."),
     ];
     let retries = vec![
-        key(
+        int(
             "max.retries",
-            Type::Int,
-            Medium,
+            10,
             "How often to retry a batch that failed while the database was unavailable or busy.",
         )
-        .default("10")
         .at_least(0),
-        key("retry.backoff.ms", Type::Int, Medium, "Backoff before a batch is retried.")
-            .default("3000")
-            .at_least(0),
+        int("retry.backoff.ms", 3000, "Backoff before a batch is retried.").at_least(0),
     ];
-    let definition = group(ConfigDef::new(), "Connection", access_keys());
-    let definition = group(group(definition, "Writes", writes), "Data Mapping", mapping);
     let others =
         accepted(&["date.calendar.system", "mssql.use.merge.holdlock", "table.types", "trim.sensitive.log"]);
     let policy = Policy::new()
@@ -413,10 +319,12 @@ pub(super) fn sink_keys() -> ConfigDef {
             &["false"],
             "errors can show the value that does not fit; remove it",
         );
-    let definition = group(
-        group(group(definition, "SQL/DDL Support", tables), "Retries", retries),
-        "Compatibility",
-        others,
-    );
+    let definition = ConfigDef::new()
+        .define_group("Connection", access_keys())
+        .define_group("Writes", writes)
+        .define_group("Data Mapping", mapping)
+        .define_group("SQL/DDL Support", tables)
+        .define_group("Retries", retries)
+        .define_group("Compatibility", others);
     with_common_rules(definition.with_policy(policy))
 }

@@ -1,6 +1,6 @@
 //! What the settings of a sink mean.
 
-use super::{Access, finding, lower, optional};
+use super::{Access, optional};
 use crate::{
     database::address::Dialect,
     jdbc::plan::{EpochFields, InsertMode, KeyMode, Rules},
@@ -24,12 +24,12 @@ pub(crate) struct Sink {
 impl Sink {
     pub(crate) fn new(config: &Config) -> Result<Self, Finding> {
         let access = Access::new(config)?;
-        let insert_mode = match lower(config, "insert.mode").as_str() {
+        let insert_mode = match config.lowercase("insert.mode").as_str() {
             "upsert" => InsertMode::Upsert,
             "update" => InsertMode::Update,
             _ => InsertMode::Insert,
         };
-        let key_mode = match lower(config, "pk.mode").as_str() {
+        let key_mode = match config.lowercase("pk.mode").as_str() {
             "kafka" => KeyMode::Kafka,
             "record_key" => KeyMode::RecordKey,
             "record_value" => KeyMode::RecordValue,
@@ -38,21 +38,21 @@ impl Sink {
         if insert_mode != InsertMode::Insert && key_mode == KeyMode::None {
             let message =
                 "must say what identifies a row for this insert.mode: record_key, record_value or kafka";
-            return Err(finding("pk.mode", message));
+            return Err(Finding::new("pk.mode", message));
         }
         let delete = config.boolean("delete.enabled");
         if delete && key_mode != KeyMode::RecordKey {
-            return Err(finding("pk.mode", "must be record_key when delete.enabled=true"));
+            return Err(Finding::new("pk.mode", "must be record_key when delete.enabled=true"));
         }
         let key_fields = config.list("pk.fields").to_vec();
         if key_mode == KeyMode::Kafka && !matches!(key_fields.len(), 0 | 3) {
-            return Err(finding(
+            return Err(Finding::new(
                 "pk.fields",
                 "must name three columns for pk.mode=kafka: topic, partition, offset",
             ));
         }
-        if lower(config, "date.timezone") == "db_timezone" && !access.zone.is_utc() {
-            return Err(finding(
+        if config.lowercase("date.timezone") == "db_timezone" && !access.zone.is_utc() {
+            return Err(Finding::new(
                 "date.timezone",
                 "must be UTC, because dates are not shifted into db.timezone",
             ));
@@ -73,7 +73,7 @@ impl Sink {
                 delete,
                 epoch_fields: EpochFields {
                     names: config.list("timestamp.fields.list").to_vec(),
-                    per_microsecond: if lower(config, "timestamp.precision.mode") == "nanoseconds" {
+                    per_microsecond: if config.lowercase("timestamp.precision.mode") == "nanoseconds" {
                         1000
                     } else {
                         1
@@ -88,7 +88,7 @@ impl Sink {
             }),
             auto_create: config.boolean("auto.create"),
             auto_evolve: config.boolean("auto.evolve"),
-            batch_rows: usize::try_from(config.int("batch.size")).unwrap_or(1),
+            batch_rows: config.count("batch.size"),
             reduces_upserts: config.boolean("use.reduction.buffer"),
             retries: u32::try_from(config.int("max.retries")).unwrap_or(0),
             retry_backoff: config.millis("retry.backoff.ms").unwrap_or_default(),

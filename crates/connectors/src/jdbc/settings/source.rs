@@ -1,6 +1,6 @@
 //! What the settings of a source mean.
 
-use super::{Access, finding, lower, optional};
+use super::{Access, optional};
 use crate::{
     database::{
         address::Dialect,
@@ -111,44 +111,44 @@ impl Columns {
 impl Source {
     pub(crate) fn new(config: &Config) -> Result<Self, Finding> {
         let access = Access::new(config)?;
-        let mode = match lower(config, "mode").as_str() {
+        let mode = match config.lowercase("mode").as_str() {
             "bulk" => Mode::Bulk,
             "incrementing" => Mode::Incrementing,
             "timestamp" => Mode::Timestamp,
             "timestamp+incrementing" => Mode::TimestampIncrementing,
             _ => {
                 let message = "must be one of bulk, incrementing, timestamp and timestamp+incrementing";
-                return Err(finding("mode", message));
+                return Err(Finding::new("mode", message));
             }
         };
         let is_renamed = config.settings().contains_key("transforms");
         if !is_renamed && !is_legal_in_topics(config.string("topic.prefix")) {
             let message =
                 "can only have letters, digits, `.`, `_` and `-`, as it becomes the name of a topic";
-            return Err(finding("topic.prefix", message));
+            return Err(Finding::new("topic.prefix", message));
         }
         let masked = config.password("query.masked").map(|query| query.reveal().to_owned());
         let query = optional(config, "query").or(masked).filter(|query| !query.trim().is_empty());
         let selection = selection(config)?;
         if query.is_some() && !(selection.whitelist.is_empty() && selection.include.is_empty()) {
-            return Err(finding(
+            return Err(Finding::new(
                 "query",
                 "cannot be used together with a list of tables; leave one of the two out",
             ));
         }
         let columns = |name: &str, mapping: &str, names: Vec<String>| {
-            Columns::parse(&names, config.list(mapping)).map_err(|reason| finding(name, reason))
+            Columns::parse(&names, config.list(mapping)).map_err(|reason| Finding::new(name, reason))
         };
         let timestamps = config.list("timestamp.column.name").to_vec();
         let timestamps = columns("timestamp.columns.mapping", "timestamp.columns.mapping", timestamps)?;
         if mode.has_timestamp() && timestamps.names.is_empty() && timestamps.by_table.is_empty() {
-            return Err(finding("timestamp.column.name", "names no column, and this mode needs one"));
+            return Err(Finding::new("timestamp.column.name", "names no column, and this mode needs one"));
         }
         let incrementing = optional(config, "incrementing.column.name").into_iter().collect();
         let incrementing =
             columns("incrementing.column.mapping", "incrementing.column.mapping", incrementing)?;
         if query.is_some() && mode.has_incrementing() && incrementing.names.is_empty() {
-            return Err(finding(
+            return Err(Finding::new(
                 "incrementing.column.name",
                 "names no column, and a query needs one in this mode",
             ));
@@ -180,12 +180,12 @@ impl Source {
             validate_non_null: config.boolean("validate.non.null"),
             mapping: Mapping {
                 numeric,
-                granularity: Granularity::parse(&lower(config, "timestamp.granularity")),
+                granularity: Granularity::parse(&config.lowercase("timestamp.granularity")),
                 zone: access.zone.clone(),
             },
             topic_prefix: config.string("topic.prefix").to_owned(),
             is_renamed,
-            batch_rows: usize::try_from(config.int("batch.max.rows")).unwrap_or(1),
+            batch_rows: config.count("batch.max.rows"),
             poll_interval: config.millis("poll.interval.ms").unwrap_or_default(),
             table_poll_interval: config.millis("table.poll.interval.ms").unwrap_or_default(),
             tables: tables.iter().map(|name| TableName::parse(access.address.dialect, name)).collect(),
@@ -217,7 +217,7 @@ fn selection(config: &Config) -> Result<Selection, Finding> {
     let patterns = |key: &str| {
         let patterns = config.list(key).iter().filter(|text| !text.is_empty());
         patterns
-            .map(|text| pattern(text).map_err(|reason| finding(key, reason)))
+            .map(|text| pattern(text).map_err(|reason| Finding::new(key, reason)))
             .collect::<Result<Vec<_>, _>>()
     };
     let selection = Selection {
@@ -227,7 +227,7 @@ fn selection(config: &Config) -> Result<Selection, Finding> {
         exclude: patterns("table.exclude.list")?,
     };
     if !selection.whitelist.is_empty() && !selection.blacklist.is_empty() {
-        return Err(finding("table.blacklist", "cannot be used together with table.whitelist"));
+        return Err(Finding::new("table.blacklist", "cannot be used together with table.whitelist"));
     }
     Ok(selection)
 }

@@ -3,11 +3,15 @@
 use super::{
     Sink,
     definitions::{review_parameters, sink_keys},
-    finding, sink_definition,
+    sink_definition,
 };
 use connect_api::{
     Result,
-    config_def::{Config, ConfigDef, Key, Policy, Settings, Type},
+    config_def::{
+        Config, ConfigDef, Policy, Settings,
+        keys::{flag, list, optional, text},
+    },
+    connector::Finding,
 };
 use std::sync::Arc;
 
@@ -34,14 +38,6 @@ const DEBEZIUM_NAMES: [(&str, &str); 8] = [
 /// Whether a setting behind `connection.` is one of Debezium's, and no parameter for the driver.
 pub(super) fn is_own_connection_setting(name: &str) -> bool {
     matches!(name, "username" | "provider" | "restart.on.errors") || name.starts_with("pool.")
-}
-
-fn flag(name: &str, default: &str, doc: &str) -> Key {
-    Key::new(name, Type::Boolean).default(default).doc(doc)
-}
-
-fn list(name: &str, doc: &str) -> Key {
-    Key::new(name, Type::List).default("").doc(doc)
 }
 
 impl Vendor {
@@ -81,7 +77,10 @@ impl Vendor {
         } else {
             for entry in config.list("topics.to.tables.mapping") {
                 let wrong = || {
-                    finding("topics.to.tables.mapping", format!("has `{entry}`; write it as in topic:table"))
+                    Finding::new(
+                        "topics.to.tables.mapping",
+                        format!("has `{entry}`; write it as in topic:table"),
+                    )
                 };
                 let (topic, table) = entry.split_once(':').ok_or_else(wrong)?;
                 rules.tables_of_topics.push((topic.trim().to_owned(), table.trim().to_owned()));
@@ -120,40 +119,39 @@ fn translate_debezium(config: &Config, settings: &mut Settings) {
 }
 
 fn debezium_definition() -> ConfigDef {
-    let text = |name, doc: &str| Key::new(name, Type::String).optional().doc(doc);
-    let renamed = [
-        text("connection.username", "The user's name in the database."),
-        text("primary.key.mode", "What identifies a row, as in `pk.mode`. Deletes need `record_key`."),
-        text("primary.key.fields", "The fields of the key, as in `pk.fields`."),
-        text(
+    let keys = vec![
+        optional("connection.username", "The user's name in the database."),
+        optional("primary.key.mode", "What identifies a row, as in `pk.mode`. Deletes need `record_key`."),
+        optional("primary.key.fields", "The fields of the key, as in `pk.fields`."),
+        optional(
             "collection.name.format",
             "The table for a topic. `${topic}` is the topic's name, with `_` for each dot.",
         ),
-        text("use.time.zone", "The time zone of the database, as in `db.timezone`."),
-        text("database.time_zone", "The old name of `use.time.zone`."),
-        text("flush.max.retries", "How often to retry a batch, as in `max.retries`."),
-        text("flush.retry.delay.ms", "Backoff before a batch is retried, as in `retry.backoff.ms`."),
-    ];
-    let own = [
-        Key::new("schema.evolution", Type::String)
-            .default("none")
-            .one_of(&["none", "basic", "validate-only"])
-            .doc("`basic` creates tables and adds columns. `none` and `validate-only` change no table."),
+        optional("use.time.zone", "The time zone of the database, as in `db.timezone`."),
+        optional("database.time_zone", "The old name of `use.time.zone`."),
+        optional("flush.max.retries", "How often to retry a batch, as in `max.retries`."),
+        optional("flush.retry.delay.ms", "Backoff before a batch is retried, as in `retry.backoff.ms`."),
+        text(
+            "schema.evolution",
+            "none",
+            "`basic` creates tables and adds columns. `none` and `validate-only` change no table.",
+        )
+        .one_of(&["none", "basic", "validate-only"]),
         flag(
             "truncate.enabled",
-            "false",
+            false,
             "Deletes all rows of a table at a truncate event. Otherwise the event is skipped.",
         ),
-        flag("quote.identifiers", "false", "Puts all names into quotes, so that their case counts."),
+        flag("quote.identifiers", false, "Puts all names into quotes, so that their case counts."),
         flag(
             "replace.null.with.default",
-            "false",
+            false,
             "Writes the default of a field's schema where a flattened row has null.",
         ),
-        list("field.include.list", "Fields to write, each as `field` or `topic:field`. Empty for all."),
-        list("field.exclude.list", "Fields to leave out, in the same form."),
+        list("field.include.list", "", "Fields to write, each as `field` or `topic:field`. Empty for all."),
+        list("field.exclude.list", "", "Fields to leave out, in the same form."),
     ];
-    renamed.into_iter().chain(own).fold(ConfigDef::new(), ConfigDef::define).with_policy(Policy::new())
+    ConfigDef::of(keys).with_policy(Policy::new())
 }
 
 fn debezium_policy() -> Policy {
@@ -180,12 +178,10 @@ fn debezium_policy() -> Policy {
 }
 
 fn aiven_definition() -> ConfigDef {
-    let keys = [
-        Key::new("insert.mode", Type::String)
-            .default("insert")
-            .doc("`insert`, `upsert` or `update`. `multi` means `insert`."),
-        flag("sql.quote.identifiers", "true", "Puts all names into quotes, so that their case counts."),
-        list("topics.to.tables.mapping", "Tables for some topics, each as `topic:table`."),
+    let keys = vec![
+        text("insert.mode", "insert", "`insert`, `upsert` or `update`. `multi` means `insert`."),
+        flag("sql.quote.identifiers", true, "Puts all names into quotes, so that their case counts."),
+        list("topics.to.tables.mapping", "", "Tables for some topics, each as `topic:table`."),
     ];
-    keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(Policy::new())
+    ConfigDef::of(keys).with_policy(Policy::new())
 }

@@ -179,7 +179,7 @@ impl Connector for SourceConnector {
 /// Connects, and looks whether the tables and their columns are as the settings need them.
 async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
     let mut database = driver::connect(&settings.access.address, false).await?;
-    let find = |key: &str, message: String| Finding { key: key.to_owned(), message };
+    let find = |key: &str, message: String| Finding::new(key, message);
     if let Some(query) = &settings.query {
         let select = select(settings, Rows::Query(query.clone()), settings.order(None)?);
         let tried = database.query(&select.columns()).await;

@@ -1,9 +1,12 @@
 //! Pure: PostgreSQL's types, and the binary form of their values.
 
 use super::super::Row;
-use crate::database::{
-    cell::{Cell, DAY, SECOND},
-    column::Kind,
+use crate::{
+    database::{
+        cell::{Cell, DAY, SECOND},
+        column::Kind,
+    },
+    hex::uuid,
 };
 use bytes::Bytes;
 use schema::data::{Blob, Decimal, Text};
@@ -137,17 +140,7 @@ pub(super) fn decode(id: u32, message: &Arc<Bytes>, range: Range<usize>) -> Opti
         FLOAT8 => Cell::Float(f64::from_be_bytes(raw.try_into().ok()?)),
         MONEY => Cell::Decimal(Decimal::new(long(raw)?.into(), 2)),
         NUMERIC => numeric(raw)?,
-        UUID => {
-            let digits = raw.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-            let parts = [
-                digits.get(..8)?,
-                digits.get(8..12)?,
-                digits.get(12..16)?,
-                digits.get(16..20)?,
-                digits.get(20..)?,
-            ];
-            Cell::Text(parts.join("-").into())
-        }
+        UUID => Cell::Text(uuid(u128::from_be_bytes(raw.try_into().ok()?)).into()),
         JSONB => raw.first().and_then(|_version| text(1))?,
         BYTEA => Cell::Bytes(Blob::shared(message, range)),
         DATE => Cell::Date(match i32::from_be_bytes(raw.try_into().ok()?) {
