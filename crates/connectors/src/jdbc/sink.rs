@@ -21,7 +21,7 @@ use crate::database::{
 use client::TopicPartition;
 use connect_api::{
     Error,
-    config_def::{Config, Settings},
+    config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Finding, SinkReply, SinkTask, Step},
     payload::Parts,
     record::SinkRecord,
@@ -151,7 +151,7 @@ impl Task {
     pub(crate) fn new(config: &Config, vendor: Vendor) -> Result<Self> {
         Ok(Self {
             settings: vendor.sink(config)?,
-            is_tolerant: config.settings().get("errors.tolerance").is_some_and(|value| value == "all"),
+            is_tolerant: tolerates_errors(config.settings()),
             database: None,
             tables: Tables::new(),
             has_changed: false,

@@ -366,7 +366,9 @@ async fn schemaless_on_sqlite() {
 /// The task fails at a rejected record, and what comes after it comes again.
 #[tokio::test]
 async fn after_a_rejected_record_only_a_tolerant_sink_writes() {
-    for (tolerance, expected) in [("none", vec!["1|Ada"]), ("all", vec!["1|Ada", "2|Bob"])] {
+    // The worker trims the value, and then commits the whole batch.
+    let both = vec!["1|Ada", "2|Bob"];
+    for (tolerance, expected) in [("none", vec!["1|Ada"]), ("all", both.clone()), ("all ", both)] {
         let database = Database::new(Which::Sqlite).await;
         database.run("CREATE TABLE users (id integer primary key, name text)").await;
         let mut task = sink(&settings(&database, &[("errors.tolerance", tolerance)])).await;
