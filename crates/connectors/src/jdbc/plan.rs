@@ -5,15 +5,18 @@
 mod tests;
 
 use super::{
-    change_event::{self, ChangeEvent, Operation},
+    change_event::{self, ChangeEvent},
     write::{Change, NewColumn, Shape},
 };
-use crate::database::{
-    address::Dialect,
-    cell::{Cell, Zone, fit, fit_epoch, keep_digits},
-    column::{Column, Kind},
-    names::{TableName, is_simple},
-    table::Table,
+use crate::{
+    cdc::Operation,
+    database::{
+        address::Dialect,
+        cell::{Cell, Zone, fit, fit_epoch, keep_digits},
+        column::{Column, Kind},
+        names::{TableName, is_simple},
+        table::Table,
+    },
 };
 use connect_api::{connector::Finding, record::SinkRecord};
 use schema::data::{Schema, Text, Value, View};
@@ -217,10 +220,8 @@ impl Rules {
         let missing = |key: &str, names: &[String]| {
             let missing: Vec<String> =
                 names.iter().filter(|name| table.column(name).is_none()).cloned().collect();
-            (!missing.is_empty()).then(|| Finding {
-                key: key.to_owned(),
-                message: format!("the table `{name}` has no column {}", list(&missing)),
-            })
+            (!missing.is_empty())
+                .then(|| Finding::new(key, format!("the table `{name}` has no column {}", list(&missing))))
         };
         [missing("pk.fields", keys), missing("fields.whitelist", &self.fields)].into_iter().flatten()
     }

@@ -21,7 +21,7 @@ use crate::database::{
 use client::TopicPartition;
 use connect_api::{
     Error,
-    config_def::{Config, Settings},
+    config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Finding, SinkReply, SinkTask, Step},
     payload::Parts,
     record::SinkRecord,
@@ -62,7 +62,7 @@ impl SinkConnector {
                 Some(_) if self.settings.auto_evolve => {}
                 Some(found) => findings.extend(self.settings.rules.mismatches(&table, &found)),
                 None if self.settings.auto_create => {}
-                None => findings.push(Finding { key: "auto.create".to_owned(), message: no_table(&table) }),
+                None => findings.push(Finding::new("auto.create", no_table(&table))),
             }
         }
         Ok(findings)
@@ -100,7 +100,7 @@ impl Connector for SinkConnector {
             return Vec::new();
         };
         let key = if rules.key_mode == KeyMode::None { "topics" } else { "pk.fields" };
-        vec![Finding { key: key.to_owned(), message: reason.to_string() }]
+        vec![Finding::new(key, reason.to_string())]
     }
 }
 
@@ -151,7 +151,7 @@ impl Task {
     pub(crate) fn new(config: &Config, vendor: Vendor) -> Result<Self> {
         Ok(Self {
             settings: vendor.sink(config)?,
-            is_tolerant: config.settings().get("errors.tolerance").is_some_and(|value| value == "all"),
+            is_tolerant: tolerates_errors(config.settings()),
             database: None,
             tables: Tables::new(),
             has_changed: false,

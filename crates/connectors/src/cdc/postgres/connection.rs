@@ -2,10 +2,10 @@
 
 use super::{
     super::{
-        database::{Database, Entry, Origin, TextRow, explain, now, records, rows},
+        database::{Database, Entry, Operation, Origin, TextRow, explain, now, records, rows},
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
-        settings::{Settings, word},
+        settings::Settings,
         table::Description,
     },
     pgoutput::{self, Message},
@@ -215,7 +215,7 @@ impl Postgres {
             show_lsn(slot.confirmed),
             show_lsn(known)
         );
-        if word(&self.settings.config, "offset.mismatch.strategy") == "trust_offset" {
+        if self.settings.config.lowercase("offset.mismatch.strategy") == "trust_offset" {
             return Ok(Some(format!(
                 "{moved}; if nothing was lost, set offset.mismatch.strategy=trust_slot"
             )));
@@ -310,8 +310,8 @@ impl Postgres {
             }
             Message::Change(change) => {
                 let kind = match change.operation {
-                    'c' => "INSERT",
-                    'u' => "UPDATE",
+                    Operation::Create => "INSERT",
+                    Operation::Update => "UPDATE",
                     _ => "DELETE",
                 };
                 self.count(lsn, kind);

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        database::{finding, records},
+        database::{Operation, records},
         flavor::Flavor,
         names::TableId,
     },
@@ -21,11 +21,11 @@ const UNLOGGED_COLUMNS: &str = "\
     AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
     JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped \
     WHERE c.oid >= 16384 AND relkind = 'r' AND NOT EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid \
-    AND (indisreplident OR indisprimary AND relreplident = 'd') AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) AND relreplident";
+    AND (indisreplident OR indisprimary AND relreplident = Operation::Delete) AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) AND relreplident";
 
 const WITHOUT_LOG: &str = "\
     SELECT nspname, relname, relkind FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
-    WHERE c.oid >= 16384 AND (relkind IN ('v', 'm', 'f') OR relkind = 'r' AND relpersistence = 'u')";
+    WHERE c.oid >= 16384 AND (relkind IN ('v', 'm', 'f') OR relkind = 'r' AND relpersistence = Operation::Update)";
 
 impl Postgres {
     pub(super) async fn check_log_contents(
@@ -40,13 +40,15 @@ impl Postgres {
         );
         let published: Option<[String; 3]> = records(self, &sql).await?.pop();
         let is_published = |index: usize| published.as_ref().is_none_or(|flags| flags[index] == "t");
-        let is_wanted = |index: usize| !settings.skipped.contains(&['c', 'u', 'd'][index]);
+        let is_wanted = |index: usize| {
+            !settings.skipped.contains(&[Operation::Create, Operation::Update, Operation::Delete][index])
+        };
         if (0..3).any(|index| is_wanted(index) && !is_published(index)) {
             let sql = format!(
                 "ALTER PUBLICATION {} SET (publish = 'insert, update, delete, truncate')",
                 SQL.quote(self.publication())
             );
-            findings.push(finding(
+            findings.push(Finding::new(
                 "publication.name",
                 format!("leaves out operations; name them in skipped.operations, or run: {sql};"),
             ));
@@ -66,7 +68,7 @@ impl Postgres {
                 tables.iter().filter(lacks_key).map(|table| SQL.full_rows(&table.id)).collect();
             if !statements.is_empty() {
                 let problem = "has tables whose updates and deletes cannot be captured, because the log lacks their keys";
-                findings.push(finding("table.include.list", format!("{problem}; {}", run(statements))));
+                findings.push(Finding::new("table.include.list", format!("{problem}; {}", run(statements))));
             }
         }
 
@@ -77,7 +79,7 @@ impl Postgres {
                     "r" => format!("run: ALTER TABLE {} SET LOGGED;", SQL.table(&id)),
                     _ => "name the tables behind it".to_owned(),
                 };
-                findings.push(finding(
+                findings.push(Finding::new(
                     "table.include.list",
                     format!("names `{id}`, whose changes are not in the log; {advice}"),
                 ));

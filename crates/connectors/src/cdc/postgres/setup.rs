@@ -2,9 +2,9 @@
 
 use super::{
     super::{
-        database::{finding, records, rows},
+        database::{records, rows},
         flavor::Flavor,
-        settings::{SnapshotMode, word},
+        settings::SnapshotMode,
     },
     catalog::Candidate,
     connection::Postgres,
@@ -84,7 +84,7 @@ impl Postgres {
     /// Returns the statement that creates or completes the publication, and the tables that it adds.
     fn publish<'a>(&self, tables: &'a [Candidate], exists: bool) -> Option<(String, Vec<&'a Candidate>)> {
         let (name, mode) =
-            (SQL.quote(self.publication()), word(&self.settings.config, "publication.autocreate.mode"));
+            (SQL.quote(self.publication()), self.settings.config.lowercase("publication.autocreate.mode"));
         let mut added: Vec<_> =
             tables.iter().filter(|table| !table.is_published && self.would_publish(table)).collect();
         if mode != "all_tables" {
@@ -106,8 +106,7 @@ impl Postgres {
 
     /// Creates or completes the publication. Fails with the first problem that would keep the log from being read.
     pub(super) async fn prepare(&mut self) -> Result<()> {
-        let (mut findings, statement) = self.check_replication().await?;
-        findings.retain(|finding| !finding.message.contains(IN_USE));
+        let (findings, statement) = self.check_replication().await?;
         if let Some(finding) = findings.into_iter().next() {
             return Err(finding.into());
         }
@@ -131,6 +130,7 @@ impl Postgres {
         let mut findings = Vec::new();
         if self.settings.follows_log() {
             findings = self.check_replication().await?.0;
+            findings.extend(self.check_slot_is_free().await?);
         }
         findings.extend(self.check_tables().await?);
         Ok(findings)
@@ -149,7 +149,7 @@ impl Postgres {
         let [wal_level, may_replicate, is_superuser, may_create, user, free_slots, more_slots] =
             records(self, FACTS).await?.pop().unwrap_or_default();
         let mut findings = Vec::new();
-        let mut note = |key: &str, message: String| findings.push(finding(key, message));
+        let mut note = |key: &str, message: String| findings.push(Finding::new(key, message));
         let restart = |problem: &str, setting: &str| {
             format!("names a server {problem}; run: ALTER SYSTEM SET {setting}; and restart the server")
         };
@@ -188,7 +188,7 @@ impl Postgres {
             );
         }
         let Some((sql, added)) = self.publish(&tables, exists) else { return Ok((findings, None)) };
-        let mode = word(&self.settings.config, "publication.autocreate.mode");
+        let mode = self.settings.config.lowercase("publication.autocreate.mode");
         let may_publish =
             mode != "all_tables" && (exists || may_create == "t") && added.iter().all(|table| table.is_owned);
         if mode == "disabled" || is_superuser != "t" && !may_publish {
@@ -212,17 +212,27 @@ impl Postgres {
         Ok((findings, Some(sql)))
     }
 
+    /// A slot in use is no reason for a task to fail. Its last user may not have noticed the end of its connection yet.
+    async fn check_slot_is_free(&mut self) -> Result<Option<Finding>> {
+        let usable = self.slot().await?.filter(|slot| self.check_slot(slot).is_none());
+        let Some(pid) = usable.map(|slot| slot.other_user).filter(|pid| !pid.is_empty()) else {
+            return Ok(None);
+        };
+        let advice =
+            format!("choose another name, or stop that client, or run: SELECT pg_terminate_backend({pid});");
+        Ok(Some(Finding::new(
+            "slot.name",
+            format!("names a slot that is in use by the process {pid}; {advice}"),
+        )))
+    }
+
     fn check_slot(&self, slot: &Slot) -> Option<String> {
         let other = format!("choose another name, or run: {};", self.drop_slot());
-        let Slot { plugin, other_database, other_user, .. } = slot;
+        let Slot { plugin, other_database, .. } = slot;
         if !other_database.is_empty() {
             Some(format!("names a slot of the database `{other_database}`; {other}"))
         } else if plugin != "pgoutput" {
             Some(format!("names a slot for `{plugin}`, not for pgoutput; {other}"))
-        } else if !other_user.is_empty() {
-            Some(format!(
-                "names a slot that {IN_USE} {other_user}; choose another name, or stop that client, or run: SELECT pg_terminate_backend({other_user});"
-            ))
         } else {
             None
         }
@@ -245,8 +255,10 @@ impl Postgres {
         let grants: Vec<_> =
             tables.iter().filter(is_read).filter(|table| !table.may_select).map(grant).collect();
         if !grants.is_empty() {
-            findings
-                .push(finding("database.user", format!("may not read all captured tables; {}", run(grants))));
+            findings.push(Finding::new(
+                "database.user",
+                format!("may not read all captured tables; {}", run(grants)),
+            ));
         }
         if !settings.follows_log() {
             return Ok(findings);
@@ -259,14 +271,14 @@ impl Postgres {
             is_signal(table) || !settings.tables.include.is_empty() && settings.captures(&table.id)
         };
         let named: Vec<_> = tables.iter().filter(is_named).collect();
-        let is_filtered = word(&settings.config, "publication.autocreate.mode") == "filtered";
+        let is_filtered = settings.config.lowercase("publication.autocreate.mode") == "filtered";
         let is_missing =
             |table: &&Candidate| !table.is_published && !table.is_partition && !table.is_partitioned;
         let missing: Vec<_> = named.iter().copied().filter(is_missing).collect();
         if exists && !is_filtered && !missing.is_empty() {
             let sql =
                 format!("ALTER PUBLICATION {} ADD TABLE {}", SQL.quote(self.publication()), list(&missing));
-            findings.push(finding(
+            findings.push(Finding::new(
                 "table.include.list",
                 format!("names tables that the publication lacks; run: {sql};"),
             ));
@@ -289,7 +301,7 @@ impl Postgres {
                 "names `{}`, whose changes are published under the names of its partitions; {advice}",
                 root.id
             );
-            findings.push(finding("table.include.list", message));
+            findings.push(Finding::new("table.include.list", message));
         }
         Ok(findings)
     }
@@ -303,6 +315,3 @@ impl Postgres {
         is_read && self.settings.captures(&table.id)
     }
 }
-
-/// A slot in use is no reason for a task to fail. Its last user may not have noticed the end of its connection yet.
-const IN_USE: &str = "is in use by the process";
