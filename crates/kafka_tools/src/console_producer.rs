@@ -102,10 +102,7 @@ const READERS: &[&str] =
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let mut args = OPTIONS.parse(words).map_err(|stop| match stop {
-        Stop::Failed(message) => OPTIONS.usage(message),
-        other => other,
-    })?;
+    let mut args = OPTIONS.parse_or_usage(words)?;
     args.require_all(&["topic"])?;
     args.rename(&[
         ("producer-property", "command-property"),

@@ -53,10 +53,7 @@ pub(super) static OPTIONS: Options = Options {
 const DEFAULT_ID: &str = "console-share-consumer";
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let mut args = OPTIONS.parse(words).map_err(|stop| match stop {
-        Stop::Failed(message) => OPTIONS.usage(message),
-        other => other,
-    })?;
+    let mut args = OPTIONS.parse_or_usage(words)?;
     let plan = Plan::of(&mut args)?;
     super::block_on(async {
         let shown = plan.run().await;

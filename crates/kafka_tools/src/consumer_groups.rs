@@ -7,8 +7,9 @@ pub(crate) mod reset;
 pub(super) mod times;
 
 use super::{
-    Outcome, Stop, client, errors,
-    options::{Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, maybe_value, split, value},
+    Outcome, Stop, errors,
+    group_tools::{self, execution, print_error},
+    options::{Arguments, Options, flag, maybe_value, split, value},
     render::join,
 };
 use ::client::{
@@ -23,41 +24,23 @@ use terminal::ForPeople;
 
 pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to list, describe, delete and manage the offsets of consumer groups.",
-    options: &[&[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
-        value("group", "String: group id", "The group; may be repeated."),
-        flag("all-groups", "All groups."),
-        value(
-            "topic",
-            "String: topic",
-            "A topic, or TOPIC:0,1,2 for some of its partitions; may be repeated.",
-        ),
-        flag("all-topics", "All topics that the group has offsets of."),
-        flag("list", "List the groups."),
-        flag("describe", "Describe groups, with their offsets and lag."),
-        flag("delete", "Delete groups."),
-        flag("reset-offsets", "Reset committed offsets."),
-        flag("delete-offsets", "Delete committed offsets."),
-        value("timeout", "Long: timeout (ms)", "Timeout of the requests, in milliseconds. (default: 30000)"),
-        flag("dry-run", "Only show the new offsets."),
-        flag("execute", "Commit the new offsets."),
-        flag("export", "Show the new offsets as CSV."),
-        value("to-offset", "Long: offset", "Reset to an offset."),
-        value("from-file", "String: path to CSV file", "Reset to the offsets of a CSV file."),
-        value("to-datetime", "String: datetime", "Reset to a time: YYYY-MM-DDTHH:mm:SS.sss."),
-        value("by-duration", "String: duration", "Reset to this duration before now: PnDTnHnMnS."),
-        flag("to-earliest", "Reset to the beginning."),
-        flag("to-latest", "Reset to the end."),
-        flag("to-current", "Reset to the committed offset, or to the end."),
-        value("shift-by", "Long: number-of-offsets", "Shift the offsets by this number of records."),
-        flag("members", "Describe the members."),
-        flag("verbose", "Describe in more detail."),
-        flag("offsets", "Describe the offsets."),
-        maybe_value("state", "String", "Describe the state; list groups in some states, with commas."),
-        maybe_value("type", "String", "List types, or groups of some types, with commas."),
-        value("validate-regex", "String: regex", "Check a regular expression."),
-    ]],
+    options: &[
+        group_tools::COMMON_OPTIONS,
+        group_tools::COMMIT_OPTIONS,
+        &[
+            flag("all-groups", "All groups."),
+            value(
+                "topic",
+                "String: topic",
+                "A topic, or TOPIC:0,1,2 for some of its partitions; may be repeated.",
+            ),
+            flag("all-topics", "All topics that the group has offsets of."),
+            flag("describe", "Describe groups, with their offsets and lag."),
+            flag("members", "Describe the members."),
+            maybe_value("type", "String", "List types, or groups of some types, with commas."),
+            value("validate-regex", "String: regex", "Check a regular expression."),
+        ],
+    ],
 };
 
 const ACTIONS: &[&str] = &["list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"];
@@ -66,10 +49,7 @@ const SCOPE: &str = "[group], [all-groups]";
 type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let args = OPTIONS.parse(words).map_err(|stop| match stop {
-        Stop::Failed(message) => OPTIONS.usage(message),
-        other => other,
-    })?;
+    let args = OPTIONS.parse_or_usage(words)?;
     check(&args)?;
     if let Some(regex) = args.get("validate-regex")? {
         let verdict = match regex::Regex::new(regex) {
@@ -78,16 +58,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
         };
         return Ok(writeln!(ForPeople::stdout(), "The regular expression `{regex}` is {verdict}.")?);
     }
-    super::block_on(async {
-        match act(&args).await {
-            Err(Stop::Failed(message)) => {
-                print_error(&format!("Executing consumer group command failed due to {message}"))?;
-                complain!("{message}");
-                Ok(())
-            }
-            other => other,
-        }
-    })
+    super::block_on(async { group_tools::report("consumer", act(&args).await) })
 }
 
 fn check(args: &Arguments) -> Outcome {
@@ -99,18 +70,8 @@ fn check(args: &Arguments) -> Outcome {
         return Ok(());
     }
     args.require_all(&["bootstrap-server"])?;
-    for (name, allowed) in [
-        ("members", &["describe"][..]),
-        ("verbose", &["describe"]),
-        ("offsets", &["describe"]),
-        ("state", &["describe", "list"]),
-        ("type", &["list"]),
-    ] {
-        if args.has(name) && args.count(allowed) == 0 {
-            return Err(args.usage_error(format!(
-                "Option(s) [{name}] are unavailable given other options on the command line"
-            )));
-        }
+    if let Some(message) = group_tools::misplaced(args, &["members", "verbose", "offsets", "state", "type"]) {
+        return Err(args.usage_error(message));
     }
     let has_scope = args.count(&["group", "all-groups"]) > 0;
     for action in ["describe", "delete", "reset-offsets"] {
@@ -119,16 +80,7 @@ fn check(args: &Arguments) -> Outcome {
         }
     }
     if args.has("describe") {
-        let kinds = ["members", "offsets", "state"];
-        if args.count(&kinds) > 1 {
-            let list = "[members], [offsets], [state]";
-            return Err(
-                args.usage_error(format!("Option [describe] takes at most one of these options: {list}"))
-            );
-        }
-        if args.all("state").next().is_some() {
-            return Err(args.usage_error("Option [describe] does not take a value for [state]"));
-        }
+        group_tools::check_view(args)?;
     }
     if args.has("delete") && args.has("topic") {
         let message = "The consumer does not support topic-specific offset deletion from a consumer group.";
@@ -145,10 +97,7 @@ fn check(args: &Arguments) -> Outcome {
 }
 
 async fn act(args: &Arguments) -> Outcome {
-    let mut pairs = client::read_properties(args.get("command-config")?)?;
-    let timeout: u64 = args.number("timeout")?.unwrap_or(30_000);
-    pairs.insert("default.api.timeout.ms".to_owned(), timeout.to_string());
-    let admin = client::admin_at(args.require("bootstrap-server")?, pairs).await?;
+    let admin = group_tools::admin(args).await?;
     if args.has("list") {
         return list(args, &admin).await;
     }
@@ -163,11 +112,6 @@ async fn act(args: &Arguments) -> Outcome {
     } else {
         reset::reset(args, &admin, &groups).await
     }
-}
-
-/// Wraps an error as Kafka's tool does where it does not unwrap the cause.
-pub(crate) fn execution(error: &Error) -> Stop {
-    Stop::Failed(format!("java.util.concurrent.ExecutionException: {}", errors::exception(error)))
 }
 
 /// Those named, or all that consume.
@@ -189,7 +133,11 @@ async fn consuming(admin: &Admin, filter: GroupFilter) -> Result<Vec<GroupListin
 }
 
 async fn list(args: &Arguments, admin: &Admin) -> Outcome {
-    let filter = GroupFilter { states: states(args)?, types: types(args)?, ..GroupFilter::default() };
+    let filter = GroupFilter {
+        states: group_tools::states(args, STATES)?,
+        types: types(args)?,
+        ..GroupFilter::default()
+    };
     let groups = consuming(admin, filter).await?;
     let (with_type, with_state) = (args.has("type"), args.has("state"));
     let out = &mut ForPeople::stdout();
@@ -229,16 +177,6 @@ const STATES: &[GroupState] = &[
     GroupState::Dead,
 ];
 
-fn states(args: &Arguments) -> Result<Vec<GroupState>, Stop> {
-    let Some(text) = args.get("state")?.filter(|text| !text.is_empty()) else { return Ok(Vec::new()) };
-    let parsed = split(text, ',')
-        .into_iter()
-        .map(|state| state.trim().parse().ok().filter(|state| STATES.contains(state)));
-    parsed.collect::<Option<Vec<_>>>().ok_or_else(|| {
-        args.usage_error(format!("Invalid state list '{text}'. Valid states are: {}", join(STATES, ", ")))
-    })
-}
-
 fn types(args: &Arguments) -> Result<Vec<GroupType>, Stop> {
     const TYPES: &[GroupType] = &[GroupType::Classic, GroupType::Consumer];
     let Some(text) = args.get("type")?.filter(|text| !text.is_empty()) else { return Ok(Vec::new()) };
@@ -251,28 +189,8 @@ fn types(args: &Arguments) -> Result<Vec<GroupType>, Stop> {
 }
 
 async fn delete(admin: &Admin, groups: &[String]) -> Outcome {
-    let quoted = |groups: &[String]| join(groups.iter().map(|group| format!("'{group}'")), ", ");
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
-    for (group, answer) in admin.delete_groups(groups).await {
-        match answer {
-            Ok(()) => deleted.push(group),
-            Err(error) => failed.push((group, error)),
-        }
-    }
-    let out = &mut ForPeople::stdout();
-    if failed.is_empty() {
-        let groups = quoted(&deleted);
-        return Ok(writeln!(out, "Deletion of requested consumer groups ({groups}) was successful.")?);
-    }
-    writeln!(out, "\nError: Deletion of some consumer groups failed:")?;
-    for (group, error) in failed {
-        let reason = errors::exception_of_code(&error);
-        writeln!(out, "* Group '{group}' could not be deleted due to: {reason}")?;
-    }
-    if !deleted.is_empty() {
-        writeln!(out, "\nThese consumer groups were deleted successfully: {}", quoted(&deleted))?;
-    }
-    Ok(())
+    let (deleted, failed) = group_tools::delete(admin, groups).await;
+    Ok(group_tools::print_deletion("consumer", &deleted, &failed)?)
 }
 
 /// Deletes the offsets of these topic arguments and of these further partitions.
@@ -338,10 +256,6 @@ pub(crate) async fn delete_offsets(
         write!(out, "\n{topic:width$} {partition:10} {status:15}")?;
     }
     Ok(writeln!(out)?)
-}
-
-pub(crate) fn print_error(message: &str) -> io::Result<()> {
-    writeln!(ForPeople::stdout(), "\nError: {message}")
 }
 
 #[cfg(test)]

@@ -76,10 +76,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let args = OPTIONS.parse(words).map_err(|stop| match stop {
-        Stop::Failed(message) => OPTIONS.usage(message),
-        other => other,
-    })?;
+    let args = OPTIONS.parse_or_usage(words)?;
     check(&args)?;
     for (old, new) in [("messages", "num-records"), ("consumer.config", "command-config")] {
         if args.has(old) {

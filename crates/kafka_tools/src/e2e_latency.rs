@@ -55,10 +55,7 @@ struct Plan {
 
 pub(super) fn run(words: &[String]) -> Outcome {
     let words = named(words)?;
-    let args = OPTIONS.parse(&words).map_err(|stop| match stop {
-        Stop::Failed(message) => OPTIONS.usage(message),
-        other => other,
-    })?;
+    let args = OPTIONS.parse_or_usage(&words)?;
     args.require_all(REQUIRED)?;
     let acks = match args.require("producer-acks")? {
         "1" => Acks::Leader,

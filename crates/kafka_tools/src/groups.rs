@@ -24,10 +24,7 @@ pub(super) static OPTIONS: Options = Options {
 };
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let args = OPTIONS.parse(words).map_err(|stop| match stop {
-        Stop::Failed(message) => OPTIONS.usage(message),
-        other => other,
-    })?;
+    let args = OPTIONS.parse_or_usage(words)?;
     if !args.has("list") {
         return Err(args.usage_error("Command must include exactly one action: --list."));
     }

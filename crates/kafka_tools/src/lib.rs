@@ -33,6 +33,7 @@ mod errors;
 mod features;
 pub mod files;
 mod get_offsets;
+mod group_tools;
 mod groups;
 pub mod internal_topics;
 mod leader_election;

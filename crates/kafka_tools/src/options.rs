@@ -93,6 +93,14 @@ impl Options {
         }
     }
 
+    /// Like [`Self::parse`], for the tools that print their usage after every mistake.
+    pub(super) fn parse_or_usage(&'static self, words: &[String]) -> Result<Arguments, Stop> {
+        self.parse(words).map_err(|stop| match stop {
+            Stop::Failed(message) => self.usage(message),
+            other => other,
+        })
+    }
+
     fn all(&self) -> impl Iterator<Item = Opt> {
         self.options.iter().copied().chain([COMMON]).flatten().copied()
     }

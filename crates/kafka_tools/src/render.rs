@@ -25,6 +25,11 @@ pub(super) fn pattern(text: &str) -> Result<TopicPattern, super::Stop> {
     TopicPattern::new(text).map_err(|_| super::Stop::Failed(format!("{text} is an invalid regex.")))
 }
 
+/// Returns the width of a column with these cells.
+pub(super) fn width<'a>(minimum: usize, cells: impl IntoIterator<Item = &'a str>) -> usize {
+    cells.into_iter().map(|cell| cell.chars().count()).fold(minimum, usize::max)
+}
+
 /// Columns as wide as their widest cell, the head first, with a tab and a blank line's room as Kafka's tools have it.
 pub(super) fn table<'a>(
     out: &mut impl std::io::Write,

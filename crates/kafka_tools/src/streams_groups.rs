@@ -8,9 +8,9 @@ mod reset;
 mod topology;
 
 use super::{
-    Outcome, Stop, client,
-    consumer_groups::{self, execution, print_error},
-    options::{Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, maybe_value, split, value},
+    Outcome, Stop, consumer_groups,
+    group_tools::{self, execution, print_error},
+    options::{Arguments, Options, flag, value},
     render::join,
 };
 use ::client::{
@@ -20,51 +20,32 @@ use ::client::{
         Subtopology,
     },
 };
-use std::{collections::BTreeSet, io::Write};
-use terminal::ForPeople;
+use std::collections::BTreeSet;
 
 pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to list, describe, delete and manage the offsets of streams groups.",
-    options: &[&[
-        BOOTSTRAP_SERVER,
-        COMMAND_CONFIG,
-        value("group", "String: group id", "The group; may be repeated."),
-        flag("all-groups", "All streams groups."),
-        value(
-            "input-topic",
-            "String: topic",
-            "An input topic, or TOPIC:0,1,2 for some of its partitions; may be repeated.",
-        ),
-        flag("all-input-topics", "All input topics of the group's topology."),
-        flag("list", "List the groups."),
-        flag("describe", "Describe groups, with their lag."),
-        flag("delete", "Delete groups."),
-        flag("reset-offsets", "Reset committed offsets."),
-        flag("delete-offsets", "Delete committed offsets."),
-        value("timeout", "Long: timeout (ms)", "Timeout of the requests, in milliseconds. (default: 30000)"),
-        flag("dry-run", "Only show the new offsets."),
-        flag("execute", "Commit the new offsets."),
-        flag("export", "Show the new offsets as CSV."),
-        value("to-offset", "Long: offset", "Reset to an offset."),
-        value("from-file", "String: path to CSV file", "Reset to the offsets of a CSV file."),
-        value("to-datetime", "String: datetime", "Reset to a time: YYYY-MM-DDTHH:mm:SS.sss."),
-        value("by-duration", "String: duration", "Reset to this duration before now: PnDTnHnMnS."),
-        flag("to-earliest", "Reset to the beginning."),
-        flag("to-latest", "Reset to the end."),
-        flag("to-current", "Reset to the committed offset, or to the end."),
-        value("shift-by", "Long: number-of-offsets", "Shift the offsets by this number of records."),
-        value(
-            "delete-internal-topic",
-            "String",
-            "Delete this internal topic after a reset; may be repeated.",
-        ),
-        flag("delete-all-internal-topics", "Also delete the group's repartition and changelog topics."),
-        flag("members", "Describe the members and their tasks."),
-        flag("offsets", "Describe the offsets."),
-        flag("topology", "Describe the processors of the topology, if the broker stores them."),
-        maybe_value("state", "String", "Describe the state; list groups in some states, with commas."),
-        flag("verbose", "Describe in more detail."),
-    ]],
+    options: &[
+        group_tools::COMMON_OPTIONS,
+        group_tools::COMMIT_OPTIONS,
+        &[
+            flag("all-groups", "All streams groups."),
+            value(
+                "input-topic",
+                "String: topic",
+                "An input topic, or TOPIC:0,1,2 for some of its partitions; may be repeated.",
+            ),
+            flag("all-input-topics", "All input topics of the group's topology."),
+            flag("describe", "Describe groups, with their lag."),
+            value(
+                "delete-internal-topic",
+                "String",
+                "Delete this internal topic after a reset; may be repeated.",
+            ),
+            flag("delete-all-internal-topics", "Also delete the group's repartition and changelog topics."),
+            flag("members", "Describe the members and their tasks."),
+            flag("topology", "Describe the processors of the topology, if the broker stores them."),
+        ],
+    ],
 };
 
 const STATES: &[GroupState] = &[
@@ -91,18 +72,10 @@ pub(super) fn run(words: &[String]) -> Outcome {
 }
 
 fn check(args: &Arguments) -> Outcome {
-    for (name, actions) in [
-        ("state", &["list", "describe"][..]),
-        ("members", &["describe"]),
-        ("offsets", &["describe"]),
-        ("topology", &["describe"]),
-        ("verbose", &["describe"]),
-    ] {
-        if args.has(name) && args.count(actions) == 0 {
-            return Err(Stop::Failed(format!(
-                "Option(s) [{name}] are unavailable given other options on the command line"
-            )));
-        }
+    if let Some(message) =
+        group_tools::misplaced(args, &["state", "members", "offsets", "topology", "verbose"])
+    {
+        return Err(Stop::Failed(message));
     }
     args.require_all(&["bootstrap-server"])?;
     if let Some(message) = mistake(args) {
@@ -179,12 +152,10 @@ fn mistake(args: &Arguments) -> Option<String> {
 }
 
 async fn act(args: &Arguments) -> Outcome {
-    let mut pairs = client::read_properties(args.get("command-config")?)?;
-    let timeout: u64 = args.number("timeout")?.unwrap_or(30_000);
-    pairs.insert("default.api.timeout.ms".to_owned(), timeout.to_string());
-    let admin = client::admin_at(args.require("bootstrap-server")?, pairs).await?;
+    let admin = group_tools::admin(args).await?;
     if args.has("list") {
-        return list(args, &admin).await;
+        let states = group_tools::states(args, STATES)?;
+        return group_tools::print_list(args, &listings(&admin, states).await?);
     }
     if args.has("delete-offsets") {
         if !args.has("all-input-topics") {
@@ -205,30 +176,6 @@ async fn act(args: &Arguments) -> Outcome {
     } else {
         reset::reset(args, &admin, &groups).await
     }
-}
-
-async fn list(args: &Arguments, admin: &Admin) -> Outcome {
-    let groups = listings(admin, states(args)?).await?;
-    let out = &mut ForPeople::stdout();
-    if !args.has("state") {
-        return Ok(groups.iter().try_for_each(|group| writeln!(out, "{}", group.group_id))?);
-    }
-    let width = width(15, groups.iter().map(|group| group.group_id.as_str()));
-    writeln!(out, "{:width$} STATE", "GROUP")?;
-    for group in &groups {
-        writeln!(out, "{:width$} {}", group.group_id, group.state.unwrap_or(GroupState::Unknown))?;
-    }
-    Ok(())
-}
-
-fn states(args: &Arguments) -> Result<Vec<GroupState>, Stop> {
-    let Some(text) = args.get("state")?.filter(|text| !text.is_empty()) else { return Ok(Vec::new()) };
-    let parsed = split(text, ',')
-        .into_iter()
-        .map(|state| state.trim().parse().ok().filter(|state| STATES.contains(state)));
-    parsed.collect::<Option<Vec<_>>>().ok_or_else(|| {
-        args.usage_error(format!("Invalid state list '{text}'. Valid states are: {}", join(STATES, ", ")))
-    })
 }
 
 /// Filters the states here, because Kafka's brokers find no group by the name `NotReady`.
@@ -254,8 +201,4 @@ async fn input_partitions(admin: &Admin, id: &str) -> Result<BTreeSet<TopicParti
         subtopologies(&group).flat_map(|part| &part.source_topics).map(String::as_str).collect();
     let committed = admin.group_offsets(id).await?;
     Ok(committed.into_keys().filter(|at| inputs.contains(&*at.topic)).collect())
-}
-
-fn width<'a>(minimum: usize, cells: impl IntoIterator<Item = &'a str>) -> usize {
-    cells.into_iter().map(|cell| cell.chars().count()).fold(minimum, usize::max)
 }

@@ -2,8 +2,12 @@
 use super::{execution, print_error, reset};
 use crate::{
     Outcome, Stop, errors,
+    group_tools::table::{
+        Column::{Fixed, Growing, Verbose},
+        Table,
+    },
     options::Arguments,
-    render::{join, or_dash},
+    render::{join, or_dash, width},
 };
 use ::client::{
     Admin, TopicPartition,
@@ -114,10 +118,6 @@ fn has_rows(group: &GroupDescription, rows: usize) -> io::Result<bool> {
     Ok(rows > 0)
 }
 
-fn width<'a>(minimum: usize, cells: impl Iterator<Item = &'a str>) -> usize {
-    cells.map(|cell| cell.chars().count()).max().unwrap_or(0).max(minimum)
-}
-
 fn print_offsets(
     out: &mut impl Write,
     group: &GroupDescription,
@@ -127,44 +127,26 @@ fn print_offsets(
     if !has_rows(group, rows.len())? {
         return Ok(());
     }
-    let owner = |row: &PartitionRow, part: usize| {
-        row.owner.as_ref().map_or("-", |owner| owner[part].as_str()).to_owned()
+    let cells = |row: &PartitionRow| {
+        let mut cells = vec![group.group_id.clone(), row.at.topic.to_string(), row.at.partition.to_string()];
+        cells.push(or_dash(row.leader_epoch));
+        cells.extend([row.current, row.end, row.lag()].map(or_dash));
+        cells.extend(row.owner.clone().unwrap_or_else(|| ["-"; 3].map(str::to_owned)));
+        cells
     };
-    let owners: Vec<[String; 3]> = rows.iter().map(|row| [0, 1, 2].map(|part| owner(row, part))).collect();
-    let id_width = width(15, [group.group_id.as_str()].into_iter());
-    let topic_width = width(15, rows.iter().map(|row| &*row.at.topic));
-    let member_width = width(15, owners.iter().map(|owner| owner[0].as_str()));
-    let host_width = width(15, owners.iter().map(|owner| owner[1].as_str()));
-    let mut line =
-        |topic: &str, partition: &str, epoch: &str, numbers: [&str; 3], owner: [&str; 3], id: &str| {
-            write!(out, "\n{id:id_width$} {topic:topic_width$} {partition:10} ")?;
-            if verbose {
-                write!(out, "{epoch:15} ")?;
-            }
-            let [current, end, lag] = numbers;
-            let [member, host, client] = owner;
-            write!(out, "{current:15} {end:15} {lag:15} {member:member_width$} {host:host_width$} {client}")
-        };
-    line(
-        "TOPIC",
-        "PARTITION",
-        "LEADER-EPOCH",
-        ["CURRENT-OFFSET", "LOG-END-OFFSET", "LAG"],
-        ["CONSUMER-ID", "HOST", "CLIENT-ID"],
-        "GROUP",
-    )?;
-    for (row, owner) in rows.iter().zip(&owners) {
-        let numbers = [row.current, row.end, row.lag()].map(or_dash);
-        line(
-            &row.at.topic,
-            &row.at.partition.to_string(),
-            &or_dash(row.leader_epoch),
-            numbers.each_ref().map(String::as_str),
-            owner.each_ref().map(String::as_str),
-            &group.group_id,
-        )?;
-    }
-    writeln!(out)
+    let columns = &[
+        Growing("GROUP", 15),
+        Growing("TOPIC", 15),
+        Fixed("PARTITION", 10),
+        Verbose("LEADER-EPOCH", 15),
+        Fixed("CURRENT-OFFSET", 15),
+        Fixed("LOG-END-OFFSET", 15),
+        Fixed("LAG", 15),
+        Growing("CONSUMER-ID", 15),
+        Growing("HOST", 15),
+        Fixed("CLIENT-ID", 0),
+    ];
+    Table { columns, rows: rows.iter().map(cells).collect() }.print(out, verbose)
 }
 
 /// `t:0,1;u:0`, or a dash.
@@ -253,32 +235,23 @@ fn print_state(
     let address = metadata.brokers.get(&group.coordinator).map(|broker| broker.address.to_string());
     let coordinator = format!("{}  ({})", or_dash(address), group.coordinator);
     let assignor = if group.assignor.is_empty() { "-" } else { &group.assignor };
-    let (id_width, coordinator_width) =
-        (width(15, [group.group_id.as_str()].into_iter()), width(25, [coordinator.as_str()].into_iter()));
-    let mut line =
-        |id: &str, coordinator: &str, assignor: &str, state: &str, epochs: [&str; 2], members: &str| {
-            write!(out, "\n{id:id_width$} {coordinator:coordinator_width$} {assignor:20} {state:20} ")?;
-            if verbose {
-                let [group_epoch, target_epoch] = epochs;
-                write!(out, "{group_epoch:15} {target_epoch:25} ")?;
-            }
-            write!(out, "{members}")
-        };
-    line(
-        "GROUP",
-        "COORDINATOR (ID)",
-        "ASSIGNMENT-STRATEGY",
-        "STATE",
-        ["GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH"],
-        "#MEMBERS",
-    )?;
-    line(
-        &group.group_id,
-        &coordinator,
-        assignor,
-        group.state.word(),
-        [&or_dash(group.group_epoch), &or_dash(group.assignment_epoch)],
-        &group.members.len().to_string(),
-    )?;
-    writeln!(out)
+    let row = vec![
+        group.group_id.clone(),
+        coordinator,
+        assignor.to_owned(),
+        group.state.word().to_owned(),
+        or_dash(group.group_epoch),
+        or_dash(group.assignment_epoch),
+        group.members.len().to_string(),
+    ];
+    let columns = &[
+        Growing("GROUP", 15),
+        Growing("COORDINATOR (ID)", 25),
+        Fixed("ASSIGNMENT-STRATEGY", 20),
+        Fixed("STATE", 20),
+        Verbose("GROUP-EPOCH", 15),
+        Verbose("TARGET-ASSIGNMENT-EPOCH", 25),
+        Fixed("#MEMBERS", 0),
+    ];
+    Table { columns, rows: vec![row] }.print(out, verbose)
 }

@@ -2,8 +2,15 @@
 use super::offsets::start_offsets;
 use crate::{
     Outcome, Stop,
-    consumer_groups::{describe::assignment, print_error},
+    consumer_groups::describe::assignment,
     errors,
+    group_tools::{
+        print_error,
+        table::{
+            Column::{Fixed, Growing, Verbose},
+            Table,
+        },
+    },
     options::Arguments,
     render::or_dash,
 };
@@ -33,46 +40,6 @@ pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String])
         }
     }
     Ok(())
-}
-
-/// Returns the width of a column with these cells.
-pub(super) fn width<'a>(minimum: usize, cells: impl Iterator<Item = &'a str>) -> usize {
-    cells.map(|cell| cell.chars().count()).max().unwrap_or(0).max(minimum)
-}
-
-struct Table {
-    columns: &'static [Column],
-    rows: Vec<Vec<String>>,
-}
-
-/// A heading with its width.
-enum Column {
-    Fixed(&'static str, usize),
-    /// It is as wide as its cells, and at least so wide.
-    Growing(&'static str, usize),
-    /// Only `--verbose` shows it.
-    Verbose(&'static str, usize),
-}
-
-use Column::{Fixed, Growing, Verbose};
-
-impl Table {
-    fn print(&self, out: &mut impl Write, is_verbose: bool) -> io::Result<()> {
-        let mut lines = vec![Vec::new(); self.rows.len() + 1];
-        for (index, column) in self.columns.iter().enumerate() {
-            let cells = self.rows.iter().map(|row| row[index].as_str());
-            let (heading, width) = match *column {
-                Verbose(..) if !is_verbose => continue,
-                Fixed(heading, width) | Verbose(heading, width) => (heading, width),
-                Growing(heading, minimum) => (heading, width(minimum, cells.clone())),
-            };
-            for (line, cell) in lines.iter_mut().zip([heading].into_iter().chain(cells)) {
-                line.push(format!("{cell:width$}"));
-            }
-        }
-        lines.iter().try_for_each(|line| write!(out, "\n{}", line.join(" ")))?;
-        writeln!(out)
-    }
 }
 
 async fn offsets(admin: &Admin, group: &GroupDescription) -> Result<Option<Table>, Stop> {
@@ -159,22 +126,4 @@ fn state(admin: &Admin, group: &GroupDescription) -> io::Result<Table> {
         Fixed("#MEMBERS", 0),
     ];
     Ok(Table { columns, rows: vec![row] })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn columns_have_kafkas_widths() {
-        let columns = &[Growing("A", 2), Fixed("B", 3), Verbose("C", 2), Fixed("D", 0)];
-        let table = Table { columns, rows: vec![["long", "longer", "c", "d"].map(String::from).to_vec()] };
-        for (is_verbose, expected) in
-            [(false, "\nA    B   D\nlong longer d\n"), (true, "\nA    B   C  D\nlong longer c  d\n")]
-        {
-            let mut out = Vec::new();
-            table.print(&mut out, is_verbose).unwrap();
-            assert_eq!(String::from_utf8(out).unwrap(), expected);
-        }
-    }
 }

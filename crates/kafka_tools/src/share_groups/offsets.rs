@@ -1,11 +1,11 @@
 //! Resets and deletes the start offsets of a share group.
-use super::describe::width;
 use crate::{
     Outcome, Stop,
-    consumer_groups::{print_error, reset},
+    consumer_groups::reset,
     errors,
+    group_tools::print_error,
     options::Arguments,
-    render::join,
+    render::{join, width},
 };
 use ::client::{
     Admin, ErrorCode, TopicPartition,

@@ -1,6 +1,6 @@
 //! `--delete`: deletes empty streams groups, and on request their internal topics.
 use super::{description, listings, print_error, subtopologies};
-use crate::{Outcome, errors, options::Arguments, render::join};
+use crate::{Outcome, errors, group_tools, options::Arguments, render::join};
 use ::client::{
     Admin, Error,
     admin::{GroupState, StreamsGroupDescription, TopicRef},
@@ -26,13 +26,8 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
         }
         empty.push(group);
     }
-    let mut deleted = Vec::new();
-    for (group, result) in admin.delete_groups(&empty).await {
-        match result {
-            Ok(()) => deleted.push(group),
-            Err(error) => drop(failed.insert(group, errors::exception_of_code(&error))),
-        }
-    }
+    let (deleted, refused) = group_tools::delete(admin, &empty).await;
+    failed.extend(refused);
     topics.retain(|group, topics| !topics.is_empty() && !failed.contains_key(group));
     let mut topic_failures = BTreeMap::new();
     for (group, topics) in &topics {

@@ -1,11 +1,15 @@
 //! The views of a streams group: its lag, its members, its state.
-use super::{description, print_error, subtopologies, topology, width};
+use super::{description, print_error, subtopologies, topology};
 use crate::{
     Outcome, Stop,
     consumer_groups::reset::{existing_partitions, listed},
     errors,
+    group_tools::table::{
+        Column::{Fixed, Growing, Verbose},
+        Table,
+    },
     options::Arguments,
-    render::{join, or_dash},
+    render::{join, or_dash, width},
 };
 use ::client::{
     Admin, TopicPartition,
@@ -50,38 +54,25 @@ fn print_state(admin: &Admin, group: &StreamsGroupDescription, verbose: bool) ->
     let metadata = admin.cluster().metadata();
     let address = metadata.brokers.get(&group.coordinator).map(|broker| broker.address.to_string());
     let coordinator = format!("{} ({})", or_dash(address), group.coordinator);
-    let assignor = group.assignor.as_deref().unwrap_or_default();
-    let [id_width, coordinator_width, assignor_width] =
-        [width(15, [group.group_id.as_str()]), width(25, [coordinator.as_str()]), width(15, [assignor])];
-    let out = &mut ForPeople::stdout();
-    let mut line = |[id, coordinator, assignor, state, epoch, target_epoch, members]: [&str; 7]| {
-        write!(
-            out,
-            "{id:id_width$} {coordinator:coordinator_width$} {assignor:assignor_width$} {state:25} "
-        )?;
-        if verbose {
-            write!(out, "{epoch:15} {target_epoch:25} ")?;
-        }
-        writeln!(out, "{members}")
-    };
-    line([
-        "GROUP",
-        "COORDINATOR (ID)",
-        "ASSIGNOR",
-        "STATE",
-        "GROUP-EPOCH",
-        "TARGET-ASSIGNMENT-EPOCH",
-        "#MEMBERS",
-    ])?;
-    line([
-        &group.group_id,
-        &coordinator,
-        assignor,
-        group.state.word(),
-        &group.group_epoch.to_string(),
-        &group.assignment_epoch.to_string(),
-        &group.members.len().to_string(),
-    ])
+    let row = vec![
+        group.group_id.clone(),
+        coordinator,
+        group.assignor.clone().unwrap_or_default(),
+        group.state.word().to_owned(),
+        group.group_epoch.to_string(),
+        group.assignment_epoch.to_string(),
+        group.members.len().to_string(),
+    ];
+    let columns = &[
+        Growing("GROUP", 15),
+        Growing("COORDINATOR (ID)", 25),
+        Growing("ASSIGNOR", 15),
+        Fixed("STATE", 25),
+        Verbose("GROUP-EPOCH", 15),
+        Verbose("TARGET-ASSIGNMENT-EPOCH", 25),
+        Fixed("#MEMBERS", 0),
+    ];
+    Table { columns, rows: vec![row] }.print_lines(&mut ForPeople::stdout(), verbose)
 }
 
 fn print_members(group: &StreamsGroupDescription, verbose: bool) -> io::Result<()> {
