@@ -2,62 +2,53 @@
 //!
 //! It is a member of a group, so that partitions and topics that come later are read too. Without `--group` that is one
 //! with a random id, for which nothing is committed. Only `--partition` does without.
+pub(crate) mod common;
 pub(crate) mod formatter;
 
 use super::{
     Outcome, Stop, client,
-    options::{Arguments, BOOTSTRAP_SERVER, Options, flag, value},
-    verifiable::wait_for_signal,
+    options::{Arguments, Options, flag, value},
 };
 use ::client::{
     Consumer, TopicPartition,
     consumer::{Config, End, FetchedBatch, Start},
 };
 use client::Pairs;
+use common::IdleTimer;
 use formatter::Formatter;
-use std::{
-    collections::BTreeSet,
-    io::Write,
-    time::{Duration, Instant},
-};
-use terminal::ForPeople;
+use std::{ops::ControlFlow, time::Duration};
 
 pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to read data from Kafka topics and outputs it to standard output.",
-    options: &[&[
-        value("topic", "String: topic", "The topic to read."),
-        value("include", "String: Java regex (String)", "A regular expression of topics to read."),
-        value(
-            "partition",
-            "Integer: partition",
-            "The partition to read, from its end unless --offset says otherwise.",
-        ),
-        value("offset", "String: consume offset", "An offset, earliest or latest. (default: latest)"),
-        value("consumer-property", "String: consumer_prop", "The old name of --command-property."),
-        value("command-property", "String: consumer_prop", "A setting of the consumer, as KEY=VALUE."),
-        value("consumer.config", "String: config file", "The old name of --command-config."),
-        value("command-config", "String: config file", "A file of settings of the consumer."),
-        value("formatter", "String: class", "The class of one of Kafka's formatters."),
-        value("property", "String: prop", "The old name of --formatter-property."),
-        value(
-            "formatter-property",
-            "String: prop",
-            "What is shown, as KEY=VALUE: print.timestamp, print.key, print.offset, print.epoch, print.partition, \
+    options: &[
+        common::COMMON_OPTIONS,
+        &[
+            value("include", "String: Java regex (String)", "A regular expression of topics to read."),
+            value(
+                "partition",
+                "Integer: partition",
+                "The partition to read, from its end unless --offset says otherwise.",
+            ),
+            value("offset", "String: consume offset", "An offset, earliest or latest. (default: latest)"),
+            value("consumer.config", "String: config file", "The old name of --command-config."),
+            value(
+                "formatter-property",
+                "String: prop",
+                "What is shown, as KEY=VALUE: print.timestamp, print.key, print.offset, print.epoch, print.partition, \
              print.headers, print.value, key.separator, line.separator, headers.separator, null.literal, \
              key.deserializer, value.deserializer, headers.deserializer.",
-        ),
-        value("formatter-config", "String: config file", "A file of such properties."),
-        flag("from-beginning", "Begin with the oldest record."),
-        value("max-messages", "Integer: num_messages", "Maximum number of records to read."),
-        value("timeout-ms", "Long: timeout_ms", "Exit if no record arrives within this timeout."),
-        flag("skip-message-on-error", "Skip a record that cannot be formatted."),
-        BOOTSTRAP_SERVER,
-        value("key-deserializer", "String: deserializer for keys", "The class that deserializes keys."),
-        value("value-deserializer", "String: deserializer for values", "The class that deserializes values."),
-        flag("enable-systest-events", "Print an event when the consumer has shut down."),
-        value("isolation-level", "String", "read_uncommitted or read_committed. (default: read_uncommitted)"),
-        value("group", "String: consumer group id", "The group to read as a member of."),
-    ]],
+            ),
+            flag("from-beginning", "Begin with the oldest record."),
+            value("timeout-ms", "Long: timeout_ms", "Exit if no record arrives within this timeout."),
+            flag("skip-message-on-error", "Skip a record that cannot be formatted."),
+            value(
+                "isolation-level",
+                "String",
+                "read_uncommitted or read_committed. (default: read_uncommitted)",
+            ),
+            value("group", "String: consumer group id", "The group to read as a member of."),
+        ],
+    ],
 };
 
 pub(super) fn run(words: &[String]) -> Outcome {
@@ -72,15 +63,12 @@ pub(super) fn run(words: &[String]) -> Outcome {
     })
 }
 
-/// Timeout for closing the consumer.
-pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-
 #[derive(Debug)]
 struct Plan {
     topics: Topics,
     properties: Pairs,
     formatter: Formatter,
-    max_messages: Option<u64>,
+    max_messages: u64,
     idle_timeout: Option<Duration>,
     skips_errors: bool,
 }
@@ -99,7 +87,7 @@ impl Plan {
         let mut properties = client::read_properties(args.get("command-config")?)?;
         let of_file = properties.get("group.id").cloned();
         properties.extend(client::key_values(args.all("command-property")));
-        set_group(args, of_file.as_deref(), &mut properties)?;
+        set_group(args, of_file.as_ref(), &mut properties)?;
         set_reset(args, &mut properties)?;
         if let Some(level) = args.get("isolation-level")? {
             properties.insert("isolation.level".to_owned(), level.to_owned());
@@ -114,14 +102,12 @@ impl Plan {
             (None, _) => Topics::Matching(args.get("include")?.unwrap_or_default().to_owned()),
         };
         let timeout: Option<i64> = args.number("timeout-ms")?;
-        let max_messages: Option<i32> = args.number("max-messages")?;
+        let max_messages = common::max_messages(args)?;
         Ok(Self {
             topics,
             properties,
-            formatter: formatter_of(args)?,
-            max_messages: max_messages
-                .filter(|max_messages| *max_messages != -1)
-                .map(|max_messages| u64::try_from(max_messages).unwrap_or_default()),
+            formatter: common::formatter_of(args)?,
+            max_messages,
             idle_timeout: timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis),
             skips_errors: args.has("skip-message-on-error"),
         })
@@ -131,11 +117,8 @@ impl Plan {
         let mut count = 0;
         let end = match self.consumer().await {
             Ok(mut consumer) => {
-                let end = tokio::select! {
-                    end = self.read(&mut consumer, &mut count) => end,
-                    code = wait_for_signal() => code.map_or_else(|error| Err(error.into()), |code| Err(Stop::Quietly(code))),
-                };
-                if let Err(error) = consumer.close(CLOSE_TIMEOUT).await {
+                let end = common::until_signal(self.read(&mut consumer, &mut count)).await;
+                if let Err(error) = consumer.close(common::CLOSE_TIMEOUT).await {
                     complain!("WARN {}", super::errors::exception(&error));
                 }
                 end
@@ -162,51 +145,26 @@ impl Plan {
     }
 
     async fn read(&self, consumer: &mut Consumer, count: &mut u64) -> Outcome {
-        let mut last_record_at = Instant::now();
-        while self.max_messages.is_none_or(|max_messages| *count < max_messages) {
-            let wait =
-                self.idle_timeout.map(|idle_timeout| idle_timeout.saturating_sub(last_record_at.elapsed()));
-            let polled = consumer.poll(wait.unwrap_or(Duration::from_secs(3600))).await;
-            match polled {
-                Ok(Some(batch)) => {
-                    let (go_on, unread) = self.show(&batch, count)?;
-                    if let Some(offset) = unread {
-                        // What was not shown is not committed.
-                        consumer.seek(&batch.at, offset)?;
-                    }
-                    if !go_on {
-                        return Ok(());
-                    }
-                    last_record_at = Instant::now();
-                }
-                Ok(None)
-                    if self
-                        .idle_timeout
-                        .is_none_or(|idle_timeout| last_record_at.elapsed() < idle_timeout) => {}
-                Ok(None) => {
-                    complain!(
-                        "ERROR Error processing message, terminating consumer process: \
-                               org.apache.kafka.common.errors.TimeoutException"
-                    );
-                    return Ok(());
-                }
-                Err(error) => {
-                    let error = super::errors::exception(&error);
-                    complain!("ERROR Error processing message, terminating consumer process: {error}");
-                    return Ok(());
-                }
+        let mut idle = IdleTimer::start(self.idle_timeout);
+        while *count < self.max_messages {
+            let polled = consumer.poll(idle.poll_timeout()).await;
+            let ControlFlow::Break(batch) = idle.check(polled) else { continue };
+            let Some(batch) = batch else { break };
+            if !self.show(consumer, &batch, count)? {
+                break;
             }
+            idle = IdleTimer::start(self.idle_timeout);
         }
         Ok(())
     }
 
-    /// Returns whether standard output is still open, and the first offset that was not printed.
-    fn show(&self, batch: &FetchedBatch, count: &mut u64) -> Result<(bool, Option<i64>), Stop> {
+    /// Prints records. Returns whether standard output is still open.
+    fn show(&self, consumer: &mut Consumer, batch: &FetchedBatch, count: &mut u64) -> Result<bool, Stop> {
         let mut text = Vec::new();
         let mut unread = None;
         let mut failed = Ok(());
         for record in batch.records() {
-            if self.max_messages.is_some_and(|max_messages| *count >= max_messages) {
+            if *count >= self.max_messages {
                 unread = record.ok().map(|record| record.offset.0);
                 break;
             }
@@ -226,12 +184,12 @@ impl Plan {
                 }
             }
         }
-        let out = &mut ForPeople::stdout();
-        if out.write_all(&text).and_then(|()| out.flush()).is_err() {
-            complain!("Unable to write to standard out, closing consumer.");
-            return Ok((false, unread));
+        let is_open = common::print(&text);
+        if let Some(offset) = unread {
+            // What was not shown is not committed.
+            consumer.seek(&batch.at, offset)?;
         }
-        failed.map(|()| (true, unread))
+        if is_open { failed.map(|()| true) } else { Ok(false) }
     }
 }
 
@@ -252,41 +210,17 @@ fn check(args: &mut Arguments) -> Outcome {
         _ => {}
     }
     args.require_all(&["bootstrap-server"])?;
-    rename(args, &[("consumer-property", "command-property"), ("consumer.config", "command-config")])
+    common::rename(args, &[("consumer-property", "command-property"), ("consumer.config", "command-config")])
 }
 
-/// In the words of this tool.
-pub(crate) fn rename(args: &mut Arguments, renamed: &[(&'static str, &'static str)]) -> Outcome {
-    if let Some((old, new)) = renamed.iter().find(|(old, new)| args.has(old) && args.has(new)) {
-        return Err(args.usage_error(format!("Options --{old} and --{new} cannot be specified together.")));
-    }
-    for (old, new) in renamed {
-        if args.renamed(old, new) {
-            tell!(
-                "Option --{old} is deprecated and will be removed in a future version. Use --{new} instead."
-            );
-        }
-    }
-    Ok(())
-}
-
-fn set_group(args: &Arguments, of_file: Option<&str>, properties: &mut Pairs) -> Outcome {
-    let named = [args.get("group")?, of_file, properties.get("group.id").map(String::as_str)];
-    let groups: BTreeSet<&str> = named.into_iter().flatten().collect();
-    if groups.len() > 1 {
-        let list: Vec<String> = groups.iter().map(|group| format!("'{group}'")).collect();
-        return Err(args.usage_error(format!(
-            "The group ids provided in different places (directly using '--group', via '--consumer-property', or via \
-             '--consumer.config') do not match. Detected group ids: {}",
-            list.join(", ")
-        )));
-    }
-    let group = match (groups.first(), args.has("partition")) {
+fn set_group(args: &Arguments, of_file: Option<&String>, properties: &mut Pairs) -> Outcome {
+    let named = common::group_id(args, [of_file, properties.get("group.id")], "consumer.config")?;
+    let group = match (named, args.has("partition")) {
         (Some(_), true) => {
             return Err(args.usage_error("Options group and partition cannot be specified together."));
         }
         (None, true) => return Ok(()),
-        (Some(group), false) => (*group).to_owned(),
+        (Some(group), false) => group,
         (None, false) => {
             properties.entry("enable.auto.commit".to_owned()).or_insert_with(|| "false".to_owned());
             client::random_group_id("console-consumer")
@@ -328,20 +262,6 @@ fn start_of(args: &Arguments) -> Result<Start, Stop> {
     }
 }
 
-pub(crate) fn formatter_of(args: &mut Arguments) -> Result<Formatter, Stop> {
-    rename(args, &[("property", "formatter-property")])?;
-    let mut properties = client::read_properties(args.get("formatter-config")?)?;
-    for (option, key) in
-        [("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")]
-    {
-        if let Some(class) = args.get(option)?.filter(|class| !class.is_empty()) {
-            properties.insert(key.to_owned(), class.to_owned());
-        }
-    }
-    properties.extend(client::key_values(args.all("formatter-property")));
-    Formatter::named(args.get("formatter")?, &properties).map_err(|unknown| args.usage_error(unknown))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -367,7 +287,7 @@ mod tests {
 
     #[test]
     fn when_it_ends() {
-        for (count, max_messages) in [("5", Some(5)), ("0", Some(0)), ("-1", None), ("-2", Some(0))] {
+        for (count, max_messages) in [("5", 5), ("0", 0), ("-1", u64::MAX), ("-2", 0)] {
             let plan = plan(&format!("--topic t --bootstrap-server b --max-messages {count}")).unwrap();
             assert_eq!(plan.max_messages, max_messages, "{count}");
         }
