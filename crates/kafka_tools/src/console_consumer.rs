@@ -164,7 +164,8 @@ impl Plan {
         let mut unread = None;
         let mut failed = Ok(());
         for record in batch.records() {
-            if *count >= self.max_messages {
+            // As in Kafka, a record that cannot be formatted counts as read, and those behind it do not.
+            if failed.is_err() || *count >= self.max_messages {
                 unread = record.ok().map(|record| record.offset.0);
                 break;
             }
@@ -180,11 +181,13 @@ impl Plan {
                 Err(reason) => {
                     failed =
                         Err(Stop::Failed(format!("ERROR Unknown error when running consumer: {reason}")));
-                    break;
                 }
             }
         }
         let is_open = common::print(&text);
+        if !is_open {
+            unread = batch.records().next().and_then(Result::ok).map(|record| record.offset.0);
+        }
         if let Some(offset) = unread {
             // What was not shown is not committed.
             consumer.seek(&batch.at, offset)?;

@@ -167,6 +167,32 @@ fn a_consumer_group_is_described_reset_and_deleted() {
 }
 
 #[test]
+fn the_console_consumer_commits_no_record_behind_one_that_stops_it() {
+    let dev = start();
+    dev.run_with("produce t", b"four\nbad\nfour\nfour\n").ok();
+    let line = format!(
+        "kafka-console-consumer --bootstrap-server {} --topic t --group g --from-beginning \
+         --value-deserializer org.apache.kafka.common.serialization.IntegerDeserializer",
+        dev.kafka
+    );
+    let output = binary().args(line.split(' ')).output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    expect_position(&dev, "g", 2, 2);
+}
+
+#[test]
+fn the_console_consumer_commits_nothing_that_it_cannot_print() {
+    let dev = start();
+    dev.run_with("produce t", b"a\nb\n").ok();
+    let line = format!("--bootstrap-server {} --topic t --group g --from-beginning", dev.kafka);
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let status = binary().arg("kafka-console-consumer").args(line.split(' ')).stdout(writer).status();
+    assert!(status.unwrap().success());
+    expect_position(&dev, "g", 0, 2);
+}
+
+#[test]
 fn a_streams_group_shows_its_tasks() {
     let dev = start();
     let subtopology =
