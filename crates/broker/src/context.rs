@@ -15,6 +15,7 @@ pub(crate) mod principal;
 pub(crate) mod quotas;
 pub(crate) mod read_threads;
 pub(crate) mod security;
+pub(crate) mod tasks;
 
 use self::security::Security;
 use ::metadata::{MetadataImage, Partition};

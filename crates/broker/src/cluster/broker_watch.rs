@@ -9,7 +9,7 @@
 //! - Nothing is sent, so no credentials are needed. A listener with TLS or SASL closes such a connection after a while, and the next one
 //!   is accepted.
 //! - Controllers that do not lead watch, too. So a new leader knows that the broker on the former leader's node is gone.
-use crate::context::{NodeContext, security::inter_broker_listener};
+use crate::context::{NodeContext, security::inter_broker_listener, tasks};
 use ::metadata::{
     BrokerRegistration, Endpoint,
     controller::{Decision, Sessions},
@@ -78,7 +78,7 @@ impl BrokerWatch {
         let endpoint = broker.endpoint(&inter_broker_listener(&node.config)).or(broker.endpoints.first())?;
         let (node, voter, endpoint) = (node.clone(), voter.clone(), endpoint.clone());
         let watch = Self { node, voter, broker: broker.id, epoch: broker.epoch, endpoint };
-        Some(AbortOnDrop(tokio::spawn(watch.run())))
+        Some(AbortOnDrop(tasks::spawn(watch.run())))
     }
 
     async fn run(self) {

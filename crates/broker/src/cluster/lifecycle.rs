@@ -6,7 +6,7 @@
 //! Sources: KIP-631 (registration, heartbeats, controlled shutdown), KIP-966 (the epoch before a restart).
 use crate::{
     cluster::{controller_client::ControllerClient, features, isolation, lease::Lease},
-    context::{NodeContext, error::StartError},
+    context::{NodeContext, error::StartError, tasks},
 };
 use ::metadata::{MetadataImage, VersionRange};
 use base::{BrokerEpoch, Offset};
@@ -103,7 +103,7 @@ impl Lifecycle {
                     let epoch = BrokerEpoch(registered.broker_epoch);
                     let storage = self.storage.clone();
                     // Without an answer, the broker is being stopped.
-                    let _ = self.node.host.threads.blocking(move || storage.begin_run(epoch)).await;
+                    let _ = tasks::blocking(&self.node.host.threads, move || storage.begin_run(epoch)).await;
                     self.node.set_broker_epoch(epoch);
                     // A heartbeat before that would not unfence the broker.
                     self.node.wait_until_applied(Offset(epoch.0)).await;
@@ -225,8 +225,8 @@ impl Heartbeats {
         let (said, status) = watch::channel(first);
         let (renewed, renewals) = watch::channel(Instant::now());
         // It ends with the other task.
-        tokio::spawn(isolation::track_contact(lifecycle.node.clone(), renewals));
-        let task = tokio::spawn(lifecycle.clone().beat(wants_to_leave, said, renewed));
+        tasks::spawn(isolation::track_contact(lifecycle.node.clone(), renewals));
+        let task = tasks::spawn(lifecycle.clone().beat(wants_to_leave, said, renewed));
         Self { task, lifecycle, leaving, status }
     }
 

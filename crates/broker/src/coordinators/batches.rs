@@ -2,7 +2,10 @@
 //!
 //! An item leaves at once if a connection to its broker is free. Otherwise it goes with all others that wait when the next one is. So
 //! batches form only under load, and a response that waits for one slow partition holds up one of several connections.
-use crate::{cluster::other_brokers::OtherBrokers, context::NodeContext};
+use crate::{
+    cluster::other_brokers::OtherBrokers,
+    context::{NodeContext, tasks},
+};
 use base::NodeId;
 use parking_lot::Mutex;
 use protocol::{ErrorCode, Request};
@@ -75,7 +78,7 @@ impl<R: BatchRequest> Batcher<R> {
         free.into_iter().for_each(|connection| queue.is_busy[connection] = true);
         drop(queues);
         if let Some(connection) = free {
-            tokio::spawn(self.clone().drain(broker, connection));
+            tasks::spawn(self.clone().drain(broker, connection));
         }
         async move { results.await.unwrap_or_default() }
     }

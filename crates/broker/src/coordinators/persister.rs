@@ -11,6 +11,7 @@ use crate::{
         NodeContext,
         error_message::error_message,
         internal_topics::{SHARE_TOPIC, coordinator_of},
+        tasks,
     },
 };
 use base::NodeId;
@@ -148,7 +149,7 @@ impl Persister {
         request: InitializeState,
     ) {
         let (persister, shard) = (self.clone(), shard.clone());
-        tokio::spawn(async move { shard.notify(persister.initialize(request).await.into_request()) });
+        tasks::spawn(async move { shard.notify(persister.initialize(request).await.into_request()) });
     }
 
     /// A topic is reported only if all its partitions succeeded, so that they all start by the same rule.

@@ -20,7 +20,7 @@ use self::{
 use super::persister::{Persister, ShareError};
 use crate::{
     cluster::topic_creation::TopicCreator,
-    context::{NodeContext, limits::ClientMemory},
+    context::{NodeContext, limits::ClientMemory, tasks},
     partitions::{partition::Partition, topics::Topics},
 };
 use base::TopicId;
@@ -177,7 +177,7 @@ impl SharePartitions {
         if let Some(replaced) = replaced {
             replaced.close(None);
         }
-        tokio::spawn(storing::run(self.shared.clone(), loaded.clone(), self.dead_letters.clone()));
+        tasks::spawn(storing::run(self.shared.clone(), loaded.clone(), self.dead_letters.clone()));
         Ok(loaded)
     }
 }

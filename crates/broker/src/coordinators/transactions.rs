@@ -9,7 +9,11 @@ use super::{
     markers::MarkerWriter,
     runtime::{CoordinatorRuntime, CoordinatorShard, RuntimeOptions, Unavailable},
 };
-use crate::{cluster::producer_ids::ProducerIds, context::NodeContext, partitions::topics::Topics};
+use crate::{
+    cluster::producer_ids::ProducerIds,
+    context::{NodeContext, tasks},
+    partitions::topics::Topics,
+};
 use coordinator::Producer;
 use protocol::{AddPartitionsToTxnRequest, ErrorCode};
 use records::Compression;
@@ -63,7 +67,7 @@ impl TransactionCoordinator {
         let markers = Arc::new(MarkerWriter::new(node, topics, groups));
         let writer = markers.clone();
         let write_markers = move |shard: &Arc<CoordinatorShard<Shard>>, effect| {
-            tokio::spawn(writer.clone().write_all(shard.clone(), effect));
+            tasks::spawn(writer.clone().write_all(shard.clone(), effect));
         };
         let threads = node.host.threads.clone();
         Self {

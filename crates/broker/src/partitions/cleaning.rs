@@ -17,7 +17,7 @@ pub(crate) use schedule::Problem;
 
 use crate::{
     cluster::lease::Lease,
-    context::{NodeContext, clock::unix_ms, internal_topics::SHARE_TOPIC},
+    context::{NodeContext, clock::unix_ms, internal_topics::SHARE_TOPIC, tasks},
     partitions::topics::Topics,
 };
 use base::{ByteCount, TopicId};
@@ -335,7 +335,7 @@ impl Cleaning {
                 }
                 let Some(candidate) = due.next(&self) else { break };
                 let cleaning = self.clone();
-                let round = self.threads.blocking(move || cleaning.clean(&candidate));
+                let round = tasks::blocking(&self.threads, move || cleaning.clean(&candidate));
                 rounds.spawn(round);
             }
         }
@@ -343,7 +343,7 @@ impl Cleaning {
 
     async fn scan_on_thread(self: &Arc<Self>, replicas: Replicas) -> DueLogs {
         let looking = self.clone();
-        let looked = self.threads.blocking(move || looking.scan(&replicas)).await;
+        let looked = tasks::blocking(&self.threads, move || looking.scan(&replicas)).await;
         self.shared.lock().has_failed = looked.as_ref().is_err_and(|error| error.is_panic());
         looked.unwrap_or_default()
     }

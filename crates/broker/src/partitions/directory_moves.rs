@@ -3,7 +3,7 @@
 //! The first `num.replica.alter.log.dirs.threads` moves take their steps at the same time, and the others wait. A move that has
 //! no room lets the next one have its turn.
 use super::{live_settings, pace::Pace};
-use crate::context::NodeContext;
+use crate::context::{NodeContext, tasks};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use storage::{LogManager, MoveProgress, TopicPartition};
 use tokio::{sync::Notify, time::Instant};
@@ -40,7 +40,7 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
         }
         let step = |partition: &TopicPartition| {
             let (storage, partition, now_ms) = (storage.clone(), partition.clone(), node.now_ms());
-            node.host.threads.blocking(move || storage.continue_move(&partition, max_bytes, now_ms))
+            tasks::blocking(&node.host.threads, move || storage.continue_move(&partition, max_bytes, now_ms))
         };
         let steps: Vec<_> =
             running.iter().take(threads).map(|partition| (partition.clone(), step(partition))).collect();

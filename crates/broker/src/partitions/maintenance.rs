@@ -1,5 +1,5 @@
 //! Periodic work on logs: retention, checkpoints, and what else is due by time.
-use crate::context::{NodeContext, clock::unix_ms};
+use crate::context::{NodeContext, clock::unix_ms, tasks};
 use host::threads::Threads;
 use std::{sync::Arc, time::Duration};
 use storage::LogManager;
@@ -57,12 +57,12 @@ fn every(
         return None;
     }
     let (threads, storage) = (threads.clone(), storage.clone());
-    Some(tokio::spawn(async move {
+    Some(tasks::spawn(async move {
         let mut ticks = ticks(delay, period);
         loop {
             ticks.tick().await;
             let storage = storage.clone();
-            if let Err(error) = threads.blocking(move || job(&storage)).await {
+            if let Err(error) = tasks::blocking(&threads, move || job(&storage)).await {
                 tracing::error!(%error, "log maintenance failed");
             }
         }

@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     cluster::{controller_client::ControllerClient, lease::Lease},
-    context::NodeContext,
+    context::{NodeContext, tasks},
 };
 use std::sync::Arc;
 use storage::LogManager;
@@ -49,9 +49,9 @@ impl LeaderTasks {
     /// Starts the tasks, which run until they are aborted.
     pub(crate) fn spawn(self) -> Vec<JoinHandle<()>> {
         vec![
-            tokio::spawn(self.clone().alter_partitions()),
-            tokio::spawn(self.clone().check_followers()),
-            tokio::spawn(self.hand_over_damaged()),
+            tasks::spawn(self.clone().alter_partitions()),
+            tasks::spawn(self.clone().check_followers()),
+            tasks::spawn(self.hand_over_damaged()),
         ]
     }
 }

@@ -3,7 +3,7 @@
 //! A follower asks its leader for the damaged records. A leader with damage has another in-sync replica lead, and then does the
 //! same. Without another replica, the damage stays in the log, in the metrics and in `mainstem doctor`.
 use super::{live_settings, pace::Pace, replicas::Fetchers};
-use crate::context::NodeContext;
+use crate::context::{NodeContext, tasks};
 use std::{sync::Arc, time::Duration};
 use storage::LogManager;
 
@@ -20,7 +20,7 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, fetche
         let max_bytes = pace.next_step(&node).await.max(MIN_STEP_BYTES);
         let interval = Duration::from_millis(live_settings::number(&node, "mainstem.scrubber.interval.ms"));
         let (storage, now_ms) = (storage.clone(), node.now_ms());
-        match node.host.threads.blocking(move || storage.scrub(max_bytes, interval, now_ms)).await {
+        match tasks::blocking(&node.host.threads, move || storage.scrub(max_bytes, interval, now_ms)).await {
             Ok(Some(step)) => {
                 // Small logs cost seeks rather than bytes.
                 pace.charge(step.bytes.max(u64::from(MIN_STEP_BYTES) / 4));

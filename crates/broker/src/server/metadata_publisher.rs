@@ -19,6 +19,7 @@ use crate::{
     context::{
         NodeContext, config_view,
         internal_topics::{OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC, is_internal},
+        tasks,
     },
     coordinators::{
         groups::GroupCoordinator,
@@ -144,7 +145,7 @@ impl MetadataPublisher {
     /// Does what may take long where it may block.
     async fn work(mut self, work: impl FnOnce(&mut Self) + Send + 'static) -> Self {
         let threads = self.node.host.threads.clone();
-        let done = threads.blocking(move || {
+        let done = tasks::blocking(&threads, move || {
             work(&mut self);
             self
         });

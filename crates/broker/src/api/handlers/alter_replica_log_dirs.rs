@@ -7,7 +7,7 @@
 //! Errors, for each partition: LOG_DIR_NOT_FOUND, REPLICA_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION, and KAFKA_STORAGE_ERROR if
 //! a directory is offline or the replica does not fit.
 use super::{by_topic::by_topic, *};
-use crate::context::NodeContext;
+use crate::context::{NodeContext, tasks};
 use protocol::{
     AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
     alter_replica_log_dirs::response::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult},
@@ -47,8 +47,9 @@ pub(crate) async fn handle(
         }
         results
     };
-    let results =
-        context.node().host.threads.blocking(alter_all).await.expect("beginning a move does not panic");
+    let results = tasks::blocking(&context.node().host.threads, alter_all)
+        .await
+        .expect("beginning a move does not panic");
     let topic = |(topic_name, partitions)| AlterReplicaLogDirTopicResult { topic_name, partitions };
     AlterReplicaLogDirsResponse {
         results: by_topic(results).into_iter().map(topic).collect(),

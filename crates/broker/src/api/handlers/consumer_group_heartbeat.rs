@@ -6,7 +6,7 @@
 //! NOT_COORDINATOR. UNSUPPORTED_VERSION while consumer groups are turned off: it is fatal to the consumers of Java and
 //! librdkafka, and franz-go falls back to the classic protocol on exactly this error.
 use super::*;
-use crate::context::error_message::error_message;
+use crate::context::{error_message::error_message, tasks};
 use group::{
     Failure, GroupType, InstanceId, MemberId,
     consumer::{Heartbeat, HeartbeatReply, RestrictedHeartbeat, TopicFilter, check_pattern},
@@ -61,7 +61,7 @@ async fn heartbeat(
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatReply, Failure> {
     if let Some(pattern) = request.subscribed_topic_regex.clone().filter(|pattern| !pattern.is_empty()) {
-        let checked = context.node().host.threads.blocking(move || check_pattern(&pattern));
+        let checked = tasks::blocking(&context.node().host.threads, move || check_pattern(&pattern));
         // The task is cancelled only when the broker stops.
         checked.await.map_err(|_| group::Error::NotCoordinator)??;
     }

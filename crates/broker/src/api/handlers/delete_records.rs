@@ -8,10 +8,13 @@
 //! The new starts are on the disk before the answer: one write for all partitions of a request. The answer also waits until the
 //! followers have removed the records, as far as their brokers are alive; if the time is over before, it is REQUEST_TIMED_OUT.
 use super::*;
-use crate::partitions::{
-    partition::{Partition, storage_error_code},
-    topics::Topic,
-    waiters::Waiter,
+use crate::{
+    context::tasks,
+    partitions::{
+        partition::{Partition, storage_error_code},
+        topics::Topic,
+        waiters::Waiter,
+    },
 };
 use protocol::{
     DeleteRecordsRequest, DeleteRecordsResponse,
@@ -119,7 +122,7 @@ fn delete_all(
 async fn persist(context: &RequestContext, moved: Vec<Arc<Partition>>) -> Result<(), storage::Error> {
     let moved: Vec<_> = moved.iter().map(|partition| partition.log.clone()).collect();
     let storage = context.services().storage.clone();
-    let persisted = context.node().host.threads.blocking(move || storage.persist_log_starts(&moved));
+    let persisted = tasks::blocking(&context.node().host.threads, move || storage.persist_log_starts(&moved));
     persisted.await.expect("writing a checkpoint does not panic")
 }
 

@@ -9,7 +9,10 @@
 //!
 //! To find a time, batches are read and inflated, which may take long; that is done on another thread.
 use super::*;
-use crate::partitions::partition::{Partition, storage_error_code};
+use crate::{
+    context::tasks,
+    partitions::partition::{Partition, storage_error_code},
+};
 use protocol::{
     ListOffsetsRequest, ListOffsetsResponse,
     list_offsets::{
@@ -62,7 +65,7 @@ pub(crate) async fn handle(context: &RequestContext, request: ListOffsetsRequest
         return list(context, request);
     }
     let asking = context.clone();
-    let listing = context.node().host.threads.blocking(move || list(&asking, request));
+    let listing = tasks::blocking(&context.node().host.threads, move || list(&asking, request));
     listing.await.expect("a search by time does not panic")
 }
 

@@ -6,7 +6,7 @@
 //! Shards are read in pages, so producers get their turn in between. A pattern has a limited size and takes time in proportion to
 //! the id. It is compiled and matched on a thread that serves no connections.
 use super::*;
-use crate::coordinators::transactions::TransactionCoordinator;
+use crate::{context::tasks, coordinators::transactions::TransactionCoordinator};
 use base::ProducerId;
 use protocol::{
     ListTransactionsRequest, ListTransactionsResponse, list_transactions::response::TransactionState,
@@ -56,7 +56,8 @@ async fn list(
     let threads = &context.node().host.threads;
     let pattern = match pattern {
         Some(text) => {
-            let compiled = threads.blocking(move || compile(&text)).await.expect("compiling does not panic");
+            let compiled =
+                tasks::blocking(threads, move || compile(&text)).await.expect("compiling does not panic");
             Some(Arc::new(compiled.map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?))
         }
         None => None,
@@ -74,7 +75,7 @@ async fn list(
             if let Some(pattern) = pattern.clone().filter(|_| !listings.is_empty()) {
                 let matching =
                     move || listings.into_iter().filter(|found| pattern.is_match(&found.id)).collect();
-                listings = threads.blocking(matching).await.expect("matching does not panic");
+                listings = tasks::blocking(threads, matching).await.expect("matching does not panic");
             }
             states.extend(listings.into_iter().map(state));
             after = page.next;

@@ -2,7 +2,7 @@
 //!
 //! One search runs at a time, for a short slice, and then queues again. So patterns take at most one core, and an
 //! expensive one delays only its own group.
-use crate::coordinators::runtime::CoordinatorShard;
+use crate::{context::tasks, coordinators::runtime::CoordinatorShard};
 use base::LeaderEpoch;
 use group::{GroupId, GroupOperation, GroupShard, consumer::PatternSearch};
 use host::threads::Threads;
@@ -37,7 +37,7 @@ impl PatternSearcher {
             return;
         }
         let (searcher, shard) = (self.clone(), shard.clone());
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let finished = searcher.run(&shard, search).await;
             searcher.running.lock().remove(&key);
             if let Some(search) = finished {
@@ -54,7 +54,7 @@ impl PatternSearcher {
     ) -> Option<PatternSearch> {
         while !shard.is_closed() {
             let _turn = self.turn.acquire().await.ok()?;
-            let slice = self.threads.blocking(move || {
+            let slice = tasks::blocking(&self.threads, move || {
                 let end = Instant::now() + SLICE;
                 (search.run(|| Instant::now() >= end), search)
             });

@@ -1,7 +1,7 @@
 //! The share coordinator: [`StateShard`] on the partitions of `__share_group_state`.
 use super::{ShareError, StateResult};
 use crate::{
-    context::NodeContext,
+    context::{NodeContext, tasks},
     coordinators::runtime::{CoordinatorRuntime, CoordinatorShard, RuntimeOptions, Unavailable},
 };
 use base::TopicId;
@@ -38,7 +38,7 @@ impl ShareCoordinator {
             options,
             node.host.threads.clone(),
             move || StateShard::new(shard_config),
-            move |shard, effect| drop(tokio::spawn(prune(context.clone(), shard.clone(), effect))),
+            move |shard, effect| drop(tasks::spawn(prune(context.clone(), shard.clone(), effect))),
         );
         Self { node, runtime }
     }

@@ -1,7 +1,7 @@
 //! One coordinator on one partition, for one leader epoch.
 use super::{EffectHandler, Factory, RuntimeOptions, StateMachine, Unavailable, loading};
 use crate::{
-    context::clock::unix_ms,
+    context::{clock::unix_ms, tasks},
     partitions::{partition::Partition, waiters::Waiter},
 };
 use base::{LeaderEpoch, Offset};
@@ -101,9 +101,9 @@ impl<C: StateMachine> CoordinatorShard<C> {
             let mut driver = Driver::new(new_state_machine(), self.options.commit_timeout);
             driver.core_mut().replayed_to(log.log_end_offset());
             self.finish_loading(driver);
-            tokio::spawn(self.run());
+            tasks::spawn(self.run());
         } else {
-            tokio::spawn(self.load_and_run(new_state_machine.clone(), threads.clone()));
+            tasks::spawn(self.load_and_run(new_state_machine.clone(), threads.clone()));
         }
     }
 
@@ -184,7 +184,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
         let mut failures = 0_u32;
         while !self.is_closed() {
             let (shard, driver) = (self.clone(), Driver::new(new_state_machine(), commit_timeout));
-            let loaded = threads.blocking(move || {
+            let loaded = tasks::blocking(&threads, move || {
                 loading::load(name, &shard.partition.log, driver, load_buffer_bytes, || shard.is_closed())
             });
             let error = match loaded.await.expect("replaying does not panic") {

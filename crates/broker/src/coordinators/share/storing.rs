@@ -7,7 +7,8 @@ use super::{
     partition::{LoadedPartition, Shared},
 };
 use crate::{
-    context::read_threads::on_read_thread, coordinators::persister::ShareError,
+    context::{read_threads::on_read_thread, tasks},
+    coordinators::persister::ShareError,
     partitions::partition::storage_error_code,
 };
 use base::Offset;
@@ -206,7 +207,7 @@ impl Task<'_> {
     fn send_dead_letters(&mut self, letters: DeadLetters) {
         let sender = self.dead_letters.get_or_insert_with(|| {
             let (sender, receiver) = mpsc::unbounded_channel();
-            tokio::spawn(self.writer.clone().run(self.shared.clone(), self.loaded.clone(), receiver));
+            tasks::spawn(self.writer.clone().run(self.shared.clone(), self.loaded.clone(), receiver));
             sender
         });
         // The receiver goes only when the partition is closed. Whoever loads it next sends the records.

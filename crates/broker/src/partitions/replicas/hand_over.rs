@@ -6,7 +6,7 @@
 //!
 //! A leader that its followers do not reach hands over in the same way.
 use super::{Key, LeaderTasks};
-use crate::partitions::partition::Partition;
+use crate::{context::tasks, partitions::partition::Partition};
 use ::metadata::{DirectoryId, MetadataImage};
 use base::TopicId;
 use protocol::{
@@ -90,7 +90,7 @@ impl LeaderTasks {
             suspects
         };
         // Without an answer, the broker is being stopped.
-        let damaged = self.node.host.threads.blocking(look).await.unwrap_or_default();
+        let damaged = tasks::blocking(&self.node.host.threads, look).await.unwrap_or_default();
         damaged.into_iter().map(|(topic, index, _)| lost((topic, index))).collect()
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! It is measured, not estimated. So the marker of a transaction is no lag, and a restart forgets nothing. The cost is one
 //! short read for each offset that lags and has changed since the previous scrape.
-use crate::{api::services::Services, partitions::partition::Partition};
+use crate::{api::services::Services, context::tasks, partitions::partition::Partition};
 use base::{NodeId, Offset};
 use bytes::Bytes;
 use protocol::{
@@ -83,7 +83,7 @@ pub(super) async fn measure(services: &Services, ends: BTreeMap<Position, i64>) 
     }
     let threads = &services.node.host.threads;
     let read = move || local.into_iter().filter_map(|it| read_here(it, deadline)).collect::<Vec<_>>();
-    let local = threads.blocking(read);
+    let local = tasks::blocking(threads, read);
     while !remote.is_empty() && Instant::now() < deadline {
         remote = fetch_once(services, remote).await;
         done.extend(remote.extract_if(.., |search| search.is_done()));

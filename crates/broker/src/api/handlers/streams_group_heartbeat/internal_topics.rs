@@ -1,5 +1,8 @@
 //! Creates the repartition and changelog topics of a streams group, and tells the group how that went.
-use crate::api::{audit::ChangeLog, request::RequestContext};
+use crate::{
+    api::{audit::ChangeLog, request::RequestContext},
+    context::tasks,
+};
 use group::{
     GroupId,
     streams::{InternalTopic, TopicsCreated},
@@ -18,7 +21,7 @@ const PARTITIONS_PER_REQUEST: i32 = 5000;
 /// Returns at once. Only one such task runs for a group, and the group asks for the next one if topics are still missing.
 pub(super) fn create(context: &RequestContext, group_id: GroupId, topics: BTreeMap<Text, InternalTopic>) {
     let context = context.clone();
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let failures = create_some(&context, &group_id, topics).await;
         let report = TopicsCreated { group_id: group_id.clone(), failures };
         // If the coordinator has moved, the new one makes its own attempt.
