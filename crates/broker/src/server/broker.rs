@@ -28,6 +28,7 @@ use crate::{
         error::{FatalError, StartError},
         limits::{ClientMemory, ConnectionLimits, Limits, RequestMemory, machine_memory},
         security::Security,
+        tasks,
     },
     coordinators::{
         groups::GroupCoordinator, persister::Persister, share::SharePartitions,
@@ -165,7 +166,7 @@ impl Broker {
             tasks: Vec::new(),
             heartbeats: None,
         };
-        broker.tasks.push(tokio::spawn(node.security.clone().run(node.host.threads.clone())));
+        broker.tasks.push(tasks::spawn(node.security.clone().run(node.host.threads.clone())));
         broker.admin.set_services(broker.services.clone());
         broker.admin.set_stage(Stage::WaitingForQuorum);
         // The other controllers are answered from now on: without them there may be no leader.
@@ -181,7 +182,7 @@ impl Broker {
         controller_settings::warn_about_stored(&node);
         let proposals = Arc::default();
         if let Some(voter) = broker.source.voter() {
-            broker.tasks.push(tokio::spawn(broker_watch::watch_brokers(node.clone(), voter.clone())));
+            broker.tasks.push(tasks::spawn(broker_watch::watch_brokers(node.clone(), voter.clone())));
         }
         broker.admin.set_stage(Stage::RecoveringLogs);
         broker.publish_metadata(&proposals).await?;
@@ -265,7 +266,7 @@ impl Broker {
         }
         let Self { services, source, fetchers, shards, admin, .. } = self;
         let threads = services.node.host.threads.clone();
-        let stopped = threads.blocking(move || {
+        let stopped = tasks::blocking(&threads, move || {
             shards.lock().stop();
             // That ends the tasks that write markers.
             services.transactions.runtime.resign_all();
@@ -302,11 +303,11 @@ impl Broker {
         };
         // Recovery can take minutes. This node's controller must go on meanwhile: it may lead.
         let now_ms = node.now_ms();
-        let loaded = node.host.threads.blocking(move || loading.load(now_ms, &config));
+        let loaded = tasks::blocking(&node.host.threads, move || loading.load(now_ms, &config));
         loaded.await.expect("opening logs does not panic")?;
         let publisher =
             MetadataPublisher::new(reconfigurer, topics.clone(), proposals.clone(), groups.clone());
-        self.tasks.push(tokio::spawn(publisher.run(node.metadata.changes())));
+        self.tasks.push(tasks::spawn(publisher.run(node.metadata.changes())));
         Ok(())
     }
 
@@ -339,24 +340,24 @@ impl Broker {
             moved: Arc::default(),
         };
         self.tasks.extend(maintenance::spawn(node, storage));
-        self.tasks.push(tokio::spawn(directory_moves::run(
+        self.tasks.push(tasks::spawn(directory_moves::run(
             node.clone(),
             storage.clone(),
             assigner.moved.clone(),
         )));
-        self.tasks.push(tokio::spawn(scrubbing::run(node.clone(), storage.clone(), self.fetchers.clone())));
+        self.tasks.push(tasks::spawn(scrubbing::run(node.clone(), storage.clone(), self.fetchers.clone())));
         self.tasks.extend(leader_tasks.spawn());
-        self.tasks.push(tokio::spawn(cleaning.clone().run(node.clone(), self.services.lease.clone())));
+        self.tasks.push(tasks::spawn(cleaning.clone().run(node.clone(), self.services.lease.clone())));
         balancer::warn_about_marks_in_file(node);
         if let Some(voter) = controller.voter() {
-            self.tasks.push(tokio::spawn(token_expiry::run(node.clone(), voter.clone())));
-            self.tasks.push(tokio::spawn(balancer::run(node.clone(), controller.clone())));
+            self.tasks.push(tasks::spawn(token_expiry::run(node.clone(), voter.clone())));
+            self.tasks.push(tasks::spawn(balancer::run(node.clone(), controller.clone())));
         }
         if node.config.node.process_roles.broker {
-            self.tasks.push(tokio::spawn(offsets_replicas::run(node.clone(), controller.clone())));
+            self.tasks.push(tasks::spawn(offsets_replicas::run(node.clone(), controller.clone())));
         }
-        self.tasks.push(tokio::spawn(outdated_brokers::run(node.clone())));
-        self.tasks.push(tokio::spawn(assigner.run()));
+        self.tasks.push(tasks::spawn(outdated_brokers::run(node.clone())));
+        self.tasks.push(tasks::spawn(assigner.run()));
     }
 
     /// Accepts connections. `first` is the place of the first of these listeners among all.
@@ -372,7 +373,7 @@ impl Broker {
                 self.connection_limits.clone(),
                 self.request_memory.clone(),
             );
-            self.tasks.push(tokio::spawn(async move {
+            self.tasks.push(tasks::spawn(async move {
                 if let Err(error) = serving.await {
                     tracing::error!(listener = listener.name, %error, "the listener stopped");
                 }
