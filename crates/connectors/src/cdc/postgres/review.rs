@@ -21,11 +21,11 @@ const UNLOGGED_COLUMNS: &str = "\
     AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
     JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped \
     WHERE c.oid >= 16384 AND relkind = 'r' AND NOT EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid \
-    AND (indisreplident OR indisprimary AND relreplident = Operation::Delete) AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) AND relreplident";
+    AND (indisreplident OR indisprimary AND relreplident = 'd') AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) AND relreplident";
 
 const WITHOUT_LOG: &str = "\
     SELECT nspname, relname, relkind FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
-    WHERE c.oid >= 16384 AND (relkind IN ('v', 'm', 'f') OR relkind = 'r' AND relpersistence = Operation::Update)";
+    WHERE c.oid >= 16384 AND (relkind IN ('v', 'm', 'f') OR relkind = 'r' AND relpersistence = 'u')";
 
 impl Postgres {
     pub(super) async fn check_log_contents(
