@@ -24,6 +24,7 @@ mod tests;
 mod validation;
 
 pub use self::config::{Config, Password, Value};
+use crate::collect::CollectTree;
 pub use ::config::policy::{Notice, Policy, Refusal, Refusals, Verdict};
 pub use review::summarize;
 use serde::Serialize;
@@ -394,7 +395,7 @@ impl ConfigDef {
 pub fn with_prefix(settings: &Settings, prefix: &str) -> Settings {
     let strip =
         |(key, value): (&String, &String)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()));
-    settings.iter().filter_map(strip).collect()
+    settings.iter().filter_map(strip).collect_tree()
 }
 
 /// Returns the candidate that somebody who wrote `name` probably meant.

@@ -9,6 +9,8 @@
 #![warn(missing_docs)]
 
 pub mod clients;
+#[doc(hidden)]
+pub mod collect;
 pub mod config_def;
 pub mod conformance;
 pub mod connector;

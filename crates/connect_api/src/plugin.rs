@@ -59,6 +59,7 @@ impl<T: ?Sized> fmt::Debug for Plugin<T> {
 
 impl<T: ?Sized> Plugin<T> {
     /// Describes a plug-in. `create` gets settings that fit the definition.
+    #[inline(never)]
     pub fn new(
         class: impl Into<String>,
         definition: ConfigDef,
@@ -134,6 +135,7 @@ impl fmt::Debug for Task {
 
 impl ConnectorPlugin {
     /// Describes a source connector that has one task with its own settings.
+    #[inline(never)]
     pub fn source<T: SourceTask + 'static>(
         class: impl Into<String>,
         definition: ConfigDef,
@@ -144,6 +146,7 @@ impl ConnectorPlugin {
     }
 
     /// Describes a sink connector whose tasks all have its own settings. They share the partitions of the topics.
+    #[inline(never)]
     pub fn sink<T: SinkTask + 'static>(
         class: impl Into<String>,
         definition: ConfigDef,

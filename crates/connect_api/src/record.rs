@@ -1,5 +1,6 @@
 //! Records on their way between connectors and topics, and the source offsets.
 
+use crate::collect::CollectTree;
 use client::{TopicPartition, producer::RecordMetadata};
 use schema::data::{Data, Text};
 use std::{
@@ -58,6 +59,11 @@ impl Record {
 /// A JSON object that names a part of a source or a place in it, such as `{"filename": "/var/log/messages"}`.
 pub type Document = BTreeMap<String, serde_json::Value>;
 
+/// Returns a document with these fields.
+pub fn document<'a>(fields: impl IntoIterator<Item = (&'a str, serde_json::Value)>) -> Document {
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_tree()
+}
+
 /// The part of a source that a record came from, such as a file or a table. Each part has its own position.
 pub type SourcePartition = Arc<Document>;
 
@@ -72,7 +78,7 @@ const TOMBSTONE: &str = "mainstem.tombstone";
 
 /// Returns the position that deletes the offset of its source partition, for example when a file was moved away.
 pub fn offset_tombstone() -> SourceOffset {
-    [(TOMBSTONE.to_owned(), true.into())].into()
+    document([(TOMBSTONE, true.into())])
 }
 
 /// Returns whether a position is [`offset_tombstone`].
