@@ -107,7 +107,6 @@ enum Records {
 impl Records {
     fn new(config: &Config) -> Result<Self, Finding> {
         const SOURCES: [&str; 3] = ["quickstart", "schema.string", "schema.filename"];
-        let finding = |key: &str, message: String| Finding::new(key, message);
         let given: Vec<&str> = SOURCES.into_iter().filter(|key| !config.string(key).is_empty()).collect();
         let [key] = given[..] else {
             let message = "set exactly one of `quickstart`, `schema.string` and `schema.filename`".to_owned();

@@ -13,6 +13,7 @@
 mod absent;
 mod change_event;
 mod gate;
+mod group;
 mod plan;
 mod position;
 mod select;

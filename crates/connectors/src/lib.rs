@@ -1,4 +1,12 @@
-//! The connectors that come with the program.
+//! The connectors that come with the program. They depend on `connect_api`, not on the worker.
+//!
+//! `database` has the URLs, TLS and drivers for [`jdbc`] and [`cdc`]; each driver is a cargo feature. `service` has what the sinks for HTTP
+//! services share; no cloud SDK is used.
+//!
+//! Invariants:
+//! - The position of a JDBC source never passes a row that can still appear, and a JDBC sink's rows are committed before it says so.
+//! - A database releases its log only up to a committed offset, and a gap in the log fails the task.
+//! - A group that moves to a translated offset in a [`mirror`] misses no record.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

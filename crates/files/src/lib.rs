@@ -2,6 +2,12 @@
 //!
 //! Each connector class only translates its settings into the plan of the source or of the sink. Stores and formats block, so a
 //! task does its work on a thread for blocking calls.
+//!
+//! Invariants:
+//! - An error of the store never counts against a file.
+//! - A file is moved or deleted only after its last offset is committed.
+//! - A sink's files appear only through the commit log of their partition, whose next entry only one task can create.
+//! - No metadata service is asked unless a setting names its provider.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]

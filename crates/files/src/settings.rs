@@ -45,11 +45,6 @@ pub(crate) fn number(name: &str, default: i64, min: i64, doc: &str) -> Key {
     keys::long(name, default, doc).at_least(min)
 }
 
-/// Returns a text that is there and not empty.
-pub(crate) fn given<'a>(config: &'a Config, key: &str) -> Option<&'a str> {
-    config.non_empty_string(key)
-}
-
 /// Returns the name of a Java class without its package.
 pub(crate) fn simple_name(class: &str) -> &str {
     class.rsplit('.').next().unwrap_or(class)
@@ -63,7 +58,7 @@ pub(crate) fn refusal(key: &str, message: impl Display) -> Error {
 }
 
 pub(crate) fn zone(config: &Config, key: &str) -> Result<TimeZone> {
-    let Some(name) = given(config, key) else { return Ok(TimeZone::UTC) };
+    let Some(name) = config.non_empty_string(key) else { return Ok(TimeZone::UTC) };
     java::time::zone(name).map_err(|error| refusal(key, format!("is no time zone: {error}")))
 }
 

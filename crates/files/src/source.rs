@@ -3,6 +3,7 @@
 //! A bad file is set aside and named in the task's status, while the others go on. An outage is retried, and never counts against a file.
 
 mod confluent;
+mod envelope;
 mod file;
 mod fs;
 mod plan;
@@ -47,17 +48,17 @@ fn plugin(class: &str, definition: ConfigDef, plan: MakePlan) -> ConnectorPlugin
         Ok(Task(Blocking::new(Scanner::new(for_task(config)?, share))))
     };
     ConnectorPlugin::source(class, definition, task).with_connector(move |config| {
-        Ok(Divider { plan: Blocking::new(plan(config)?), settings: config.settings().clone() })
+        Ok(SourceConnector { plan: Blocking::new(plan(config)?), settings: config.settings().clone() })
     })
 }
 
 /// Gives each task the files whose names have its hash.
-struct Divider {
+struct SourceConnector {
     plan: Blocking<Plan>,
     settings: Settings,
 }
 
-impl Connector for Divider {
+impl Connector for SourceConnector {
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
         let task = |index| {
             let mut settings = self.settings.clone();
@@ -119,7 +120,7 @@ impl SourceTask for Task {
     }
 
     fn will_be_shown(&mut self) {
-        self.0.lock().only_show();
+        self.0.lock().become_preview();
     }
 
     fn is_at_end(&self) -> bool {

@@ -180,7 +180,12 @@ pub(super) async fn rows(database: &mut dyn Database, sql: &str) -> Result<Vec<V
     Ok(rows)
 }
 
-/// The same for a query with `N` columns.
+/// Runs a query for one value. No row and a null become an empty text.
+pub(super) async fn scalar(database: &mut dyn Database, sql: &str) -> Result<String> {
+    Ok(rows(database, sql).await?.into_iter().flatten().next().unwrap_or_default())
+}
+
+/// Runs a query with a short result of `N` columns.
 pub(super) async fn records<const N: usize>(
     database: &mut dyn Database,
     sql: &str,

@@ -14,7 +14,11 @@ use crate::{
     database::address::{Address, Dialect},
     hex::from_hex,
 };
-use connect_api::{config_def::Config, connector::Finding, record::SourcePartition};
+use connect_api::{
+    config_def::Config,
+    connector::Finding,
+    record::{SourcePartition, document},
+};
 pub(super) use definitions::definition;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -201,7 +205,7 @@ impl Settings {
     }
 
     pub(super) fn partition(&self) -> SourcePartition {
-        Arc::new([("server".to_owned(), self.prefix.as_str().into())].into())
+        Arc::new(document([("server", self.prefix.as_str().into())]))
     }
 
     pub(super) fn follows_log(&self) -> bool {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::kafka::{self, failure};
 use client::{Admin, Replay, admin::IsolationLevel, consumer};
-use connect_api::{Result, config_def, record::Document};
+use connect_api::{Result, collect::CollectTree, config_def, record::Document};
 use serde_json::Value as Json;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{select, sync::mpsc, time::sleep};
@@ -143,7 +143,7 @@ impl Follower {
     async fn positions_of_debezium(&self, admin: &Admin) -> Positions {
         let committed = admin.group_offsets(self.settings.config.string("signal.kafka.groupId")).await;
         let own = committed.into_iter().flatten().filter(|(at, _)| *at.topic == *self.topic);
-        own.map(|(at, committed)| (at.partition, committed.offset)).collect()
+        own.map(|(at, committed)| (at.partition, committed.offset)).collect_tree()
     }
 
     fn accept(&mut self, record: &consumer::ConsumedRecord) -> Option<Received> {

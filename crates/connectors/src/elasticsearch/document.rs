@@ -1,7 +1,7 @@
 //! Pure: turns a record into an action of the bulk API.
 
 use super::mapping::Mapping;
-use crate::service::{choice, endpoint, refusal};
+use crate::service::{choice, endpoint, json, refusal};
 use connect_api::{Error, Result, config_def::Config, record::SinkRecord};
 use schema::data::{Value, View};
 use serde_json::json;

@@ -201,7 +201,7 @@ impl SinkTask for Task {
             }
             // An index may have been deleted.
             self.write(records, &actions, &mut reply).await.inspect_err(|_| self.prepared.clear())?;
-            reply.rejected.sort_by_key(|(index, _)| *index);
+            reply.rejected.sort_by_key(service::record_index);
             Ok(reply)
         })
     }

@@ -19,7 +19,7 @@ use connect_api::{
     record::SinkRecord,
 };
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use web::{Method, Response, StatusCode, Url, percent_encode};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/datastore";
@@ -204,13 +204,12 @@ impl SinkTask for Task {
             for writes in by_partition.values() {
                 self.write(records, writes, &mut reply).await?;
             }
-            reply.rejected.sort_by_key(|(index, _)| *index);
+            reply.rejected.sort_by_key(service::record_index);
             Ok(reply)
         })
     }
 
     fn revoked<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<()>> {
-        let partitions: BTreeSet<_> = partitions.iter().collect();
         self.fences.retain(|at, _| !partitions.contains(at));
         Box::pin(async { Ok(()) })
     }

@@ -110,7 +110,7 @@ impl SinkTask for Task {
                 }
             }
             self.write(&changes, &mut reply).await?;
-            reply.rejected.sort_by_key(|(index, _)| *index);
+            reply.rejected.sort_by_key(service::record_index);
             Ok(reply)
         })
     }

@@ -12,7 +12,7 @@
 //! form. So of the two readings the earlier one counts, unless the offset has `"session_time":1`. Java ignores that key.
 
 use crate::database::names::TableName;
-use connect_api::record::{Document, SourceOffset, SourceOffsets, SourcePartition};
+use connect_api::record::{Document, SourceOffset, SourceOffsets, SourcePartition, document};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ pub(crate) fn partition_of_query() -> SourcePartition {
 }
 
 fn partition(pairs: &[(&str, &str)]) -> SourcePartition {
-    Arc::new(pairs.iter().map(|(key, value)| ((*key).to_owned(), Value::from(*value))).collect())
+    Arc::new(document(pairs.iter().map(|&(key, value)| (key, value.into()))))
 }
 
 /// Finds the stored position of a table and the name under which to store the next one.

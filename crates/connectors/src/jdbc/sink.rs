@@ -6,7 +6,8 @@
 
 use super::{
     change_event::ChangeEvent,
-    plan::{Coordinates, Group, InsertMode, KeyMode, Reason, Row, Tables, append},
+    group::{Group, append},
+    plan::{Coordinates, InsertMode, KeyMode, Reason, Row, Tables},
     settings::{Sink, Vendor},
     source::{explain, finding},
     statements::statements,
@@ -21,6 +22,7 @@ use crate::database::{
 use client::TopicPartition;
 use connect_api::{
     Error,
+    collect::CollectTree,
     config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Finding, SinkReply, SinkTask, Step},
     payload::Parts,
@@ -70,11 +72,11 @@ impl SinkConnector {
 }
 
 fn no_table(table: &TableName) -> String {
-    format!("there is no table `{table}`; create it, or set auto.create=true{}", about_points(table))
+    format!("there is no table `{table}`; create it, or set auto.create=true{}", advice_on_dots(table))
 }
 
 /// Topics often have dots in their names, which divide names of tables.
-fn about_points(table: &TableName) -> &'static str {
+fn advice_on_dots(table: &TableName) -> &'static str {
     if table.catalog.is_none() && table.schema.is_none() {
         return "";
     }
@@ -329,7 +331,7 @@ impl Task {
                 break;
             }
         }
-        Ok(Plan { groups, tables: names.into_values().collect(), refused })
+        Ok(Plan { groups, tables: names.into_values().collect_tree(), refused })
     }
 
     /// Fits a row to its table. The inner error is about this record alone.
@@ -403,7 +405,7 @@ impl Task {
         match failure {
             Some(mut error) if changed == table => {
                 if table.is_none() {
-                    error.message.push_str(about_points(row.table));
+                    error.message.push_str(advice_on_dots(row.table));
                 }
                 Err(error.into())
             }

@@ -52,14 +52,14 @@ pub(crate) struct Task {
     /// Attempts to reach the database that failed in a row.
     failures: u32,
     /// Why the database cannot be used now, and when to try again.
-    away: Option<(DatabaseError, Instant)>,
+    outage: Option<(DatabaseError, Instant)>,
     readers: Vec<Reader>,
     /// Records that were read and not handed over yet.
     ready: Vec<SourceRecord>,
     /// The error that follows them.
     failure: Option<Error>,
     /// Whether records are only shown. Then nothing is read twice.
-    is_shown: bool,
+    is_preview: bool,
 }
 
 /// Why a table brought no more records.
@@ -85,18 +85,18 @@ impl Task {
             settings,
             database: None,
             failures: 0,
-            away: None,
+            outage: None,
             readers: Vec::new(),
             ready: Vec::new(),
             failure: None,
-            is_shown: false,
+            is_preview: false,
         })
     }
 
     /// Makes a step with the table whose turn it is. Returns when the next one is due.
     async fn step(&mut self, room: usize) -> Result<Instant> {
         let now = Instant::now();
-        if let Some((_, until)) = self.away.as_ref().filter(|(_, until)| *until > now) {
+        if let Some((_, until)) = self.outage.as_ref().filter(|(_, until)| *until > now) {
             return Ok(*until);
         }
         // A response is read to its end before the connection does anything else.
@@ -122,7 +122,7 @@ impl Task {
         }
         let (reason, is_permanent) = match outcome {
             Ok(()) | Err(Stop::Later) => {
-                (self.failures, self.away) = (0, None);
+                (self.failures, self.outage) = (0, None);
                 return Ok(now);
             }
             Err(Stop::BadRow(error)) => return Err(error),
@@ -143,13 +143,13 @@ impl Task {
             }
         };
         reader.failed(reason, is_permanent, &self.settings);
-        (self.database, self.away) = (None, None);
-        let is_stuck = |reader: &Reader| reader.trouble.as_ref().is_some_and(|trouble| trouble.is_permanent);
+        (self.database, self.outage) = (None, None);
+        let is_stuck = |reader: &Reader| reader.retry.as_ref().is_some_and(|retry| retry.is_permanent);
         match &self.readers[index] {
-            Reader { name, trouble: Some(trouble), .. }
-                if self.is_shown || self.readers.iter().all(is_stuck) =>
+            Reader { name, retry: Some(retry), .. }
+                if self.is_preview || self.readers.iter().all(is_stuck) =>
             {
-                Err(Error::new(format!("{name} cannot be read: {}", trouble.reason)))
+                Err(Error::new(format!("{name} cannot be read: {}", retry.reason)))
             }
             _ => Ok(now),
         }
@@ -165,7 +165,7 @@ impl Task {
         self.failures += 1;
         let pause = self.settings.access.backoff;
         tracing::warn!("{error}; trying again in {pause:?}");
-        let (_, until) = self.away.insert((error.clone(), Instant::now() + pause));
+        let (_, until) = self.outage.insert((error.clone(), Instant::now() + pause));
         if self.failures.is_multiple_of(self.settings.access.attempts) {
             Err(explain(error))
         } else {
@@ -229,7 +229,7 @@ impl SourceTask for Task {
     fn will_be_shown(&mut self) {
         self.settings.delay = Duration::ZERO;
         self.settings.waits_for_others = false;
-        self.is_shown = true;
+        self.is_preview = true;
     }
 
     fn examples(&mut self) -> Step<'_, Result<Vec<Record>>> {
@@ -253,14 +253,14 @@ impl SourceTask for Task {
     }
 
     fn is_at_end(&self) -> bool {
-        self.is_shown
+        self.is_preview
             && self.ready.is_empty()
             && self.failure.is_none()
             && self.readers.iter().all(|reader| reader.is_read)
     }
 
     fn waits_for(&self) -> Option<String> {
-        if let Some((error, _)) = &self.away {
+        if let Some((error, _)) = &self.outage {
             return Some(format!("the database: {error}"));
         }
         let awaited: Vec<_> =

@@ -1,7 +1,8 @@
 //! Pure: divides the rows of a batch into statements.
 
 use super::{
-    plan::{Group, Tables},
+    group::Group,
+    plan::Tables,
     write::{Shape, rows_at_once},
 };
 use crate::database::{
@@ -82,8 +83,9 @@ fn as_values(shape: &Shape, quoting: Quoting, rows: Vec<Row>, writes: &mut Vec<W
     let columns = shape.columns().count();
     let (mut rows, mut last_count) = (rows.into_iter(), 0);
     while rows.len() > 0 {
-        let most = if shape.takes_several() { rows_at_once(quoting.dialect, rows.len(), columns) } else { 1 };
-        let count = fitting(rows.as_slice(), most);
+        let limit =
+            if shape.takes_several() { rows_at_once(quoting.dialect, rows.len(), columns) } else { 1 };
+        let count = fitting(rows.as_slice(), limit);
         let parameters = rows.by_ref().take(count).flatten().collect();
         match writes.last_mut() {
             Some(write) if count == last_count => write.parameters.push(parameters),

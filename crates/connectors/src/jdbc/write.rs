@@ -149,8 +149,8 @@ pub(crate) fn rows_at_once(dialect: Dialect, left: usize, columns: usize) -> usi
     const MAX_PARAMETERS: usize = 32_000;
     // PostgreSQL plans a statement anew for its first five runs, and takes many runs without a round trip.
     let max_rows = if dialect == Dialect::Postgres { 32 } else { 256 };
-    let most = (MAX_PARAMETERS / columns.max(1)).clamp(1, max_rows).min(left.max(1));
-    1 << most.ilog2()
+    let limit = (MAX_PARAMETERS / columns.max(1)).clamp(1, max_rows).min(left.max(1));
+    1 << limit.ilog2()
 }
 
 /// A column that a table needs.

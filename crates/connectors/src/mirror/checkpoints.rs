@@ -16,6 +16,7 @@ use client::{
 };
 use connect_api::{
     Result,
+    collect::CollectTree,
     config_def::Config,
     connector::{SourceTask, Step},
     record::SourceRecord,
@@ -32,7 +33,7 @@ pub(super) struct Task {
     groups: Filter,
     emit: Schedule,
     commit: Schedule,
-    is_shown: bool,
+    is_preview: bool,
     clients: Option<Clients>,
     runs: BTreeMap<TopicPartition, Runs>,
     checkpoints: Checkpoints,
@@ -57,7 +58,7 @@ impl Task {
                 "sync.group.offsets.enabled",
                 "sync.group.offsets.interval.seconds",
             ),
-            is_shown: false,
+            is_preview: false,
             clients: None,
             runs: BTreeMap::new(),
             checkpoints: Checkpoints::new(),
@@ -152,7 +153,7 @@ impl Task {
         }
         // A partition whose records have all expired has no offset syncs. Its groups must not miss the first ones in the target.
         let unused =
-            never_written(&clients.target, untranslated.iter().map(|(_, at, _)| at.clone()).collect())
+            never_written(&clients.target, untranslated.iter().map(|(_, at, _)| at.clone()).collect_tree())
                 .await?;
         changed.extend(untranslated.into_iter().filter(|(_, at, _)| unused.contains(at)));
         Ok(changed)
@@ -163,7 +164,7 @@ impl Task {
         let listed = target.list_groups(&GroupFilter::default()).await.and_then(|listed| listed.all());
         let mut active = listed.map_err(|error| failure("list the groups of the target", error))?;
         active.retain(|group| !matches!(group.state, Some(GroupState::Empty | GroupState::Dead) | None));
-        let active: BTreeSet<_> = active.into_iter().map(|group| group.group_id).collect();
+        let active: BTreeSet<_> = active.into_iter().map(|group| group.group_id).collect_tree();
         for (group, checkpoints) in &self.checkpoints {
             if !active.contains(group)
                 && self.groups.allows(group)
@@ -207,9 +208,9 @@ async fn never_written(
         let counts = partition_counts(admin, "list the topics of the target").await?;
         partitions.retain(|at| counts.get(&*at.topic).is_some_and(|count| at.partition < *count));
     }
-    let wanted = partitions.into_iter().map(|at| (at, OffsetSpec::Latest)).collect();
+    let wanted = partitions.into_iter().map(|at| (at, OffsetSpec::Latest)).collect_tree();
     let ends = admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await.into_iter();
-    Ok(ends.filter_map(|(at, end)| (end.ok()?.offset == Some(0)).then_some(at)).collect())
+    Ok(ends.filter_map(|(at, end)| (end.ok()?.offset == Some(0)).then_some(at)).collect_tree())
 }
 
 async fn commit_group(
@@ -225,7 +226,7 @@ async fn commit_group(
         leader_epoch: -1,
         metadata: it.metadata.clone(),
     };
-    let ahead: BTreeMap<_, _> = ahead.map(|(at, checkpoint)| (at.clone(), offset(checkpoint))).collect();
+    let ahead: BTreeMap<_, _> = ahead.map(|(at, checkpoint)| (at.clone(), offset(checkpoint))).collect_tree();
     if ahead.is_empty() {
         Ok(())
     } else {
@@ -236,16 +237,16 @@ async fn commit_group(
 impl SourceTask for Task {
     /// A preview must neither create topics nor commit offsets.
     fn will_be_shown(&mut self) {
-        self.is_shown = true;
+        self.is_preview = true;
     }
 
     fn is_at_end(&self) -> bool {
-        self.is_shown
+        self.is_preview
     }
 
     fn poll(&mut self, _: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
         Box::pin(async {
-            if self.is_shown {
+            if self.is_preview {
                 return Ok(Vec::new());
             }
             let mut clients = match self.clients.take() {

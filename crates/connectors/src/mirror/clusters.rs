@@ -12,6 +12,7 @@ use client::{
 };
 use connect_api::{
     Result,
+    collect::CollectTree,
     config_def::{Config, Notice, Policy, Settings, Verdict},
 };
 use std::time::Duration;
@@ -97,10 +98,13 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
             && policy(Some(client)).knows(name)
     });
     own.sort_by_key(|((of, kind, _), _)| (kind.is_some(), of.is_some()));
-    let own: Settings = own.into_iter().map(|((.., name), value)| (name.to_owned(), value.clone())).collect();
+    let own: Settings =
+        own.into_iter().map(|((.., name), value)| (name.to_owned(), value.clone())).collect_tree();
     match (own.contains_key("bootstrap.servers"), side, config.clients()) {
         (true, ..) => Ok(own),
-        (_, Side::Target, Some(worker)) => Ok(connection(&worker.producer).into_iter().chain(own).collect()),
+        (_, Side::Target, Some(worker)) => {
+            Ok(connection(&worker.producer).into_iter().chain(own).collect_tree())
+        }
         (_, Side::Target, None) => Err(refusal("target.cluster.bootstrap.servers", "is missing")),
         (_, Side::Source, _) => Err(refusal("source.cluster.bootstrap.servers", "is missing")),
     }
@@ -108,7 +112,7 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
 
 /// Returns those settings of a client that say how it connects.
 fn connection(settings: &Settings) -> Settings {
-    settings.clone().into_iter().filter(|(key, _)| admin_policy().knows(key)).collect()
+    settings.clone().into_iter().filter(|(key, _)| admin_policy().knows(key)).collect_tree()
 }
 
 pub(super) async fn admin(config: &Config, side: Side) -> Result<Admin> {

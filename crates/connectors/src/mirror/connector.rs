@@ -9,6 +9,7 @@ use super::{
 use crate::kafka;
 use connect_api::{
     Error, Result,
+    collect::CollectTree,
     config_def::{Config, Settings},
     connector::{Connector, Finding, Step},
     record::Document,
@@ -116,7 +117,7 @@ impl Connector for SourceConnector {
                     .clone()
                     .into_iter()
                     .chain([(ASSIGNED.to_owned(), own.join(","))])
-                    .collect()
+                    .collect_tree()
             };
             Ok((0..max_tasks.min(partitions.len())).map(task).collect())
         })

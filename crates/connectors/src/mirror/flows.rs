@@ -4,6 +4,7 @@ use super::plugins;
 use client::properties::admin_policy;
 use connect_api::{
     Error, Result,
+    collect::CollectTree,
     config_def::{ConfigDef, Settings, with_prefix},
 };
 
@@ -90,10 +91,10 @@ fn flow(settings: &Settings, common: &Settings, source: &str, target: &str) -> R
     let name = format!("{source}->{target}");
     let mut own = common.clone();
     own.extend(with_prefix(settings, &format!("{name}.")));
-    let connection: Settings = own.extract_if(.., |key, _| admin_policy().knows(key)).collect();
+    let connection: Settings = own.extract_if(.., |key, _| admin_policy().knows(key)).collect_tree();
     let cluster = |alias: &str| {
         let all: Settings =
-            connection.clone().into_iter().chain(with_prefix(settings, &format!("{alias}."))).collect();
+            connection.clone().into_iter().chain(with_prefix(settings, &format!("{alias}."))).collect_tree();
         let has_address = all.contains_key("bootstrap.servers");
         if has_address { Ok(all) } else { Err(Error::new(format!("{alias}.bootstrap.servers is missing"))) }
     };
@@ -109,7 +110,8 @@ fn flow(settings: &Settings, common: &Settings, source: &str, target: &str) -> R
         // No other worker of the group is waited for.
         ("scheduled.rebalance.max.delay.ms", "0".to_owned()),
     ];
-    let mut worker: Settings = defaults.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+    let mut worker: Settings =
+        defaults.into_iter().map(|(key, value)| (key.to_owned(), value)).collect_tree();
     worker.extend(own.extract_if(.., |key, _| is_of_worker(key)));
     worker.extend(
         own.extract_if(.., |key, _| key.starts_with("producer.") && !key.starts_with("producer.override.")),

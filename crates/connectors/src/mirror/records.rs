@@ -5,7 +5,7 @@ use bytes::{Buf, BufMut, Bytes};
 use client::{TopicPartition, consumer::ConsumedRecord};
 use connect_api::{
     payload,
-    record::{Document, Record, SourceRecord},
+    record::{Document, Record, SourceRecord, document},
 };
 use std::sync::Arc;
 
@@ -74,10 +74,6 @@ pub(super) fn heartbeat(topic: &str, source: &str, target: &str, now_ms: i64) ->
     value.put_i64(now_ms);
     let partition = [("sourceClusterAlias", source.into()), ("targetClusterAlias", target.into())];
     internal_record(topic, document(partition), key, value)
-}
-
-pub(super) fn document<const N: usize>(fields: [(&str, serde_json::Value); N]) -> Document {
-    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 fn internal_record(topic: &str, partition: Document, key: Vec<u8>, value: Vec<u8>) -> SourceRecord {

@@ -3,7 +3,7 @@
 use super::{
     clusters::{self, ClientType, Side},
     names::ReplicationPolicy,
-    records::{self, RUN_START, document},
+    records::{self, RUN_START},
     translation::{Run, RunTracker},
 };
 use crate::kafka::{self, failure};
@@ -18,7 +18,7 @@ use connect_api::{
     config_def::Config,
     connector::{SourceTask, Step},
     payload,
-    record::{Header, Record, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord},
+    record::{Header, Record, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord, document},
 };
 use std::{
     collections::{BTreeMap, VecDeque},

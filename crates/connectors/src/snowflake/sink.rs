@@ -14,6 +14,7 @@ use crate::service::refusal;
 use client::TopicPartition;
 use connect_api::{
     Error, Result,
+    collect::CollectTree,
     config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Durable, Finding, SinkReply, SinkTask, Step},
     record::SinkRecord,
@@ -181,7 +182,7 @@ impl Task {
             .channels
             .iter_mut()
             .filter_map(|(at, channel)| Some((at.clone(), channel.take_rewind()?)))
-            .collect();
+            .collect_tree();
         Ok(reply)
     }
 
@@ -248,7 +249,10 @@ impl SinkTask for Task {
                 return Ok(Durable::Everything);
             }
             Ok(Durable::Before(
-                self.channels.iter().map(|(at, channel)| (at.clone(), channel.durable_offset())).collect(),
+                self.channels
+                    .iter()
+                    .map(|(at, channel)| (at.clone(), channel.durable_offset()))
+                    .collect_tree(),
             ))
         })
     }

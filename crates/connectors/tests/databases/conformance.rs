@@ -61,19 +61,4 @@ async fn conformance(which: Which) {
     .await;
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn conformance_on_postgres() {
-    conformance(Which::Postgres).await;
-}
-
-#[tokio::test]
-#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
-async fn conformance_on_mariadb() {
-    conformance(Which::Mariadb).await;
-}
-
-#[tokio::test]
-async fn conformance_on_sqlite() {
-    conformance(Which::Sqlite).await;
-}
+test_on!(Postgres, Mariadb, Sqlite: conformance);

@@ -63,22 +63,7 @@ async fn changes(which: Which) {
     }
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn changes_on_postgres() {
-    changes(Which::Postgres).await;
-}
-
-#[tokio::test]
-#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
-async fn changes_on_mariadb() {
-    changes(Which::Mariadb).await;
-}
-
-#[tokio::test]
-async fn changes_on_sqlite() {
-    changes(Which::Sqlite).await;
-}
+test_on!(Postgres, Mariadb, Sqlite: changes);
 
 /// Makes a table with a column of every type, reads it back as text, and adds a column later.
 async fn tables(which: Which, expected: &str) {
@@ -176,22 +161,7 @@ async fn names_and_letters(which: Which) {
     assert_eq!(database.rows("SELECT id, text FROM words").await, ["b|日本"]);
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn names_and_letters_on_postgres() {
-    names_and_letters(Which::Postgres).await;
-}
-
-#[tokio::test]
-#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
-async fn names_and_letters_on_mariadb() {
-    names_and_letters(Which::Mariadb).await;
-}
-
-#[tokio::test]
-async fn names_and_letters_on_sqlite() {
-    names_and_letters(Which::Sqlite).await;
-}
+test_on!(Postgres, Mariadb, Sqlite: names_and_letters);
 
 /// A new row must not overwrite another one that has the same value in a unique column beside the key.
 async fn unique_columns(which: Which) {
@@ -214,22 +184,7 @@ async fn unique_columns(which: Which) {
     );
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn unique_columns_on_postgres() {
-    unique_columns(Which::Postgres).await;
-}
-
-#[tokio::test]
-#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
-async fn unique_columns_on_mariadb() {
-    unique_columns(Which::Mariadb).await;
-}
-
-#[tokio::test]
-async fn unique_columns_on_sqlite() {
-    unique_columns(Which::Sqlite).await;
-}
+test_on!(Postgres, Mariadb, Sqlite: unique_columns);
 
 /// Every upsert reaches the table, wherever a batch ends, unless the user asks for fewer.
 async fn repeated_keys(which: Which) {
@@ -253,22 +208,7 @@ async fn repeated_keys(which: Which) {
     }
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn repeated_keys_on_postgres() {
-    repeated_keys(Which::Postgres).await;
-}
-
-#[tokio::test]
-#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
-async fn repeated_keys_on_mariadb() {
-    repeated_keys(Which::Mariadb).await;
-}
-
-#[tokio::test]
-async fn repeated_keys_on_sqlite() {
-    repeated_keys(Which::Sqlite).await;
-}
+test_on!(Postgres, Mariadb, Sqlite: repeated_keys);
 
 /// A trigger refuses one record, and the others are written.
 async fn triggers(which: Which, function: &str, trigger: &str) {
@@ -346,22 +286,7 @@ async fn schemaless(which: Which) {
     assert!(seen.len() == 1 && seen[0].starts_with("2026-12-23 10:00:00"), "{seen:?}");
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn schemaless_on_postgres() {
-    schemaless(Which::Postgres).await;
-}
-
-#[tokio::test]
-#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
-async fn schemaless_on_mariadb() {
-    schemaless(Which::Mariadb).await;
-}
-
-#[tokio::test]
-async fn schemaless_on_sqlite() {
-    schemaless(Which::Sqlite).await;
-}
+test_on!(Postgres, Mariadb, Sqlite: schemaless);
 
 /// The task fails at a rejected record, and what comes after it comes again.
 #[tokio::test]

@@ -119,22 +119,7 @@ async fn modes(which: Which) {
     }
 }
 
-#[tokio::test]
-#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
-async fn modes_on_postgres() {
-    modes(Which::Postgres).await;
-}
-
-#[tokio::test]
-#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
-async fn modes_on_mariadb() {
-    modes(Which::Mariadb).await;
-}
-
-#[tokio::test]
-async fn modes_on_sqlite() {
-    modes(Which::Sqlite).await;
-}
+test_on!(Postgres, Mariadb, Sqlite: modes);
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]

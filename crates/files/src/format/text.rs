@@ -1,7 +1,7 @@
 //! A window on a text file, in UTF-8. It undoes gzip and other character sets.
 
 use super::{Bookmark, Fault, Input, Item};
-use crate::settings::{given, refusal};
+use crate::settings::refusal;
 use bytes::Bytes;
 use connect_api::config_def::Config;
 use flate2::read::MultiGzDecoder;
@@ -29,7 +29,7 @@ impl Charset {
     pub(crate) const DOC: &str = "The character set: `UTF-8`, `ISO-8859-1`, `windows-1252`, `UTF-16LE` or `UTF-16BE`. A byte order mark wins.";
 
     pub(crate) fn from_setting(config: &Config, key: &str) -> connect_api::Result<Self> {
-        let name = given(config, key).unwrap_or("UTF-8");
+        let name = config.non_empty_string(key).unwrap_or("UTF-8");
         Ok(match name.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
             "utf8" | "usascii" | "ascii" => Self::Utf8,
             "iso88591" | "latin1" => Self::Latin1,

@@ -1,6 +1,6 @@
 //! Confluent's partitioners, which choose the folder of a record.
 
-use crate::settings::{given, number, refusal, simple_name, zone};
+use crate::settings::{number, refusal, simple_name, zone};
 use connect_api::{
     config_def::{
         Config, Key,
@@ -82,7 +82,7 @@ impl Partitioner {
             "HourlyPartitioner" => time(HOUR_MS, &format!("{DAILY}/'hour'=HH"))?,
             "DailyPartitioner" => time(24 * HOUR_MS, DAILY)?,
             "TimeBasedPartitioner" => {
-                match (config.int("partition.duration.ms"), given(config, "path.format")) {
+                match (config.int("partition.duration.ms"), config.non_empty_string("path.format")) {
                     (..1, _) => {
                         return Err(refusal(
                             "partition.duration.ms",
@@ -205,7 +205,8 @@ fn field<'a>(record: &'a Record, name: &str) -> Result<&'a Value, String> {
 /// Takes a pattern of Joda-Time, in which `Y` is the year of the calendar.
 fn time_format(config: &Config, pattern: &str) -> connect_api::Result<SimpleDateFormat> {
     let mut parts: Vec<_> = pattern.split('\'').map(str::to_owned).collect();
-    let is_english = given(config, "locale")
+    let is_english = config
+        .non_empty_string("locale")
         .is_none_or(|locale| locale.to_ascii_lowercase().starts_with("en") || locale == "US");
     for unquoted in parts.iter_mut().step_by(2) {
         if !is_english && ["MMM", "E", "a"].iter().any(|letters| unquoted.contains(letters)) {

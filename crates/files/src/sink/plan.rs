@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     format::{WriteFormat, avro},
-    settings::{Condition, flag, given, number, refusal, simple_name, with_conditions},
+    settings::{Condition, flag, number, refusal, simple_name, with_conditions},
     store::{Access, Location},
 };
 use client::TopicPartition;
@@ -289,7 +289,7 @@ fn format(config: &Config, target: Target) -> Result<(WriteFormat, String)> {
 }
 
 fn encryption(config: &Config) -> Result<Vec<(&'static str, String)>> {
-    match (given(config, "s3.ssea.name"), given(config, "s3.sse.kms.key.id")) {
+    match (config.non_empty_string("s3.ssea.name"), config.non_empty_string("s3.sse.kms.key.id")) {
         (None, None) => Ok(Vec::new()),
         (Some(name @ ("AES256" | "aws:kms")), None) => {
             Ok(vec![("aws_server_side_encryption", name.to_owned())])

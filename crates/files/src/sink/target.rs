@@ -1,7 +1,7 @@
 //! The settings with which Confluent's connectors name their store.
 
 use crate::{
-    settings::{given, refusal},
+    settings::refusal,
     store::{Access, Location, hdfs, s3},
 };
 use connect_api::{
@@ -80,7 +80,7 @@ impl Target {
             let access = Access { s3: s3::Settings::new(config, &s3::CONFLUENT)?, ..Access::default() };
             return Ok((Location::bucket(config.string("s3.bucket.name")), access));
         }
-        let url = given(config, "store.url").or(given(config, "hdfs.url"));
+        let url = config.non_empty_string("store.url").or(config.non_empty_string("hdfs.url"));
         let url =
             url.ok_or_else(|| refusal("store.url", "is needed, such as hdfs://HOST:8020 or file:///data"))?;
         let root = Location::parse(url).map_err(|reason| refusal("store.url", reason))?;

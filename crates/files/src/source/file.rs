@@ -112,7 +112,11 @@ impl OpenFile {
     fn record(&self, plan: &Plan, value: Data, number: u64) -> Result<Record, (String, Data)> {
         let mut record = Record::new(self.route.topic.clone(), value);
         record.partition = self.route.origin.map(|(partition, _)| partition);
-        match plan.envelope.as_ref().map(|envelope| envelope.fill(&mut record, self, number)) {
+        match plan
+            .envelope
+            .as_ref()
+            .map(|envelope| envelope.fill(&mut record, &self.entry, &self.headers, number))
+        {
             Some(Err(reason)) => Err((format!("record {number}: {reason}"), record.value)),
             _ => Ok(record),
         }

@@ -9,7 +9,7 @@ use crate::{
         parquet::Precision,
         text::Charset,
     },
-    settings::{Condition, flag, given, number, refusal, simple_name, with_conditions},
+    settings::{Condition, flag, number, refusal, simple_name, with_conditions},
     store::{Access, Location, hdfs, s3},
 };
 use connect_api::{
@@ -281,7 +281,7 @@ fn plan(config: &Config) -> Result<Plan> {
     plan.access = Access { hdfs: hdfs::Settings::new(config)?, s3: s3::Settings::new(config, &S3)? };
     plan.access.hdfs.properties.extend(config.with_prefix("policy.fs."));
     if !config.boolean("policy.fs.fs.s3a.connection.ssl.enabled")
-        && given(config, S3.endpoint).is_some_and(|it| !it.contains("://"))
+        && config.non_empty_string(S3.endpoint).is_some_and(|it| !it.contains("://"))
     {
         plan.access.s3.endpoint = Some(format!("http://{}", config.string(S3.endpoint)));
     }
@@ -293,8 +293,9 @@ fn cleanup(config: &Config, roots: &[Location]) -> Result<Cleanup> {
     Ok(match config.lowercase("policy.cleanup").as_str() {
         "delete" => Cleanup::Delete,
         "move" => {
-            let folder =
-                given(config, KEY).ok_or_else(|| refusal(KEY, "is needed for policy.cleanup=move"))?;
+            let folder = config
+                .non_empty_string(KEY)
+                .ok_or_else(|| refusal(KEY, "is needed for policy.cleanup=move"))?;
             let folder = match roots.first() {
                 Some(root) if folder.starts_with('/') => {
                     Location { store: root.store.clone(), path: String::new() }.join(folder)
@@ -348,13 +349,13 @@ fn format(config: &Config, reader: &str) -> Result<ReadFormat> {
 
 fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
     let is_set = |name: &str| config.boolean(&delimited(name));
-    let character = |name: &str| match given(config, &delimited(name)).map(str::as_bytes) {
+    let character = |name: &str| match config.non_empty_string(&delimited(name)).map(str::as_bytes) {
         None => Ok(None),
         Some([byte]) => Ok(Some(*byte)),
         Some(_) => Err(refusal(&delimited(name), "must be one character of ASCII")),
     };
     let is_optional = is_set("allow_nulls") || !is_set("data_type_mapping_error");
-    let empty = |name: &str| match given(config, &delimited(name)) {
+    let empty = |name: &str| match config.non_empty_string(&delimited(name)) {
         None if is_optional => Empty::Null,
         text => Empty::Text(text.unwrap_or_default().to_owned()),
     };

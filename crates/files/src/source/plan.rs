@@ -1,6 +1,6 @@
 //! What a source reads and how, whichever class has configured it.
 
-use super::spooldir::Envelope;
+use super::envelope::Envelope;
 use crate::{
     format::ReadFormat,
     settings::{now_ms, number, refusal},
@@ -137,8 +137,8 @@ impl Plan {
             scan_interval: Duration::ZERO,
             max_scans: None,
             min_age: Duration::ZERO,
-            settle_time: Duration::from_millis(config.count("file.settle.ms") as u64),
-            forget_time: config.int("file.forget.ms").try_into().ok().map(Duration::from_millis),
+            settle_time: config.millis("file.settle.ms").unwrap_or_default(),
+            forget_time: config.millis("file.forget.ms"),
             batch_size: 2000,
             cleanup: Cleanup::Keep,
             error_cleanup: Cleanup::Keep,

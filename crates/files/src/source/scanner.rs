@@ -42,8 +42,8 @@ pub(super) struct Scanner {
     /// The roots of the last listing: all of the plan's for the period before, and then all for the current time.
     roots: Vec<Location>,
     /// By the name in the source partition.
-    files: HashMap<String, Tracked>,
-    queue: VecDeque<Queued>,
+    files: HashMap<String, FileState>,
+    queue: VecDeque<QueuedFile>,
     open: Option<(usize, OpenFile)>,
     scans: u64,
     scan_at: Instant,
@@ -55,12 +55,12 @@ pub(super) struct Scanner {
     halt_at: Option<String>,
     /// What the next poll returns, since the records before it had to go first.
     error: Option<Error>,
-    is_shown: bool,
+    is_preview: bool,
     has_returned_records: bool,
     pub(super) positions: SourceOffsets,
 }
 
-struct Tracked {
+struct FileState {
     progress: Progress,
     /// Whether the worker has committed `progress`.
     is_committed: bool,
@@ -73,13 +73,13 @@ struct Tracked {
     found_at: Cell<Instant>,
 }
 
-struct Queued {
+struct QueuedFile {
     root: usize,
     entry: Entry,
     route: Route,
 }
 
-impl Tracked {
+impl FileState {
     fn new(progress: Progress) -> Self {
         let now = Instant::now();
         Self {
@@ -122,7 +122,7 @@ impl Scanner {
             set_aside: VecDeque::new(),
             halt_at: None,
             error: None,
-            is_shown: false,
+            is_preview: false,
             has_returned_records: false,
             positions: SourceOffsets::new(),
         }
@@ -141,14 +141,14 @@ impl Scanner {
                 Error::new(format!("the offset of {name} has no number `offset`; reset it"))
             })?;
             // The settings may have changed, so a bad file gets another attempt.
-            self.files.insert(name.to_owned(), Tracked::new(Progress { has_failed: false, ..progress }));
+            self.files.insert(name.to_owned(), FileState::new(Progress { has_failed: false, ..progress }));
         }
         Ok(())
     }
 
     /// Makes the task read at once what is there, change nothing, and return what its status would name.
-    pub(super) fn only_show(&mut self) {
-        (self.is_shown, self.plan.tolerates_errors) = (true, true);
+    pub(super) fn become_preview(&mut self) {
+        (self.is_preview, self.plan.tolerates_errors) = (true, true);
         (self.plan.cleanup, self.plan.error_cleanup) = (Cleanup::Keep, Cleanup::Keep);
         (self.plan.min_age, self.plan.settle_time) = (Duration::ZERO, Duration::ZERO);
     }
@@ -209,11 +209,11 @@ impl Scanner {
             }
             let Some(queued) = self.queue.pop_front() else { break };
             let name = self.plan.name(&self.roots[queued.root], &queued.entry);
-            if let Err(error) = if_found(self.take_up(&name, queued)) {
+            if let Err(error) = if_found(self.open_or_clean_up(&name, queued)) {
                 self.attempt_failed(&name, &error);
             }
         }
-        if self.is_shown
+        if self.is_preview
             && self.error.is_none()
             && let Some((name, reason)) = self.problems.pop_first()
         {
@@ -240,7 +240,7 @@ impl Scanner {
         hash.unsigned_abs() % self.share.1 == self.share.0
     }
 
-    fn has_work(&self, tracked: &Tracked, root: usize, entry: &Entry) -> bool {
+    fn has_work(&self, tracked: &FileState, root: usize, entry: &Entry) -> bool {
         if tracked.has_ended(entry) {
             return tracked.is_committed
                 && self.is_settled(Some(tracked), root, entry)
@@ -250,14 +250,14 @@ impl Scanner {
     }
 
     /// Whether the end of a file also ends its last record.
-    fn is_whole(&self, tracked: Option<&Tracked>, root: usize, entry: &Entry) -> bool {
+    fn is_whole(&self, tracked: Option<&FileState>, root: usize, entry: &Entry) -> bool {
         let is_watched = tracked.is_some_and(|it| it.watched(entry) >= PARTIAL_SETTLE_TIME);
         self.is_settled(tracked, root, entry)
-            && (is_watched || self.is_shown || !self.stores[root].may_be_partial(entry))
+            && (is_watched || self.is_preview || !self.stores[root].may_be_partial(entry))
     }
 
     /// The store's clock can be ahead of ours, so a file that we have watched for long enough is settled too.
-    fn is_settled(&self, tracked: Option<&Tracked>, root: usize, entry: &Entry) -> bool {
+    fn is_settled(&self, tracked: Option<&FileState>, root: usize, entry: &Entry) -> bool {
         let watched = tracked.map(|it| it.watched(entry));
         self.stores[root].has_atomic_writes()
             || age(entry).max(watched.unwrap_or_default()) >= self.plan.settle_time
@@ -273,7 +273,11 @@ impl Scanner {
     }
 
     /// Opens a queued file, or cleans it up.
-    fn take_up(&mut self, name: &str, Queued { root, mut entry, route }: Queued) -> store::Result<()> {
+    fn open_or_clean_up(
+        &mut self,
+        name: &str,
+        QueuedFile { root, mut entry, route }: QueuedFile,
+    ) -> store::Result<()> {
         let tracked = self.files.get(name);
         // Roots can overlap, so the file may have been read since it was listed.
         if self.halt_at.as_ref().is_some_and(|it| it != name)
@@ -289,7 +293,8 @@ impl Scanner {
         let is_open = self.is_open_for_writing(root, &entry);
         let input =
             Input::new(reader, entry.size, name.into(), !is_open && self.is_whole(tracked, root, &entry))?;
-        let tracked = self.files.entry(name.to_owned()).or_insert_with(|| Tracked::new(Progress::default()));
+        let tracked =
+            self.files.entry(name.to_owned()).or_insert_with(|| FileState::new(Progress::default()));
         let progress = tracked.progress.resume(&entry, &input, self.plan.cleanup != Cleanup::Keep);
         let mut progress =
             progress.map_err(|error| store::Error::new(ErrorKind::Unavailable, error.to_string()))?;
@@ -338,10 +343,10 @@ impl Scanner {
                     reason,
                     "cannot read the rest of a file"
                 );
-                if self.plan.tolerates_errors && !self.is_shown {
+                if self.plan.tolerates_errors && !self.is_preview {
                     self.error = Some(file.dead_letter(&reason, Data::new(Schema::string(), &file.name)));
                 }
-                self.halt_at = (self.plan.halts_on_error && !self.is_shown).then(|| file.name.clone());
+                self.halt_at = (self.plan.halts_on_error && !self.is_preview).then(|| file.name.clone());
                 self.problems.insert(file.name, reason);
             }
         }
@@ -349,7 +354,8 @@ impl Scanner {
 
     /// Begins anew with a listing, so that an outage keeps the order of the files.
     fn attempt_failed(&mut self, name: &str, error: &store::Error) {
-        let tracked = self.files.entry(name.to_owned()).or_insert_with(|| Tracked::new(Progress::default()));
+        let tracked =
+            self.files.entry(name.to_owned()).or_insert_with(|| FileState::new(Progress::default()));
         tracked.attempts = tracked.attempts.saturating_add(1);
         if tracked.attempts <= MAX_ATTEMPTS && error.kind != ErrorKind::Refused {
             self.queue.clear();

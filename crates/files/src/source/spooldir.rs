@@ -1,7 +1,7 @@
 //! The SpoolDir sources: files are dropped into a folder, read, and moved away.
 
 use super::{
-    file::OpenFile,
+    envelope::Envelope,
     plan::{Cleanup, Destination, Plan, Selection},
     spooldir_schema,
 };
@@ -14,7 +14,7 @@ use crate::{
         text::Charset,
         typed::Dates,
     },
-    settings::{Condition, flag, given, number, refusal, with_conditions, zone},
+    settings::{Condition, flag, number, refusal, with_conditions, zone},
     store::{Entry, Location},
 };
 use connect_api::{
@@ -24,10 +24,9 @@ use connect_api::{
         keys::{choice, list, optional, required, text},
     },
     plugin::ConnectorPlugin,
-    record::{Header, Record},
 };
 use java::{regex::AnchoredPattern, time::DateTimeFormatter};
-use schema::data::{Data, Schema, Value};
+use schema::data::Schema;
 use std::{cmp::Ordering, path::Path, sync::Arc};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,7 +161,8 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
         config.string("topic").into(),
     );
     let folder = |key: &str| {
-        let text = given(config, key)
+        let text = config
+            .non_empty_string(key)
             .ok_or_else(|| refusal(key, "is needed, unless cleanup.policy is DELETE or NONE"))?;
         let location = Location::parse(text).map_err(|reason| refusal(key, reason))?;
         if location.store != "file:" {
@@ -203,7 +203,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
     plan.batch_size = config.count("batch.size");
     plan.order =
         config.list("files.sort.attributes").iter().map(|name| order(name)).collect::<Result<_>>()?;
-    plan.envelope = Some(Envelope::new(config, class)?);
+    plan.envelope = Some(Envelope::new(config, matches!(class, Class::Csv | Class::Json))?);
     Ok(plan)
 }
 
@@ -224,12 +224,6 @@ fn order(attribute: &str) -> Result<fn(&Entry, &Entry) -> Ordering> {
     })
 }
 
-fn schema(config: &Config, key: &str) -> Result<Option<Arc<Schema>>> {
-    given(config, key)
-        .map(|text| spooldir_schema::parse(text).map(Arc::new).map_err(|reason| refusal(key, reason)))
-        .transpose()
-}
-
 fn format(config: &Config, class: Class) -> Result<ReadFormat> {
     if class == Class::Avro {
         return Ok(ReadFormat::Avro);
@@ -243,8 +237,10 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
         Class::SchemaLessJson => return json(Typing::Text),
         _ => {}
     }
-    let (declared, name) =
-        (schema(config, "value.schema")?, config.string("schema.generation.value.name").to_owned());
+    let (declared, name) = (
+        spooldir_schema::from_setting(config, "value.schema")?,
+        config.string("schema.generation.value.name").to_owned(),
+    );
     if declared.is_none() && !config.boolean("schema.generation.enabled") {
         return Err(refusal("value.schema", "is needed, unless schema.generation.enabled is true"));
     }
@@ -298,102 +294,5 @@ fn csv_options(config: &Config) -> csv::Options {
         has_header: config.boolean("csv.first.row.as.header"),
         empty: [empty("empty_separators"), empty("empty_quotes")],
         ..csv::Options::default()
-    }
-}
-
-/// The key, the timestamp and the headers of a record.
-pub(super) struct Envelope {
-    key: Option<Arc<Schema>>,
-    time: Time,
-    is_recursive: bool,
-}
-
-enum Time {
-    Processing,
-    File,
-    Field(String),
-}
-
-/// The place of `file.offset` among the headers.
-const OFFSET_HEADER: usize = 5;
-
-impl Envelope {
-    fn new(config: &Config, class: Class) -> Result<Self> {
-        let time = match (config.lowercase("timestamp.mode").as_str(), given(config, "timestamp.field")) {
-            ("field", Some(field)) => Time::Field(field.to_owned()),
-            ("field", None) => return Err(refusal("timestamp.field", "is needed for timestamp.mode=FIELD")),
-            ("file_time", _) => Time::File,
-            _ => Time::Processing,
-        };
-        let key =
-            if matches!(class, Class::Csv | Class::Json) { Some(Self::key_schema(config)?) } else { None };
-        let key = key.filter(|key| key.fields().is_some_and(|fields| !fields.is_empty()));
-        Ok(Self { key, time, is_recursive: config.boolean("input.path.walk.recursively") })
-    }
-
-    fn key_schema(config: &Config) -> Result<Arc<Schema>> {
-        let value = schema(config, "value.schema")?;
-        let field =
-            |name: &str| value.as_ref().map(|value| value.field(name).map(|field| field.schema.clone()));
-        let mut generated = Schema::structure();
-        for name in config.list("schema.generation.key.fields") {
-            generated = generated
-                .field(name, field(name).flatten().unwrap_or_else(|| Schema::string().optional().into()));
-        }
-        let generated = generated.build()?.with_name(config.string("schema.generation.key.name"));
-        let key = schema(config, "key.schema")?.unwrap_or_else(|| generated.into());
-        match key.fields().into_iter().flatten().find(|it| field(&it.name) == Some(None)) {
-            Some(missing) => {
-                Err(refusal("value.schema", format!("lacks the field {} of the key", missing.name)))
-            }
-            None => Ok(key),
-        }
-    }
-
-    pub(super) fn headers(&self, root: &Location, entry: &Entry) -> Vec<Header> {
-        let (name, parent) = (entry.name(), entry.path.rsplit('/').nth(1).unwrap_or_default());
-        let string = |text: &str| Data::new(Schema::string(), text);
-        let mut headers = vec![
-            ("file.name", string(name)),
-            ("file.name.without.extension", string(name.rsplit_once('.').map_or(name, |(stem, _)| stem))),
-            ("file.path", string(&entry.path)),
-            ("file.parent.dir.name", string(parent)),
-            ("file.length", Data::new(Schema::int64(), entry.size.cast_signed())),
-            ("file.offset", Data::new(Schema::int64(), 0_i64)),
-            ("file.last.modified", Data::new(Schema::timestamp(), Value::Timestamp(entry.modified_ms))),
-        ];
-        let folder =
-            root.relative(&entry.path).and_then(|path| path.rsplit_once('/')).filter(|_| self.is_recursive);
-        headers.extend(folder.map(|(folder, _)| ("file.relative.path", string(folder))));
-        headers.into_iter().map(|(key, value)| Header { key: key.into(), value }).collect()
-    }
-
-    /// Completes the record with this number in its file.
-    pub(super) fn fill(
-        &self,
-        record: &mut Record,
-        file: &OpenFile,
-        number: u64,
-    ) -> std::result::Result<(), String> {
-        let field = |name: &str| {
-            record.value.get(name).map(|it| it.value).ok_or_else(|| format!("there is no field {name}"))
-        };
-        record.timestamp = match &self.time {
-            Time::Processing => None,
-            Time::File => Some(file.entry.modified_ms),
-            Time::Field(name) => match field(name)? {
-                Value::Timestamp(millis @ 0..) => Some(*millis),
-                _ => return Err(format!("the field {name} is no Timestamp since 1970")),
-            },
-        };
-        if let Some(schema) = &self.key {
-            let values = schema.fields().into_iter().flatten().map(|it| field(&it.name).cloned());
-            let key = Value::Struct(values.collect::<std::result::Result<_, _>>()?);
-            schema.validate(&key).map_err(|error| format!("the key does not fit key.schema: {error}"))?;
-            record.key = Data::new(schema.clone(), key);
-        }
-        record.headers.clone_from(&file.headers);
-        record.headers[OFFSET_HEADER].value.value = Value::Int64(number.cast_signed());
-        Ok(())
     }
 }

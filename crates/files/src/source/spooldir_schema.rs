@@ -1,11 +1,23 @@
 //! Pure: reads the JSON in which SpoolDir's settings describe a schema.
 
-use crate::format::typed::{self, Dates};
+use crate::{
+    format::typed::{self, Dates},
+    settings::refusal,
+};
+use connect_api::config_def::Config;
 use schema::data::Schema;
 use serde_json::Value as Json;
+use std::sync::Arc;
+
+pub(super) fn from_setting(config: &Config, key: &str) -> connect_api::Result<Option<Arc<Schema>>> {
+    config
+        .non_empty_string(key)
+        .map(|text| parse(text).map(Arc::new).map_err(|reason| refusal(key, reason)))
+        .transpose()
+}
 
 /// The error is the rest of a sentence about the setting.
-pub(super) fn parse(text: &str) -> Result<Schema, String> {
+fn parse(text: &str) -> Result<Schema, String> {
     let schema = convert(&serde_json::from_str(text).map_err(|error| format!("is no JSON: {error}"))?)?;
     if schema.fields().is_some() { Ok(schema) } else { Err("must have the type STRUCT".to_owned()) }
 }

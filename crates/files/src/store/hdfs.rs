@@ -3,7 +3,7 @@
 use super::{
     Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary, warn_skipped,
 };
-use crate::settings::{flag, given, refusal};
+use crate::settings::{flag, refusal};
 use bytes::Bytes;
 use connect_api::{
     config_def::{Config, Key, keys::optional},
@@ -48,7 +48,7 @@ impl Settings {
     }
 
     pub(crate) fn new(config: &Config) -> connect_api::Result<Self> {
-        let text = |key| given(config, key).map(str::to_owned);
+        let text = |key| config.non_empty_string(key).map(str::to_owned);
         let mut settings = Self {
             properties: BTreeMap::new(),
             config_folder: text("hadoop.conf.dir"),

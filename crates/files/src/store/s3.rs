@@ -7,7 +7,7 @@ use super::{
     credentials::{self, Keys, Provider},
     if_found, next_part,
 };
-use crate::settings::{flag, given, refusal};
+use crate::settings::{flag, refusal};
 use bytes::Bytes;
 use connect_api::{
     config_def::{
@@ -82,7 +82,7 @@ impl Settings {
         if keys[0].is_some() != keys[1].is_some() {
             return Err(refusal(names.keys[0], format!("and {} must be given together", names.keys[1])));
         }
-        let provider = match given(config, names.provider) {
+        let provider = match config.non_empty_string(names.provider) {
             None => Provider::Keys,
             Some(class) => Provider::parse(class).ok_or_else(|| {
                 refusal(
@@ -99,7 +99,8 @@ impl Settings {
                 format!("would not use {}; remove one of them", names.keys[0]),
             ));
         }
-        let endpoint = given(config, names.endpoint)
+        let endpoint = config
+            .non_empty_string(names.endpoint)
             .map(|url| if url.contains("://") { url.to_owned() } else { format!("https://{url}") });
         let is_http = |url: &str| ["http://", "https://"].iter().any(|it| url.starts_with(it));
         if endpoint.as_ref().is_some_and(|url| !is_http(url) || url.contains([' ', '@'])) {
@@ -107,7 +108,7 @@ impl Settings {
         }
         Ok(Self {
             endpoint,
-            region: given(config, names.region).unwrap_or(names.default_region).to_owned(),
+            region: config.non_empty_string(names.region).unwrap_or(names.default_region).to_owned(),
             keys,
             provider,
             has_bucket_in_host: !config.boolean(names.path_style),

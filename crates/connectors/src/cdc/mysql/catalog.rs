@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        database::{records, rows},
+        database::{records, rows, scalar},
         field::{Kind, Shape, Vector},
         flavor::Flavor,
         names::TableId,
@@ -186,7 +186,7 @@ impl Mysql {
         ];
         let missing: Vec<_> = needs.into_iter().filter(|(_, is_met)| !is_met).map(|(name, _)| name).collect();
         if !missing.is_empty() {
-            let [account] = records(self, "SELECT CURRENT_USER()").await?.pop().unwrap_or_default();
+            let account = scalar(self, "SELECT CURRENT_USER()").await?;
             let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
             let sql =
                 format!("GRANT {} ON *.* TO {}@{}", missing.join(", "), SQL.quote(user), SQL.quote(host));

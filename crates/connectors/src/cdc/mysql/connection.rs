@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        database::{Change, Database, Entry, Origin, TextRow, explain, now, records, rows},
+        database::{Change, Database, Entry, Origin, TextRow, explain, now, records, rows, scalar},
         flavor::Flavor,
         names::TableId,
         settings::Settings,
@@ -79,7 +79,7 @@ impl Mysql {
             last_change: None,
             mark: Position::default(),
         };
-        mysql.is_mariadb = rows(&mut mysql, "SELECT VERSION()").await?.concat().concat().contains("MariaDB");
+        mysql.is_mariadb = scalar(&mut mysql, "SELECT VERSION()").await?.contains("MariaDB");
         mysql.log = Log::new(settings, mysql.server().await?);
         mysql.log.source.micros = now() / 1_000_000 * 1_000_000;
         Ok(mysql)
@@ -128,7 +128,7 @@ impl Mysql {
     async fn stored_position(&mut self, offset: &Document) -> Result<Position> {
         let mut position = Position::of(offset);
         if let Some(gtids) = position.gtids.as_mut().filter(|_| !self.is_mariadb) {
-            let purged = rows(self, "SELECT @@global.gtid_purged").await?.concat().concat();
+            let purged = scalar(self, "SELECT @@global.gtid_purged").await?;
             let is_left_out = |source: &str| !self.settings.gtid_sources.allows(source);
             gtids.add_sources(GtidSet::parse(&purged).unwrap_or_default(), is_left_out);
         }
@@ -138,10 +138,8 @@ impl Mysql {
     async fn position(&mut self, file: &str, pos: &str, mut gtids: String) -> Result<Position> {
         let pos = pos.parse().map_err(|_| Error::new("the server does not say where its binary log ends"))?;
         if self.is_mariadb {
-            gtids = rows(self, &format!("SELECT BINLOG_GTID_POS({}, {pos})", Flavor::Mariadb.text(file)))
-                .await?
-                .concat()
-                .concat();
+            gtids = scalar(self, &format!("SELECT BINLOG_GTID_POS({}, {pos})", Flavor::Mariadb.text(file)))
+                .await?;
         } else if self.variable("gtid_mode").await?.as_deref() != Some("ON") {
             gtids.clear();
         }
@@ -434,10 +432,8 @@ impl Database for Mysql {
                     Position::at(&file, pos).is_before(&Position::at(&end_file, end.parse().unwrap_or(0)))
                 }
                 Some((_, _, Some(gtid))) => {
-                    rows(self, &format!("SELECT GTID_SUBSET('{gtid}', @@global.gtid_executed)"))
-                        .await?
-                        .concat()
-                        == ["1"]
+                    scalar(self, &format!("SELECT GTID_SUBSET('{gtid}', @@global.gtid_executed)")).await?
+                        == "1"
                 }
                 _ => true,
             })
@@ -449,7 +445,7 @@ impl Database for Mysql {
             let [file, pos, mut gtids] = self.log_status().await?;
             // `BINLOG_GTID_POS` would read the whole file for each chunk.
             if self.is_mariadb {
-                gtids = rows(self, "SELECT @@global.gtid_binlog_pos").await?.concat().concat();
+                gtids = scalar(self, "SELECT @@global.gtid_binlog_pos").await?;
             }
             let gtids = GtidSet::parse(&gtids).filter(|gtids| !gtids.is_empty());
             self.mark = Position { gtids, ..Position::at(&file, pos.parse().unwrap_or(0)) };

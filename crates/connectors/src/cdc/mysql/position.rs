@@ -1,7 +1,7 @@
 //! Pure: a position in the binary log, as Debezium's offsets have it.
 
 use super::gtid::GtidSet;
-use connect_api::record::Document;
+use connect_api::record::{Document, document};
 use schema::data::Text;
 use serde_json::Value as Json;
 
@@ -47,7 +47,7 @@ impl Position {
         if let Some((event, row)) = self.row {
             entries.extend([("event", event.into()), ("row", row.into())]);
         }
-        entries.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+        document(entries)
     }
 
     pub(super) fn is_before(&self, other: &Self) -> bool {

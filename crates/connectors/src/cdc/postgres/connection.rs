@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        database::{Database, Entry, Operation, Origin, TextRow, explain, now, records, rows},
+        database::{Database, Entry, Operation, Origin, TextRow, explain, now, rows, scalar},
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
         settings::Settings,
@@ -98,7 +98,7 @@ impl Postgres {
             recent: VecDeque::new(),
             mark: 0,
         };
-        let [version] = records(&mut postgres, "SHOW server_version_num").await?.pop().unwrap_or_default();
+        let version = scalar(&mut postgres, "SHOW server_version_num").await?;
         postgres.version = version.parse::<u32>().unwrap_or_default() / 10_000;
         if postgres.version < 12 {
             return Err(Error::new(format!(
@@ -115,7 +115,7 @@ impl Postgres {
             "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() \
              ELSE pg_catalog.pg_current_wal_{stage}_lsn() END"
         );
-        let [lsn] = records(self, &sql).await?.pop().unwrap_or_default();
+        let lsn = scalar(self, &sql).await?;
         Ok(parse_lsn(&lsn).unwrap_or_default())
     }
 
@@ -457,8 +457,7 @@ impl Database for Postgres {
 
     fn sees_log(&mut self) -> Step<'_, Result<bool>> {
         Box::pin(async {
-            let [snapshot] =
-                records(self, "SELECT pg_catalog.txid_current_snapshot()").await?.pop().unwrap_or_default();
+            let snapshot = scalar(self, "SELECT pg_catalog.txid_current_snapshot()").await?;
             self.recent.retain(|xid| !is_visible(*xid, &snapshot));
             Ok(self.recent.is_empty())
         })

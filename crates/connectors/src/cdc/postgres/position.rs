@@ -3,7 +3,7 @@
 //! Transactions come in the order of their commits, so their changes are not in the order of the log. A position is therefore the end of
 //! the last whole transaction, and the last change that was read of the next one.
 
-use connect_api::record::Document;
+use connect_api::record::{Document, document};
 use serde_json::Value as Json;
 
 /// A change in a transaction. `COPY` writes many at one LSN.
@@ -68,7 +68,7 @@ impl Position {
         if let Some(change) = self.change {
             entries.extend([("txId", change.xid.into()), ("lsn_events_processed", change.count.into())]);
         }
-        entries.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+        document(entries)
     }
 }
 

@@ -2,7 +2,10 @@
 
 use super::super::flavor::Flavor;
 use crate::database::{address::Dialect, parameters};
-use connect_api::config_def::{ConfigDef, Notice, Policy, Refusal, Settings, Verdict};
+use connect_api::{
+    collect::CollectTree,
+    config_def::{ConfigDef, Notice, Policy, Refusal, Settings, Verdict},
+};
 use std::collections::BTreeMap;
 
 const CHANNELS: &str = "signal.enabled.channels";
@@ -152,7 +155,9 @@ pub(super) fn driver_settings(settings: &Settings) -> BTreeMap<String, String> {
         .iter()
         .filter(|(_, value)| !value.trim().is_empty())
         .filter(|(key, _)| *key != "database.password");
-    given.filter_map(|(key, value)| Some((parameter(key)?.to_owned(), value.trim().to_owned()))).collect()
+    given
+        .filter_map(|(key, value)| Some((parameter(key)?.to_owned(), value.trim().to_owned())))
+        .collect_tree()
 }
 
 fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {

@@ -1,5 +1,8 @@
 use super::*;
-use crate::database::column::Kind;
+use crate::{
+    database::column::Kind,
+    jdbc::group::{Group, append},
+};
 use client::TopicPartition;
 use connect_api::record::Record;
 use schema::data::Data;

@@ -136,17 +136,16 @@ impl Source {
                 "cannot be used together with a list of tables; leave one of the two out",
             ));
         }
-        let columns = |name: &str, mapping: &str, names: Vec<String>| {
-            Columns::parse(&names, config.list(mapping)).map_err(|reason| Finding::new(name, reason))
+        let columns = |mapping: &str, names: Vec<String>| {
+            Columns::parse(&names, config.list(mapping)).map_err(|reason| Finding::new(mapping, reason))
         };
         let timestamps = config.list("timestamp.column.name").to_vec();
-        let timestamps = columns("timestamp.columns.mapping", "timestamp.columns.mapping", timestamps)?;
+        let timestamps = columns("timestamp.columns.mapping", timestamps)?;
         if mode.has_timestamp() && timestamps.names.is_empty() && timestamps.by_table.is_empty() {
             return Err(Finding::new("timestamp.column.name", "names no column, and this mode needs one"));
         }
         let incrementing = optional(config, "incrementing.column.name").into_iter().collect();
-        let incrementing =
-            columns("incrementing.column.mapping", "incrementing.column.mapping", incrementing)?;
+        let incrementing = columns("incrementing.column.mapping", incrementing)?;
         if query.is_some() && mode.has_incrementing() && incrementing.names.is_empty() {
             return Err(Finding::new(
                 "incrementing.column.name",

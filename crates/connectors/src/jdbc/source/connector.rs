@@ -44,7 +44,7 @@ impl SourceConnector {
     }
 
     /// Finds the tables that the settings select.
-    async fn look(&self) -> Result<(Vec<TableName>, Vec<MissingTable>), DatabaseError> {
+    async fn list_tables(&self) -> Result<(Vec<TableName>, Vec<MissingTable>), DatabaseError> {
         let mut database = driver::connect(&self.settings.access.address, false).await?;
         let (tables, others) = find_tables(&self.settings, &mut *database).await?;
         let absent = MissingTable::find(&self.settings, &tables, &others);
@@ -85,7 +85,7 @@ async fn find_tables(
     Ok((found, others))
 }
 
-fn mixed(tables: &[TableName]) -> Option<String> {
+fn topic_collision(tables: &[TableName]) -> Option<String> {
     let names: Vec<String> = duplicates(tables).into_iter().map(ToString::to_string).collect();
     let advice =
         "would share a topic, as topics are named after the last part; choose one of them in table.whitelist";
@@ -101,12 +101,12 @@ impl Connector for SourceConnector {
             let tables = match &self.tables {
                 Some(tables) => tables.clone(),
                 None => {
-                    let (tables, absent) = self.look().await.map_err(explain)?;
+                    let (tables, absent) = self.list_tables().await.map_err(explain)?;
                     self.absent = absent;
                     tables
                 }
             };
-            if let Some(reason) = mixed(&tables) {
+            if let Some(reason) = topic_collision(&tables) {
                 return Err(Error::new(reason));
             }
             if tables.is_empty() {
@@ -163,7 +163,7 @@ impl Connector for SourceConnector {
             }
             loop {
                 sleep(self.settings.table_poll_interval).await;
-                match self.look().await {
+                match self.list_tables().await {
                     Ok((tables, _)) if self.tables.as_ref() == Some(&tables) => {}
                     Ok((tables, absent)) => {
                         (self.tables, self.absent) = (Some(tables), absent);
@@ -179,21 +179,20 @@ impl Connector for SourceConnector {
 /// Connects, and looks whether the tables and their columns are as the settings need them.
 async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
     let mut database = driver::connect(&settings.access.address, false).await?;
-    let find = |key: &str, message: String| Finding::new(key, message);
     if let Some(query) = &settings.query {
         let select = select(settings, Rows::Query(query.clone()), settings.order(None)?);
         let tried = database.query(&select.columns()).await;
         let tried = tried.err().filter(|error| !error.is_retriable());
-        return Ok(tried.map(|error| find("query", error.message)).into_iter().collect());
+        return Ok(tried.map(|error| Finding::new("query", error.message)).into_iter().collect());
     }
     let (tables, others) = find_tables(settings, &mut *database).await?;
     let mut findings: Vec<Finding> =
-        mixed(&tables).map(|reason| find("table.whitelist", reason)).into_iter().collect();
+        topic_collision(&tables).map(|reason| Finding::new("table.whitelist", reason)).into_iter().collect();
     findings.extend(MissingTable::find(settings, &tables, &others).iter().map(MissingTable::finding));
     for table in tables.iter().filter(|table| !settings.may_be_topic(&table.name)) {
         let message =
             format!("the name of the table `{table}` cannot be that of a topic; change it with RegexRouter");
-        findings.push(find("table.whitelist", message));
+        findings.push(Finding::new("table.whitelist", message));
     }
     for table in tables.iter().filter(|_| settings.mode != Mode::Bulk) {
         let about = database.describe(table).await?.unwrap_or_default();
@@ -202,7 +201,8 @@ async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
             Ok(order) if settings.access.address.dialect != Dialect::Sqlite => {
                 let mismatches = order.mismatches(&about).into_iter();
                 findings.extend(
-                    mismatches.map(|(key, reason)| find(key, format!("the table `{table}` {reason}"))),
+                    mismatches
+                        .map(|(key, reason)| Finding::new(key, format!("the table `{table}` {reason}"))),
                 );
             }
             // SQLite's columns hold anything.
@@ -213,7 +213,7 @@ async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
                 } else {
                     "incrementing.column.name"
                 };
-                findings.push(find(key, format!("the table `{table}` {reason}")));
+                findings.push(Finding::new(key, format!("the table `{table}` {reason}")));
             }
         }
     }

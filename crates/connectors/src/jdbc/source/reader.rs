@@ -55,7 +55,7 @@ pub(super) struct Reader {
     /// Why its numbers can come out of order.
     disorder: Option<String>,
     /// Why it could not be read the last time.
-    pub(super) trouble: Option<Trouble>,
+    pub(super) retry: Option<RetryState>,
     /// Whether it was read to its end once.
     pub(super) is_read: bool,
     /// Rows that are being read.
@@ -65,7 +65,7 @@ pub(super) struct Reader {
     pub(super) due: Instant,
 }
 
-pub(super) struct Trouble {
+pub(super) struct RetryState {
     pub(super) reason: String,
     /// Whether it lasts until somebody does something.
     pub(super) is_permanent: bool,
@@ -116,7 +116,7 @@ impl Reader {
             ahead: None,
             held: None,
             disorder: None,
-            trouble: None,
+            retry: None,
             is_read: false,
             stream: None,
             schema: None,
@@ -133,11 +133,9 @@ impl Reader {
     }
 
     pub(super) fn waits_for(&self) -> impl Iterator<Item = String> {
-        let trouble = self
-            .trouble
-            .iter()
-            .map(|trouble| format!("{}, which cannot be read: {}", self.name, trouble.reason));
-        trouble.chain(self.ahead.iter().chain(&self.held).chain(&self.disorder).cloned())
+        let retry =
+            self.retry.iter().map(|retry| format!("{}, which cannot be read: {}", self.name, retry.reason));
+        retry.chain(self.ahead.iter().chain(&self.held).chain(&self.disorder).cloned())
     }
 
     /// Forgets what was under way. Reading goes on after the last row that was handed over.
@@ -147,7 +145,7 @@ impl Reader {
 
     /// Notes a failure. The pause before the next attempt doubles up to the interval of polls, as each can repeat the rows of a whole table.
     pub(super) fn failed(&mut self, reason: String, is_permanent: bool, settings: &Source) {
-        let before = self.trouble.take();
+        let before = self.retry.take();
         if before.as_ref().is_none_or(|before| before.reason != reason) {
             tracing::error!("{} cannot be read: {reason}", self.name);
         }
@@ -155,7 +153,7 @@ impl Reader {
         let backoff = settings.access.backoff;
         self.due = Instant::now()
             + backoff.saturating_mul(2_u32.saturating_pow(failures)).min(settings.poll_interval.max(backoff));
-        self.trouble = Some(Trouble { reason, is_permanent, failures: failures.saturating_add(1) });
+        self.retry = Some(RetryState { reason, is_permanent, failures: failures.saturating_add(1) });
         // Its columns may have changed.
         self.select = None;
         self.abandon();
@@ -181,7 +179,7 @@ impl Reader {
             }
         };
         let stream = database.read(&statement).await?;
-        self.stream = Some(self.reading(stream, settings)?);
+        self.stream = Some(self.open_query(stream, settings)?);
         Ok(())
     }
 
@@ -280,7 +278,7 @@ impl Reader {
     }
 
     /// Returns the newest value that is not in the future, and how long more rows may come below it.
-    async fn look(
+    async fn newest_value(
         &mut self,
         database: &mut dyn Database,
         select: &Select,
@@ -314,8 +312,11 @@ impl Reader {
         select: &Select,
         settings: &Source,
     ) -> Result<Cell, Stop> {
-        let found =
-            if self.gate.is_waiting() { None } else { Some(self.look(database, select, settings).await?) };
+        let found = if self.gate.is_waiting() {
+            None
+        } else {
+            Some(self.newest_value(database, select, settings).await?)
+        };
         if let Some((Cell::Null, _)) = found {
             self.finish(settings);
             return Err(Stop::Later);
@@ -354,7 +355,7 @@ impl Reader {
         }
     }
 
-    fn reading(&mut self, mut stream: RowStream, settings: &Source) -> Result<OpenQuery, Stop> {
+    fn open_query(&mut self, mut stream: RowStream, settings: &Source) -> Result<OpenQuery, Stop> {
         // MySQL knows that itself.
         if self.rows.may_add_nulls() && settings.access.address.dialect != Dialect::Mysql {
             stream.columns.iter_mut().for_each(|column| column.optional = true);
@@ -423,7 +424,7 @@ impl Reader {
     /// Ends a poll of the table that has found no more rows.
     fn finish(&mut self, settings: &Source) {
         self.stream = None;
-        (self.is_read, self.trouble) = (true, None);
+        (self.is_read, self.retry) = (true, None);
         self.due = Instant::now() + settings.poll_interval;
     }
 

@@ -1,6 +1,6 @@
 //! Finds the files that have something to be done, and forgets those that are gone.
 
-use super::{POLL_TIME, Queued, Scanner, Tracked};
+use super::{FileState, POLL_TIME, QueuedFile, Scanner};
 use crate::{
     settings::now_ms,
     source::{
@@ -14,8 +14,8 @@ use std::{cmp::Ordering, collections::HashSet, time::Instant};
 
 /// What the listings of one scan have found.
 #[derive(Default)]
-struct Found {
-    queue: Vec<Queued>,
+struct ScanResult {
+    queue: Vec<QueuedFile>,
     /// The files with a problem that are still there.
     problems: HashSet<String>,
     has_files: bool,
@@ -26,7 +26,7 @@ impl Scanner {
     pub(super) fn scan(&mut self) -> Result<()> {
         let started = Instant::now();
         self.locate_roots()?;
-        let (mut found, mut problems, mut errors) = (Found::default(), Vec::new(), Vec::new());
+        let (mut found, mut problems, mut errors) = (ScanResult::default(), Vec::new(), Vec::new());
         let count = self.plan.roots.len();
         for (index, root) in self.roots.iter().enumerate() {
             let is_current = index >= count;
@@ -65,7 +65,7 @@ impl Scanner {
         if self.plan.max_scans.is_some() {
             for queued in &found.queue {
                 let name = self.plan.name(&self.roots[queued.root], &queued.entry);
-                self.files.entry(name).or_insert_with(|| Tracked::new(Progress::default()));
+                self.files.entry(name).or_insert_with(|| FileState::new(Progress::default()));
             }
         }
         found.queue.sort_unstable_by(|a, b| self.compare(a, b));
@@ -97,7 +97,7 @@ impl Scanner {
         Ok(())
     }
 
-    fn list(&self, index: usize, now: Instant, found: &mut Found) -> store::Result<()> {
+    fn list(&self, index: usize, now: Instant, found: &mut ScanResult) -> store::Result<()> {
         let (root, takes_new) = (&self.roots[index], self.plan.max_scans.is_none_or(|max| self.scans < max));
         self.stores[index].list(&root.path, self.plan.is_recursive, &mut |entry| {
             found.has_files = true;
@@ -112,7 +112,7 @@ impl Scanner {
                 return;
             }
             if tracked.map_or(takes_new, |tracked| self.has_work(tracked, index, &entry)) {
-                found.queue.push(Queued { root: index, entry, route });
+                found.queue.push(QueuedFile { root: index, entry, route });
             }
             found.problems.extend(self.problems.contains_key(&name).then_some(name));
         })
@@ -136,8 +136,8 @@ impl Scanner {
         }
     }
 
-    fn compare(&self, a: &Queued, b: &Queued) -> Ordering {
-        let origin = |queued: &Queued| queued.route.origin.map(|(_, offset)| offset);
+    fn compare(&self, a: &QueuedFile, b: &QueuedFile) -> Ordering {
+        let origin = |queued: &QueuedFile| queued.route.origin.map(|(_, offset)| offset);
         let configured =
             self.plan.order.iter().map(|compare| compare(&a.entry, &b.entry)).find(|order| order.is_ne());
         configured
