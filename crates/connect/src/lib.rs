@@ -5,12 +5,25 @@
 //!
 //! # How the code is built
 //!
-//! | folder | contents |
+//! | layer | what it has |
 //! |---|---|
-//! | `plugins/` | the [`catalogue`], and the built-in converters, transformations, predicates and configuration providers |
-//! | `runtime/` | one worker: [`control`], the [`herder`], the loops of source and sink tasks, settings, standalone mode |
-//! | `distributed/` | distributed mode: the shared topics ([`state`]), the assignment of work ([`balance`]), forwarding to the leader |
-//! | `rest/` | Kafka Connect's REST API |
+//! | `plugins` | the [`catalogue`], and the built-in converters, transformations, predicates and configuration providers |
+//! | `herder` | the states of connectors and tasks, and what must start or stop |
+//! | `settings` | the settings of workers and connectors, their validation, and the hiding of passwords |
+//! | `runtime` | what a worker does in both modes: clients, the loops of source and sink tasks, metrics, [`preview`] |
+//! | `standalone` | standalone mode, with its file of connectors |
+//! | `distributed` | distributed mode: the shared topics ([`state`]), the assignment of work ([`balance`]), exactly-once sources |
+//! | `control` | [`Connect`], through which programs and the REST API reach a worker of either mode |
+//! | `rest` | Kafka Connect's REST API |
+//!
+//! A layer uses only those above it in this table, and its modules form no circle. `cargo xtask tidy` checks both.
+//!
+//! Invariants:
+//! - An offset is committed only when the other side has the records.
+//! - A task that fails, panics or hangs harms no other.
+//! - No response, log or error shows a password.
+//! - An exactly-once source writes records and source offsets in one transaction. It reads its offsets only after the leader has
+//!   fenced the earlier generation of its tasks.
 //!
 //! What a plug-in implements is in the crate `mainstem-connect-api`, and is re-exported here.
 //!
@@ -22,12 +35,18 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+pub mod control;
 mod distributed;
+pub mod herder;
 mod plugins;
 pub mod rest;
 mod runtime;
+mod settings;
+mod standalone;
 
 pub use connect_api::{Error, Result, config_def, conformance, connector, payload, record, transactions};
+pub use control::Connect;
 pub use distributed::{balance, state};
 pub use plugins::{catalogue, convert, predicate, transform};
-pub use runtime::{control, control::Connect, herder, preview, worker_settings::review_settings};
+pub use runtime::preview;
+pub use settings::worker::review_settings;

@@ -3,6 +3,7 @@
 pub mod catalogue;
 pub mod convert;
 pub(crate) mod java_map;
+pub(crate) mod lookup;
 pub(crate) mod named_fields;
 pub mod predicate;
 pub(crate) mod providers;

@@ -1,13 +1,11 @@
-//! The settings of a worker in a group, under Kafka Connect's names.
+//! What the settings of a worker in a group mean.
 
-use super::forward::HMAC;
-use crate::{
-    Error, Result,
-    config_def::{Config, ConfigDef, Key, Policy, Type},
-    distributed::balance::messages::Protocol,
-    runtime::exactly_once::{SourceSupport, one_of_any_case},
-};
+use super::balance::messages::Protocol;
+use crate::{Error, Result, config_def::Config, settings::exactly_once::SourceSupport};
 use std::time::Duration;
+
+/// Pause after something that does not work at present.
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// What the worker needs to know about its group.
 #[derive(Clone, Debug)]
@@ -46,92 +44,6 @@ impl GroupTopic {
     pub(super) fn replication_key(&self) -> String {
         self.key.replace("offsets.", "offset.").replace(".topic", ".replication.factor")
     }
-}
-
-/// Returns the settings of distributed mode.
-pub(crate) fn definition() -> ConfigDef {
-    let key = |name: &str, kind, default: &str, doc: &str| Key::new(name, kind).default(default).doc(doc);
-    let optional = |name: &str, doc: &str| Key::new(name, Type::String).optional().doc(doc);
-    let replicas = |name: &str| {
-        key(
-            name,
-            Type::Short,
-            "3",
-            "Replication factor of the topic, if it must be created. -1 is the broker's default.",
-        )
-    };
-    let partitions = |name: &str, default: &str| {
-        key(
-            name,
-            Type::Int,
-            default,
-            "Partitions of the topic, if it must be created. -1 is the broker's default.",
-        )
-    };
-    let millis = |name: &str, default: &str, doc: &str| key(name, Type::Int, default, doc).at_least(0);
-    ConfigDef::new()
-        .define(optional("group.id", "Name of the group of workers. With it the worker runs in distributed mode, and without it in standalone mode."))
-        .define(optional("config.storage.topic", "Topic for the configurations of connectors."))
-        .define(replicas("config.storage.replication.factor"))
-        .define(optional("offset.storage.topic", "Topic for the source offsets."))
-        .define(replicas("offset.storage.replication.factor"))
-        .define(partitions("offset.storage.partitions", "25"))
-        .define(optional("status.storage.topic", "Topic for the statuses of connectors and tasks."))
-        .define(replicas("status.storage.replication.factor"))
-        .define(partitions("status.storage.partitions", "5"))
-        .define(millis("session.timeout.ms", "10000", "The group removes a worker that it has not heard from for so long."))
-        .define(millis("heartbeat.interval.ms", "3000", "Time between two heartbeats to the group."))
-        .define(millis("rebalance.timeout.ms", "60000", "How long the group waits for a worker in a rebalance."))
-        .define(millis("worker.sync.timeout.ms", "3000", "How long the worker may take to read the newest configurations."))
-        .define(millis(
-            "scheduled.rebalance.max.delay.ms",
-            "300000",
-            "How long the work of a lost worker waits until others get it.",
-        ))
-        .define(
-            key("connect.protocol", Type::String, "sessioned", "How the workers share the work. All can speak older ones, too.")
-                .one_of(&["eager", "compatible", "sessioned"]),
-        )
-        .define(millis("inter.worker.key.ttl.ms", "3600000", "How long a key for requests between workers is valid."))
-        .define(
-            key(
-                "exactly.once.source.support",
-                Type::String,
-                "disabled",
-                "`enabled` lets all sources write in transactions. A running group gets there in two rolling restarts, the first to `preparing`.",
-            )
-            .check(one_of_any_case(&["disabled", "preparing", "enabled"])),
-        )
-        .define(key(
-            "internal.topics.automatic.creation.enable",
-            Type::Boolean,
-            "true",
-            "Whether the worker creates its three topics if they are missing.",
-        ))
-        .with_policy(policy())
-}
-
-fn policy() -> Policy {
-    const SIGNATURES: &str = "workers sign their requests with HmacSHA256 and keys of 256 bits; remove it";
-    Policy::new()
-        .obey(["config.storage.*", "offset.storage.*", "status.storage.*"])
-        .without_effect(["config.storage.partitions"], "the topic of configurations has one partition")
-        .without_effect(
-            [
-                "config.storage.cleanup.policy",
-                "offset.storage.cleanup.policy",
-                "status.storage.cleanup.policy",
-            ],
-            "the worker's topics are always compacted",
-        )
-        .without_effect(
-            ["worker.unsync.backoff.ms"],
-            "a worker that is behind rejoins after a short, fixed backoff",
-        )
-        .refuse_unless("inter.worker.key.generation.algorithm", &[HMAC], SIGNATURES)
-        .refuse_unless("inter.worker.signature.algorithm", &[HMAC], SIGNATURES)
-        .refuse_unless("inter.worker.verification.algorithms", &[HMAC], SIGNATURES)
-        .refuse_unless("inter.worker.key.size", &["256"], SIGNATURES)
 }
 
 impl GroupConfig {

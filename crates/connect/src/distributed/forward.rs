@@ -2,20 +2,19 @@
 //!
 //! A client can ask any worker. This one passes the request on, as Kafka Connect's do, at most twice.
 
-use crate::{
-    Error, Result,
-    distributed::{balance::Part, state::configs::SessionKey},
-    runtime::herder::TaskId,
-};
+use super::{part::Part, state::configs::SessionKey};
+use crate::{Error, Result, herder::TaskId, settings::group::HMAC};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use client::Tls;
-use std::{collections::BTreeMap, collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// Signature of a body between workers, and the algorithm that it was made with.
 pub(crate) const SIGNATURE: &str = "X-Connect-Authorization";
 pub(crate) const ALGORITHM: &str = "X-Connect-Request-Signature-Algorithm";
-pub(super) const HMAC: &str = "HmacSHA256";
 
 /// A worker gives up its own requests after 90 seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(95);

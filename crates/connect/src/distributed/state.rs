@@ -12,7 +12,7 @@ pub mod statuses;
 #[cfg(test)]
 mod tests;
 
-use crate::runtime::herder::TaskId;
+use crate::herder::TaskId;
 use serde_json::Value;
 
 /// A record to be written to one of the topics.

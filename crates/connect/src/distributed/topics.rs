@@ -1,22 +1,26 @@
 //! The topics that the workers of a group share: creates them, and keeps the source offsets in one.
 
-use super::config::GroupTopic;
+use super::{
+    config::GroupTopic,
+    state::{TopicRecord, offsets::Offsets},
+};
 use crate::{
     Error, Result,
     config_def::Settings,
     connector::Step,
-    distributed::state::{TopicRecord, offsets::Offsets},
     runtime::{
         clients::Clients,
         offsets::{Changes, OffsetStore, StoredOffsets},
+        topics::create_unless_exists,
     },
 };
 use client::{
-    Admin, Cluster, ErrorCode, Producer, Replay,
-    admin::{CreateOptions, DescribeConfigsOptions, IsolationLevel, NewTopic, OffsetSpec, Resource},
+    Admin, Cluster, Producer, Replay,
+    admin::{DescribeConfigsOptions, IsolationLevel, NewTopic, OffsetSpec, Resource},
     consumer::{self, ConsumedRecord},
     producer,
 };
+use connect_api::collect::CollectTree;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{sync::Mutex, time::sleep};
 
@@ -70,19 +74,12 @@ async fn create(admin: &Admin, topic: &GroupTopic) -> Result<bool> {
         ..NewTopic::default()
     };
     let GroupTopic { name, key, .. } = topic;
-    match admin.create_topic(&new, CreateOptions::default()).await {
-        Ok(_) => {
-            tracing::info!(topic = name, "created the topic for `{key}`");
-            Ok(true)
-        }
-        Err(client::Error::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => Ok(false),
-        Err(error) => {
-            let factor = topic.replication_key();
-            let text =
-                format!("cannot create the topic {name} for `{key}`; in a small cluster, lower `{factor}`");
-            Err(Error::retriable(text).because(error))
-        }
-    }
+    create_unless_exists(admin, &new).await.map_err(|error| {
+        let factor = topic.replication_key();
+        let text =
+            format!("cannot create the topic {name} for `{key}`; in a small cluster, lower `{factor}`");
+        Error::retriable(text).because(error)
+    })
 }
 
 /// Writes a record, and returns its delivery.
@@ -104,6 +101,9 @@ pub(super) fn committed() -> consumer::Config {
     consumer::Config { isolation: IsolationLevel::ReadCommitted, ..consumer::Config::default() }
 }
 
+/// Takes the records of a topic. With one type for that, the client's code for reading is compiled once.
+pub(super) type RecordHandler<'a> = &'a mut (dyn FnMut(ConsumedRecord) + Send);
+
 /// Reads the committed records up to the high watermark, and so waits for open transactions.
 ///
 /// The last stable offset is not enough. Committed records can be behind another producer's open transaction, or behind their own
@@ -111,16 +111,16 @@ pub(super) fn committed() -> consumer::Config {
 pub(super) async fn read_to_end(
     cluster: &Cluster,
     replay: &mut Replay,
-    mut apply: impl FnMut(ConsumedRecord),
+    apply: RecordHandler<'_>,
 ) -> Result<(), client::Error> {
     const MAX_BACKOFF: Duration = Duration::from_millis(200);
     let admin = Admin::new(cluster);
     let (mut ends, mut backoff) = (BTreeMap::new(), Duration::from_millis(1));
     // This finds the partitions, also new ones.
-    replay.catch_up(&mut apply).await?;
+    replay.catch_up(&mut *apply).await?;
     loop {
         let positions = replay.positions();
-        let latest = positions.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+        let latest = positions.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect_tree();
         for (at, listed) in admin.list_offsets(&latest, IsolationLevel::ReadUncommitted).await {
             // Later records do not count, and a truncated log may never reach its earlier end.
             let present = listed?.offset.unwrap_or(0);
@@ -131,7 +131,7 @@ pub(super) async fn read_to_end(
         }
         sleep(backoff).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
-        replay.catch_up(&mut apply).await?;
+        replay.catch_up(&mut *apply).await?;
     }
 }
 
@@ -186,7 +186,7 @@ impl TopicOffsets {
             *open = Some(OffsetClients { cluster, replay, producer, offsets: Offsets::default() });
         }
         let OffsetClients { cluster, replay, offsets, .. } = open.as_mut().expect("it was opened above");
-        read_to_end(cluster, replay, |record| {
+        read_to_end(cluster, replay, &mut |record| {
             if let Err(error) =
                 offsets.read(record.key.as_deref().unwrap_or_default(), record.value.as_deref())
             {

@@ -12,12 +12,12 @@ mod text;
 
 use crate::{
     Error, Result,
-    catalogue::Plugin,
     config_def::{Config, ConfigDef, Importance, Key, Policy, Type},
     connector::{Converter, HeaderConverter},
     record::Header,
 };
 use bytes::Bytes;
+use connect_api::plugin::Plugin;
 use schema::data::{Data, Kind, Schema, Value};
 use std::sync::{Arc, LazyLock};
 

@@ -2,7 +2,6 @@
 
 use crate::{
     Result,
-    catalogue::Plugin,
     config_def::{Config, ConfigDef, Key, Policy, Type},
     connector::Predicate,
     payload::Parts,
@@ -10,6 +9,7 @@ use crate::{
     transform::is_pattern,
 };
 use client::TopicPattern;
+use connect_api::plugin::Plugin;
 use schema::data::Text;
 
 /// Returns all predicates, for a worker's catalogue.

@@ -9,7 +9,7 @@ mod tests;
 use crate::{
     Error, Result,
     config_def::{Settings, nearest, with_prefix},
-    runtime::validation::list,
+    plugins::lookup::list,
 };
 use client::{Properties, TopicPattern};
 use std::{

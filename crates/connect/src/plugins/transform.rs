@@ -25,12 +25,12 @@ pub(crate) use route::is_pattern;
 
 use crate::{
     Error, Result,
-    catalogue::Plugin,
-    config_def::{Config, ConfigDef, Importance, Key, Policy, Type, Value as Setting},
+    config_def::{Config, ConfigDef, Importance, Key, Policy, keys},
     connector::Transformation,
     payload::Parts,
     record::Record,
 };
+use connect_api::plugin::Plugin;
 use schema::data::{Data, Field, FieldPath, Fields, PathSyntax, Schema, Text, Value, View};
 use std::{mem, sync::Arc};
 
@@ -166,7 +166,9 @@ impl<P> PerSchema<P> {
 const REPLACE_NULL: &str = "replace.null.with.default";
 
 fn replace_null() -> Key {
-    Key::new(REPLACE_NULL, Type::Boolean).default("true").importance(Importance::Medium).doc(
+    keys::flag(
+        REPLACE_NULL,
+        true,
         "Whether a field that is null and has a default value gets that value. With `false` it stays null.",
     )
 }
@@ -177,14 +179,7 @@ const FIELD_SYNTAX: &str = "field.syntax.version";
 fn field_syntax() -> Key {
     let doc = "How the name of a field is read. `V1`: as a top-level field. `V2`: as a path, in which dots lead into nested \
                fields, and a name that has dots stands between backticks.";
-    Key::new(FIELD_SYNTAX, Type::String).default("V1").importance(Importance::High).doc(doc).check(|value| {
-        match value {
-            Setting::String(text) if !["V1", "V2"].contains(&text.to_ascii_uppercase().as_str()) => {
-                Err("String must be one of (case insensitive): V1, V2".to_owned())
-            }
-            _ => Ok(()),
-        }
-    })
+    keys::choice(FIELD_SYNTAX, &["V1", "V2"], doc).importance(Importance::High)
 }
 
 fn path_syntax(config: &Config) -> PathSyntax {

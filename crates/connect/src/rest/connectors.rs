@@ -1,47 +1,45 @@
 //! `/connectors`: everything about connectors, their tasks and their offsets.
 
 use super::{
-    Api, ApiResult, ErrorResponse, bad_request, body, is_true, parameters,
+    api::{Api, ApiResult, Call, ErrorResponse, bad_request, endpoint, settings, text},
     rights::{CONFIGURE, DELETE, DESCRIBE, OPERATE, READ_CONFIG, on_connector},
-    settings, text,
 };
-use crate::runtime::{
-    control::{Position, Problem},
+use crate::{
+    control::Position,
     herder::{Connector, Refusal, Request, ResetTopics, SetTargetState, Status, Target, TaskId},
+    runtime::messages::Problem,
 };
 use axum::{
     Json,
-    body::Bytes,
-    extract::{Path, RawQuery, State},
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use web::{Caller, Need, Operation, Routes};
+use web::{Need, Operation, Routes};
 
 pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
     routes
-        .get("/connectors", Need::Login, list)
-        .post("/connectors", Need::Cluster(Operation::Alter), create)
-        .get("/connectors/{name}", READ_CONFIG, info)
-        .delete("/connectors/{name}", DELETE, delete)
-        .get("/connectors/{name}/config", READ_CONFIG, config)
-        .put("/connectors/{name}/config", CONFIGURE, put_config)
-        .patch("/connectors/{name}/config", CONFIGURE, patch_config)
-        .get("/connectors/{name}/status", DESCRIBE, status)
-        .post("/connectors/{name}/restart", OPERATE, restart)
-        .put("/connectors/{name}/pause", OPERATE, pause)
-        .put("/connectors/{name}/resume", OPERATE, resume)
-        .put("/connectors/{name}/stop", OPERATE, stop)
-        .get("/connectors/{name}/tasks", READ_CONFIG, tasks)
-        .get("/connectors/{name}/tasks/{task}/status", DESCRIBE, task_status)
-        .post("/connectors/{name}/tasks/{task}/restart", OPERATE, restart_task)
-        .get("/connectors/{name}/offsets", DESCRIBE, offsets)
-        .patch("/connectors/{name}/offsets", OPERATE, alter_offsets)
-        .delete("/connectors/{name}/offsets", OPERATE, reset_offsets)
-        .get("/connectors/{name}/topics", DESCRIBE, topics)
-        .put("/connectors/{name}/topics/reset", OPERATE, reset_topics)
+        .get("/connectors", Need::Login, endpoint(list))
+        .post("/connectors", Need::Cluster(Operation::Alter), endpoint(create))
+        .get("/connectors/{name}", READ_CONFIG, endpoint(info))
+        .delete("/connectors/{name}", DELETE, endpoint(delete))
+        .get("/connectors/{name}/config", READ_CONFIG, endpoint(config))
+        .put("/connectors/{name}/config", CONFIGURE, endpoint(put_config))
+        .patch("/connectors/{name}/config", CONFIGURE, endpoint(patch_config))
+        .get("/connectors/{name}/status", DESCRIBE, endpoint(status))
+        .post("/connectors/{name}/restart", OPERATE, endpoint(restart))
+        .put("/connectors/{name}/pause", OPERATE, endpoint(pause))
+        .put("/connectors/{name}/resume", OPERATE, endpoint(resume))
+        .put("/connectors/{name}/stop", OPERATE, endpoint(stop))
+        .get("/connectors/{name}/tasks", READ_CONFIG, endpoint(tasks))
+        .get("/connectors/{name}/tasks/{task}/status", DESCRIBE, endpoint(task_status))
+        .post("/connectors/{name}/tasks/{task}/restart", OPERATE, endpoint(restart_task))
+        .get("/connectors/{name}/offsets", DESCRIBE, endpoint(offsets))
+        .patch("/connectors/{name}/offsets", OPERATE, endpoint(alter_offsets))
+        .delete("/connectors/{name}/offsets", OPERATE, endpoint(reset_offsets))
+        .get("/connectors/{name}/topics", DESCRIBE, endpoint(topics))
+        .put("/connectors/{name}/topics/reset", OPERATE, endpoint(reset_topics))
 }
 
 impl Api {
@@ -68,7 +66,7 @@ impl Api {
     }
 
     fn status(&self, name: &str, connector: &Connector) -> Value {
-        let task = |(id, task): (usize, &crate::runtime::herder::Task)| {
+        let task = |(id, task): (usize, &crate::herder::Task)| {
             let mut state = Map::from_iter([("id".to_owned(), json!(id))]);
             state.extend(self.state(&task.status, connector));
             let is_here = task.status.worker_id.as_deref().is_none_or(|worker| worker == &*self.worker_id);
@@ -102,28 +100,28 @@ impl Api {
     }
 }
 
-async fn list(State(api): State<Api>, caller: Caller, RawQuery(query): RawQuery) -> ApiResult<Json<Value>> {
-    let all = api.connect.look(|herder| {
+async fn list(call: Call) -> ApiResult<Json<Value>> {
+    let all = call.api.connect.look(|herder| {
         herder.connectors().map(|(name, connector)| (name.to_owned(), connector.clone())).collect::<Vec<_>>()
     });
     let mut all = all.await?;
     let rights = |all: &[(String, Connector)], operation| {
         all.iter().map(|(name, _)| on_connector(operation, name)).collect::<Vec<_>>()
     };
-    let mut is_visible = caller.has(&rights(&all, Operation::Describe)).await?.into_iter();
+    let mut is_visible = call.caller.has(&rights(&all, Operation::Describe)).await?.into_iter();
     all.retain(|_| is_visible.next() == Some(true));
-    let expanded: Vec<_> = parameters(query.as_deref(), "expand").collect();
+    let expanded: Vec<_> = call.parameters("expand").collect();
     if expanded.is_empty() {
         return Ok(Json(all.into_iter().map(|(name, _)| name).collect()));
     }
-    let shows_config = caller.has(&rights(&all, Operation::DescribeConfigs)).await?;
+    let shows_config = call.caller.has(&rights(&all, Operation::DescribeConfigs)).await?;
     let expand = |((name, connector), shows_config): ((String, Connector), bool)| {
         let mut parts = Map::new();
         if expanded.contains(&"status") {
-            parts.insert("status".to_owned(), api.status(&name, &connector));
+            parts.insert("status".to_owned(), call.api.status(&name, &connector));
         }
         if expanded.contains(&"info") && shows_config {
-            parts.insert("info".to_owned(), api.info(&name, &connector));
+            parts.insert("info".to_owned(), call.api.info(&name, &connector));
         }
         (name, Value::Object(parts))
     };
@@ -138,16 +136,11 @@ struct Create {
     initial_state: Option<String>,
 }
 
-async fn create(
-    State(api): State<Api>,
-    caller: Caller,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<Response> {
-    let Create { name, config, initial_state } = body(&headers, &bytes)?;
+async fn create(call: Call) -> ApiResult<Response> {
+    let Create { name, config, initial_state } = call.body()?;
     let config = settings(config.ok_or_else(|| bad_request("The request has no `config`"))?)?;
     let name = name.or_else(|| config.get("name").cloned()).unwrap_or_default().trim().to_owned();
-    caller.require(&[on_connector(Operation::AlterConfigs, &name)]).await?;
+    call.caller.require(&[on_connector(Operation::AlterConfigs, &name)]).await?;
     let target = match initial_state.as_deref().map(str::to_ascii_uppercase).as_deref() {
         None | Some("RUNNING") => Target::Running,
         Some("PAUSED") => Target::Paused,
@@ -158,47 +151,37 @@ async fn create(
             )));
         }
     };
-    let connector = api.connect.create(&name, config, target).await?;
-    Ok(api.created(&headers, &name, &connector, true))
+    let connector = call.api.connect.create(&name, config, target).await?;
+    Ok(call.api.created(&call.headers, &name, &connector, true))
 }
 
-async fn info(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Json<Value>> {
+async fn info(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     Ok(Json(api.info(&name, &api.connect.connector(&name).await?)))
 }
 
-async fn config(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Response> {
+async fn config(Call { api, name, .. }: Call) -> ApiResult<Response> {
     let connector = api.connect.connector(&name).await?;
     Ok(Json(api.connect.shown(&connector.config)).into_response())
 }
 
-async fn put_config(
-    State(api): State<Api>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<Response> {
-    let (connector, is_new) = api.connect.put(&name, settings(body(&headers, &bytes)?)?).await?;
-    Ok(api.created(&headers, &name, &connector, is_new))
+async fn put_config(call: Call) -> ApiResult<Response> {
+    let (connector, is_new) = call.api.connect.put(&call.name, settings(call.body()?)?).await?;
+    Ok(call.api.created(&call.headers, &call.name, &connector, is_new))
 }
 
-async fn patch_config(
-    State(api): State<Api>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<Response> {
-    let mut config = api.connect.connector(&name).await?.config;
-    for (key, value) in body::<Map<_, _>>(&headers, &bytes)? {
+async fn patch_config(call: Call) -> ApiResult<Response> {
+    let mut config = call.api.connect.connector(&call.name).await?.config;
+    for (key, value) in call.body::<Map<_, _>>()? {
         match text(&key, value)? {
             Some(value) => config.insert(key, value),
             None => config.remove(&key),
         };
     }
-    let (connector, _) = api.connect.put(&name, config).await?;
-    Ok(api.created(&headers, &name, &connector, false))
+    let (connector, _) = call.api.connect.put(&call.name, config).await?;
+    Ok(call.api.created(&call.headers, &call.name, &connector, false))
 }
 
-async fn status(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Json<Value>> {
+async fn status(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     match api.connect.connector(&name).await {
         Ok(connector) => Ok(Json(api.status(&name, &connector))),
         Err(Problem::Unknown(_)) => {
@@ -208,9 +191,9 @@ async fn status(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<J
     }
 }
 
-async fn tasks(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Json<Value>> {
+async fn tasks(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     let connector = api.connect.connector(&name).await?;
-    let info = |(task, of): (usize, &crate::runtime::herder::Task)| json!({ "id": { "connector": name, "task": task }, "config": api.connect.shown(&of.config) });
+    let info = |(task, of): (usize, &crate::herder::Task)| json!({ "id": { "connector": name, "task": task }, "config": api.connect.shown(&of.config) });
     Ok(Json(connector.tasks.iter().enumerate().map(info).collect()))
 }
 
@@ -220,10 +203,7 @@ fn task_id(connector: String, task: &str) -> ApiResult<TaskId> {
     Ok(TaskId { connector, task: task.parse().map_err(unknown)? })
 }
 
-async fn task_status(
-    State(api): State<Api>,
-    Path((name, task)): Path<(String, String)>,
-) -> ApiResult<Json<Value>> {
+async fn task_status(Call { api, name, task, .. }: Call) -> ApiResult<Json<Value>> {
     let id = task_id(name, &task)?;
     let status = match api.connect.connector(&id.connector).await {
         Ok(connector) => {
@@ -238,28 +218,23 @@ async fn task_status(
     }
 }
 
-async fn restart(
-    State(api): State<Api>,
-    Path(name): Path<String>,
-    RawQuery(query): RawQuery,
-) -> ApiResult<Response> {
-    let includes_tasks = is_true(query.as_deref(), "includeTasks");
-    let only_failed = is_true(query.as_deref(), "onlyFailed");
-    let request = Request::Restart { name: name.clone(), includes_tasks, only_failed };
-    let connector = api.connect.request(request).await?;
+async fn restart(call: Call) -> ApiResult<Response> {
+    let includes_tasks = call.has_parameter("includeTasks", "true");
+    let only_failed = call.has_parameter("onlyFailed", "true");
+    let request = Request::Restart { name: call.name.clone(), includes_tasks, only_failed };
+    let connector = call.api.connect.request(request).await?;
     match connector.filter(|_| includes_tasks || only_failed) {
-        Some(connector) => Ok((StatusCode::ACCEPTED, Json(api.status(&name, &connector))).into_response()),
+        Some(connector) => {
+            Ok((StatusCode::ACCEPTED, Json(call.api.status(&call.name, &connector))).into_response())
+        }
         None => {
-            api.connect.restarted(&name).await?;
+            call.api.connect.restarted(&call.name).await?;
             Ok(StatusCode::NO_CONTENT.into_response())
         }
     }
 }
 
-async fn restart_task(
-    State(api): State<Api>,
-    Path((name, task)): Path<(String, String)>,
-) -> ApiResult<StatusCode> {
+async fn restart_task(Call { api, name, task, .. }: Call) -> ApiResult<StatusCode> {
     api.connect.request(Request::RestartTask(task_id(name, &task)?)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -279,24 +254,24 @@ async fn set_target_state(
     }
 }
 
-async fn pause(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<StatusCode> {
+async fn pause(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
     set_target_state(&api, name, Target::Paused, StatusCode::ACCEPTED).await
 }
 
-async fn resume(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<StatusCode> {
+async fn resume(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
     set_target_state(&api, name, Target::Running, StatusCode::ACCEPTED).await
 }
 
-async fn stop(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<StatusCode> {
+async fn stop(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
     set_target_state(&api, name, Target::Stopped, StatusCode::NO_CONTENT).await
 }
 
-async fn delete(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<StatusCode> {
+async fn delete(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
     api.connect.request(Request::Delete(name)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn offsets(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Json<Value>> {
+async fn offsets(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     Ok(Json(json!({ "offsets": api.connect.offsets(&name).await? })))
 }
 
@@ -307,18 +282,13 @@ struct Offsets {
     offsets: Vec<Position>,
 }
 
-async fn alter_offsets(
-    State(api): State<Api>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<Json<Value>> {
-    let Offsets { offsets } = body(&headers, &bytes)?;
-    api.connect.alter_offsets(&name, Some(offsets)).await?;
+async fn alter_offsets(call: Call) -> ApiResult<Json<Value>> {
+    let Offsets { offsets } = call.body()?;
+    call.api.connect.alter_offsets(&call.name, Some(offsets)).await?;
     Ok(Json(json!({ "message": "The offsets for this connector have been altered successfully" })))
 }
 
-async fn reset_offsets(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Json<Value>> {
+async fn reset_offsets(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     api.connect.alter_offsets(&name, None).await?;
     Ok(Json(json!({ "message": "The offsets for this connector have been reset successfully" })))
 }
@@ -332,7 +302,7 @@ fn check_topics(api: &Api, key: &str, text: &str) -> ApiResult<()> {
     }
 }
 
-async fn topics(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Json<Value>> {
+async fn topics(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     check_topics(&api, "topic.tracking.enable", "Topic tracking is disabled.")?;
     let key = name.clone();
     let topics =
@@ -340,7 +310,7 @@ async fn topics(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<J
     Ok(Json(json!({ name: { "topics": topics.await?.unwrap_or_default() } })))
 }
 
-async fn reset_topics(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<StatusCode> {
+async fn reset_topics(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
     check_topics(&api, "topic.tracking.enable", "Topic tracking is disabled.")?;
     check_topics(&api, "topic.tracking.allow.reset", "Topic tracking reset is disabled.")?;
     match api.connect.request(ResetTopics(name.clone())).await {

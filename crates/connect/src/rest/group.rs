@@ -1,12 +1,17 @@
 //! What workers of a group ask each other: requests of clients that another worker must carry out, how a connector
 //! has divided its work, and the fencing of its earlier tasks.
 
-use super::{Api, ApiResult, ErrorResponse, bad_request, body, parameters, settings};
-use crate::distributed::forward::{self, ALGORITHM, Destination, SIGNATURE, SignatureError};
+use super::api::{
+    Api, ApiResult, Call, ErrorResponse, bad_request, endpoint, parameters, settings, wrong_method,
+};
+use crate::distributed::{
+    forward::{self, ALGORITHM, Destination, SIGNATURE, SignatureError},
+    link::GroupLink,
+};
 use axum::{
-    body::{Bytes, to_bytes},
-    extract::{Path, Request, State},
-    http::{HeaderMap, Method, StatusCode, header},
+    body::to_bytes,
+    extract::{Request, State},
+    http::{Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
@@ -16,10 +21,10 @@ use web::{Need, Routes};
 
 /// Workers have no user for each other. They sign these requests with the key of their group.
 pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
-    routes.post("/connectors/{name}/tasks", Need::Nothing, put_tasks).put(
+    routes.post("/connectors/{name}/tasks", Need::Nothing, endpoint(put_tasks)).put(
         "/connectors/{name}/fence",
         Need::Nothing,
-        fence,
+        endpoint(fence),
     )
 }
 
@@ -86,35 +91,26 @@ async fn relay(api: &Api, url: &str, request: Request) -> ApiResult<Response> {
     Ok(response)
 }
 
-async fn put_tasks(
-    State(api): State<Api>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<StatusCode> {
-    verify(&api, &headers, &bytes).await?;
-    let tasks: Vec<Map<String, Value>> = body(&headers, &bytes)?;
+async fn put_tasks(call: Call) -> ApiResult<StatusCode> {
+    let group = verify(&call)?;
+    let tasks: Vec<Map<String, Value>> = call.body()?;
     let known =
         |task: Map<String, Value>| settings(task.into_iter().filter(|(_, value)| !value.is_null()).collect());
     let tasks = tasks.into_iter().map(known).collect::<ApiResult<Vec<_>>>()?;
-    api.connect.put_tasks(name, tasks).await?;
+    group.put_tasks(call.name.clone(), tasks).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn fence(
-    State(api): State<Api>,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<StatusCode> {
-    verify(&api, &headers, &bytes).await?;
-    api.connect.fence(&name).await?;
+async fn fence(call: Call) -> ApiResult<StatusCode> {
+    let group = verify(&call)?;
+    group.fence(&call.api.connect.shared, &call.name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Checks that a request comes from a worker of this group.
-async fn verify(api: &Api, headers: &HeaderMap, bytes: &[u8]) -> ApiResult<()> {
-    let Some(group_view) = api.connect.group_view() else { return Err(super::wrong_method().await) };
+fn verify(Call { api, headers, bytes, .. }: &Call) -> ApiResult<&GroupLink> {
+    let group = api.connect.group.as_ref().ok_or_else(wrong_method)?;
+    let group_view = group.group_view.borrow();
     if !group_view.is_sessioned && api.connect.security().login.is_some() {
         let text = "This worker has a login, so it takes only signed requests, but its group has not agreed on \
                     `connect.protocol=sessioned`";
@@ -128,5 +124,6 @@ async fn verify(api: &Api, headers: &HeaderMap, bytes: &[u8]) -> ApiResult<()> {
             SignatureError::Wrong => StatusCode::FORBIDDEN,
         };
         ErrorResponse(status, unsigned.to_string())
-    })
+    })?;
+    Ok(group)
 }

@@ -1,41 +1,43 @@
 //! `/connector-plugins`: what the worker has, and checks of configurations.
 
-use super::{Api, ApiResult, ErrorResponse, bad_request, body, parameters, rights::on_connector, settings};
+use super::{
+    api::{Api, ApiResult, Call, ErrorResponse, bad_request, endpoint, settings},
+    rights::on_connector,
+};
 use crate::{
     catalogue::Kind,
     config_def::{ConfigInfos, Settings},
-    runtime::settings::{Defaults, connector},
+    settings::connector::{self, Defaults},
 };
-use axum::{
-    Json,
-    body::Bytes,
-    extract::{Path, RawQuery, State},
-    http::{HeaderMap, StatusCode},
-};
+use axum::{Json, http::StatusCode};
 use serde_json::{Value, json};
-use web::{Caller, Need, Operation, Routes};
+use web::{Need, Operation, Routes};
 
 /// A validation and a preview run the connector, with the worker's files and secrets.
 pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
     routes
-        .get("/connector-plugins", Need::Login, list)
-        .get("/connector-plugins/{plugin}/config", Need::Login, definition)
-        .put("/connector-plugins/{plugin}/config/validate", Need::Cluster(Operation::Alter), validate)
-        .put("/connector-plugins/{plugin}/config/preview", Need::Cluster(Operation::Alter), preview)
+        .get("/connector-plugins", Need::Login, endpoint(list))
+        .get("/connector-plugins/{plugin}/config", Need::Login, endpoint(definition))
+        .put(
+            "/connector-plugins/{plugin}/config/validate",
+            Need::Cluster(Operation::Alter),
+            endpoint(validate),
+        )
+        .put("/connector-plugins/{plugin}/config/preview", Need::Cluster(Operation::Alter), endpoint(preview))
 }
 
-async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Json<Value> {
-    let all = parameters(query.as_deref(), "connectorsOnly").any(|value| value.eq_ignore_ascii_case("false"));
-    let mut plugins = api.connect.catalogue().list();
+async fn list(call: Call) -> Json<Value> {
+    let all = call.has_parameter("connectorsOnly", "false");
+    let mut plugins = call.api.connect.catalogue().list();
     plugins.retain(|plugin| all || matches!(plugin.kind, Kind::Source | Kind::Sink));
     Json(json!(plugins))
 }
 
-async fn definition(State(api): State<Api>, Path(name): Path<String>) -> ApiResult<Json<Value>> {
+async fn definition(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     let catalogue = api.connect.catalogue();
     let definition = match catalogue.connector(&name) {
         Ok(plugin) => {
-            let common = connector(plugin.kind(), &Defaults::default());
+            let common = connector::definition(plugin.kind(), &Defaults::default());
             plugin.connector.definition.clone().merge(common)
         }
         Err(_) => {
@@ -46,25 +48,14 @@ async fn definition(State(api): State<Api>, Path(name): Path<String>) -> ApiResu
     Ok(Json(definition.keys().iter().map(|key| json!(key.info())).collect()))
 }
 
-async fn validate(
-    State(api): State<Api>,
-    caller: Caller,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<Json<ConfigInfos>> {
-    Ok(Json(api.connect.validate(&requested(&api, &caller, &name, &headers, &bytes).await?).await?))
+async fn validate(call: Call) -> ApiResult<Json<ConfigInfos>> {
+    Ok(Json(call.api.connect.validate(&requested(&call).await?).await?))
 }
 
 /// Reads a configuration, whose class must be that of the path.
-async fn requested(
-    api: &Api,
-    caller: &Caller,
-    name: &str,
-    headers: &HeaderMap,
-    bytes: &Bytes,
-) -> ApiResult<Settings> {
-    let settings = settings(body(headers, bytes)?)?;
+async fn requested(call: &Call) -> ApiResult<Settings> {
+    let Call { api, caller, name, .. } = call;
+    let settings = settings(call.body()?)?;
     // `[hidden]` stands for the passwords of the connector with this name.
     if let Some(connector) = settings.get("name") {
         caller.require(&[on_connector(Operation::AlterConfigs, connector.trim())]).await?;
@@ -87,16 +78,9 @@ async fn requested(
 const MAX_PREVIEW_RECORDS: usize = 1000;
 
 /// Returns the first records that the connector would move, `count` of them or ten, with warnings. Kafka Connect does not have this.
-async fn preview(
-    State(api): State<Api>,
-    caller: Caller,
-    Path(name): Path<String>,
-    RawQuery(query): RawQuery,
-    headers: HeaderMap,
-    bytes: Bytes,
-) -> ApiResult<Json<Value>> {
-    let settings = requested(&api, &caller, &name, &headers, &bytes).await?;
-    let count = parameters(query.as_deref(), "count").next().map_or(Ok(10), str::parse::<usize>);
+async fn preview(call: Call) -> ApiResult<Json<Value>> {
+    let settings = requested(&call).await?;
+    let count = call.parameters("count").next().map_or(Ok(10), str::parse::<usize>);
     let count = count.map_err(|_| bad_request("`count` must be a number"))?;
-    Ok(Json(json!(api.connect.preview(&settings, count.min(MAX_PREVIEW_RECORDS)).await?)))
+    Ok(Json(json!(call.api.connect.preview(&settings, count.min(MAX_PREVIEW_RECORDS)).await?)))
 }

@@ -1,6 +1,7 @@
 //! What happens to a record between a connector and a topic: transformations and converters, as the connector's settings
 //! name them. Only what somebody looks at is converted; see [`payload`].
 
+use super::failures::{Failure, Stage};
 use crate::{
     Result,
     catalogue::Catalogue,
@@ -9,7 +10,7 @@ use crate::{
     payload::{self, Parts},
     plugins::named_fields::{HiddenFields, NamedFields},
     record::{Header, Record},
-    runtime::failures::{Failure, Stage},
+    settings::connector,
 };
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
@@ -190,8 +191,8 @@ impl Chain {
         let converter = |kind: &str| {
             let (class, mut own) = converter(worker, settings, kind);
             let plugin = catalogue.converter(&class)?;
-            let registry = worker.optional_string(super::settings::REGISTRY_URL);
-            super::settings::inherit_registry(&plugin.definition, &mut own, registry);
+            let registry = worker.optional_string(connector::REGISTRY_URL);
+            connector::inherit_registry(&plugin.definition, &mut own, registry);
             Ok::<_, crate::Error>(PluginInstance {
                 class: plugin.class.clone(),
                 plugin: plugin.create(&own)?,
@@ -371,7 +372,7 @@ mod tests {
 
     fn chain(settings: &[(&str, &str)]) -> Chain {
         let settings = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        let worker = crate::runtime::worker_settings::definition().parse(&Settings::new()).unwrap();
+        let worker = crate::settings::worker::definition().parse(&Settings::new()).unwrap();
         Chain::new(&Catalogue::new(Vec::new()), &worker, &settings).unwrap()
     }
 

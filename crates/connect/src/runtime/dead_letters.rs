@@ -10,22 +10,23 @@
 //! A dead letter that is too large for its topic is shortened: first it loses its value, then its key, and then the record's own headers.
 //! [`LEFT_OUT`] says so.
 
+use super::{
+    chain::EncodedRecord,
+    clients::Clients,
+    failures::{Failure, context_headers},
+    metrics::TaskMetrics,
+    topics::create_unless_exists,
+};
 use crate::{
     Error, Result,
-    config_def::{Config, Settings},
+    config_def::Config,
+    herder::TaskId,
     record::{Document, SourceOffset, SourcePartition},
-    runtime::{
-        chain::EncodedRecord,
-        clients::Clients,
-        failures::{Failure, context_headers},
-        herder::TaskId,
-        metrics::TaskMetrics,
-    },
 };
 use bytes::Bytes;
 use client::{
     Admin, ErrorCode, Producer, TopicPartition,
-    admin::{CreateOptions, DescribeClusterOptions, NewTopic},
+    admin::{DescribeClusterOptions, NewTopic},
     consumer::ConsumedRecord,
     producer::{Delivery, Header, Record},
 };
@@ -95,11 +96,8 @@ pub(crate) struct RetainedRecord {
 
 impl DeadLetters {
     /// Returns `None` if the connector has no topic for them.
-    pub(crate) async fn open(
-        clients: &Clients,
-        config: &Config,
-        settings: &Settings,
-    ) -> Result<Option<Self>> {
+    pub(crate) async fn open(clients: &Clients, config: &Config) -> Result<Option<Self>> {
+        let settings = config.settings();
         let topic = config.string("errors.deadletterqueue.topic.name").to_owned();
         if topic.is_empty() {
             return Ok(None);
@@ -157,7 +155,7 @@ impl DeadLetters {
         while !left.is_empty() {
             let mut sent = Vec::with_capacity(left.len());
             for letter in &left {
-                sent.push(self.send_task_configs(letter).await);
+                sent.push(self.produce(letter).await);
             }
             let mut too_large = Vec::new();
             for (mut letter, sent) in left.into_iter().zip(sent) {
@@ -186,7 +184,7 @@ impl DeadLetters {
         sent
     }
 
-    async fn send_task_configs(&self, letter: &DeadLetter) -> Result<Delivery, client::Error> {
+    async fn produce(&self, letter: &DeadLetter) -> Result<Delivery, client::Error> {
         let headers: Vec<_> =
             letter.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
         let record = Record {
@@ -222,27 +220,24 @@ fn context(
 }
 
 /// Creates the topic if there is none. A small cluster cannot have the three replicas that are the default.
-async fn create(admin: &Admin, topic: &str, replicas: i16, is_wish: bool) -> Result<()> {
+async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) -> Result<()> {
     if admin.describe_topic(topic).await.is_ok() {
         return Ok(());
     }
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let brokers = i16::try_from(cluster.brokers.len()).unwrap_or(i16::MAX);
-    let replicas = if is_wish { replicas } else { replicas.min(brokers) };
+    let replicas = if is_configured { replicas } else { replicas.min(brokers) };
     let new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
         replication_factor: Some(replicas).filter(|replicas| *replicas > 0),
         ..NewTopic::default()
     };
-    match admin.create_topic(&new, CreateOptions::default()).await {
-        Ok(_) => Ok(()),
-        Err(client::Error::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => Ok(()),
-        Err(error) => {
-            let advice = "set `errors.deadletterqueue.topic.replication.factor` to the number of brokers if it is smaller";
-            Err(Error::new(format!("cannot create the dead letter queue {topic}; {advice}")).because(error))
-        }
-    }
+    let advice =
+        "set `errors.deadletterqueue.topic.replication.factor` to the number of brokers if it is smaller";
+    let failed =
+        |error| Error::new(format!("cannot create the dead letter queue {topic}; {advice}")).because(error);
+    create_unless_exists(admin, &new).await.map(drop).map_err(failed)
 }
 
 #[cfg(test)]

@@ -1,12 +1,10 @@
-//! Pure: what to do when something fails: try again, skip the record, or give up; and when to start a task again.
+//! Pure: what to do when something fails: try again, skip the record, or give up.
 //!
-//! Kafka Connect's settings decide about records (KIP-298). A task that gave up is started again after a pause, which it
-//! is not in Kafka Connect: a database that was unavailable for a minute needs nobody then. `errors.restart.delay.ms=-1` turns
-//! that off.
+//! Kafka Connect's settings decide about records (KIP-298).
 #[cfg(test)]
 mod tests;
 
-use crate::{Error, config_def::Config};
+use crate::{Error, config_def::Config, herder::restarts::doubled};
 use client::TopicPartition;
 use std::time::Duration;
 
@@ -104,53 +102,6 @@ impl Policy {
     /// Returns the pause after this many failures in a row.
     pub(crate) fn delay(&self, attempts: u32) -> Duration {
         doubled(FIRST_DELAY, attempts, self.max_delay)
-    }
-}
-
-/// Returns `first`, doubled for each attempt after the first one, but at most `longest`.
-fn doubled(first: Duration, attempts: u32, longest: Duration) -> Duration {
-    first.saturating_mul(2_u32.saturating_pow(attempts.saturating_sub(1))).min(longest)
-}
-
-/// Ends the reason of a failure that each restart would meet again, after sending the same records.
-pub(crate) const NO_RESTART: &str = "The task does not start again by itself, because its records have no offsets, so that those before this one \
-    would be repeated. Correct the record or set `errors.tolerance=all`, and restart the task";
-
-/// When a failed task is started again.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Restarts {
-    /// `None` leaves failed tasks alone.
-    first_delay: Option<Duration>,
-    max_delay: Duration,
-    failures: u32,
-}
-
-impl Restarts {
-    /// Reads `errors.restart.delay.ms` and `errors.restart.delay.max.ms` of a connector.
-    pub fn new(config: &Config) -> Self {
-        let max_delay = config.millis("errors.restart.delay.max.ms").unwrap_or(Duration::MAX);
-        Self { first_delay: config.millis("errors.restart.delay.ms"), max_delay, failures: 0 }
-    }
-
-    /// Counts a failure, and returns the pause before the next start. A task that ran longer than the longest pause had
-    /// recovered, so it begins with the shortest one again.
-    pub fn failed_after(&mut self, ran: Duration) -> Option<Duration> {
-        let first = self.first_delay?;
-        self.failures = if ran > self.max_delay { 1 } else { self.failures.saturating_add(1) };
-        Some(doubled(first, self.failures, self.max_delay))
-    }
-
-    /// Does the same for a task, unless the reason of its failure rules a restart out.
-    pub(crate) fn task_failed(&mut self, ran: Duration, trace: &str) -> Option<Duration> {
-        self.failed_after(ran).filter(|_| !trace.ends_with(NO_RESTART))
-    }
-}
-
-/// Adds to the reason of a failure when the next start is.
-pub(crate) fn with_next_start(trace: String, pause: Option<Duration>) -> String {
-    match pause {
-        Some(pause) => format!("{trace}\nStarts again after {pause:?}"),
-        None => trace,
     }
 }
 

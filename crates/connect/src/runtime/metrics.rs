@@ -1,11 +1,9 @@
 //! The metrics of a worker, under Kafka Connect's names as the usual rules of the JMX exporter spell them.
 
+use super::budget::Budget;
 use crate::{
     catalogue::Kind,
-    runtime::{
-        budget::Budget,
-        herder::{Herder, State, TaskId},
-    },
+    herder::{Herder, State, TaskId},
 };
 use std::{
     collections::BTreeMap,

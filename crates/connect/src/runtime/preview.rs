@@ -3,20 +3,22 @@
 //! A source is started and polled, but nothing is sent, and no position is kept. A sink is not started: its topics are read
 //! from their beginning, without its group.
 
+use super::{chain::Chain, context::WorkerContext, failures::Failure, source::place};
 use crate::{
     Error, Result,
     catalogue::Kind,
-    config_def::Settings,
+    config_def::{Settings, tolerates_errors},
     connector::Finding,
     payload::Parts,
+    plugins::lookup,
     record::{Record, SinkRecord, SourceOffsets, SourceRecord},
-    runtime::{chain::Chain, failures::Failure, settings, source::place, worker::WorkerContext},
+    settings::connector,
 };
 use client::{
     ByteCount, Cluster, Consumer, TopicPartition, TopicPattern,
     consumer::{self, End, Start},
 };
-use connect_api::plugin::Task;
+use connect_api::{collect::CollectTree, plugin::Task};
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
@@ -65,22 +67,26 @@ pub(crate) async fn preview(
     settings: &Settings,
     count: usize,
 ) -> Result<PreviewResult> {
-    let is_source = crate::runtime::validation::plugin(&shared.catalogue, settings)?.kind() == Kind::Source;
+    let is_source = lookup::connector(&shared.catalogue, settings)?.kind() == Kind::Source;
     let mut chain = Chain::new(&shared.catalogue, &shared.config, settings)?;
     let mut records = Vec::new();
-    let take = |chain: &Chain, record: Option<Record>| {
+    let mut take = |chain: &Chain, record: Option<Record>| {
         if let Some(record) = record {
             records.push(if is_source { sent(chain, &record)? } else { shown(&record) });
         }
         Ok(records.len() >= count)
     };
-    let errors =
-        if count > 0 { read(shared, settings, &mut chain, PREVIEW_TIMEOUT, take).await? } else { Vec::new() };
-    let fate = if may_skip(settings) { "a record is skipped" } else { "the connector fails at a record" };
+    let errors = if count > 0 {
+        read(shared, settings, &mut chain, PREVIEW_TIMEOUT, &mut take).await?
+    } else {
+        Vec::new()
+    };
+    let fate =
+        if tolerates_errors(settings) { "a record is skipped" } else { "the connector fails at a record" };
     let one_line = |error: &Error| error.trace().replace('\n', "; ");
     let mut warnings: Vec<_> = errors.iter().map(|error| format!("{fate}: {}", one_line(error))).collect();
     if records.is_empty()
-        && !may_skip(settings)
+        && !tolerates_errors(settings)
         && let Some(first) = errors.into_iter().next()
     {
         return Err(first);
@@ -93,7 +99,7 @@ pub(crate) async fn preview(
 /// Returns what the first records show to be wrong with a configuration: fields that transformations name and no record has, and records
 /// that a sink cannot take. There is nothing if no record can be read.
 pub(crate) async fn findings(shared: &Arc<WorkerContext>, settings: &Settings) -> Result<Vec<Finding>> {
-    let plugin = crate::runtime::validation::plugin(&shared.catalogue, settings)?;
+    let plugin = lookup::connector(&shared.catalogue, settings)?;
     let mut chain = Chain::new(&shared.catalogue, &shared.config, settings)?;
     let is_sink = plugin.kind() == Kind::Sink;
     if !is_sink && chain.has_searched() {
@@ -101,7 +107,7 @@ pub(crate) async fn findings(shared: &Arc<WorkerContext>, settings: &Settings) -
     }
     let connector = shared.connector(settings)?;
     let (mut looked, mut has_good, mut misfits) = (0, !is_sink, Vec::new());
-    let take = {
+    let mut take = {
         let (looked, has_good, misfits) = (&mut looked, &mut has_good, &mut misfits);
         move |chain: &Chain, record: Option<Record>| {
             if let Some(record) = record
@@ -119,15 +125,16 @@ pub(crate) async fn findings(shared: &Arc<WorkerContext>, settings: &Settings) -
             Ok((*has_good || *looked == MAX_CHECKED_RECORDS) && chain.has_searched())
         }
     };
-    let errors = read(shared, settings, &mut chain, VALIDATION_TIMEOUT, take).await.unwrap_or_else(|error| {
-        tracing::debug!(error = error.trace(), "cannot read records to check a configuration");
-        Vec::new()
-    });
+    let errors =
+        read(shared, settings, &mut chain, VALIDATION_TIMEOUT, &mut take).await.unwrap_or_else(|error| {
+            tracing::debug!(error = error.trace(), "cannot read records to check a configuration");
+            Vec::new()
+        });
     let mut findings = chain.missing_fields();
     // One good record shows that the settings are right. The connector may have passed the bad ones long ago.
     if !has_good {
         findings.extend(misfits);
-        let first = errors.into_iter().next().filter(|_| looked == 0 && !may_skip(settings));
+        let first = errors.into_iter().next().filter(|_| looked == 0 && !tolerates_errors(settings));
         findings.extend(first.map(Error::into_finding));
     }
     Ok(findings)
@@ -138,19 +145,17 @@ pub(crate) async fn misspelled_masks(
     shared: &Arc<WorkerContext>,
     settings: &Settings,
 ) -> Result<Vec<Finding>> {
-    let is_source = crate::runtime::validation::plugin(&shared.catalogue, settings)?.kind() == Kind::Source;
+    let is_source = lookup::connector(&shared.catalogue, settings)?.kind() == Kind::Source;
     let mut chain = Chain::new(&shared.catalogue, &shared.config, settings)?;
     if !is_source || !chain.has_masks() {
         return Ok(Vec::new());
     }
-    read(shared, settings, &mut chain, VALIDATION_TIMEOUT, |chain, _| Ok(chain.has_searched())).await?;
+    read(shared, settings, &mut chain, VALIDATION_TIMEOUT, &mut |chain, _| Ok(chain.has_searched())).await?;
     Ok(chain.misspelled_masks())
 }
 
-/// Whether the connector skips bad records.
-fn may_skip(settings: &Settings) -> bool {
-    settings.get("errors.tolerance").is_some_and(|value| value == "all")
-}
+/// Takes what the transformations have made of a record. Returns whether it has enough.
+type RecordHandler<'a> = &'a mut (dyn FnMut(&Chain, Option<Record>) -> Result<bool> + Send);
 
 /// Reads the first records, and hands on what transformations make of them, until `take` has enough. Returns the errors of records that
 /// cannot be processed.
@@ -159,10 +164,10 @@ async fn read(
     settings: &Settings,
     chain: &mut Chain,
     max_wait: Duration,
-    mut take: impl FnMut(&Chain, Option<Record>) -> Result<bool>,
+    take: RecordHandler<'_>,
 ) -> Result<Vec<Error>> {
     let mut connector = shared.connector(settings)?;
-    let mut bad = BadRecords { may_skip: may_skip(settings), errors: Vec::new() };
+    let mut bad = BadRecords { may_skip: tolerates_errors(settings), errors: Vec::new() };
     let deadline = Instant::now() + max_wait;
     let own = connector.tasks(1).await?.into_iter().next();
     let own = own.ok_or_else(|| Error::new("the connector has found no work"))?;
@@ -261,7 +266,7 @@ fn sent(chain: &Chain, record: &Record) -> Result<Preview> {
     let headers = encoded.headers.iter().map(|(key, value)| (key.to_string(), text(value.as_ref())));
     Ok(Preview {
         topic: record.topic.to_string(),
-        headers: headers.collect(),
+        headers: headers.collect_tree(),
         key: text(encoded.key),
         value: text(encoded.value),
     })
@@ -274,7 +279,11 @@ fn shown(record: &Record) -> Preview {
         topic: record.topic.to_string(),
         key: text(&record.key),
         value: text(&record.value),
-        headers: record.headers.iter().map(|header| (header.key.to_string(), text(&header.value))).collect(),
+        headers: record
+            .headers
+            .iter()
+            .map(|header| (header.key.to_string(), text(&header.value)))
+            .collect_tree(),
     }
 }
 
@@ -292,7 +301,7 @@ async fn open(shared: &WorkerContext, settings: &Settings) -> Result<Consumer> {
 
 /// Returns the topics that a sink reads.
 async fn topics(cluster: &Cluster, shared: &WorkerContext, settings: &Settings) -> Result<Vec<String>> {
-    let config = settings::connector(Kind::Sink, &shared.defaults).parse(settings)?;
+    let config = connector::definition(Kind::Sink, &shared.defaults).parse(settings)?;
     let pattern = config.string("topics.regex");
     if pattern.is_empty() {
         return Ok(config.list("topics").to_vec());

@@ -4,23 +4,25 @@
 //! Nothing else moves a commit. So after a crash records can come again, but none is lost. A batch that the task could not
 //! take yet is kept and handed over again; the consumer is paused meanwhile, and stays in its group.
 
+use super::{
+    budget::Permit,
+    dead_letters::{DeadLetter, DeadLetters},
+    failures::{Failure, Stage},
+    task::{Command, Context},
+};
 use crate::{
     Result,
+    config_def::Config,
     connector::{Durable, Offsets, SinkTask},
     payload::Parts,
     record::{Record, SinkRecord},
-    runtime::{
-        budget::Permit,
-        dead_letters::{DeadLetter, DeadLetters},
-        failures::{Failure, Stage},
-        task::{Command, Context},
-    },
 };
 use client::{
     Consumer, TopicPartition,
     admin::CommittedOffset,
     consumer::{ConsumedRecord, Event, FetchedBatch, Position},
 };
+use connect_api::collect::CollectTree;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
@@ -54,10 +56,13 @@ struct ConsumedEntry {
     _memory: Arc<Permit>,
 }
 
-/// What a sink connector reads.
-pub(crate) enum Topics {
-    Named(Vec<String>),
-    Matching(String),
+/// What follows a call of `put`.
+enum Next {
+    Continue,
+    /// The task has asked for this pause.
+    Pause(Duration),
+    /// The task could not take the batch. It comes again after a backoff.
+    Retry,
 }
 
 /// A sink task with what it holds.
@@ -113,8 +118,8 @@ impl Sink {
         }
     }
 
-    pub(crate) async fn run(mut self, mut consumer: Consumer, topics: Topics) -> Result<()> {
-        let outcome = self.work(&mut consumer, topics).await;
+    pub(crate) async fn run(mut self, mut consumer: Consumer, config: &Config) -> Result<()> {
+        let outcome = self.work(&mut consumer, config).await;
         // What the task took does not come again after a failure.
         let committed = self.commit(&mut consumer).await;
         outcome.and(committed)?;
@@ -125,11 +130,11 @@ impl Sink {
     }
 
     /// Reads and hands over until the task must stop.
-    async fn work(&mut self, consumer: &mut Consumer, topics: Topics) -> Result<()> {
+    async fn work(&mut self, consumer: &mut Consumer, config: &Config) -> Result<()> {
         Context::within(self.context.stall, "the start", self.task.start()).await?;
-        match topics {
-            Topics::Named(topics) => consumer.subscribe(topics)?,
-            Topics::Matching(pattern) => consumer.subscribe_pattern(&pattern)?,
+        match config.string("topics.regex") {
+            "" => consumer.subscribe(config.list("topics").to_vec())?,
+            pattern => consumer.subscribe_pattern(pattern)?,
         }
         self.context.metrics.waits(Some(JOINS.to_owned()));
         let mut commit_at = Instant::now() + self.context.flush_interval;
@@ -148,21 +153,21 @@ impl Sink {
             } else {
                 consumer.resume(&consumer.paused())?;
             }
-            let patience = match command {
+            let max_wait = match command {
                 Command::Run if is_paused => pause.min(POLL_TIMEOUT),
                 Command::Run if self.has_records() => Duration::ZERO,
                 Command::Run if is_full => WAIT_FOR_MEMORY,
                 _ => POLL_TIMEOUT,
             };
             let timer = self.timer().map(|at| at.max(not_before));
-            let patience =
-                timer.map_or(patience, |at| patience.min(at.saturating_duration_since(Instant::now())));
+            let max_wait =
+                timer.map_or(max_wait, |at| max_wait.min(at.saturating_duration_since(Instant::now())));
             let mut commands = self.context.commands.clone();
             let event = select! {
                 biased;
                 event = consumer.next_event() => event?,
                 () = Context::next_command(&mut commands) => None,
-                () = sleep(patience) => None,
+                () = sleep(max_wait) => None,
             };
             let is_more = event.is_some();
             self.handle(consumer, event).await?;
@@ -172,12 +177,12 @@ impl Sink {
                     self.convert().await?;
                 }
                 match self.put(consumer, is_due).await? {
-                    Some(pause) => {
+                    Next::Continue => attempts = 0,
+                    Next::Pause(pause) => (attempts, not_before) = (0, Instant::now() + pause),
+                    Next::Retry => {
                         attempts += 1;
-                        not_before =
-                            Instant::now() + pause.unwrap_or_else(|| self.context.policy.delay(attempts));
+                        not_before = Instant::now() + self.context.policy.delay(attempts);
                     }
-                    None => attempts = 0,
                 }
                 let deferred = self.deferred.take().transpose()?;
                 self.handle(consumer, deferred).await?;
@@ -222,12 +227,12 @@ impl Sink {
         !self.batch.is_empty() || !self.read.is_empty()
     }
 
-    /// Hands records over. Returns the pause that the task wants; the inner `None` lets the worker choose it.
-    async fn put(&mut self, consumer: &mut Consumer, is_due: bool) -> Result<Option<Option<Duration>>> {
+    /// Hands the batch to the task.
+    async fn put(&mut self, consumer: &mut Consumer, is_due: bool) -> Result<Next> {
         if self.batch.is_empty() && !is_due {
-            self.send_letters().await?;
+            self.send_dead_letters().await?;
             self.note_taken(consumer);
-            return Ok(None);
+            return Ok(Next::Continue);
         }
         let started = Instant::now();
         self.last_put = started;
@@ -242,7 +247,7 @@ impl Sink {
             Ok(reply) => reply,
             Err(error) if error.is_retriable() => {
                 context.tries_again("the task cannot take records", &error);
-                return Ok(Some(None));
+                return Ok(Next::Retry);
             }
             Err(error) => return Err(error),
         };
@@ -263,7 +268,7 @@ impl Sink {
                 return Err(error);
             }
         }
-        self.send_letters().await?;
+        self.send_dead_letters().await?;
         // After an error, the consumer may be beyond records that nobody has.
         if matches!(self.deferred, Some(Err(_))) {
             self.note_taken_before(self.batch.len());
@@ -278,7 +283,7 @@ impl Sink {
             }
             self.seek(consumer, &at, offset)?;
         }
-        Ok(reply.pause.map(Some))
+        Ok(reply.pause.map_or(Next::Continue, Next::Pause))
     }
 
     /// Makes the next batch out of what was read.
@@ -318,7 +323,7 @@ impl Sink {
         self.context.skip(failure, &raw.map_or_else(|| "a record".to_owned(), place))
     }
 
-    async fn send_letters(&mut self) -> Result<()> {
+    async fn send_dead_letters(&mut self) -> Result<()> {
         if let Some(dead_letters) = &self.dead_letters {
             let refused = self.refused.drain(..).map(|(_, letter)| letter).collect();
             dead_letters.send_late(refused, &self.context.metrics).await?;
@@ -376,12 +381,13 @@ impl Sink {
         let is_new = |(at, offset): &(&TopicPartition, &i64)| {
             self.taken.contains_key(*at) && self.committed.get(*at) != Some(*offset)
         };
-        let new: Offsets = durable.iter().filter(is_new).map(|(at, offset)| (at.clone(), *offset)).collect();
+        let new: Offsets =
+            durable.iter().filter(is_new).map(|(at, offset)| (at.clone(), *offset)).collect_tree();
         if new.is_empty() {
             return Ok(());
         }
         let offset = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
-        let commit = new.iter().map(|(at, next)| (at.clone(), offset(*next))).collect();
+        let commit = new.iter().map(|(at, next)| (at.clone(), offset(*next))).collect_tree();
         let committed = consumer.commit_offsets(&commit).await;
         self.context.metrics.committed(committed.is_ok(), started.elapsed());
         match committed {

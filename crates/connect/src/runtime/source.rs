@@ -1,25 +1,24 @@
 //! The loop of a source task: poll, transform, convert, send, and commit the positions of what was delivered.
 //!
 //! A position is committed only when all records up to it are in Kafka, as themselves or as dead letters. After a crash the source goes on from the last
-//! committed position, so records can be repeated but not lost. The module `transactional` has the loop that repeats none.
-mod boundaries;
-mod preparation;
-pub(crate) mod transactional;
+//! committed position, so records can be repeated but not lost. The module `distributed::transactional` has the loop that repeats none.
+pub(crate) mod preparation;
 
+use super::{
+    budget::Permit,
+    chain::EncodedRecord,
+    dead_letters::{DeadLetter, DeadLetters, RetainedRecord, is_too_large},
+    delivery::Deliveries,
+    failures::{Failure, Stage},
+    offsets::{OffsetStore, StoredOffsets, changes},
+    task::{Command, Context},
+    topics::Topics,
+};
 use crate::{
     Error, Result,
     connector::SourceTask,
     record::{Document, Record, SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord},
-    runtime::{
-        budget::Permit,
-        chain::EncodedRecord,
-        dead_letters::{DeadLetter, DeadLetters, RetainedRecord, is_too_large},
-        delivery::Deliveries,
-        failures::{Failure, Stage},
-        offsets::{OffsetStore, StoredOffsets, changes},
-        task::{Command, Context},
-        topics::Topics,
-    },
+    transactions::ExactlyOnceSupport,
 };
 use client::{
     Producer,
@@ -34,7 +33,7 @@ use tokio::{
 
 /// The pause after a poll that returned nothing at once, so that a connector that does not wait does not use a whole
 /// processor.
-const EMPTY_POLL_BACKOFF: Duration = Duration::from_millis(10);
+pub(crate) const EMPTY_POLL_BACKOFF: Duration = Duration::from_millis(10);
 
 /// A position without a record is committed this soon. It can be one that the next task would not find again, such as "now".
 const POSITION_COMMIT_DELAY: Duration = Duration::from_secs(1);
@@ -46,14 +45,16 @@ const POSITIONS_PER_DELAY: usize = 5000;
 const MAX_UNCOMMITTED_POSITIONS: usize = 4000;
 
 /// What a record takes in memory beside its keys and values.
-const OVERHEAD: usize = 100;
+pub(crate) const OVERHEAD: usize = 100;
 
+/// A source task before its start.
 pub(crate) struct Source {
     pub(crate) context: Context,
-    pub(crate) producer: Producer,
+    pub(crate) task: Box<dyn SourceTask>,
     pub(crate) topics: Topics,
-    pub(crate) offsets: Arc<dyn OffsetStore>,
     pub(crate) dead_letters: Option<DeadLetters>,
+    /// What its connector declares. It is only asked where that matters.
+    pub(crate) support: ExactlyOnceSupport,
 }
 
 /// A record on its way to Kafka, with the memory of its batch.
@@ -65,8 +66,8 @@ struct InFlightRecord {
 }
 
 impl Source {
-    pub(crate) async fn run(self, mut task: Box<dyn SourceTask>) -> Result<()> {
-        let Self { context, producer, topics, offsets, dead_letters } = self;
+    pub(crate) async fn run(self, producer: Producer, offsets: Arc<dyn OffsetStore>) -> Result<()> {
+        let Self { context, mut task, topics, dead_letters, .. } = self;
         start(context.stall, &mut *task, offsets.read(&context.id.connector).await?).await?;
         let commit_at = Instant::now() + context.flush_interval;
         let mut sender = Sender {
@@ -90,7 +91,11 @@ impl Source {
     }
 }
 
-async fn start(stall: Option<Duration>, task: &mut dyn SourceTask, offsets: StoredOffsets) -> Result<()> {
+pub(crate) async fn start(
+    stall: Option<Duration>,
+    task: &mut dyn SourceTask,
+    offsets: StoredOffsets,
+) -> Result<()> {
     let from = offsets.restore(task)?;
     Context::within(stall, "the start", task.start(&from)).await
 }
@@ -228,7 +233,7 @@ impl Sender {
 
     /// Notes that records will not come, once their dead letters are there.
     async fn pass(&mut self, passed: &mut Vec<(SourcePartition, Option<SourceOffset>)>) -> Result<()> {
-        self.send_letters().await?;
+        self.send_dead_letters().await?;
         for (partition, offset) in passed.drain(..) {
             self.deliveries.push(&partition, offset, None);
         }
@@ -312,7 +317,7 @@ impl Sender {
         }
     }
 
-    async fn send_letters(&mut self) -> Result<()> {
+    async fn send_dead_letters(&mut self) -> Result<()> {
         if let Some(dead_letters) = &self.dead_letters {
             dead_letters.send_late(std::mem::take(&mut self.late), &self.context.metrics).await?;
             dead_letters.send(std::mem::take(&mut self.refused), &self.context.metrics).await?;
@@ -347,7 +352,7 @@ impl Sender {
     async fn commit(&mut self) -> Result<()> {
         self.commit_at = Instant::now() + self.context.flush_interval;
         let advanced = self.advance();
-        self.send_letters().await?;
+        self.send_dead_letters().await?;
         if let Some(dead_letters) = &self.dead_letters {
             dead_letters.check()?;
         }
@@ -374,15 +379,8 @@ impl Sender {
 
     /// Tells the task where its records are, and which positions were committed.
     async fn confirm(&mut self, task: &mut dyn SourceTask) -> Result<()> {
-        if let Some(written) = self.written.as_mut().filter(|written| !written.is_empty()).map(std::mem::take)
-        {
-            Context::within(self.context.stall, "`written`", task.written(&written)).await?;
-        }
-        if self.saved.is_empty() {
-            return Ok(());
-        }
-        let saved = std::mem::take(&mut self.saved);
-        Context::within(self.context.stall, "`delivered`", task.delivered(&saved)).await
+        let written = self.written.as_mut().map(std::mem::take).unwrap_or_default();
+        self.context.confirm(task, &written, &std::mem::take(&mut self.saved)).await
     }
 
     /// Waits for what is under way, and commits for the last time.
@@ -405,7 +403,7 @@ fn position_commit_delay(uncommitted: usize, rewritten: usize) -> Duration {
     POSITION_COMMIT_DELAY * u32::try_from(1 + rewritten / POSITIONS_PER_DELAY).unwrap_or(u32::MAX)
 }
 
-fn header((key, value): &(schema::data::Text, Option<bytes::Bytes>)) -> Header<'_> {
+pub(crate) fn header((key, value): &(schema::data::Text, Option<bytes::Bytes>)) -> Header<'_> {
     Header { key: key.as_utf8(), value: value.as_deref() }
 }
 
@@ -419,7 +417,7 @@ pub(crate) fn place(partition: &SourcePartition, offset: Option<&SourceOffset>) 
     }
 }
 
-fn not_sent(error: &client::Error) -> Failure {
+pub(crate) fn not_sent(error: &client::Error) -> Failure {
     let advice = match error {
         client::Error::RecordTooLarge { .. } => {
             "; raise `producer.override.max.request.size` of the connector, and `max.message.bytes` of the topic"

@@ -1,17 +1,17 @@
 //! What the loops of source and sink tasks share: their orders, their reports, and how they treat errors.
 
+use super::{
+    budget::Budget,
+    chain::Chain,
+    failures::{Failure, Policy},
+    metrics::{Startup, TaskMetrics},
+};
 use crate::{
     Error, Result,
-    connector::Finding,
-    record::Record,
-    runtime::{
-        budget::Budget,
-        chain::Chain,
-        failures::{Failure, NO_RESTART, Policy},
-        herder::{Report, TaskId},
-        metrics::{Startup, TaskMetrics},
-        secrets::Secrets,
-    },
+    connector::{Finding, SourceTask},
+    herder::{Report, TaskId, restarts::Cause},
+    record::{Record, SourceOffsets, WrittenRecord},
+    settings::secrets::Secrets,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -27,8 +27,19 @@ pub(crate) enum Command {
     Stop,
 }
 
-/// Where tasks report to.
-pub(crate) type Reports = mpsc::UnboundedSender<Report>;
+/// What connectors and tasks tell the owner of the worker's state.
+pub(crate) enum Event {
+    Report(Report),
+    /// A run of a task has failed. Unlike [`Report::Failed`], it says whether the task may start again.
+    TaskFailure(TaskId, u64, Cause),
+}
+
+/// Where they send it.
+pub(crate) type Reports = mpsc::UnboundedSender<Event>;
+
+/// Ends the reason of a failure that each restart would meet again, after sending the same records.
+const NO_RESTART: &str = "The task does not start again by itself, because its records have no offsets, so that those before this one \
+                          would be repeated. Correct the record or set `errors.tolerance=all`, and restart the task";
 
 pub(crate) struct Context {
     pub(crate) id: TaskId,
@@ -70,7 +81,7 @@ impl Context {
             let (id, run, is_paused) = (self.id.clone(), self.run, command == Command::Pause);
             self.startup.end(true);
             self.metrics.enters(Some(is_paused));
-            let _ = self.reports.send(Report::Started { id, run, is_paused });
+            let _ = self.reports.send(Event::Report(Report::Started { id, run, is_paused }));
         }
         command
     }
@@ -129,7 +140,7 @@ impl Context {
 
     pub(crate) fn report_topic(&self, topic: &str) {
         let (connector, topic) = (self.id.connector.clone(), topic.to_owned());
-        let _ = self.reports.send(Report::Topic { connector, topic });
+        let _ = self.reports.send(Event::Report(Report::Topic { connector, topic }));
     }
 
     /// Fails if a call of the task takes too long. A connector that hangs then does not look as if it worked.
@@ -148,6 +159,22 @@ impl Context {
         timeout(limit, call).await.unwrap_or_else(|_| Err(stalled()))
     }
 
+    /// Tells a source where its records are, and which positions were committed.
+    pub(crate) async fn confirm(
+        &mut self,
+        task: &mut dyn SourceTask,
+        written: &[WrittenRecord],
+        committed: &SourceOffsets,
+    ) -> Result<()> {
+        if !written.is_empty() {
+            Self::within(self.stall, "`written`", task.written(written)).await?;
+        }
+        if !committed.is_empty() {
+            Self::within(self.stall, "`delivered`", task.delivered(committed)).await?;
+        }
+        Ok(())
+    }
+
     /// Counts and logs a record that could not be processed. Returns the error if the task must fail for it.
     pub(crate) fn skip(&self, failure: Failure, place: &str) -> Result<()> {
         self.metrics.errors.failed();
@@ -161,7 +188,7 @@ impl Context {
             let would_repeat = self.has_offsets == Some(false) && !failure.error.is_retriable();
             let error = failure.into_error(place);
             return Err(if would_repeat {
-                Error::new(format!("{}\n{NO_RESTART}", error.trace()))
+                Error::new(format!("{}\n{NO_RESTART}", error.trace())).without_restart()
             } else {
                 error
             });
@@ -169,4 +196,9 @@ impl Context {
         self.metrics.errors.skipped.increment();
         Ok(())
     }
+}
+
+/// Waits until a connector or task must stop.
+pub(crate) async fn stop_requested(mut commands: watch::Receiver<Command>) {
+    let _ = commands.wait_for(|command| *command == Command::Stop).await;
 }

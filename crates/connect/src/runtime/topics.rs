@@ -1,7 +1,8 @@
 //! Creates the topics of a source connector with the settings that it has for them (KIP-158).
 //!
 //! Without such settings, the broker creates topics by itself, if it may.
-use crate::{Error, Result, config_def::Settings, runtime::settings};
+use super::context::WorkerContext;
+use crate::{Error, Result, config_def::Settings, settings::connector};
 use client::{
     Admin, TopicPattern,
     admin::{CreateOptions, NewTopic},
@@ -31,7 +32,7 @@ impl TopicRules {
             if own.is_empty() && group == "default" {
                 continue;
             }
-            let definition = settings::topic_creation(group);
+            let definition = connector::topic_creation(group);
             let config = definition.parse(&own)?;
             let patterns = |key: &str| {
                 let known = definition.get(key).map_or(&[][..], |_| config.list(key));
@@ -48,10 +49,6 @@ impl TopicRules {
             });
         }
         Ok(Self(rules))
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 
     fn rule(&self, topic: &str) -> Result<Option<&Rule>> {
@@ -82,9 +79,15 @@ pub(crate) struct Topics {
 }
 
 impl Topics {
-    /// `admin` is needed if there are rules.
-    pub(crate) fn new(rules: TopicRules, admin: Option<Admin>) -> Self {
-        Self { rules, admin, known: BTreeSet::new(), last: None }
+    /// Connects only if the connector has rules for its topics.
+    pub(crate) async fn open(shared: &WorkerContext, connector: &Settings) -> Result<Self> {
+        let rules = if shared.defaults.is_topic_creation_disabled {
+            TopicRules::default()
+        } else {
+            TopicRules::new(connector)?
+        };
+        let admin = if rules.0.is_empty() { None } else { Some(shared.clients.admin(connector).await?) };
+        Ok(Self { rules, admin, known: BTreeSet::new(), last: None })
     }
 
     /// Creates a topic before its first record, if there is a rule for it. Returns whether the topic is new to this task.
@@ -115,13 +118,20 @@ async fn create(admin: &Admin, topic: &str, rule: &Rule) -> Result<()> {
         configs: rule.configs.clone(),
         ..NewTopic::default()
     };
-    match admin.create_topic(&new, CreateOptions::default()).await {
-        Ok(_) => tracing::info!(topic, "created the topic"),
-        // Another task was faster.
-        Err(client::Error::Refused { code, .. }) if code == client::ErrorCode::TOPIC_ALREADY_EXISTS => {}
-        Err(error) => return Err(Error::new(format!("cannot create the topic {topic}")).because(error)),
+    let created = create_unless_exists(admin, &new).await;
+    created.map(drop).map_err(|error| Error::new(format!("cannot create the topic {topic}")).because(error))
+}
+
+/// Creates a topic. Returns `false` if it exists, for example because another task was faster.
+pub(crate) async fn create_unless_exists(admin: &Admin, topic: &NewTopic) -> Result<bool, client::Error> {
+    match admin.create_topic(topic, CreateOptions::default()).await {
+        Ok(_) => {
+            tracing::info!(topic = topic.name, "created the topic");
+            Ok(true)
+        }
+        Err(client::Error::Refused { code: client::ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => Ok(false),
+        Err(error) => Err(error),
     }
-    Ok(())
 }
 
 #[cfg(test)]

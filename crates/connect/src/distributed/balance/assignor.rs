@@ -12,7 +12,8 @@
 //!
 //! Connectors and tasks are balanced apart from each other.
 
-use super::Part;
+use crate::distributed::part::Part;
+use connect_api::collect::CollectTree;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -174,8 +175,8 @@ impl Assignor {
         let is_over = |part: &&Part| deleted.contains(*part) || repeated.contains(*part);
         let mut revocations: Revocations = members
             .iter()
-            .map(|(member, parts)| (member.clone(), parts.iter().filter(is_over).cloned().collect()))
-            .collect();
+            .map(|(member, parts)| (member.clone(), parts.iter().filter(is_over).cloned().collect_tree()))
+            .collect_tree();
         let mut loads: Vec<_> = members
             .iter()
             .map(|(member, parts)| Load::new(member, parts.iter().filter(|part| !is_over(part)).cloned()))
@@ -192,21 +193,21 @@ impl Assignor {
             distribute(&mut loads, kind, to_assign.iter().filter(|part| Kind::of(part) == kind));
         }
 
-        self.revoked = revocations.values().flatten().cloned().collect();
-        let runs: BTreeSet<_> = loads.iter().flat_map(Load::all).cloned().collect();
+        self.revoked = revocations.values().flatten().cloned().collect_tree();
+        let runs: BTreeSet<_> = loads.iter().flat_map(Load::all).cloned().collect_tree();
         self.previous = &runs - &self.revoked;
         self.previous.extend(lost);
         self.generation = Some(round.generation);
-        self.members = members.keys().cloned().collect();
+        self.members = members.keys().cloned().collect_tree();
 
         let share = |load: Load| {
-            let before: BTreeSet<_> = members[&load.member].iter().collect();
+            let before: BTreeSet<_> = members[&load.member].iter().collect_tree();
             let starts = load.all().filter(|part| !before.contains(part)).cloned().collect();
             let stops = revocations.remove(&load.member).unwrap_or_default().into_iter().collect();
             let runs = load.all().cloned().collect();
             (load.member, Share { starts, stops, runs })
         };
-        Decision { members: loads.into_iter().map(share).collect(), delay: self.delay }
+        Decision { members: loads.into_iter().map(share).collect_tree(), delay: self.delay }
     }
 
     /// Decides about work whose worker is gone. Returns what is treated like new work.

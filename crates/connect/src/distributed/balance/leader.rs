@@ -1,12 +1,16 @@
 //! Decides for the whole group, from what the members say to what each of them is told.
 
 use super::{
-    Assignor, Part,
+    Assignor,
     assignor::Round,
     eager,
     messages::{Assignment, Metadata, Protocol},
 };
-use crate::{distributed::state::configs::Configs, runtime::herder::TaskId};
+use crate::{
+    distributed::{part::Part, state::configs::Configs},
+    herder::TaskId,
+};
+use connect_api::collect::CollectTree;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -69,23 +73,23 @@ impl Leader {
             delay: Duration::ZERO,
         };
         if blank.is_mismatch {
-            return members.into_keys().map(|member| (member, blank.clone())).collect();
+            return members.into_keys().map(|member| (member, blank.clone())).collect_tree();
         }
         let configured = configured(configs);
         let url = |member: &str| members[member].url.clone();
         if protocol == Protocol::Eager {
-            let given = eager::assign(&configured, &members.keys().cloned().collect());
+            let given = eager::assign(&configured, &members.keys().cloned().collect_tree());
             for (member, parts) in &given {
                 self.owners.extend(parts.iter().map(|part| (part.clone(), url(member))));
             }
             return given
                 .into_iter()
                 .map(|(member, assigned)| (member, Assignment { assigned, ..blank.clone() }))
-                .collect();
+                .collect_tree();
         }
         let runs =
             |member: &Metadata| member.runs.as_ref().map(|runs| runs.assigned.clone()).unwrap_or_default();
-        let runs = members.iter().map(|(member, metadata)| (member.clone(), runs(metadata))).collect();
+        let runs = members.iter().map(|(member, metadata)| (member.clone(), runs(metadata))).collect_tree();
         let round = Round { generation, last_completed, configured, members: runs };
         let decision = self.assignor.assign(now, &round);
         let mut told = BTreeMap::new();

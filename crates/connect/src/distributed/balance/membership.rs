@@ -1,10 +1,9 @@
 //! What a worker has of the group's work, and what it does after each round.
 
-use super::{
-    Part,
-    messages::{Assignment, Metadata, Protocol},
-};
+use super::messages::{Assignment, Metadata, Protocol};
+use crate::distributed::part::Part;
 use bytes::Bytes;
+use connect_api::collect::CollectTree;
 use std::{collections::BTreeSet, time::Instant};
 
 /// The part that a worker has in its group.
@@ -68,7 +67,8 @@ impl Membership {
     /// Notes the result of a round. Returns what must stop.
     pub fn receive(&mut self, now: Instant, protocol: Protocol, mut assignment: Assignment) -> Vec<Part> {
         let before = self.last.take().map(|last| last.assigned).unwrap_or_default();
-        let known: BTreeSet<_> = assignment.revoked.iter().chain(&assignment.assigned).cloned().collect();
+        let known: BTreeSet<_> =
+            assignment.revoked.iter().chain(&assignment.assigned).cloned().collect_tree();
         let rest = before.into_iter().filter(|part| !known.contains(part));
         let mut stops = assignment.revoked.clone();
         if protocol > Protocol::Eager {

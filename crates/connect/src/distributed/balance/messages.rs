@@ -3,8 +3,7 @@
 //! Version 0 belongs to the protocol `default`, 1 to `compatible` and 2 to `sessioned`. The last two have the same
 //! fields; the version says whether workers sign their requests to each other (KIP-507).
 
-use super::Part;
-use crate::runtime::herder::TaskId;
+use crate::{distributed::part::Part, herder::TaskId};
 use bytes::{Buf, BufMut, Bytes};
 use std::time::Duration;
 

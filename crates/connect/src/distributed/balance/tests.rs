@@ -6,6 +6,7 @@ use super::{
     messages::{Assignment, MalformedMessage, Metadata, Protocol},
     *,
 };
+use crate::herder::TaskId;
 use bytes::Bytes;
 use serde_json::Value;
 use std::{

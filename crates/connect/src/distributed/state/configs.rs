@@ -9,7 +9,7 @@
 use super::{BrokenRecord, TopicRecord, json, number, task_id, text};
 use crate::{
     config_def::Settings,
-    runtime::herder::{Target, TaskId},
+    herder::{Target, TaskId},
 };
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use serde_json::{Value, json};

@@ -10,8 +10,8 @@
 
 use super::{BrokenRecord, TopicRecord, json, number, optional_text, task_id, text};
 use crate::{
-    distributed::balance::Part,
-    runtime::herder::{State, TaskId},
+    distributed::part::Part,
+    herder::{State, TaskId},
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     config_def::Settings,
+    herder::{State, Target},
     record::Document,
-    runtime::herder::{State, Target},
 };
 use serde_json::json;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use self::{
 };
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Importance, Key, Type, Value as Setting},
+    config_def::{Config, ConfigDef, Importance, Key, Type, keys},
     connector::Converter,
 };
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
@@ -39,10 +39,13 @@ const MAX_EXPECTED_SIZE: usize = 8 << 10;
 pub(super) fn definition() -> ConfigDef {
     let key = |name, kind, default: &str| Key::new(name, kind).default(default);
     super::common_definition()
-        .define(key("schemas.enable", Type::Boolean, "true").importance(Importance::High).group("Schemas", 0).doc(
-            "Whether each key and value has its schema beside it: `{\"schema\": ..., \"payload\": ...}`. Set it to `false` for \
-             plain JSON.",
-        ))
+        .define(
+            key("schemas.enable", Type::Boolean, "true")
+                .importance(Importance::High)
+                .group("Schemas", 0)
+                .doc("Whether each key and value has its schema beside it: `{\"schema\": ..., \"payload\": ...}`. Set it to `false` for \
+             plain JSON."),
+        )
         .define(
             key("schemas.cache.size", Type::Int, "1000")
                 .importance(Importance::High)
@@ -50,18 +53,19 @@ pub(super) fn definition() -> ConfigDef {
                 .doc("Maximum number of cached schemas."),
         )
         .define(
-            Key::new("schema.content", Type::String)
-                .optional()
-                .importance(Importance::High)
-                .group("Schemas", 2)
-                .doc("The schema of all records, as JSON. The records are then read as plain JSON. For sink connectors."),
+            keys::optional(
+                "schema.content",
+                "The schema of all records, as JSON. The records are then read as plain JSON. For sink connectors.",
+            )
+            .importance(Importance::High)
+            .group("Schemas", 2),
         )
         .define(
             key("decimal.format", Type::String, "BASE64")
                 .importance(Importance::Low)
                 .group("Serialization", 0)
                 .doc("How decimals are written: `BASE64`, or `NUMERIC` for JSON numbers. Both can be read.")
-                .check(is_decimal_format),
+                .one_of_any_case(&["BASE64", "NUMERIC"]),
         )
         .define(
             key("replace.null.with.default", Type::Boolean, "true")
@@ -69,15 +73,6 @@ pub(super) fn definition() -> ConfigDef {
                 .group("Serialization", 1)
                 .doc("Whether a field that is null and has a default value gets that value."),
         )
-}
-
-pub(super) fn is_decimal_format(value: &Setting) -> Result<(), String> {
-    match value {
-        Setting::String(text) if !["BASE64", "NUMERIC"].contains(&text.to_uppercase().as_str()) => {
-            Err("String must be one of (case insensitive): BASE64, NUMERIC".to_owned())
-        }
-        _ => Ok(()),
-    }
 }
 
 pub(super) struct Json {

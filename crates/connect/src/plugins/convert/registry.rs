@@ -2,7 +2,7 @@
 
 mod policy;
 
-use super::{Create, definition as common, json::is_decimal_format};
+use super::{Create, definition as common};
 use crate::{
     Error, Result,
     config_def::{Config, ConfigDef, Importance, Key, Type},
@@ -158,7 +158,7 @@ fn json_definition() -> ConfigDef {
         .define(
             decimals
                 .doc("How decimals are written: `BASE64`, or `NUMERIC` for JSON numbers.")
-                .check(is_decimal_format),
+                .one_of_any_case(&["BASE64", "NUMERIC"]),
         )
         .define(flag(
             "use.optional.for.nonrequired",

@@ -3,7 +3,7 @@
 use super::{Fixed, fixed};
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Importance, Key, Policy, Type},
+    config_def::{Config, ConfigDef, Importance, Policy, keys},
     connector::Converter,
 };
 use bytes::Bytes;
@@ -23,10 +23,12 @@ pub(super) fn definition() -> ConfigDef {
         }
     }
     super::definition().with_policy(policy).define(
-        Key::new("converter.encoding", Type::String)
-            .default("UTF-8")
-            .importance(Importance::High)
-            .doc("The character encoding: UTF-8, ISO-8859-1, US-ASCII, UTF-16, UTF-16BE or UTF-16LE."),
+        keys::text(
+            "converter.encoding",
+            "UTF-8",
+            "The character encoding: UTF-8, ISO-8859-1, US-ASCII, UTF-16, UTF-16BE or UTF-16LE.",
+        )
+        .importance(Importance::High),
     )
 }
 

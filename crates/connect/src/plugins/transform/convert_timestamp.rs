@@ -3,7 +3,7 @@
 use super::{Part, PerSchema, REPLACE_NULL, is, put, replace_null, take_map, take_struct};
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Importance, Key, Type},
+    config_def::{Config, ConfigDef, Importance, Key, Type, keys},
     connector::Transformation,
     payload::Parts,
     record::Record,
@@ -16,32 +16,33 @@ const PURPOSE: &str = "converting timestamp formats";
 const DAY_MS: i64 = 86_400_000;
 
 pub(super) fn definition() -> ConfigDef {
-    ConfigDef::new()
-        .define(
-            Key::new("field", Type::String)
-                .default("")
-                .importance(Importance::High)
-                .doc("Name of the field with the timestamp. If it is empty, the whole key or value is the timestamp."),
+    ConfigDef::of(vec![
+        keys::text(
+            "field",
+            "",
+            "Name of the field with the timestamp. If it is empty, the whole key or value is the timestamp.",
         )
-        .define(
-            Key::new("target.type", Type::String)
-                .one_of(&["string", "unix", "Date", "Time", "Timestamp"])
-                .importance(Importance::High)
-                .doc("What the timestamp becomes: string, unix (a number), Date, Time or Timestamp."),
-        )
-        .define(Key::new("format", Type::String).default("").doc(
+        .importance(Importance::High),
+        Key::new("target.type", Type::String)
+            .one_of(&["string", "unix", "Date", "Time", "Timestamp"])
+            .importance(Importance::High)
+            .doc("What the timestamp becomes: string, unix (a number), Date, Time or Timestamp."),
+        keys::text(
+            "format",
+            "",
             "A pattern of Java's `SimpleDateFormat`, such as `yyyy-MM-dd HH:mm:ss`. It is needed to write a string and to \
              read one. The time zone is UTC.",
-        ))
-        .define(
-            Key::new("unix.precision", Type::String)
-                .default("milliseconds")
-                .one_of(&["nanoseconds", "microseconds", "milliseconds", "seconds"])
-                .importance(Importance::Low)
-                .doc("What a number counts: seconds, milliseconds, microseconds or nanoseconds since 1970. What is below a \
-                      millisecond is lost."),
+        ),
+        keys::text(
+            "unix.precision",
+            "milliseconds",
+            "What a number counts: seconds, milliseconds, microseconds or nanoseconds since 1970. What is below a \
+                      millisecond is lost.",
         )
-        .define(replace_null())
+        .one_of(&["nanoseconds", "microseconds", "milliseconds", "seconds"])
+        .importance(Importance::Low),
+        replace_null(),
+    ])
 }
 
 #[derive(Clone, Copy)]
@@ -113,7 +114,8 @@ impl Convert {
             _ => {
                 let pattern = config.string("format");
                 Some(SimpleDateFormat::new(pattern).map_err(|error| {
-                    let needed = "TimestampConverter requires a SimpleDateFormat-compatible pattern for string timestamps";
+                    let needed =
+                        "TimestampConverter requires a SimpleDateFormat-compatible pattern for string timestamps";
                     Error::new(format!("{needed}: {pattern}: {error}"))
                 })?)
             }

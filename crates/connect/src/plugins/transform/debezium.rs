@@ -11,11 +11,11 @@ mod timezone;
 use super::boxed;
 use crate::{
     Error, Result,
-    catalogue::Plugin,
-    config_def::{ConfigDef, Key, Policy, Type, Value as Setting},
+    config_def::{ConfigDef, Policy},
     connector::Transformation,
     record::Record,
 };
+use connect_api::plugin::Plugin;
 use java::regex::{AnchoredPattern, Pattern};
 use schema::data::{Data, Value};
 
@@ -70,24 +70,6 @@ impl Transformation for ReadToInsert {
         }
         Ok(Some(record))
     }
-}
-
-fn text(name: &str, default: &str, doc: &str) -> Key {
-    Key::new(name, Type::String).default(default).doc(doc)
-}
-
-fn flag(name: &str, default: bool, doc: &str) -> Key {
-    Key::new(name, Type::Boolean).default(default.to_string()).doc(doc)
-}
-
-/// A setting that is one of some words, whatever their case. The first is the default.
-fn choice(name: &str, words: &'static [&'static str], doc: &str) -> Key {
-    text(name, words[0], doc).check(move |value| match value {
-        Setting::String(text) if !words.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
-            Err(format!("String must be one of: {}", words.join(", ")))
-        }
-        _ => Ok(()),
-    })
 }
 
 /// Whether a value is a change event, with or without a schema.

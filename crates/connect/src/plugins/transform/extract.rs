@@ -11,10 +11,11 @@ use crate::{
 use schema::data::{Data, FieldPath, Value};
 
 pub(super) fn definition() -> ConfigDef {
-    ConfigDef::new()
-        .define(Key::new("field", Type::String).doc("Name of the field, or the path to it."))
-        .define(replace_null())
-        .define(field_syntax())
+    ConfigDef::of(vec![
+        Key::new("field", Type::String).doc("Name of the field, or the path to it."),
+        replace_null(),
+        field_syntax(),
+    ])
 }
 
 pub(super) struct Extract {

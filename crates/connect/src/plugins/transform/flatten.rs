@@ -3,7 +3,7 @@
 use super::{Part, PerSchema, take_map, take_struct};
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Key, Type},
+    config_def::{Config, ConfigDef, keys},
     connector::Transformation,
     payload::Parts,
     record::Record,
@@ -14,11 +14,11 @@ use std::sync::Arc;
 const PURPOSE: &str = "flattening";
 
 pub(super) fn definition() -> ConfigDef {
-    ConfigDef::new().define(
-        Key::new("delimiter", Type::String)
-            .default(".")
-            .doc("What stands between the names of a field and its parent."),
-    )
+    ConfigDef::new().define(keys::text(
+        "delimiter",
+        ".",
+        "What stands between the names of a field and its parent.",
+    ))
 }
 
 pub(super) struct Flatten {

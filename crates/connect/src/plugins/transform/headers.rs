@@ -68,16 +68,15 @@ impl Transformation for InsertHeader {
 
 pub(super) fn from_definition() -> ConfigDef {
     let list = |name| Key::new(name, Type::List).non_empty().importance(Importance::High);
-    ConfigDef::new()
-        .define(list("fields").doc("Names of the fields that become headers."))
-        .define(list("headers").doc("Names of the headers, in the order of the fields."))
-        .define(
-            Key::new("operation", Type::String)
-                .one_of(&["move", "copy"])
-                .importance(Importance::High)
-                .doc("`move` removes the fields from the key or value, `copy` leaves them there."),
-        )
-        .define(replace_null())
+    ConfigDef::of(vec![
+        list("fields").doc("Names of the fields that become headers."),
+        list("headers").doc("Names of the headers, in the order of the fields."),
+        Key::new("operation", Type::String)
+            .one_of(&["move", "copy"])
+            .importance(Importance::High)
+            .doc("`move` removes the fields from the key or value, `copy` leaves them there."),
+        replace_null(),
+    ])
 }
 
 pub(super) struct HeaderFrom {

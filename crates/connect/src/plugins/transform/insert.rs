@@ -3,7 +3,7 @@
 use super::{Part, PerSchema, REPLACE_NULL, put, replace_null, take_map, take_struct};
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Key, Type},
+    config_def::{Config, ConfigDef, keys},
     connector::Transformation,
     payload::Parts,
     record::Record,
@@ -41,14 +41,10 @@ pub(super) fn definition() -> ConfigDef {
         let documentation = format!(
             "{documentation} With `!` at its end the field is required, else (or with `?`) it is optional."
         );
-        definition = definition.define(Key::new(key, Type::String).optional().doc(documentation));
+        definition = definition.define(keys::optional(key, &documentation));
     }
     definition
-        .define(
-            Key::new("static.value", Type::String)
-                .optional()
-                .doc("The string for the field in `static.field`."),
-        )
+        .define(keys::optional("static.value", "The string for the field in `static.field`."))
         .define(replace_null())
 }
 

@@ -3,7 +3,7 @@
 use super::{Part, REPLACE_NULL, is, names, replace_null, take_map, take_struct};
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Importance, Key, Type},
+    config_def::{Config, ConfigDef, Importance, Key, Type, keys},
     connector::Transformation,
     convert::literal,
     payload::Parts,
@@ -12,15 +12,20 @@ use crate::{
 use schema::data::{Decimal, Schema, Text, Value};
 
 pub(super) fn definition() -> ConfigDef {
-    ConfigDef::new()
-        .define(Key::new("fields", Type::List).non_empty().importance(Importance::High).doc("Names of the fields to mask."))
-        .define(
-            Key::new("replacement", Type::String).optional().non_empty().importance(Importance::Low).doc(
-                "What stands in place of the masked values, which must be strings or numbers. Without it, a string becomes \
+    ConfigDef::of(vec![
+        Key::new("fields", Type::List)
+            .non_empty()
+            .importance(Importance::High)
+            .doc("Names of the fields to mask."),
+        keys::optional(
+            "replacement",
+            "What stands in place of the masked values, which must be strings or numbers. Without it, a string becomes \
                  empty, a number 0, a boolean `false`, and a list or map empty.",
-            ),
         )
-        .define(replace_null())
+        .non_empty()
+        .importance(Importance::Low),
+        replace_null(),
+    ])
 }
 
 pub(super) struct Mask {

@@ -13,10 +13,11 @@ use std::sync::Arc;
 
 pub(super) fn definition() -> ConfigDef {
     let key = |name, kind| Key::new(name, kind).optional().importance(Importance::High);
-    ConfigDef::new()
-        .define(key("schema.name", Type::String).doc("The new name of the schema."))
-        .define(key("schema.version", Type::Int).doc("The new version of the schema."))
-        .define(replace_null())
+    ConfigDef::of(vec![
+        key("schema.name", Type::String).doc("The new name of the schema."),
+        key("schema.version", Type::Int).doc("The new version of the schema."),
+        replace_null(),
+    ])
 }
 
 pub(super) struct SetMetadata {

@@ -13,33 +13,28 @@ use std::{collections::HashMap, mem, sync::Arc};
 
 pub(super) fn definition() -> ConfigDef {
     let list = |name| Key::new(name, Type::List).default("");
-    ConfigDef::new()
-        .define(
-            list("exclude")
-                .doc("Fields to remove, also if `include` names them. The old name `blacklist` works too."),
-        )
-        .define(
-            list("include")
-                .doc("Fields to keep. If none is named, all are kept. The old name `whitelist` works too."),
-        )
-        .define(list("renames").doc("New names, as `old:new` with commas between them.").check(|value| {
-            match value {
-                Setting::List(pairs) => pairs.iter().try_for_each(|pair| match renaming(pair) {
-                    Some(_) => Ok(()),
-                    None => Err(format!("Invalid rename mapping: {pair}")),
-                }),
-                _ => Ok(()),
-            }
-        }))
-        .define(replace_null())
-        .with_policy(
-            Policy::new()
-                .obey(["blacklist", "whitelist"])
-                // A misspelled name would let a field through that should be removed.
-                .refuse(["exclude*"], "unknown setting; the fields to remove are in `exclude`")
-                .refuse(["include*"], "unknown setting; the fields to keep are in `include`"),
-        )
-        .with_review(conflicts)
+    ConfigDef::of(vec![
+        list("exclude")
+            .doc("Fields to remove, also if `include` names them. The old name `blacklist` works too."),
+        list("include")
+            .doc("Fields to keep. If none is named, all are kept. The old name `whitelist` works too."),
+        list("renames").doc("New names, as `old:new` with commas between them.").check(|value| match value {
+            Setting::List(pairs) => pairs.iter().try_for_each(|pair| match renaming(pair) {
+                Some(_) => Ok(()),
+                None => Err(format!("Invalid rename mapping: {pair}")),
+            }),
+            _ => Ok(()),
+        }),
+        replace_null(),
+    ])
+    .with_policy(
+        Policy::new()
+            .obey(["blacklist", "whitelist"])
+            // A misspelled name would let a field through that should be removed.
+            .refuse(["exclude*"], "unknown setting; the fields to remove are in `exclude`")
+            .refuse(["include*"], "unknown setting; the fields to keep are in `include`"),
+    )
+    .with_review(conflicts)
 }
 
 /// The names of the lists, each with the name that it had before KIP-629.

@@ -12,15 +12,14 @@ use schema::data::{Data, Field, FieldPath, Schema, Text, Value};
 use std::sync::Arc;
 
 pub(super) fn definition() -> ConfigDef {
-    ConfigDef::new()
-        .define(
-            Key::new("fields", Type::List)
-                .non_empty()
-                .importance(Importance::High)
-                .doc("Names of the value's fields that the key gets."),
-        )
-        .define(replace_null())
-        .define(field_syntax())
+    ConfigDef::of(vec![
+        Key::new("fields", Type::List)
+            .non_empty()
+            .importance(Importance::High)
+            .doc("Names of the value's fields that the key gets."),
+        replace_null(),
+        field_syntax(),
+    ])
 }
 
 pub(super) struct ValueToKey {

@@ -1,10 +1,10 @@
 use super::*;
-use crate::{catalogue::Kind, config_def::Settings, runtime::settings};
+use crate::{catalogue::Kind, config_def::Settings, herder::restarts::Restarts, settings::connector};
 
 fn config(pairs: &[(&str, &str)]) -> Config {
     let all = [&[("name", "a"), ("connector.class", "A")], pairs].concat();
     let all: Settings = all.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    settings::connector(Kind::Sink, &settings::Defaults::default()).parse(&all).unwrap()
+    connector::definition(Kind::Sink, &connector::Defaults::default()).parse(&all).unwrap()
 }
 
 /// Lets an operation fail until it is given up, and returns the pauses in milliseconds.

@@ -16,7 +16,7 @@ use crate::{
 type Origin<'a> = (&'a SourcePartition, Option<&'a SourceOffset>);
 
 /// What became of a record before it could be sent.
-pub(super) enum Preparation {
+pub(crate) enum Preparation {
     Ready(Record, EncodedRecord),
     /// A transformation dropped it.
     Dropped,
@@ -25,7 +25,7 @@ pub(super) enum Preparation {
     Refused(Option<DeadLetter>),
 }
 
-pub(super) async fn prepare(
+pub(crate) async fn prepare(
     context: &mut Context,
     dead_letters: Option<&DeadLetters>,
     mut record: Record,
@@ -48,7 +48,7 @@ pub(super) async fn prepare(
 }
 
 /// Treats a record that the task cannot read as the connector's settings say. Returns its dead letter.
-pub(super) fn unreadable(
+pub(crate) fn unreadable(
     context: &Context,
     dead_letters: Option<&DeadLetters>,
     record: &SourceRecord,
@@ -75,7 +75,7 @@ fn letter_of(
 }
 
 /// Makes a dead letter of a record, if records may be skipped.
-pub(super) fn letter(
+pub(crate) fn letter(
     context: &Context,
     dead_letters: Option<&DeadLetters>,
     record: &RetainedRecord,
@@ -85,7 +85,7 @@ pub(super) fn letter(
     Some(dead_letters.of_source(&context.id, record, failure))
 }
 
-pub(super) fn unsent(
+pub(crate) fn unsent(
     record: &Record,
     encoded: EncodedRecord,
     partition: &SourcePartition,

@@ -154,3 +154,17 @@ async fn a_sink_says_that_it_waits_for_its_group() {
     taken(&place, 3).await;
     eventually("no reason", || async { (!is_waiting().await).then_some(()) }).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_resumed_task_starts_only_after_the_stopped_one_has_ended() {
+    let place = Fixture::new();
+    place.numbers("t", 1).await;
+    place.state("numbers", State::Running).await;
+    place.world.ends_slowly.store(true, SeqCst);
+    for target in [Target::Stopped, Target::Running] {
+        place.connect.request(Request::Aim("numbers".to_owned(), target)).await.unwrap();
+    }
+    place.state("numbers", State::Running).await;
+    place.world.ends_slowly.store(false, SeqCst);
+    assert_eq!(place.world.running.lock().unwrap().len(), 1);
+}

@@ -3,17 +3,18 @@
 use crate::{
     distributed::{
         balance::{
-            Leader, Membership, Part,
+            Leader, Membership,
             leader::{JoinResult, configured},
             membership::Step,
             messages::{Assignment, Metadata, Protocol},
         },
+        part::Part,
         state::{
             TopicRecord,
             configs::{ConfigRecord, Configs},
         },
     },
-    runtime::herder::TaskId,
+    herder::TaskId,
 };
 use bytes::Bytes;
 use std::{

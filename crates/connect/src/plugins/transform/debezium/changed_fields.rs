@@ -1,9 +1,9 @@
 //! ExtractChangedRecordState: names in headers the fields that an update has changed.
 
-use super::{is_envelope, text};
+use super::is_envelope;
 use crate::{
     Result,
-    config_def::{Config, ConfigDef, Policy},
+    config_def::{Config, ConfigDef, Policy, keys::text},
     connector::Transformation,
     record::{Header, Record},
 };

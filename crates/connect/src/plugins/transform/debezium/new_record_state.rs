@@ -2,11 +2,14 @@
 
 use super::{
     super::{PerSchema, REPLACE_NULL, put, replace_with_default},
-    choice, flag, is_envelope, take_field, text,
+    is_envelope, take_field,
 };
 use crate::{
     Result,
-    config_def::{Config, ConfigDef, Key, Policy, Type},
+    config_def::{
+        Config, ConfigDef, Policy,
+        keys::{self, choice, flag, text},
+    },
     connector::Transformation,
     record::{Header, Record},
 };
@@ -30,14 +33,20 @@ pub(super) fn definition() -> ConfigDef {
              `delete.tombstone.handling.mode` is not.",
         ),
         flag("drop.tombstones", true, "The old setting for tombstones."),
-        Key::new("add.fields", Type::List).default("").doc(
+        keys::list(
+            "add.fields",
+            "",
             "Fields of the event to add to the row, such as `op,table,source.ts_ms`. `NAME:OTHER` gives one another name.",
         ),
         text("add.fields.prefix", "__", "Begins the names of those fields."),
-        Key::new("add.headers", Type::List).default("").doc("Fields of the event to add as headers, in the same form."),
+        keys::list("add.headers", "", "Fields of the event to add as headers, in the same form."),
         text("add.headers.prefix", "__", "Begins the names of those headers."),
         text("route.by.field", "", "A field of the row whose value becomes the topic."),
-        flag(REPLACE_NULL, true, "Whether a null field that has a default value gets that value when deletes are rewritten."),
+        flag(
+            REPLACE_NULL,
+            true,
+            "Whether a null field that has a default value gets that value when deletes are rewritten.",
+        ),
     ];
     let policy = Policy::new()
         .refuse(["drop.fields.header.name"], "remove fields with `ReplaceField` in its place")

@@ -1,9 +1,12 @@
 //! EventRouter: makes a record for an application's own topic of each new row in an outbox table.
 
-use super::{Renaming, choice, flag, is_envelope, json_payload::Expansion, take_field, text};
+use super::{Renaming, is_envelope, json_payload::Expansion, take_field};
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Key, Policy, Type},
+    config_def::{
+        Config, ConfigDef, Policy,
+        keys::{choice, flag, list, text},
+    },
     connector::Transformation,
     record::{Header, Record},
 };
@@ -16,25 +19,43 @@ pub(super) fn definition() -> ConfigDef {
         text("table.field.event.id", "id", "The column that becomes the header `id`."),
         text("table.field.event.key", "aggregateid", "The column that becomes the key."),
         text("table.field.event.payload", "payload", "The column that becomes the value."),
-        text("table.field.event.timestamp", "", "The column that becomes the timestamp. Empty for the time of the event."),
+        text(
+            "table.field.event.timestamp",
+            "",
+            "The column that becomes the timestamp. Empty for the time of the event.",
+        ),
         text("table.field.event.schema.version", "", "The column with the version of the envelope's schema."),
-        Key::new("table.fields.additional.placement", Type::List).default("").doc(
+        list(
+            "table.fields.additional.placement",
+            "",
             "More columns, each as `COLUMN:PLACE` or `COLUMN:PLACE:NAME`. The place is `header`, `partition`, or `envelope` for a struct \
              around the payload.",
         ),
-        choice("table.field.additional.missing", &["error", "ignore"], "What a missing one of those columns is: `error` or `ignore`."),
+        choice(
+            "table.field.additional.missing",
+            &["error", "ignore"],
+            "What a missing one of those columns is: `error` or `ignore`.",
+        ),
         text("route.by.field", "aggregatetype", "The column that chooses the topic."),
         text("route.topic.regex", "(?<routedByValue>.*)", "Regular expression for the value of that column."),
         text("route.topic.replacement", "outbox.event.${routedByValue}", "The topic."),
         flag("route.tombstone.on.empty.payload", false, "Makes a tombstone of a null or empty payload."),
         flag("table.expand.json.payload", false, "Makes a struct of a payload that is a JSON object."),
-        choice("table.json.payload.null.behavior", &["ignore", "optional_bytes"], "Leaves a null in it out (`ignore`), or keeps it as `optional_bytes`."),
+        choice(
+            "table.json.payload.null.behavior",
+            &["ignore", "optional_bytes"],
+            "Leaves a null in it out (`ignore`), or keeps it as `optional_bytes`.",
+        ),
         choice(
             "table.json.payload.empty.array.behavior",
             &["ignore", "optional_string"],
             "Leaves an empty array in it out (`ignore`), or keeps it as one of `optional_string`.",
         ),
-        choice("table.op.invalid.behavior", &["warn", "error", "fatal"], "An update is dropped and logged (`warn`, `error`), or is `fatal`."),
+        choice(
+            "table.op.invalid.behavior",
+            &["warn", "error", "fatal"],
+            "An update is dropped and logged (`warn`, `error`), or is `fatal`.",
+        ),
     ];
     let policy = Policy::new()
         .without_effect(["table.field.event.type"], "add the column with `table.fields.additional.placement`")

@@ -2,11 +2,14 @@
 
 use super::{
     super::{PerSchema, is_pattern, put},
-    Renaming, flag, is_envelope, text,
+    Renaming, is_envelope,
 };
 use crate::{
     Result,
-    config_def::{Config, ConfigDef, Key, Policy, Type},
+    config_def::{
+        Config, ConfigDef, Key, Policy, Type,
+        keys::{flag, text},
+    },
     connector::Transformation,
     record::Record,
 };

@@ -3,7 +3,7 @@
 use super::is_envelope;
 use crate::{
     Error, Result,
-    config_def::{Config, ConfigDef, Key, Policy, Type},
+    config_def::{Config, ConfigDef, Key, Policy, Type, keys},
     connector::Transformation,
     record::Record,
 };
@@ -16,13 +16,15 @@ use schema::data::{Field, Value};
 
 pub(super) fn definition() -> ConfigDef {
     let keys = [
-        Key::new("converted.timezone", Type::String).non_empty().doc(
-            "A zone such as `Asia/Tokyo` or `+09:00`. A time with a zone is written in it. One without is taken as a time there, and becomes UTC.",
-        ),
-        Key::new("include.list", Type::List).default("").doc(
+        Key::new("converted.timezone", Type::String)
+            .non_empty()
+            .doc("A zone such as `Asia/Tokyo` or `+09:00`. A time with a zone is written in it. One without is taken as a time there, and becomes UTC."),
+        keys::list(
+            "include.list",
+            "",
             "What to convert: `source:TABLE`, `topic:TOPIC` or either name alone, each with an optional `:FIELD`. Empty for all.",
         ),
-        Key::new("exclude.list", Type::List).default("").doc("What to leave as it is, in the same form."),
+        keys::list("exclude.list", "", "What to leave as it is, in the same form."),
     ];
     keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(Policy::new())
 }

@@ -1,0 +1,161 @@
+//! Checks a configuration before it is stored, and tries it without moving records.
+
+use super::connect::Connect;
+use crate::{
+    Error, Result,
+    catalogue::Kind,
+    config_def::{ConfigInfos, Settings},
+    connector::Finding,
+    herder::{Connector, NewConnector},
+    plugins::lookup,
+    runtime::{
+        context::isolated,
+        messages::Problem,
+        preview::{self, PreviewResult},
+    },
+    settings::{
+        exactly_once,
+        secrets::{self, Secrets},
+        validation,
+    },
+};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a connector may try to reach its other system when it is checked.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A configuration that was checked.
+struct Validation {
+    infos: ConfigInfos,
+    /// The configuration with its references looked up.
+    resolved: Settings,
+    secrets: Secrets,
+}
+
+impl Connect {
+    /// Returns what is wrong with a configuration. If nothing is, the connector tries to reach its other system.
+    pub async fn validate(&self, settings: &Settings) -> Result<ConfigInfos, Problem> {
+        let Validation { mut infos, resolved, secrets } = self.check(&self.restored(settings).await).await?;
+        if infos.error_count > 0 {
+            return Ok(infos);
+        }
+        let shared = self.shared.clone();
+        let tried = Box::pin(async move {
+            let mut connector = shared.connector(&resolved)?;
+            let late = |_| {
+                Error::new(format!("the connector does not reach its other system within {CHECK_TIMEOUT:?}"))
+            };
+            let findings = timeout(CHECK_TIMEOUT, connector.check()).await.map_err(late)?;
+            if findings.is_empty() { preview::findings(&shared, &resolved).await } else { Ok(findings) }
+        });
+        let findings = isolated(tried)
+            .await
+            .unwrap_or_else(|error| vec![Finding::new("connector.class", error.to_string())]);
+        for finding in findings {
+            infos.add_error(&finding.key, secrets.hide(&finding.message));
+        }
+        Ok(infos)
+    }
+
+    /// Returns the first records that a connector would move, without moving them.
+    pub async fn preview(&self, settings: &Settings, count: usize) -> Result<PreviewResult, Problem> {
+        let Validation { infos, resolved, secrets } = self.check(&self.restored(settings).await).await?;
+        if let Some(refusal) = infos.refusal() {
+            return Err(Problem::Invalid(refusal));
+        }
+        let shared = self.shared.clone();
+        let preview = Box::pin(async move { preview::preview(&shared, &resolved, count).await });
+        let mut previewed =
+            isolated(preview).await.map_err(|error| Problem::Failed(secrets.hide(&error.trace())))?;
+        previewed.warnings.iter_mut().for_each(|warning| *warning = secrets.hide(warning));
+        Ok(previewed)
+    }
+
+    /// Puts known passwords into a configuration that a worker has shown and that somebody wants to try.
+    async fn restored(&self, settings: &Settings) -> Settings {
+        let mut settings = settings.clone();
+        let name = settings.get("name").map_or("", String::as_str);
+        if let Ok(known) = self.connector(name).await {
+            secrets::restore(&mut settings, &known.config);
+        }
+        settings
+    }
+
+    /// Checks a configuration without trying it, and logs its settings without effect.
+    async fn check(&self, settings: &Settings) -> Result<Validation, Problem> {
+        let invalid = |error: Error| Problem::Invalid(error.to_string());
+        let resolved = self.shared.resolve(settings).await.map_err(invalid)?;
+        let definition = self.shared.definition(&resolved).ok();
+        let secrets = Secrets::new(definition.as_ref(), settings, &resolved);
+        let (mut infos, notices) =
+            validation::validate(&self.shared.catalogue, &self.shared.defaults, &resolved)
+                .map_err(|error| Problem::Invalid(secrets.hide(&error.to_string())))?;
+        for notice in notices {
+            tracing::warn!(connector = settings.get("name"), "{}", secrets.hide(&notice.to_string()));
+        }
+        for value in infos.configs.iter_mut().map(|info| &mut info.value) {
+            value.value.iter_mut().chain(&mut value.errors).for_each(|text| *text = secrets.hide(text));
+        }
+        for key in secrets::unknown(definition.as_ref(), &resolved) {
+            let error = "the password is `[hidden]`, which stands for a known one, but no connector of this name has one; write the password";
+            infos.add_error(key, error.to_owned());
+        }
+        if infos.error_count == 0 {
+            // The connector knows which settings do not fit each other.
+            let (shared, settings) = (self.shared.clone(), resolved.clone());
+            let create = async move {
+                let plugin = lookup::connector(&shared.catalogue, &settings)?;
+                let connector = shared.connector(&settings)?;
+                if plugin.kind() != Kind::Source {
+                    return Ok::<_, Error>(Vec::new());
+                }
+                let config = shared.parse(&settings)?;
+                Ok(exactly_once::findings(shared.defaults.exactly_once, &config, &*connector))
+            };
+            match isolated(Box::pin(create)).await {
+                Ok(findings) => {
+                    findings.into_iter().for_each(|finding| infos.add_error(&finding.key, finding.message));
+                }
+                Err(error) => {
+                    // The response to a request shows errors without their keys.
+                    let message = secrets.hide(&error.trace());
+                    infos.add_error(&error.into_finding().key, message);
+                }
+            }
+        }
+        Ok(Validation { infos, resolved, secrets })
+    }
+
+    pub(super) async fn new_connector(
+        &self,
+        name: &str,
+        mut settings: Settings,
+        known: Option<&Connector>,
+    ) -> Result<NewConnector, Problem> {
+        if let Some(known) = known {
+            secrets::restore(&mut settings, &known.config);
+        }
+        let own = settings.entry("name".to_owned()).or_insert_with(|| name.to_owned());
+        if own != name {
+            let text = format!(
+                "Connector name configuration ({own}) doesn't match connector name in the URL ({name})"
+            );
+            return Err(Problem::Invalid(text));
+        }
+        let Validation { mut infos, resolved, secrets } = self.check(&settings).await?;
+        if infos.error_count == 0 {
+            let (shared, tried) = (self.shared.clone(), resolved.clone());
+            let masks = Box::pin(async move { preview::misspelled_masks(&shared, &tried).await });
+            // A system that is unavailable now is tried again by the task.
+            for Finding { key, message } in isolated(masks).await.unwrap_or_default() {
+                let advice = "Otherwise it goes out in clear. If only some records have it, choose them with a predicate";
+                infos.add_error(&key, secrets.hide(&format!("{message} {advice}")));
+            }
+        }
+        if let Some(refusal) = infos.refusal() {
+            return Err(Problem::Invalid(refusal));
+        }
+        Ok(self.shared.describe(settings, &resolved))
+    }
+}

@@ -1,0 +1,12 @@
+//! The settings of workers and connectors under Kafka Connect's names, and what is wrong with given values.
+
+pub(crate) mod clients;
+pub(crate) mod connector;
+pub(crate) mod exactly_once;
+pub(crate) mod group;
+pub(crate) mod overrides;
+pub(crate) mod review;
+pub(crate) mod secrets;
+pub(crate) mod security;
+pub(crate) mod validation;
+pub(crate) mod worker;
