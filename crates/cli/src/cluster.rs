@@ -8,6 +8,7 @@ use crate::{
     profiles::Profiles,
     text::key_value,
 };
+use base::CollectOrdered;
 use clap::Args;
 use clap_complete::engine::ArgValueCompleter;
 use client::{
@@ -91,7 +92,7 @@ impl ClusterArguments {
         if self.profile.is_none() && sources.profile.get(BOOTSTRAP) != self.merged()?.get(BOOTSTRAP) {
             sources.profile.clear();
         }
-        Ok(sources.merged().into_iter().filter(|(key, _)| is_registry_property(key)).collect())
+        Ok(sources.merged().into_iter().filter(|(key, _)| is_registry_property(key)).collect_map())
     }
 
     /// Whether the cluster is the one that commands use if no source names another.

@@ -2,9 +2,9 @@
 use crate::{
     args::Command,
     commands::{
-        acl, cluster, completion, config, connect, console, consume, container, dev, doctor, dump, group, link,
-        log_dirs, mirror, perf, produce, profile, quota, registry, schema, security, server, sql, storage,
-        streams, token, top, topic, txn, user,
+        acl, cluster, completion, config, connect, console, consume, container, dev, doctor, dump, group,
+        link, log_dirs, mirror, perf, produce, profile, quota, registry, schema, security, server, sql,
+        storage, streams, token, top, topic, txn, user,
     },
     failure::Failure,
     output,

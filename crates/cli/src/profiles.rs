@@ -3,6 +3,7 @@
 //! A profile is the file `PROFILES/NAME.properties`, which Kafka's own tools can read too. `PROFILES/current` has the
 //! name of the default profile. Only their owner can read the files, because they may contain passwords.
 use crate::failure::{Exit, Failure};
+use base::ColdSort;
 use config::Properties;
 use host::machine::UserFolder;
 use std::{
@@ -42,7 +43,7 @@ impl Profiles {
         // Skips other files.
         let mut names: Vec<String> =
             entries.filter_map(name).filter(|name| check_name(name).is_ok()).collect();
-        names.sort();
+        names.cold_sort();
         Ok(names)
     }
 

@@ -10,6 +10,7 @@ use crate::{
     cluster::ClusterArguments,
     failure::{Exit, Failure},
 };
+use base::ColdSort;
 use config::Properties;
 use schema::{
     Error, ParsedSchema,
@@ -176,7 +177,7 @@ impl Api {
         }
         let mut subjects: Vec<String> =
             subjects.iter().filter_map(|it| Some(it.as_str()?.to_owned())).collect();
-        subjects.sort();
+        subjects.cold_sort();
         subjects.dedup();
         Ok(subjects)
     }

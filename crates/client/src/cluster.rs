@@ -22,7 +22,7 @@ use crate::{
     retry::{Retry, run_in_background, within},
     staleness::StalenessCheck,
 };
-use base::NodeId;
+use base::{ColdSort, CollectOrdered, NodeId};
 use lookups::Lookups;
 use protocol::{
     ApiKey, DescribeClusterRequest, ErrorCode, MetadataRequest, MetadataResponse,
@@ -434,7 +434,7 @@ impl Cluster {
         let responses = self.request_metadata(limit, request).await?;
         let mut topics: Vec<Arc<Topic>> =
             responses.into_iter().filter_map(|(_, response)| response.ok()).collect();
-        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        topics.cold_sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
@@ -659,7 +659,7 @@ fn shuffled(mut addresses: Vec<Address>) -> Vec<Address> {
 /// returns the error of a failed authentication, because that needs a change, or else the error of the first address.
 async fn first_to_connect(addresses: Vec<Address>, dialer: &Arc<Dialer>) -> Result<Connection, Error> {
     let mut attempts = JoinSet::new();
-    let unique: BTreeSet<Address> = addresses.iter().cloned().collect();
+    let unique: BTreeSet<Address> = addresses.iter().cloned().collect_set();
     let ordered =
         addresses.into_iter().scan(unique, |left, address| Some(left.remove(&address).then_some(address)));
     for (nth, address) in (0u32..).zip(ordered.flatten()) {

@@ -49,7 +49,6 @@ mod fake;
 mod future;
 pub mod group;
 mod group_metadata;
-mod maps;
 mod member_thread;
 mod metadata;
 mod partitioner;

@@ -3,8 +3,8 @@
 //! [`Metadata`] never changes; each response makes a new one. A partition never goes back to a leader with an older
 //! epoch while the topic stays the same, because a broker with old metadata may have answered (KIP-320). Responses
 //! without epochs are always taken over.
-use crate::{Address, maps::CollectMap};
-use base::{NodeId, TopicId};
+use crate::Address;
+use base::{ColdSort, CollectOrdered, NodeId, TopicId};
 use protocol::{ErrorCode, MetadataResponse, metadata::response::MetadataResponseTopic};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -133,7 +133,7 @@ impl Metadata {
     pub(crate) fn led_by_others(&self, from: NodeId, hints: &[LeaderHint]) -> BTreeSet<TopicPartition> {
         let leader = |at: &TopicPartition| self.leader(&at.topic, at.partition);
         let partitions = hints.iter().map(|hint| &hint.at);
-        partitions.filter(|at| leader(at).is_some_and(|leader| leader != from)).cloned().collect()
+        partitions.filter(|at| leader(at).is_some_and(|leader| leader != from)).cloned().collect_set()
     }
 
     /// Returns the metadata after a response, and the response about each topic.
@@ -196,7 +196,7 @@ fn read_topic(name: Arc<str>, responded: &MetadataResponseTopic, before: Option<
     // During an upgrade, an older broker may answer without ids.
     let before = before.filter(|before| id.is_none() || before.id == id);
     let mut partitions: Vec<Partition> = responded.partitions.iter().map(read_partition).collect();
-    partitions.sort_by_key(|partition| partition.index);
+    partitions.cold_sort_by_key(|partition| partition.index);
     partitions.dedup_by_key(|partition| partition.index);
     // Ignore partitions after a gap, because the position in the list must be the index.
     let whole = partitions.iter().zip(0..).take_while(|(partition, index)| partition.index == *index).count();

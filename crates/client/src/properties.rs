@@ -24,13 +24,12 @@
 mod policy;
 
 use crate::{
-    Config, config, consumer,
-    maps::CollectMap,
-    producer,
+    Config, config, consumer, producer,
     setting::{Setting, fill},
     share,
 };
 use ::config::policy::{Notice, Policy};
+use base::{ColdSort, CollectOrdered};
 pub use policy::{admin_policy, consumer_policy, producer_policy, share_consumer_policy};
 use std::{collections::BTreeMap, fmt};
 pub use transport::settings::{Error, oauth_locations};
@@ -100,7 +99,7 @@ impl Properties {
             .chain(first_names(consumer::SETTINGS))
             .chain(first_names(share::SETTINGS))
             .collect();
-        keys.sort_unstable();
+        keys.cold_sort();
         keys.dedup();
         keys
     }

@@ -23,12 +23,11 @@ use crate::{
     Cluster, Error, FOREVER, OnUnknownTopic, Topic, TopicPartition,
     cluster::RefreshClock,
     future::{BoxFuture, boxed},
-    maps::CollectMap,
     member_thread,
     metadata::{LeaderHint, TopicAnswer},
     setting::{INT, POSITIVE, Setting, setting},
 };
-use base::NodeId;
+use base::{ColdSort, CollectOrdered, NodeId};
 pub use in_flight::AcknowledgeType;
 use in_flight::{AcquiredRange, InFlight};
 use member::{DesiredState, Member, MemberStatus};
@@ -268,7 +267,7 @@ impl ShareConsumer {
 
     /// Reads these topics. It replaces an earlier subscription. Without topics, the consumer leaves the group.
     pub fn subscribe<T: Into<String>>(&mut self, topics: impl IntoIterator<Item = T>) {
-        let topics: BTreeSet<String> = topics.into_iter().map(Into::into).collect();
+        let topics: BTreeSet<String> = topics.into_iter().map(Into::into).collect_set();
         self.give_back_all_but(&topics);
         self.desired_state.send_modify(|desired| {
             desired.topics = topics;
@@ -514,7 +513,7 @@ impl ShareConsumer {
             }
             unreadable.push(range);
         }
-        unreadable.sort_unstable();
+        unreadable.cold_sort();
         (batches, unreadable)
     }
 
@@ -684,7 +683,7 @@ impl ShareConsumer {
         let name = |at: IdPartition| Some(TopicPartition::new(topics.get(&at.0)?.name.clone(), at.1));
         let mut hints = Vec::new();
         let mut acknowledged: BTreeMap<IdPartition, Result<(), Error>> =
-            sent.keys().map(|at| (*at, Ok(()))).collect();
+            sent.keys().map(|at| (*at, Ok(()))).collect_map();
         for partition in response.partitions {
             let Some(at) = name(partition.at) else { continue };
             let PartitionResponse { at: id, fetched, acknowledged: outcome, leader, acquired, records } =

@@ -44,6 +44,7 @@ pub use ssl::SslConfig;
 pub use transaction::TransactionConfig;
 
 use crate::Setting;
+use base::ColdSort;
 use std::sync::LazyLock;
 
 /// The settings by area, in the order of the reference page: first the areas whose settings have an effect.
@@ -73,6 +74,6 @@ pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLo
 
 pub(crate) static ALL: LazyLock<Vec<Setting>> = LazyLock::new(|| {
     let mut all: Vec<Setting> = SECTIONS.iter().flat_map(|(_, settings)| settings).cloned().collect();
-    all.sort_by_key(|setting| setting.key);
+    all.cold_sort_by_key(|setting| setting.key);
     all
 });

@@ -6,6 +6,7 @@ mod offset_reset;
 pub use offset_reset::ShareOffsetReset;
 
 use crate::{Scope, Setting, Type, Value, config, known};
+use base::ColdSort;
 use std::{sync::LazyLock, time::Duration};
 
 config! {
@@ -120,7 +121,7 @@ known! {
 
 pub(crate) static GROUP: LazyLock<Vec<Setting>> = LazyLock::new(|| {
     let mut all = [GroupSettings::settings().to_vec(), group()].concat();
-    all.sort_by_key(|setting| setting.key);
+    all.cold_sort_by_key(|setting| setting.key);
     all
 });
 pub(crate) static CLIENT_METRICS: LazyLock<Vec<Setting>> = LazyLock::new(client_metrics);

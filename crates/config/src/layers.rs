@@ -13,6 +13,7 @@
 use crate::{
     Error, GroupSettings, Properties, RecordLimits, Scope, Setting, TopicConfig, Update, Value, settings,
 };
+use base::ColdSort;
 
 /// Where a value comes from. DescribeConfigs sends its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,7 +159,7 @@ impl Layers<'_> {
         let set = self.strongest_first().into_iter().flat_map(|(layer, _)| layer.keys().map(String::as_str));
         let mut names: Vec<&str> =
             known.iter().filter(|setting| !setting.internal).map(|s| s.key).chain(set).collect();
-        names.sort_unstable();
+        names.cold_sort();
         names.dedup();
         names.into_iter().map(|name| self.broker_entry(name)).collect()
     }

@@ -1,6 +1,7 @@
 //! Writes the page `docs/reference/configuration.md` from the declarations.
 
 use crate::{Effect, Scope, Setting, Type, Update, Value, broker::SECTIONS, settings, unsupported};
+use base::ColdSort;
 use std::fmt::Write;
 
 /// Returns the whole page. `cargo xtask docs` writes it to its file.
@@ -11,7 +12,7 @@ pub fn reference_markdown() -> String {
     for (title, settings) in SECTIONS.iter() {
         let _ = write!(page, "\n### {title}\n\n");
         let mut sorted: Vec<&Setting> = settings.iter().collect();
-        sorted.sort_by_key(|setting| setting.key);
+        sorted.cold_sort_by_key(|setting| setting.key);
         table(&mut page, sorted);
     }
     for (title, text, scope) in [

@@ -1,7 +1,7 @@
 //! The settings of topics.
 
 use crate::{Scope, Setting, Type, Value, config, macros::choice};
-use base::ByteCount;
+use base::{ByteCount, ColdSort};
 use std::{sync::LazyLock, time::Duration};
 
 choice! {
@@ -257,7 +257,7 @@ config! {
 /// All settings of a topic, sorted by key.
 pub(crate) static ALL: LazyLock<Vec<Setting>> = LazyLock::new(|| {
     let mut all = [TopicConfig::settings(), RecordLimits::settings()].concat();
-    all.sort_by_key(|setting| setting.key);
+    all.cold_sort_by_key(|setting| setting.key);
     all
 });
 

@@ -24,6 +24,7 @@ use axum::{
     http::{HeaderValue, header},
     response::Response,
 };
+use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, NodeId, Topic, TopicPartition,
     admin::{GroupFilter, GroupListing, IsolationLevel, OffsetSpec},
@@ -126,7 +127,7 @@ pub(crate) async fn offsets(
         );
     }
     let listed = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await;
-    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?.offset?))).collect()
+    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?.offset?))).collect_map()
 }
 
 /// What a caller may see of the cluster. Numbers of the sampler are given out only for this.
@@ -156,7 +157,7 @@ impl VisibleCluster {
         let sees_sizes = allowed.pop() == Some(true);
         let groups = listed.found.into_iter().zip(allowed).filter(|(_, is_allowed)| *is_allowed);
         let mut groups: Vec<_> = groups.map(|(group, _)| group).collect();
-        groups.sort_by(|left, right| left.group_id.cmp(&right.group_id));
+        groups.cold_sort_by(|left, right| left.group_id.cmp(&right.group_id));
         let problem = |(broker, error): &(NodeId, client::Error)| {
             format!("the groups of broker {broker} are missing: {}", terminal::with_causes(error))
         };

@@ -36,6 +36,7 @@ use axum::{
     http::header,
     response::{IntoResponse, Response},
 };
+use base::CollectOrdered;
 use client::{
     Cluster, Consumer, OnUnknownTopic, Topic, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
@@ -153,7 +154,7 @@ async fn first_cursor(
     let (led, offline): (Vec<_>, Vec<_>) = chosen.partition(|partition| partition.leader.is_some());
     let led: Vec<_> = led.iter().map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index)).collect();
     let list = async |spec: OffsetSpec, isolation| {
-        let specs = led.iter().map(|at| (at.clone(), spec)).collect();
+        let specs = led.iter().map(|at| (at.clone(), spec)).collect_map();
         access.admin.list_offsets(&specs, isolation).await.all::<BTreeMap<_, _>>()
     };
     // In this order, a record that arrives in between is not taken for one that is held back.

@@ -5,6 +5,7 @@ use crate::{
     login::{ClientCredentials, Provider},
     proxy::Upstream,
 };
+use base::CollectOrdered;
 use client::{Address, Sasl, Tls};
 use config::{
     Properties,
@@ -94,7 +95,7 @@ impl Settings {
                 client,
                 provider,
                 registry: registry.transpose()?,
-                registry_tls: of_registry.into_iter().map(with_prefix).collect(),
+                registry_tls: of_registry.into_iter().map(with_prefix).collect_map(),
                 connect: connect_clusters(&own, &tls)?,
                 sql: own.get(SQL).map(|url| upstream(SQL, url, &tls, "/info")).transpose()?,
                 is_read_only: is_read_only(&own)?,
@@ -129,7 +130,7 @@ fn tls_settings(settings: &Properties, prefix: &str) -> Properties {
     let own = settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
     own.filter(|(key, _)| key.starts_with("ssl"))
         .map(|(key, value)| (key.to_owned(), value.clone()))
-        .collect()
+        .collect_map()
 }
 
 fn read_tls(prefix: &str, settings: &Properties) -> Result<Tls, Refusal> {

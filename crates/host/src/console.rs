@@ -28,7 +28,7 @@ pub fn wait_until_readable(file: &File) -> io::Result<()> {
 /// Runs `action` in a thread when the reader of a pipe or socket behind standard output is gone. Only Linux is sure to notice that
 /// without a write.
 pub fn on_stdout_closed(action: Box<dyn FnOnce() + Send>) {
-    system::on_stdout_closed(action)
+    system::on_stdout_closed(action);
 }
 
 /// Returns the columns and lines of standard output, if that is a terminal.

@@ -1,6 +1,6 @@
 //! Registrations of brokers and controllers.
 use crate::DirectoryId;
-use base::{BrokerEpoch, NodeId};
+use base::{BrokerEpoch, CollectOrdered, NodeId};
 use protocol::metadata_records::{
     RegisterBrokerRecord, RegisterControllerRecord, register_broker_record as broker_record,
     register_controller_record as controller_record,
@@ -118,7 +118,7 @@ impl BrokerRegistration {
             epoch: BrokerEpoch(record.broker_epoch),
             incarnation_id: record.incarnation_id,
             endpoints: record.end_points.iter().map(endpoint).collect(),
-            features: record.features.iter().map(feature).collect(),
+            features: record.features.iter().map(feature).collect_map(),
             rack: record.rack.clone(),
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
@@ -183,7 +183,7 @@ impl ControllerRegistration {
             id: NodeId(record.controller_id),
             incarnation_id: record.incarnation_id,
             endpoints: record.end_points.iter().map(endpoint).collect(),
-            features: record.features.iter().map(feature).collect(),
+            features: record.features.iter().map(feature).collect_map(),
         }
     }
 

@@ -6,6 +6,7 @@
 //! without fail (a test applies what every decision returns). Nothing is true before the records are committed, so a
 //! reply is sent only then. Ids, seeds and times are the caller's.
 use crate::{ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, Record};
+use base::CollectOrdered;
 use std::collections::BTreeSet;
 use wire::Text;
 
@@ -60,7 +61,7 @@ pub const MAX_RECORDS_PER_REQUEST: usize = 10_000;
 /// What a list names more than once. The way to look for it in a request: these lists may have many thousands of items.
 pub fn repeated<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
-    items.into_iter().filter_map(|item| seen.replace(item)).collect()
+    items.into_iter().filter_map(|item| seen.replace(item)).collect_set()
 }
 
 /// Records to commit, and what to answer when they are committed.

@@ -6,7 +6,7 @@ use crate::{
     AccessControlEntry, BrokerRegistration, ControllerRegistration, DelegationToken, Partition,
     ScramCredential, ScramMechanism, Topic, controller::ElectionDefaults,
 };
-use base::{LeaderEpoch, NodeId, Offset, TopicId};
+use base::{ColdSort, LeaderEpoch, NodeId, Offset, TopicId};
 use imbl::{OrdMap, OrdSet};
 use security::acl::Acls;
 use std::{fmt, sync::Arc};
@@ -340,7 +340,7 @@ pub struct QuotaEntity(Vec<(Text, Option<Text>)>);
 impl QuotaEntity {
     /// Sorts the parts, so that equal entities are equal.
     pub fn new(mut parts: Vec<(Text, Option<Text>)>) -> Self {
-        parts.sort_unstable();
+        parts.cold_sort();
         Self(parts)
     }
 

@@ -12,7 +12,7 @@ use crate::{
     raft_types::{Membership, Voter},
     snapshot,
 };
-use base::{LeaderEpoch, Offset};
+use base::{CollectOrdered, LeaderEpoch, Offset};
 use bytes::Bytes;
 use host::files::{self, FileSystem, OsFileSystem};
 use metadata::{Record, feature};
@@ -60,9 +60,9 @@ pub fn write_voters_on(
     voters: &BTreeMap<VoterKey, VoterEndpoint>,
     now_ms: i64,
 ) -> io::Result<()> {
-    let keys: BTreeSet<VoterKey> = voters.keys().copied().collect();
+    let keys: BTreeSet<VoterKey> = voters.keys().copied().collect_set();
     let nodes = voters.iter().map(|(key, endpoint)| (*key, Voter { endpoints: vec![endpoint.clone()] }));
-    let nodes: BTreeMap<VoterKey, Voter> = nodes.collect();
+    let nodes: BTreeMap<VoterKey, Voter> = nodes.collect_map();
     let membership = Membership::new(vec![keys], nodes).map_err(|error| invalid(error.to_string()))?;
     let contents = snapshot::encode_kafkas(now_ms, Some(&membership), &[])?;
     let dir = dir.join(LOG_DIR);

@@ -4,7 +4,7 @@ use crate::{
     disk,
     snapshot::{self, Snapshot},
 };
-use base::{LeaderEpoch, Offset};
+use base::{ColdSort, LeaderEpoch, Offset};
 use bytes::Bytes;
 use host::files::FileSystem;
 use metadata::MetadataImage;
@@ -152,6 +152,6 @@ pub(crate) fn save(
 fn list(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<SnapshotId>> {
     let files = fs.list(dir)?;
     let mut ids: Vec<_> = files.iter().filter_map(|file| SnapshotId::parse(&file.name)).collect();
-    ids.sort_unstable();
+    ids.cold_sort();
     Ok(ids)
 }

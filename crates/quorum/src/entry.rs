@@ -7,7 +7,7 @@ use crate::{
     disk::invalid,
     raft_types::{Entry, EntryPayload, Membership, MetadataBatch, Voter, VoterEndpoint, VoterKey, log_id},
 };
-use base::{LeaderEpoch, NodeId, Offset};
+use base::{CollectOrdered, LeaderEpoch, NodeId, Offset};
 use bytes::Bytes;
 use openraft::entry::RaftEntry as _;
 use protocol::{
@@ -103,7 +103,7 @@ pub(crate) fn append_voters(
     membership: &Membership,
     now_ms: i64,
 ) -> io::Result<()> {
-    let learners: BTreeSet<VoterKey> = membership.learner_ids().collect();
+    let learners: BTreeSet<VoterKey> = membership.learner_ids().collect_set();
     for voters in membership.get_joint_config() {
         let mut value = voters_record(voters, membership).to_bytes(VOTERS_VERSION).map_err(invalid)?.to_vec();
         if !learners.is_empty() {

@@ -14,7 +14,7 @@ use crate::{
     raft_types::Voter,
     segments::{self, LogHints},
 };
-use base::{LeaderEpoch, Offset};
+use base::{ColdSort, CollectOrdered, LeaderEpoch, Offset};
 use bytes::Bytes;
 use host::files::{self, Access, FileSystem};
 use metadata::{MetadataImage, Record};
@@ -48,7 +48,7 @@ fn asides(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
         };
         found.extend(number.map(|number| (number, parent.join(&folder.name))));
     }
-    found.sort_unstable();
+    found.cold_sort();
     Ok(found)
 }
 
@@ -133,7 +133,8 @@ pub(crate) fn read(
             "metadata of Apache Kafka read"
         );
     }
-    let first_voters = is_new.then(|| nodes.into_iter().filter(|(key, _)| voters.contains(key)).collect());
+    let first_voters =
+        is_new.then(|| nodes.into_iter().filter(|(key, _)| voters.contains(key)).collect_map());
     let end = epoch.map(|epoch| ImportedEnd { offset: next_offset, epoch, has_voters: !voters.is_empty() });
     let end = end.filter(|_| next_offset > Offset::ZERO && !records.is_empty());
     Ok(ImportedLog { records, first_voters, end })

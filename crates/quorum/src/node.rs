@@ -19,7 +19,7 @@ use crate::{
     voters,
     watchdog::{LeaderContact, Watchdog},
 };
-use base::{LeaderEpoch, NodeId, Offset};
+use base::{CollectOrdered, LeaderEpoch, NodeId, Offset};
 use host::Host;
 use metadata::{
     MetadataImage, Record,
@@ -281,7 +281,7 @@ impl Quorum {
             let several = voters.filter(|voters| voters.len() > 1);
             let named = config.voters.iter();
             let named = named.map(|(key, endpoint)| (*key, Voter { endpoints: vec![endpoint.clone()] }));
-            let named = Some(named.collect::<BTreeMap<_, _>>()).filter(|named| !named.is_empty());
+            let named = Some(named.collect_map()).filter(|named| !named.is_empty());
             let initialized = raft.initialize(several.or(named).unwrap_or_else(alone)).await;
             initialized.map_err(|error| Error::Raft(error.to_string()))?;
         }
@@ -680,7 +680,7 @@ impl Quorum {
     /// Whether so many voters do not answer that nobody can be elected.
     pub fn has_lost_majority(&self) -> bool {
         let membership = self.0.raft.metrics().borrow_watched().membership_config.clone();
-        let voters: BTreeSet<VoterKey> = membership.membership().voter_ids().collect();
+        let voters: BTreeSet<VoterKey> = membership.membership().voter_ids().collect_set();
         let lost = voters.iter().filter(|voter| self.lost().since(voter).is_some()).count();
         !voters.is_empty() && (voters.len() - lost) * 2 <= voters.len()
     }
@@ -720,7 +720,7 @@ impl Quorum {
             }
         };
         let membership = metrics.membership_config.membership();
-        let voters: BTreeSet<VoterKey> = membership.voter_ids().collect();
+        let voters: BTreeSet<VoterKey> = membership.voter_ids().collect_set();
         let (voters, learners): (Vec<_>, Vec<_>) =
             membership.nodes().partition(|(key, _)| voters.contains(key));
         let observer = |(key, reader): (VoterKey, Reader)| ReplicaState {

@@ -7,6 +7,7 @@ use crate::{
     raft_types::{Membership, Metadata, Voter},
     voters::failed,
 };
+use base::CollectOrdered;
 use openraft::{ChangeMembers, RaftMetrics, async_runtime::watch::WatchReceiver as _, raft::VoteRequest};
 use std::collections::BTreeSet;
 
@@ -28,7 +29,7 @@ impl Quorum {
     /// Looks after controllers without a vote. Only the leader does it.
     pub(crate) async fn care_for_removed(&self, metrics: &RaftMetrics<Metadata>) -> Result<(), Error> {
         let membership = metrics.membership_config.membership();
-        let voters: BTreeSet<VoterKey> = membership.voter_ids().collect();
+        let voters: BTreeSet<VoterKey> = membership.voter_ids().collect_set();
         if voters.contains(&self.key()) {
             return self.forget_silent(membership, &voters).await;
         }
@@ -43,7 +44,7 @@ impl Quorum {
         let timeout = self.config().election_timeout * FORGOTTEN_AFTER;
         let is_silent = |key: &VoterKey| self.lost().since(key).is_some_and(|silence| silence > timeout);
         let others = membership.nodes().map(|(key, _)| *key).filter(|key| !voters.contains(key));
-        let silent: BTreeSet<VoterKey> = others.filter(is_silent).collect();
+        let silent: BTreeSet<VoterKey> = others.filter(is_silent).collect_set();
         if silent.is_empty() {
             return Ok(());
         }

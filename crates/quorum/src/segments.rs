@@ -4,7 +4,7 @@
 //! the last write and nothing else. Whatever else does not read as it should is damage: it is an error that names file and
 //! byte, and nothing is changed or forgotten. Only what a snapshot holds as well is not missed.
 use crate::disk::invalid;
-use base::{LeaderEpoch, Offset};
+use base::{ColdSort, LeaderEpoch, Offset};
 use bytes::Bytes;
 use host::files::{self, Access, FileSystem};
 use records::{Batches, HEADER_LEN, MAGIC, RecordBatch};
@@ -208,7 +208,7 @@ pub(crate) fn list(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<Offset>> {
     let files = fs.list(dir)?;
     let base_offset = |name: &str| name.strip_suffix(".log")?.parse().ok().map(Offset);
     let mut base_offsets: Vec<_> = files.iter().filter_map(|file| base_offset(&file.name)).collect();
-    base_offsets.sort_unstable();
+    base_offsets.cold_sort();
     Ok(base_offsets)
 }
 

@@ -10,7 +10,7 @@ use crate::{
     log_store::{Anchor, now_ms},
     raft_types::{LogId, Membership, SnapshotMeta, StoredMembership, Voter, VoterKey, log_id},
 };
-use base::{LeaderEpoch, Offset};
+use base::{CollectOrdered, LeaderEpoch, Offset};
 use bytes::Bytes;
 use metadata::{MetadataImage, Record};
 use protocol::{Message as _, control_records::VotersRecord};
@@ -55,7 +55,7 @@ pub(crate) fn encode(snapshot: &Snapshot) -> io::Result<Bytes> {
     let is_static =
         snapshot.meta.last_membership.log_id().is_none() && membership.voter_ids().next().is_some();
     if is_static {
-        let record = entry::voters_record(&membership.voter_ids().collect(), membership);
+        let record = entry::voters_record(&membership.voter_ids().collect_set(), membership);
         fields.push((STATIC_VOTER_TAG, record.to_bytes(entry::VOTERS_VERSION).map_err(invalid)?));
     }
     let mut header = header_value(now_ms, 1 + u32::from(is_static));

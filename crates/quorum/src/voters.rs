@@ -9,6 +9,7 @@ use crate::{
     node::{Node, fatal},
     raft_types::{Metadata, Voter},
 };
+use base::CollectOrdered;
 use openraft::{
     ChangeMembers, RaftMetrics,
     async_runtime::watch::WatchReceiver as _,
@@ -46,7 +47,8 @@ impl Quorum {
         // A controller that lost its disk was removed before, and still got the log under its old directory.
         let membership = raft.metrics().borrow_watched().membership_config.clone();
         let nodes = membership.membership().nodes().map(|(node, _)| *node);
-        let earlier: BTreeSet<VoterKey> = nodes.filter(|node| node.id == key.id && *node != key).collect();
+        let earlier: BTreeSet<VoterKey> =
+            nodes.filter(|node| node.id == key.id && *node != key).collect_set();
         if !earlier.is_empty() {
             raft.change_membership(ChangeMembers::RemoveNodes(earlier), true).await.map_err(failed)?;
         }
@@ -190,7 +192,7 @@ impl Quorum {
 
     fn voter_keys(&self) -> BTreeSet<VoterKey> {
         let metrics = self.raft().metrics().borrow_watched().clone();
-        metrics.membership_config.membership().voter_ids().collect()
+        metrics.membership_config.membership().voter_ids().collect_set()
     }
 }
 

@@ -3,6 +3,7 @@
 //! The registry stores rules and never runs them. That is the task of clients.
 
 use crate::error::{ApiError, Result};
+use base::CollectOrdered;
 use md5::{Digest, Md5};
 use schema::{Guid, registry::Format};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -69,7 +70,7 @@ pub(crate) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Defaul
 /// Reads numbers and booleans as their text, as Confluent's registry does.
 fn texts<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
     let values: Map<String, Value> = or_default(from)?;
-    Ok(values.into_iter().map(|(key, value)| (key, text_of(&value))).collect())
+    Ok(values.into_iter().map(|(key, value)| (key, text_of(&value))).collect_map())
 }
 
 fn text_of(value: &Value) -> String {
@@ -136,7 +137,7 @@ impl RuleSet {
             (&mut self.domain_rules, other.domain_rules),
             (&mut self.encoding_rules, other.encoding_rules),
         ] {
-            let names: BTreeSet<_> = added.iter().map(|rule| rule.text("name")).collect();
+            let names: BTreeSet<_> = added.iter().map(|rule| rule.text("name")).collect_set();
             rules.retain(|rule| !names.contains(rule.text("name")));
             rules.extend(added);
         }
@@ -170,7 +171,7 @@ impl RuleSet {
 impl From<Map<String, Value>> for Rule {
     fn from(mut fields: Map<String, Value>) -> Self {
         if let Some(Value::Array(tags)) = fields.get_mut("tags") {
-            *tags = tags.iter().map(text_of).collect::<BTreeSet<_>>().into_iter().map(Value::from).collect();
+            *tags = tags.iter().map(text_of).collect_set().into_iter().map(Value::from).collect();
         }
         if let Some(Value::Object(params)) = fields.get_mut("params") {
             params.sort_keys();

@@ -10,6 +10,7 @@ use crate::{
     record::{Fields, Key, Record, SchemaValue},
     subject::{self, ANY_CONTEXT, DEFAULT_CONTEXT, GLOBAL_SCOPE},
 };
+use base::CollectOrdered;
 use imbl::{OrdMap, OrdSet};
 use schema::Guid;
 use std::{
@@ -236,7 +237,7 @@ impl State {
     /// Returns the default context, and then the others.
     pub(crate) fn context_names(&self) -> BTreeSet<&str> {
         let used = self.contexts.iter().filter(|(_, context)| !context.ids.is_empty()).map(|(name, _)| name);
-        used.chain(&self.declared_contexts).map(|name| &**name).chain([DEFAULT_CONTEXT]).collect()
+        used.chain(&self.declared_contexts).map(|name| &**name).chain([DEFAULT_CONTEXT]).collect_set()
     }
 
     pub(crate) fn is_declared(&self, context: &str) -> bool {

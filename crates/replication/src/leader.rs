@@ -16,7 +16,7 @@ use crate::{
     divergence::{compare, is_proven},
     isr::Isr,
 };
-use base::{BrokerEpoch, NodeId, Offset};
+use base::{BrokerEpoch, CollectOrdered, NodeId, Offset};
 use planted::planted;
 use std::{
     collections::BTreeMap,
@@ -160,7 +160,7 @@ impl Leader {
         Self {
             me,
             settings,
-            followers: followers.map(|&member| (member, state)).collect(),
+            followers: followers.map(|&member| (member, state)).collect_map(),
             isr: Isr::new(partition),
             epoch_start: log.end(),
             end: log.durable_end(),

@@ -5,6 +5,7 @@
 //! turns, the bytes flow in small pieces, and a batch that is larger than an allowance only makes the next pause longer.
 //!
 //! Kafka measures the rate over windows of seconds, which lets a move begin with a burst. There are no windows here.
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -100,7 +101,7 @@ impl ThrottledReplicas {
         };
         Self {
             has_all: elements.iter().any(|element| element.trim() == "*"),
-            named: elements.iter().filter_map(pair).collect(),
+            named: elements.iter().filter_map(pair).collect_set(),
         }
     }
 

@@ -8,6 +8,7 @@ use crate::{
     data::Decimal,
     json::{self, Dialect, Reader, Token, Writer},
 };
+use base::ColdSort;
 use std::{borrow::Cow, collections::HashMap, convert::Infallible, fmt};
 
 /// A value, and the offset of its first byte.
@@ -84,7 +85,7 @@ impl Members {
     /// Returns the members in the order of Java's strings.
     pub(crate) fn sorted(&self) -> Vec<(&str, &Json)> {
         let mut members: Vec<_> = self.iter().collect();
-        members.sort_unstable_by(|(left, _), (right, _)| left.encode_utf16().cmp(right.encode_utf16()));
+        members.cold_sort_by(|(left, _), (right, _)| left.encode_utf16().cmp(right.encode_utf16()));
         members
     }
 

@@ -49,6 +49,7 @@ use crate::{
     plan::{QueryPlan, Settings},
     text::{self, Error, Statement},
 };
+use base::CollectOrdered;
 use config::policy::Notice;
 use schema::registry::Registry;
 use serde_json::{Map, Value};
@@ -348,7 +349,7 @@ impl Engine {
 /// Returns settings that came as JSON, with each number or boolean as its text.
 pub(crate) fn to_text(settings: &Map<String, Value>) -> BTreeMap<String, String> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    settings.iter().map(|(name, value)| (name.clone(), text(value))).collect()
+    settings.iter().map(|(name, value)| (name.clone(), text(value))).collect_map()
 }
 
 fn to_json_map(settings: &BTreeMap<String, String>) -> Map<String, Value> {

@@ -4,7 +4,7 @@
 //! (`recovery-point-offset-checkpoint`), its high watermark (`replication-offset-checkpoint`), and where it starts
 //! (`log-start-offset-checkpoint`); one lies in each partition's folder.
 use crate::TopicPartition;
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -97,7 +97,7 @@ pub(crate) fn decode_offsets(text: &str) -> (Offsets, Option<Damage>) {
     let (entries, damage) = salvage(text, |[topic, partition, offset]| {
         Ok((TopicPartition::new(topic, number(partition)?), Offset(number(offset)?)))
     });
-    (entries.into_iter().collect(), damage)
+    (entries.into_iter().collect_map(), damage)
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ pub(crate) use output::{Output, discard};
 pub(crate) use retained::LastBatch;
 
 use crate::{Log, TopicPartition, policy::millis};
-use base::{ByteCount, Offset};
+use base::{ByteCount, ColdSort, Offset};
 use choice::CleanableRange;
 use config::TopicConfig;
 use key_map::{KeyHasher, Limits};
@@ -129,7 +129,7 @@ impl Candidate {
     /// The candidates that are due. The last one has the greatest part to clean, so it is the most urgent.
     pub fn by_urgency(candidates: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut due: Vec<_> = candidates.into_iter().filter(Self::is_due).collect();
-        due.sort_by(|a, b| a.dirty_ratio().total_cmp(&b.dirty_ratio()));
+        due.cold_sort_by(|a, b| a.dirty_ratio().total_cmp(&b.dirty_ratio()));
         due
     }
 

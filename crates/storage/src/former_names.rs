@@ -4,6 +4,7 @@
 //! believed of a new one with the same name: it would start or end at offsets that it never had. So before a log gets such a
 //! name, the checkpoints are written anew.
 use crate::{TopicPartition, checkpoint::Offsets};
+use base::CollectOrdered;
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeSet, HashMap},
@@ -39,7 +40,7 @@ impl FormerNames {
         checkpoints: [&Offsets; 3],
         logs: &[(TopicPartition, PathBuf)],
     ) -> Vec<TopicPartition> {
-        let logs: BTreeSet<_> = logs.iter().map(|(partition, _)| partition).collect();
+        let logs: BTreeSet<_> = logs.iter().map(|(partition, _)| partition).collect_set();
         let names = checkpoints.into_iter().flat_map(|checkpoint| checkpoint.keys());
         let missing: Vec<_> = names.filter(|partition| !logs.contains(partition)).cloned().collect();
         let mut names = self.0.lock();

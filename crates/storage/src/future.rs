@@ -12,7 +12,7 @@ use crate::{
     properties,
     segment::Files,
 };
-use base::{Offset, TopicId};
+use base::{CollectOrdered, Offset, TopicId};
 use std::{
     collections::{BTreeMap, VecDeque},
     io::{self, IoSlice},
@@ -119,7 +119,8 @@ impl FutureFolder {
 
     /// Begins a round after which the folder has these files and no others.
     pub(crate) fn begin_round(&mut self, wanted: Vec<SourceFile>) -> Result<(), Error> {
-        let by_name: BTreeMap<&str, &SourceFile> = wanted.iter().map(|file| (&*file.name, file)).collect();
+        let by_name: BTreeMap<&str, &SourceFile> =
+            wanted.iter().map(|file| (&*file.name, file)).collect_map();
         self.remove(|name, copied| {
             by_name.get(name).is_none_or(|file| match file.change {
                 Change::Grows => copied.bytes > file.length,

@@ -14,7 +14,7 @@
 //! coordinator (see [`crate::verifications`]).
 //! Sources: KIP-98, KIP-360 (unknown producers), KIP-890 and KIP-1228 (transactions version 2).
 use crate::{AbortedTransaction, ActiveProducer, FirstSequence, ProducerError};
-use base::{Offset, ProducerEpoch, ProducerId};
+use base::{ColdSort, Offset, ProducerEpoch, ProducerId};
 use records::{BatchHeader, NO_SEQUENCE, control::EndTransactionMarker, sequence_after};
 use std::collections::{BTreeMap, HashMap};
 
@@ -291,7 +291,7 @@ impl Producers {
     /// In the order of their ids, so that equal states have equal snapshots.
     pub(crate) fn sorted(&self) -> Vec<(i64, ProducerState)> {
         let mut states: Vec<_> = self.states.iter().map(|(&id, &state)| (id, state)).collect();
-        states.sort_unstable_by_key(|(id, _)| *id);
+        states.cold_sort_by_key(|(id, _)| *id);
         states
     }
 

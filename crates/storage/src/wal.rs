@@ -31,7 +31,7 @@ use crate::{
     parallel,
     segment::Files,
 };
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use entry::FileName;
 use parking_lot::Mutex;
 use std::{
@@ -220,7 +220,7 @@ impl WriteAheadLog {
             let is_closed =
                 |segment: &&CopiedSegment| segment.file.as_ref().and_then(Weak::upgrade).is_none();
             let closed = contents.segments.values().filter(is_closed).map(|segment| segment.path.clone());
-            (contents.files.clone(), closed.collect())
+            (contents.files.clone(), closed.collect_set())
         };
         if let Err(error) = replay::write_again(directory, &files, &closed) {
             tracing::warn!(%error, "the copies in the write-ahead log were not written again before the stop");

@@ -1,6 +1,5 @@
 //! The values that all other layers use: records, errors, serdes and windows.
 
-pub(crate) mod collect;
 pub(crate) mod drops;
 pub(crate) mod error;
 pub(crate) mod ids;

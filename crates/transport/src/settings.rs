@@ -10,6 +10,7 @@ pub mod table;
 
 use crate::{Sasl, Tls, oauth::ENDPOINT_URL};
 use ::config::policy::{Notice, Policy, Refusals, nearest};
+use base::CollectOrdered;
 use oauth::OAUTH_SETTINGS;
 pub use oauth::oauth_locations;
 use security::{Draft, SASL_SETTINGS, TLS_SETTINGS};
@@ -241,7 +242,7 @@ impl Tls {
         settings: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Result<(Self, Vec<Notice>), Error> {
         let owned = settings.into_iter().map(|(key, value)| (key.as_ref().into(), value.as_ref().into()));
-        read_tls(&owned.collect())
+        read_tls(&owned.collect_map())
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Each connection keeps the versions that its broker supports, because brokers can differ during an upgrade.
 //! Sources: KIP-35, KIP-511.
+use base::CollectOrdered;
 use protocol::{ApiKey, ApiVersionsResponse};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,7 +40,7 @@ impl Versions {
         let apis = response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
         let finalized = response.finalized_features.iter().filter(|_| response.finalized_features_epoch >= 0);
         let features = finalized.map(|feature| (String::from(&feature.name), feature.max_version_level));
-        Self { apis: apis.collect(), features: features.collect() }
+        Self { apis: apis.collect_map(), features: features.collect_map() }
     }
 
     pub(crate) fn has(&self, api: ApiKey) -> bool {
@@ -48,9 +49,9 @@ impl Versions {
 
     /// Returns all requests that the broker or this client supports, sorted by key.
     pub(crate) fn offered(&self) -> Vec<OfferedApi> {
-        let known: BTreeMap<i16, ApiKey> = ApiKey::all().map(|api| (api as i16, api)).collect();
+        let known: BTreeMap<i16, ApiKey> = ApiKey::all().map(|api| (api as i16, api)).collect_map();
         let could = known.iter().filter(|(_, api)| api.is_served_by_brokers()).map(|(key, _)| *key);
-        let keys: BTreeSet<i16> = self.apis.keys().copied().chain(could).collect();
+        let keys: BTreeSet<i16> = self.apis.keys().copied().chain(could).collect_set();
         let offered = keys.into_iter().map(|key| OfferedApi {
             key,
             name: known.get(&key).map(|api| api.name()),

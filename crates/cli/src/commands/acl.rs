@@ -5,6 +5,7 @@ use crate::{
     failure::{Exit, Failure},
     output::{self, Column, Format, OutputArguments, Row},
 };
+use base::ColdSort;
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCompleter;
 use client::{
@@ -343,7 +344,7 @@ async fn find(admin: &Admin, resources: &Resources, is_exact: bool) -> Result<Ve
         let filter = AclFilter { resource_type, name: Some(name), pattern_type, ..AclFilter::any() };
         acls.extend(admin.describe_acls(&filter).await?);
     }
-    acls.sort_by(|a, b| (&a.principal, a).cmp(&(&b.principal, b)));
+    acls.cold_sort_by(|a, b| (&a.principal, a).cmp(&(&b.principal, b)));
     acls.dedup();
     Ok(acls)
 }

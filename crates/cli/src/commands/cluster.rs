@@ -8,6 +8,7 @@ use crate::{
     failure::Failure,
     output::{self, Column, Document, Grid, OutputArguments, Row, Section, or_dash},
 };
+use base::ColdSort;
 use clap::{Args, Subcommand};
 use client::{
     Admin,
@@ -221,7 +222,7 @@ async fn features(arguments: Arguments) -> Result<(), Failure> {
     let admin = Admin::new(&arguments.cluster.connect().await?);
     let found = admin.describe_features(None).await?;
     let mut names: Vec<&String> = found.supported.keys().chain(found.finalized.keys()).collect();
-    names.sort();
+    names.cold_sort();
     names.dedup();
     let feature = |name: &String| {
         let supported = found.supported.get(name);

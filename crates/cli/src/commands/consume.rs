@@ -15,6 +15,7 @@ use crate::{
     schema_registry::Settings,
     text,
 };
+use base::CollectOrdered;
 use clap::{Args, ValueEnum};
 use clap_complete::engine::ArgValueCompleter;
 use client::{
@@ -395,7 +396,7 @@ async fn bounds(
     }
     let admin = Admin::new(cluster);
     for spec in [OffsetSpec::Earliest, OffsetSpec::Latest].into_iter().chain(span.times()) {
-        let specs = bounds.keys().map(|at| (at.clone(), spec)).collect();
+        let specs = bounds.keys().map(|at| (at.clone(), spec)).collect_map();
         let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
         for (at, listed) in listed {
             let (Some(bounds), Some(offset)) = (bounds.get_mut(&at), listed.offset) else { continue };

@@ -9,6 +9,7 @@ use crate::{
     failure::{Exit, Failure},
     output::{self, Column, Document, Grid, OutputArguments, Row, Section, or_dash},
 };
+use base::CollectOrdered;
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCompleter;
 use client::{
@@ -456,11 +457,11 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
     for member in &group.members {
         member.assignment.iter().for_each(|at| owners.entry(at).or_default().push(&member.member_id));
     }
-    let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect();
+    let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect_set();
     let ends = log_ends(admin, known.iter().copied()).await?;
     let lag = |at: &TopicPartition| positions.get(at)?.lag(ends.get(at).copied());
     let lagging = positions.iter().filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
-    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect();
+    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect_map();
     let ages = time_lag::measure(admin.cluster(), &lagging, TIME_LAG_TIMEOUT).await;
     let partition = |at: &TopicPartition| {
         let (position, end) = (positions.get(at), ends.get(at).copied());
@@ -488,9 +489,10 @@ async fn log_ends<'a>(
         let partition = topic.and_then(|topic| topic.partition(at.partition));
         partition.is_some_and(|partition| partition.leader.is_some())
     };
-    let specs = partitions.filter(|at| has_leader(at)).map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+    let specs =
+        partitions.filter(|at| has_leader(at)).map(|at| (at.clone(), OffsetSpec::Latest)).collect_map();
     let ends: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
-    Ok(ends.into_iter().filter_map(|(at, listed)| Some((at, listed.offset?))).collect())
+    Ok(ends.into_iter().filter_map(|(at, listed)| Some((at, listed.offset?))).collect_map())
 }
 
 async fn offsets(arguments: Offsets) -> Result<(), Failure> {

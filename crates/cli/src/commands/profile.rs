@@ -4,6 +4,7 @@ use crate::{
     profiles::Profiles,
     text::key_value,
 };
+use base::CollectOrdered;
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCompleter;
 use config::Properties;
@@ -235,7 +236,7 @@ fn profile_document(properties: Properties, profile: String) -> ProfileDocument 
         let value = if is_secret(&key) || !is_known { "(hidden)".to_owned() } else { value };
         (key, value)
     };
-    ProfileDocument { profile, properties: properties.into_iter().map(visible).collect() }
+    ProfileDocument { profile, properties: properties.into_iter().map(visible).collect_map() }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::{
     output::{self, Column, OutputArguments, Row},
     text::key_value,
 };
+use base::CollectOrdered;
 use clap::{Args, Subcommand, builder::PossibleValuesParser};
 use client::{
     Admin,
@@ -122,7 +123,7 @@ impl Entity {
             (QuotaEntityType::Ip, self.ip.map(|address| address.to_string()), self.default_ip),
         ];
         let named = parts.into_iter().filter(|(_, name, is_default)| name.is_some() || *is_default);
-        QuotaEntity(named.map(|(kind, name, _)| (kind, name)).collect())
+        QuotaEntity(named.map(|(kind, name, _)| (kind, name)).collect_map())
     }
 
     fn required(&self) -> Result<QuotaEntity, Failure> {
@@ -138,7 +139,7 @@ impl Entity {
             .0
             .into_iter()
             .map(|(kind, name)| (kind, name.map_or(QuotaMatch::Default, QuotaMatch::Exact)));
-        QuotaFilter { matches: matches.collect(), strict: false }
+        QuotaFilter { matches: matches.collect_map(), strict: false }
     }
 }
 
@@ -168,7 +169,7 @@ impl Row for QuotaRow {
 pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Set(Set { quotas, entity, cluster }) => {
-            let changes = quotas.into_iter().map(|(key, limit)| (key, Some(limit))).collect();
+            let changes = quotas.into_iter().map(|(key, limit)| (key, Some(limit))).collect_map();
             let entity = entity.required()?;
             alter(&cluster.connect_to_change().await?, entity, changes).await
         }
@@ -198,7 +199,7 @@ async fn unset(arguments: Unset) -> Result<(), Failure> {
         return Err(Failure::new(Exit::NotFound, format!("{entity} has no {key}"))
             .next_step("`mainstem quota list` shows the existing quotas"));
     }
-    alter(&admin, entity, arguments.keys.into_iter().map(|key| (key, None)).collect()).await
+    alter(&admin, entity, arguments.keys.into_iter().map(|key| (key, None)).collect_map()).await
 }
 
 async fn list(arguments: List) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 mod token;
 
 use crate::failure::{Exit, Failure};
+use base::CollectOrdered;
 use clap::Args;
 use client::{
     Tls,
@@ -40,7 +41,7 @@ impl LoginArguments {
         let file = self.file()?;
         let tls = file.iter().filter(|(key, _)| key.starts_with("ssl."));
         let mut properties: config::Properties =
-            tls.map(|(key, value)| (format!("schema.registry.{key}"), value.clone())).collect();
+            tls.map(|(key, value)| (format!("schema.registry.{key}"), value.clone())).collect_map();
         properties
             .extend(file.clone().into_iter().filter(|(key, _)| crate::cluster::is_registry_property(key)));
         if let Some(path) = &self.ca_file {

@@ -2,6 +2,7 @@
 //!
 //! If a response is lost, the client sends the request again, and the cluster then says that the topic exists, or that the group does
 //! not. That error is the command's own doing only if a response was lost, and the change was still to be made before the request.
+use base::CollectOrdered;
 use client::{
     Admin, Error, ErrorCode,
     admin::{DescribeTopicsOptions, TopicRef},
@@ -18,7 +19,7 @@ pub(super) struct Before<'a> {
 
 impl<'a> Before<'a> {
     pub(super) fn new(admin: &'a Admin, open: impl IntoIterator<Item = String>) -> Self {
-        Self { admin, lost_responses: admin.lost_responses(), open: open.into_iter().collect() }
+        Self { admin, lost_responses: admin.lost_responses(), open: open.into_iter().collect_set() }
     }
 
     /// Whether the error has the code that the cluster gives when the change is made already, and this command has made it.
@@ -39,5 +40,5 @@ pub(super) async fn partition_counts(admin: &Admin, names: &[String]) -> BTreeMa
             (TopicRef::Name(name), Err(Error::UnknownTopic(_))) => Some((name, None)),
             _ => None,
         };
-    described.into_iter().filter_map(count).collect()
+    described.into_iter().filter_map(count).collect_map()
 }

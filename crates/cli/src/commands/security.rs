@@ -11,7 +11,7 @@ use crate::{
     secrets::{self, Login, unwritable, write_private},
 };
 use authority::{Authority, Purpose};
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use clap::{Args, Subcommand};
 use client::admin::ScramMechanism;
 use config::{Properties, ServerConfig};
@@ -152,7 +152,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
             .iter()
             .map(|(comment, settings)| format!("# {comment}\n{}", profiles::to_text(settings)));
         write_private(&own.join(NODE_SETTINGS), &text.collect::<Vec<_>>().join("\n"))?;
-        let settings = plan.settings(id, &own).into_iter().flat_map(|(_, settings)| settings).collect();
+        let settings = plan.settings(id, &own).into_iter().flat_map(|(_, settings)| settings).collect_map();
         format(settings, &cluster_id, &credential)?;
     }
     print_next_steps(arguments)

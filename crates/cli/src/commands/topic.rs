@@ -12,6 +12,7 @@ use crate::{
     resource::ResourceType,
     text::key_value,
 };
+use base::CollectOrdered;
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCompleter;
 use client::{
@@ -332,9 +333,9 @@ type Offsets = BTreeMap<i32, i64>;
 async fn offsets(admin: &Admin, topic: &Topic, spec: OffsetSpec) -> Result<Offsets, Error> {
     let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
     let specs =
-        led.map(|partition| (TopicPartition::new(topic.name.clone(), partition.index), spec)).collect();
+        led.map(|partition| (TopicPartition::new(topic.name.clone(), partition.index), spec)).collect_map();
     let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
-    Ok(listed.into_iter().filter_map(|(at, listed)| Some((at.partition, listed.offset?))).collect())
+    Ok(listed.into_iter().filter_map(|(at, listed)| Some((at.partition, listed.offset?))).collect_map())
 }
 
 /// Rejects misspelled topic settings before asking the broker.

@@ -1,5 +1,6 @@
 use super::{Admin, Each, check, fanout::Target, route::Call, words::codes};
 use crate::Error;
+use base::{ColdSort, CollectOrdered};
 use protocol::{
     CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest,
     create_acls::request::AclCreation,
@@ -239,7 +240,7 @@ impl Admin {
                         permission: AclPermission::from_code(acl.permission_type),
                     }));
                 }
-                acls.sort();
+                acls.cold_sort();
                 Ok(acls)
             },
         )
@@ -338,7 +339,7 @@ pub(super) fn authorized_operations(bits: i32) -> Option<BTreeSet<AclOperation>>
         return None;
     }
     let operations = AclOperation::ALL.iter().copied().filter(|operation| bits >> operation.code() & 1 == 1);
-    Some(operations.collect())
+    Some(operations.collect_set())
 }
 
 #[cfg(test)]

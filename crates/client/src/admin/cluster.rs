@@ -2,8 +2,8 @@ use super::{
     AclOperation, Admin, Each, acls::authorized_operations, check, fanout::Target, read_node, route::Call,
     words::codes,
 };
-use crate::{Address, Error, OnUnknownTopic, cluster::CONTROLLERS, future::boxed, maps::CollectMap};
-use base::NodeId;
+use crate::{Address, Error, OnUnknownTopic, cluster::CONTROLLERS, future::boxed};
+use base::{CollectOrdered, NodeId};
 use protocol::{
     ApiKey, ApiVersionsRequest, DescribeClusterRequest, ErrorCode, UnregisterBrokerRequest,
     UnregisterControllerRequest, UpdateFeaturesRequest,

@@ -1,6 +1,6 @@
 use super::{Admin, Each, check, fanout::Target, route::Call, words::codes};
 use crate::{Error, future::boxed};
-use base::NodeId;
+use base::{ColdSort, NodeId};
 use protocol::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
     create_topics::response::CreatableTopicConfigs,
@@ -296,7 +296,7 @@ impl Admin {
                         Resource::from_wire(found.resource_type, found.resource_name.to_string())
                     })
                     .collect();
-                resources.sort();
+                resources.cold_sort();
                 Ok(resources)
             },
         )
@@ -309,7 +309,7 @@ fn read_resource(result: &DescribeConfigsResult) -> Option<(Resource, Result<Vec
     let response =
         check(resource.to_string(), result.error_code, result.error_message.as_deref()).map(|()| {
             let mut entries: Vec<ConfigEntry> = result.configs.iter().map(read).collect();
-            entries.sort_by(|a, b| a.name.cmp(&b.name));
+            entries.cold_sort_by(|a, b| a.name.cmp(&b.name));
             entries
         });
     Some((resource, response))

@@ -10,6 +10,7 @@ use super::{
     words::words,
 };
 use crate::{Error, future::boxed};
+use base::ColdSort;
 pub use describe::{DescribeGroupsOptions, GroupDescription, GroupMember};
 pub use offsets::{CommittedOffset, GroupOffsets, OffsetsOf, ShareGroupOffset, ShareGroupOffsets};
 use protocol::{
@@ -132,7 +133,7 @@ impl Admin {
             if !filter.protocol_types.is_empty() {
                 gathered.found.retain(|group| filter.protocol_types.contains(&group.protocol_type));
             }
-            gathered.found.sort();
+            gathered.found.cold_sort();
             gathered.found.dedup();
             Ok(gathered)
         })

@@ -1,6 +1,6 @@
 use super::{Admin, check, fanout::Target, missing_result, read_node};
-use crate::{Address, Error, maps::CollectMap};
-use base::NodeId;
+use crate::{Address, Error};
+use base::{CollectOrdered, NodeId};
 use protocol::{
     AddRaftVoterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
     add_raft_voter,

@@ -5,7 +5,8 @@
 //! - `controller_mutation_rate`: changes of metadata per second
 //! - `connection_creation_rate`, for addresses: new connections per second
 use super::{Admin, Each, check, fanout::Target, route::Call, words::words};
-use crate::{Error, maps::CollectMap};
+use crate::Error;
+use base::CollectOrdered;
 use protocol::{
     AlterClientQuotasRequest, DescribeClientQuotasRequest, alter_client_quotas,
     alter_client_quotas::request::OpData,

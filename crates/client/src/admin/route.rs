@@ -9,10 +9,9 @@ use crate::{
     Connection, Error, OnUnknownTopic, TopicPartition,
     cluster::no_known_brokers,
     future::BoxFuture,
-    maps::CollectMap,
     retry::{Retry, within},
 };
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use protocol::{ApiKey, ErrorCode, FindCoordinatorRequest, Request};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -405,7 +404,7 @@ impl Admin {
                 known.stale_topics.contains(&at.topic) || metadata.leader(&at.topic, at.partition).is_none()
             })
             .map(|at| at.topic.clone())
-            .collect();
+            .collect_set();
         if wanted.is_empty() {
             return BTreeMap::new();
         }

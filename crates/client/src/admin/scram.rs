@@ -1,5 +1,6 @@
 use super::{Admin, Each, check, fanout::Target, route::Call, words::codes};
 use crate::Error;
+use base::{ColdSort, CollectOrdered};
 use bytes::Bytes;
 use protocol::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
@@ -97,7 +98,12 @@ impl Admin {
             |_| DescribeUserScramCredentialsRequest { users: None },
             |response| {
                 check("SCRAM credentials", response.error_code, response.error_message.as_deref())?;
-                response.results.iter().map(read_user).map(|(user, found)| Ok((user, found?))).collect()
+                response
+                    .results
+                    .iter()
+                    .map(read_user)
+                    .map(|(user, found)| Ok((user, found?)))
+                    .try_collect_map()
             },
         )
         .await
@@ -148,7 +154,7 @@ fn read_user(result: &DescribeUserScramCredentialsResult) -> (String, Result<Vec
     });
     let mut credentials: Vec<_> = credentials.collect();
     // Kafka's order changes with each start.
-    credentials.sort_unstable();
+    credentials.cold_sort();
     (user, response.map(|()| credentials))
 }
 

@@ -2,8 +2,8 @@ use super::{
     AclOperation, Admin, Each, acls::authorized_operations, check, configs, configs::ConfigEntry,
     fanout::Target, missing_result, nodes, read_node, route::Call,
 };
-use crate::{Error, OnUnknownTopic, Topic, future::boxed, maps::CollectMap};
-use base::{NodeId, TopicId};
+use crate::{Error, OnUnknownTopic, Topic, future::boxed};
+use base::{ColdSort, CollectOrdered, NodeId, TopicId};
 use protocol::{
     ApiKey, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, ErrorCode, MetadataRequest,
@@ -417,7 +417,7 @@ fn ids_of(requested: &[TopicRef]) -> BTreeSet<TopicId> {
         TopicRef::Id(id) => Some(*id),
         TopicRef::Name(_) => None,
     });
-    ids.collect()
+    ids.collect_set()
 }
 
 /// Returns the topic as it was asked for, by id or by name.
@@ -483,7 +483,7 @@ fn refuse_topic(topic: &TopicRef, code: i16, message: Option<&str>) -> Result<()
 }
 
 fn ordered(mut topic: TopicDescription) -> TopicDescription {
-    topic.partitions.sort_by_key(|partition| partition.index);
+    topic.partitions.cold_sort_by_key(|partition| partition.index);
     topic.partitions.dedup_by_key(|partition| partition.index);
     topic
 }
@@ -502,7 +502,7 @@ struct Pages {
 
 impl Pages {
     fn new(names: Vec<String>) -> Self {
-        let names: BTreeSet<String> = names.into_iter().collect();
+        let names: BTreeSet<String> = names.into_iter().collect_set();
         Self { done: names.is_empty(), names, cursor: None, described: BTreeMap::new() }
     }
 

@@ -6,7 +6,7 @@ use super::{
     words::words,
 };
 use crate::{Error, TopicPartition};
-use base::NodeId;
+use base::{ColdSort, CollectOrdered, NodeId};
 use protocol::{
     DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
     WriteTxnMarkersRequest,
@@ -159,7 +159,7 @@ impl Admin {
                 },
             )
             .await?;
-        gathered.found.sort();
+        gathered.found.cold_sort();
         Ok(gathered)
     }
 
@@ -295,7 +295,7 @@ fn read_transaction(coordinator: NodeId, state: &DescribedState) -> TransactionD
         producer_epoch: state.producer_epoch,
         timeout: Duration::from_millis(u64::try_from(state.transaction_timeout_ms).unwrap_or(0)),
         start_time_ms: (state.transaction_start_time_ms >= 0).then_some(state.transaction_start_time_ms),
-        partitions: partitions.collect(),
+        partitions: partitions.collect_set(),
     }
 }
 

@@ -20,7 +20,8 @@ mod subscription;
 #[cfg(test)]
 mod tests;
 
-use crate::{Metadata, TopicPartition, maps::CollectMap};
+use crate::{Metadata, TopicPartition};
+use base::{ColdSort, CollectOrdered};
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -140,7 +141,7 @@ impl Assignor {
     /// ```
     pub fn assign(self, members: &[Member], topics: &Topics) -> Plan {
         let mut members: Vec<&Member> = members.iter().collect();
-        members.sort_by(|a, b| a.id.cmp(&b.id));
+        members.cold_sort_by(|a, b| a.id.cmp(&b.id));
         members.dedup_by(|a, b| a.id == b.id);
         let topics = subscribed(&members, topics);
         match self {
@@ -215,7 +216,7 @@ pub fn topics_of(metadata: &Metadata) -> Topics {
         .filter_map(|broker| Some((broker.id, broker.rack.as_deref()?.into())))
         .collect_map();
     let racks = |partition: &crate::Partition| {
-        partition.replicas.iter().filter_map(|node| rack_by_node.get(node).cloned()).collect()
+        partition.replicas.iter().filter_map(|node| rack_by_node.get(node).cloned()).collect_set()
     };
     let topics = metadata.topics.values();
     topics.map(|topic| (topic.name.clone(), topic.partitions.iter().map(racks).collect())).collect_map()
@@ -225,7 +226,8 @@ pub fn topics_of(metadata: &Metadata) -> Topics {
 type SubscribedTopics<'a> = BTreeMap<&'a Arc<str>, &'a [Racks]>;
 
 fn subscribed<'a>(members: &[&'a Member], topics: &'a Topics) -> SubscribedTopics<'a> {
-    let names: BTreeSet<&Arc<str>> = members.iter().flat_map(|member| &member.subscription.topics).collect();
+    let names: BTreeSet<&Arc<str>> =
+        members.iter().flat_map(|member| &member.subscription.topics).collect_set();
     let known = names.into_iter().filter_map(|name| topics.get_key_value(name));
     known
         .filter(|(_, partitions)| !partitions.is_empty())
@@ -245,7 +247,8 @@ fn index(partition: usize) -> i32 {
 
 /// Whether racks can make a difference: some partition is not in all racks, and some member is in one of them.
 fn racks_matter<'a>(members: impl Iterator<Item = &'a Member>, partitions: &[&Racks]) -> bool {
-    let all: BTreeSet<&str> = partitions.iter().flat_map(|racks| racks.iter().map(AsRef::as_ref)).collect();
+    let all: BTreeSet<&str> =
+        partitions.iter().flat_map(|racks| racks.iter().map(AsRef::as_ref)).collect_set();
     let is_near = members.filter_map(Member::rack).any(|rack| all.contains(rack));
     is_near && partitions.iter().any(|racks| racks.len() < all.len())
 }

@@ -5,7 +5,7 @@ use super::{
     position::Position,
 };
 use crate::{Admin, Error, TopicPartition, admin::IsolationLevel, future::BoxFuture};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
 impl Consumer {
@@ -24,7 +24,7 @@ impl Consumer {
 
     /// Returns all known positions.
     pub fn positions(&self) -> BTreeMap<TopicPartition, Position> {
-        self.state().fetcher.all_consumed().map(|(at, position)| (at.clone(), position)).collect()
+        self.state().fetcher.all_consumed().map(|(at, position)| (at.clone(), position)).collect_map()
     }
 
     /// Returns how many offsets the consumer is behind the end, according to the last response. If only committed

@@ -13,9 +13,8 @@ use crate::{
     Cluster, Error, TopicPartition,
     admin::{CommittedOffset, check},
     group::coordinator::{self as group, millis},
-    maps::CollectMap,
 };
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use bytes::Bytes;
 use protocol::{
     ConsumerGroupHeartbeatRequest, OffsetCommitRequest, OffsetFetchRequest,
@@ -167,7 +166,7 @@ impl Coordinator {
         let assignment = response.assignment.map(|assignment| -> ById {
             let topics = assignment.topic_partitions.into_iter();
             topics
-                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect()))
+                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect_set()))
                 .collect_map()
         });
         let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);

@@ -16,8 +16,8 @@ use super::{
     old_messages::OldMessages,
     position::{EpochEnd, Position},
 };
-use crate::{Backoff, Error, Metadata, TopicPartition, maps::CollectMap};
-use base::{NodeId, TopicId};
+use crate::{Backoff, Error, Metadata, TopicPartition};
+use base::{CollectOrdered, NodeId, TopicId};
 use bytes::Bytes;
 use protocol::ErrorCode;
 use records::{BatchHeader, LOG_OVERHEAD};
@@ -362,7 +362,7 @@ impl Fetcher {
     }
 
     pub(super) fn topics(&self) -> BTreeSet<Arc<str>> {
-        self.partitions.keys().map(|at| at.topic.clone()).collect()
+        self.partitions.keys().map(|at| at.topic.clone()).collect_set()
     }
 
     /// Whether each partition is in a fetch, or needs none.

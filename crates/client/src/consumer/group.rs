@@ -27,6 +27,7 @@ use crate::{
     Cluster, Error, FOREVER, GroupMetadata, OnUnknownTopic, TopicPartition, admin::CommittedOffset,
     group::Leave, member_thread,
 };
+use base::CollectOrdered;
 use std::{
     collections::BTreeMap,
     sync::Arc,
@@ -387,7 +388,7 @@ impl State {
                     is_member: is_current && view.identity.generation >= 0,
                 };
                 let fetcher = &self.fetcher;
-                group.rebalance.next(standing, || fetcher.assigned().cloned().collect())?
+                group.rebalance.next(standing, || fetcher.assigned().cloned().collect_set())?
             };
             match step {
                 Step::Commit(commit, partitions) => {

@@ -12,9 +12,9 @@ use super::{
 };
 use crate::{
     Cluster, Error, ErrorCode, Metadata, OnUnknownTopic, TopicPattern, cluster::RefreshClock, future::boxed,
-    group::Leave, maps::CollectMap, metadata::TopicAnswer,
+    group::Leave, metadata::TopicAnswer,
 };
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use bytes::Bytes;
 use std::{
     collections::BTreeSet,
@@ -549,7 +549,7 @@ async fn assign(
     let members: Vec<assignor::Member> =
         members.collect::<Result<_, _>>().map_err(|error| unusable(crate::Chain(&error).to_string()))?;
     let wanted: BTreeSet<Arc<str>> =
-        members.iter().flat_map(|member| &member.subscription.topics).cloned().collect();
+        members.iter().flat_map(|member| &member.subscription.topics).cloned().collect_set();
     let requested: Vec<Arc<str>> = wanted.iter().cloned().collect();
     let responses = cluster.refresh(&requested, on_unknown).await?;
     // The responses count, also if the client has begun anew since and knows no topic.

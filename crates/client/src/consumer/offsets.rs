@@ -2,8 +2,8 @@
 use crate::{
     Admin, Error, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
-    maps::CollectMap,
 };
+use base::CollectOrdered;
 use std::collections::BTreeMap;
 
 /// Where to begin reading a partition.

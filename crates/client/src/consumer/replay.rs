@@ -16,8 +16,8 @@ use crate::{
     Admin, Cluster, Error, OnUnknownTopic, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
     future::BoxFuture,
-    maps::CollectMap,
 };
+use base::CollectOrdered;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Reads whole topics, and follows them.

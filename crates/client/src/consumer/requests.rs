@@ -8,7 +8,7 @@ use super::{
     session::{Fetch, Session},
 };
 use crate::{Address, Broker, Cluster, Error, TopicPartition, admin::IsolationLevel, metadata::LeaderHint};
-use base::{NodeId, TopicId};
+use base::{CollectOrdered, NodeId, TopicId};
 use protocol::{
     ErrorCode, FetchRequest, FetchResponse, OffsetForLeaderEpochRequest,
     fetch::request::{FetchPartition, FetchTopic, ForgottenTopic},
@@ -168,7 +168,7 @@ fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
             });
         }
     }
-    let named: BTreeSet<&TopicPartition> = fetched.responses.iter().map(|result| &result.at).collect();
+    let named: BTreeSet<&TopicPartition> = fetched.responses.iter().map(|result| &result.at).collect_set();
     session.on_response(response.session_id, &named, has_strangers);
     fetched.brokers = response.node_endpoints.iter().filter_map(broker).collect();
     fetched

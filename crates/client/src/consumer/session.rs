@@ -10,7 +10,7 @@
 //! Source: KIP-227.
 use super::fetcher::Target;
 use crate::TopicPartition;
-use base::TopicId;
+use base::{ColdSort, TopicId};
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
@@ -98,7 +98,7 @@ impl Session {
             let gone = self.partitions.extract_if(|_, known| known.round != self.rounds);
             forgotten.extend(gone.map(|(at, known)| (at, known.topic_id)));
         }
-        forgotten.sort_unstable();
+        forgotten.cold_sort();
         Fetch { id: self.id, epoch: self.epoch, said, forgotten }
     }
 

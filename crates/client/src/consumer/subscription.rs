@@ -10,6 +10,7 @@ use crate::{
     Error, FOREVER, GroupMetadata, TopicPartition, TopicPattern, admin::CommittedOffset, future::BoxFuture,
     group::Leave,
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     future::poll_fn,
@@ -23,7 +24,7 @@ impl Consumer {
     /// If the program has no permission for one of the topics, a poll fails once, and the consumer continues with the
     /// others.
     pub fn subscribe<T: Into<Arc<str>>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<(), Error> {
-        let topics: BTreeSet<Arc<str>> = topics.into_iter().map(Into::into).collect();
+        let topics: BTreeSet<Arc<str>> = topics.into_iter().map(Into::into).collect_set();
         self.state().read(TopicSelection::Topics(topics))
     }
 
@@ -108,7 +109,7 @@ impl Consumer {
         &mut self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
-        let partitions = partitions.into_iter().collect();
+        let partitions = partitions.into_iter().collect_set();
         let committer = self.state().committer().ok_or(Error::NoGroup)?;
         committer.committed(&partitions).await
     }

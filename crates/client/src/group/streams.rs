@@ -19,9 +19,9 @@ use crate::{
     admin::{StreamsTasks, TopicInfo},
     future::boxed,
     group::{Identity, NextStep},
-    maps::CollectMap,
     member_thread,
 };
+use base::{ColdSort, CollectOrdered};
 use machine::{Assignment, Heartbeat, Machine, Reply};
 use protocol::{StreamsGroupHeartbeatRequest, streams_group_heartbeat::request};
 use std::{
@@ -502,7 +502,7 @@ fn read_task_ids(
     tasks: Vec<protocol::streams_group_heartbeat::response::TaskIds>,
 ) -> BTreeMap<String, Vec<i32>> {
     let sorted = |mut partitions: Vec<i32>| {
-        partitions.sort_unstable();
+        partitions.cold_sort();
         partitions
     };
     tasks.into_iter().map(|ids| (ids.subtopology_id.to_string(), sorted(ids.partitions))).collect_map()
@@ -520,7 +520,7 @@ fn key_values(pairs: &BTreeMap<String, String>) -> Vec<request::KeyValue> {
 fn subtopology(subtopology: &Subtopology) -> request::Subtopology {
     let infos = |infos: &[TopicInfo]| {
         let mut infos: Vec<&TopicInfo> = infos.iter().collect();
-        infos.sort_by(|a, b| a.name.cmp(&b.name));
+        infos.cold_sort_by(|a, b| a.name.cmp(&b.name));
         let info = |info: &TopicInfo| request::TopicInfo {
             name: info.name.as_str().into(),
             partitions: info.partitions,

@@ -39,7 +39,7 @@ use crate::{
     Backoff, Error, Metadata, Topic, TopicPartition,
     partitioner::{Chooser, PartitionerInput},
 };
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 pub(super) use drain::DrainedBatches;
 use records::{BatchBuilder, NewRecord};
 use std::{
@@ -196,7 +196,7 @@ impl Accumulator {
     /// Returns the topics with records without an outcome.
     pub(super) fn topics_in_use(&self) -> Vec<Arc<str>> {
         let is_busy = |entry: &&(usize, usize)| !self.topics[entry.0].partitions[entry.1].is_idle();
-        let topics: BTreeSet<usize> = self.busy.iter().filter(is_busy).map(|(topic, _)| *topic).collect();
+        let topics: BTreeSet<usize> = self.busy.iter().filter(is_busy).map(|(topic, _)| *topic).collect_set();
         topics.into_iter().map(|topic| self.topics[topic].topic.name.clone()).collect()
     }
 

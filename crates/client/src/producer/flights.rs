@@ -4,7 +4,7 @@
 //! times out. So a request that is late makes the producer ask for metadata. If that names another leader, the producer
 //! sends the records there. An idempotent one can do so without harm: the next leader knows what it has.
 use crate::Metadata;
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -59,6 +59,6 @@ impl Flights {
                 metadata.leader(topic, *partition).is_some_and(|leader| leader != flight.node)
             })
         };
-        late.filter(is_deposed).map(|flight| flight.node).collect()
+        late.filter(is_deposed).map(|flight| flight.node).collect_set()
     }
 }

@@ -13,6 +13,7 @@
 //! waits for it.
 use super::{Delivery, Producer, Record, Shared, Stats, delivery::Promise};
 use crate::{Error, GroupMetadata, TopicPartition, admin::CommittedOffset, future::BoxFuture};
+use base::CollectOrdered;
 use std::{sync::Arc, time::Duration};
 
 /// A producer for transactions. Consumers that read committed records see either all records of a transaction or
@@ -133,7 +134,7 @@ impl Producer {
         let promise = {
             let mut accumulator = self.shared.lock();
             let transactions = accumulator.transactions().expect("init_transactions made it so");
-            transactions.send_offsets(offsets.into_iter().collect(), group.clone())?
+            transactions.send_offsets(offsets.into_iter().collect_map(), group.clone())?
         };
         self.shared.wake.notify_one();
         self.confirmed(&promise).await

@@ -5,6 +5,7 @@
 //! that arrived, and not on the ranges that a broker names.
 //!
 //! Sources: KIP-932, KIP-1222 (renewal).
+use base::CollectOrdered;
 use std::collections::BTreeMap;
 
 /// What happens to a record.
@@ -107,7 +108,7 @@ impl InFlight {
     ) -> Self {
         let is_acquired = |offset: &i64| range_of(acquired, *offset).is_some();
         let records: BTreeMap<i64, Option<AcknowledgeType>> =
-            present.into_iter().filter(is_acquired).map(|offset| (offset, None)).collect();
+            present.into_iter().filter(is_acquired).map(|offset| (offset, None)).collect_map();
         let mut untold = Vec::new();
         for range in acquired {
             let mut next = range.first;

@@ -4,9 +4,8 @@ use crate::{
     Admin, Cluster, Error, OnUnknownTopic,
     admin::check,
     group::{NextStep, heartbeat::Phase},
-    maps::CollectMap,
 };
-use base::{NodeId, TopicId};
+use base::{CollectOrdered, NodeId, TopicId};
 use protocol::ShareGroupHeartbeatRequest;
 use std::{
     collections::BTreeSet,
@@ -136,7 +135,7 @@ impl Member {
         let assignment = response.assignment.map(|assignment| {
             let topics = assignment.topic_partitions.into_iter();
             topics
-                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect()))
+                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect_set()))
                 .collect_map()
         });
         Ok(HeartbeatReply {

@@ -2,6 +2,7 @@
 use super::{Reply, exact, ids};
 use crate::access::Access;
 use axum::Json;
+use base::CollectOrdered;
 use client::{
     Error, NodeId,
     admin::{LogDir, Quorum, QuorumReplica},
@@ -24,7 +25,7 @@ pub(super) async fn list(access: Access) -> Reply {
         partition.leader.iter().for_each(|node| *leaders.entry(*node).or_default() += 1);
         partition.replicas.iter().for_each(|node| *replicas.entry(*node).or_default() += 1);
     }
-    let mut dirs: BTreeMap<_, _> = dirs.into_iter().collect();
+    let mut dirs: BTreeMap<_, _> = dirs.into_iter().collect_map();
     let brokers = cluster.brokers.iter().map(|broker| {
         json!({
             "id": broker.id.0,

@@ -11,6 +11,7 @@ use axum::{
     http::header,
     response::{IntoResponse, Response},
 };
+use base::CollectOrdered;
 use client::{
     TopicPartition,
     admin::{GroupMember, GroupState, GroupType, OffsetSpec},
@@ -61,8 +62,8 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
     for member in &group.members {
         member.assignment.iter().for_each(|at| owners.entry(at).or_default().push(&member.client_id));
     }
-    let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect();
-    let names: BTreeSet<_> = known.iter().map(|at| &at.topic).collect();
+    let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect_set();
+    let names: BTreeSet<_> = known.iter().map(|at| &at.topic).collect_set();
     let topics: Vec<_> = visible.topics.iter().filter(|topic| names.contains(&topic.name)).cloned().collect();
     let ends = offsets(&access.admin, &topics, OffsetSpec::Latest).await;
     let starts = offsets(&access.admin, &topics, OffsetSpec::Earliest).await;
@@ -70,7 +71,7 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         |at: &TopicPartition| Some(starts.get(at)?.saturating_sub(positions.get(at)?.offset).max(0));
     let lag = |at: &TopicPartition| positions.get(at)?.lag(ends.get(at).copied());
     let lagging = positions.iter().filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
-    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect();
+    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect_map();
     let ages = time_lag::measure(&access.cluster, &lagging, TIME_LAG_TIMEOUT).await;
     let partitions = known.iter().map(|at| {
         json!({

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{Shared, access::Access};
 use axum::{Json, extract::State, http::HeaderMap};
+use base::ColdSort;
 use inspect::doctor::{ClusterState, diagnose};
 use serde_json::json;
 use web::{Caller, Credentials};
@@ -45,13 +46,13 @@ pub(super) async fn overview(access: Access) -> Reply {
     let sampled = topics.iter().filter_map(|name| Some((*name, history.topics.get(*name)?)));
     let mut busiest: Vec<_> =
         sampled.map(|(name, it)| (name, history.rate(&it.written), it.records)).collect();
-    busiest.sort_by(|a, b| b.1.unwrap_or(0.0).total_cmp(&a.1.unwrap_or(0.0)).then(b.2.cmp(&a.2)));
+    busiest.cold_sort_by(|a, b| b.1.unwrap_or(0.0).total_cmp(&a.1.unwrap_or(0.0)).then(b.2.cmp(&a.2)));
     let busiest = busiest.iter().take(TOP);
 
     let group_topics = visible.group_topics(&history);
     let mut slowest: Vec<_> =
         group_topics.iter().map(|it| (it.group, LagSummary::of(&history, &it.progress()))).collect();
-    slowest.sort_by_key(|(_, pace)| std::cmp::Reverse(pace.lag));
+    slowest.cold_sort_by_key(|(_, pace)| std::cmp::Reverse(pace.lag));
     let slowest = slowest.iter().take(TOP);
     let progress: Vec<_> = group_topics.iter().flat_map(|reading| reading.progress()).collect();
 

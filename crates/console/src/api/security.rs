@@ -5,6 +5,7 @@ use crate::{
     error::{Error, Result},
 };
 use axum::{Json, body::Bytes, extract::Query};
+use base::CollectOrdered;
 use client::{
     ErrorCode,
     admin::{
@@ -151,7 +152,7 @@ pub(super) async fn quotas(access: Access) -> Reply {
     let quotas =
         access.admin.describe_quotas(&QuotaFilter::default()).await?.into_iter().map(|(entity, values)| {
             let entity: BTreeMap<_, _> =
-                entity.0.into_iter().map(|(kind, name)| (kind.word(), name)).collect();
+                entity.0.into_iter().map(|(kind, name)| (kind.word(), name)).collect_map();
             json!({ "entity": entity, "values": values })
         });
     Ok(Json(json!({ "quotas": quotas.collect::<Value>() })))
@@ -168,7 +169,8 @@ struct QuotaChange {
 
 pub(super) async fn set_quotas(access: Access, bytes: Bytes) -> Reply {
     let QuotaChange { entity, values } = body(&bytes)?;
-    let entity: Result<_> = entity.into_iter().map(|(kind, name)| Ok((kind.parse()?, name))).collect();
+    let entity: Result<_> =
+        entity.into_iter().map(|(kind, name)| Ok((kind.parse()?, name))).try_collect_map();
     access.admin.alter_quotas(&[(QuotaEntity(entity?), values)].into(), false).await.only()?;
     done(&access)
 }

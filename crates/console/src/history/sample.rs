@@ -1,6 +1,7 @@
 //! Requests one sample from the cluster. Requests are batched, so their number does not grow with topics or consumer groups.
 use super::store::{GroupSample, Position, Sample};
 use crate::{api::offsets, error::Result};
+use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Cluster, TopicPartition,
     admin::{DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType, OffsetSpec, OffsetsOf},
@@ -65,7 +66,7 @@ async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<Strin
                 (at, Position { offset: share.offset, lag: share.lag(None), lag_ms: None })
             };
             let positions = groups::positions(admin, group_id, *group_type).await;
-            group.positions = positions.ok().map(|all| all.into_iter().map(convert).collect());
+            group.positions = positions.ok().map(|all| all.into_iter().map(convert).collect_map());
         } else {
             with_offsets.push(OffsetsOf::from(group_id.as_str()));
         }
@@ -78,7 +79,9 @@ async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<Strin
         };
         let positions = offsets.committed.into_iter();
         group.positions = Some(
-            positions.map(|(at, it)| (at, Position { offset: it.offset, lag: None, lag_ms: None })).collect(),
+            positions
+                .map(|(at, it)| (at, Position { offset: it.offset, lag: None, lag_ms: None }))
+                .collect_map(),
         );
     }
     for (id, described) in
@@ -105,13 +108,13 @@ impl TimeLags {
     async fn fill(&mut self, cluster: &Cluster, groups: &mut BTreeMap<String, GroupSample>, time: i64) {
         self.0.retain(|id, _| groups.contains_key(id));
         let mut queue: Vec<_> = groups.iter_mut().collect();
-        queue.sort_by_key(|(id, _)| self.0.get(*id).map(|measurement| measurement.time));
+        queue.cold_sort_by_key(|(id, _)| self.0.get(*id).map(|measurement| measurement.time));
         let started = Instant::now();
         for (id, group) in queue {
             let Some(positions) = &mut group.positions else { continue };
             let lagging = positions.iter().filter(|(_, position)| position.lag.is_some_and(|lag| lag > 0));
             let offsets: BTreeMap<_, _> =
-                lagging.map(|(at, position)| (at.clone(), position.offset)).collect();
+                lagging.map(|(at, position)| (at.clone(), position.offset)).collect_map();
             // An age of 0 says that there was no record. There may be one now.
             let is_current = self.0.get(id).is_some_and(|known| {
                 known.offsets == offsets

@@ -1,5 +1,6 @@
 //! Pure: the offsets that a search has not read yet. The browser keeps them, so the server keeps nothing between requests.
 use crate::error::Error;
+use base::CollectOrdered;
 use std::{collections::BTreeMap, fmt, ops::Range, str::FromStr};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +45,7 @@ impl Cursor {
             Direction::Forward => range.start..range.end.min(range.start.saturating_add(width)),
             Direction::Backward => range.start.max(range.end - width)..range.end,
         };
-        Self(self.iter().map(|(partition, range)| (partition, next(range))).collect())
+        Self(self.iter().map(|(partition, range)| (partition, next(range))).collect_map())
     }
 
     /// Removes what was read from the near end of each range.

@@ -13,7 +13,7 @@ use crate::{
     BrokerRegistration, ConfigResource, ControllerRegistration, DirectoryId, Endpoint, Error, MetadataImage,
     Partition, Record, VersionRange, feature,
 };
-use base::{BrokerEpoch, NodeId, Offset};
+use base::{BrokerEpoch, CollectOrdered, NodeId, Offset};
 use protocol::metadata_records::{BrokerRegistrationChangeRecord, UnregisterBrokerRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -108,7 +108,7 @@ fn check_directories(image: &MetadataImage, request: &RegisterBroker) -> Result<
     if let Some(directory) = repeated(&request.directories).first() {
         return refuse(format!("log directory {} is named twice", directory.0));
     }
-    let wanted: BTreeSet<_> = request.directories.iter().collect();
+    let wanted: BTreeSet<_> = request.directories.iter().collect_set();
     for owner in image.brokers().filter(|broker| broker.id != request.id) {
         if let Some(directory) = owner.directories.iter().find(|directory| wanted.contains(directory)) {
             return refuse(format!("log directory {} belongs to broker {}", directory.0, owner.id));

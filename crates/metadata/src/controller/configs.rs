@@ -1,7 +1,7 @@
 //! Changing settings: the legacy way, which replaces all of a resource, and the incremental one (KIP-339).
 use super::{ConfigSchema, Decision, MIN_IN_SYNC_REPLICAS, repeated};
 use crate::{ConfigResource, ConfigResourceType, ConfigValues, Error, MetadataImage, Record};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use protocol::metadata_records::{ClearElrRecord, ConfigRecord};
 use std::collections::BTreeSet;
 use wire::Text;
@@ -254,7 +254,7 @@ fn appended(
     schema: &dyn ConfigSchema,
 ) -> Result<Text, Error> {
     let mut items = list_items(resource, key, old, schema)?;
-    let mut present: BTreeSet<String> = items.iter().cloned().collect();
+    let mut present: BTreeSet<String> = items.iter().cloned().collect_set();
     items.extend(split(added).into_iter().filter(|item| present.insert(item.clone())));
     Ok(Text::from(items.join(",")))
 }
@@ -267,7 +267,7 @@ fn subtracted(
     schema: &dyn ConfigSchema,
 ) -> Result<Text, Error> {
     let mut items = list_items(resource, key, old, schema)?;
-    let removed: BTreeSet<String> = split(removed).into_iter().collect();
+    let removed: BTreeSet<String> = split(removed).into_iter().collect_set();
     items.retain(|item| !removed.contains(item));
     Ok(Text::from(items.join(",")))
 }

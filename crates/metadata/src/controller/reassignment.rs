@@ -17,7 +17,7 @@ use super::{
     repeated, topics::check_assignment,
 };
 use crate::{Error, MetadataImage, Partition, Record, Topic};
-use base::NodeId;
+use base::{ColdSort, NodeId};
 use wire::Text;
 
 /// What is asked for a partition.
@@ -141,8 +141,8 @@ impl Assignment {
         let mut adding: Vec<NodeId> = target.iter().copied().filter(is_new).collect();
         let mut removing: Vec<NodeId> =
             self.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
-        adding.sort_unstable();
-        removing.sort_unstable();
+        adding.cold_sort();
+        removing.cold_sort();
         Self { replicas: target.iter().chain(&removing).copied().collect(), adding, removing }
     }
 

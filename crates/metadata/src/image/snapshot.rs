@@ -1,7 +1,7 @@
 //! An image as the shortest list of records that makes it.
 use super::MetadataImage;
 use crate::{Record, feature};
-use base::{LeaderEpoch, Offset};
+use base::{ColdSort, LeaderEpoch, Offset};
 use protocol::metadata_records::*;
 use wire::Text;
 
@@ -48,7 +48,7 @@ impl MetadataImage {
     fn write_features(&self, records: &mut Vec<Record>) {
         let metadata_version_first = |(name, _): &(&Text, &i16)| &***name != feature::METADATA_VERSION;
         let mut features: Vec<_> = self.features.iter().collect();
-        features.sort_by_key(metadata_version_first);
+        features.cold_sort_by_key(metadata_version_first);
         let level =
             |(name, &feature_level): (&Text, &i16)| FeatureLevelRecord { name: name.clone(), feature_level };
         records.extend(features.into_iter().map(|feature| level(feature).into()));

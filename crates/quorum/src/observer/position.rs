@@ -15,7 +15,7 @@ use crate::{
     raft_types::{Membership, SnapshotMeta, StoredMembership},
     snapshot::Snapshot,
 };
-use base::{LeaderEpoch, NodeId, Offset, TopicId};
+use base::{CollectOrdered, LeaderEpoch, NodeId, Offset, TopicId};
 use bytes::Bytes;
 use metadata::{MetadataImage, Record};
 use protocol::{
@@ -188,7 +188,7 @@ impl Position {
         });
         let leader = &partition.current_leader;
         let is_current =
-            self.learn(asked, code, (leader.leader_id, leader.leader_epoch), endpoints.collect());
+            self.learn(asked, code, (leader.leader_id, leader.leader_epoch), endpoints.collect_map());
         if code != ErrorCode::NONE || !is_current {
             return Ok(Next::FindLeader);
         }
@@ -361,7 +361,7 @@ impl Position {
                 .into_iter()
                 .map(|node| (NodeId(node.node_id), Address { host: node.host.to_string(), port: node.port }));
             let leader = &partition.current_leader;
-            self.learn(asked, code, (leader.leader_id, leader.leader_epoch), endpoints.collect());
+            self.learn(asked, code, (leader.leader_id, leader.leader_epoch), endpoints.collect_map());
             return Ok(None);
         }
         Ok(Some(SnapshotPart {

@@ -12,7 +12,7 @@ use crate::{
     snapshot::{self, Snapshot},
     state_machine::blocking,
 };
-use base::{NodeId, Offset};
+use base::{CollectOrdered, NodeId, Offset};
 use bytes::BytesMut;
 use host::{Host, files::FileSystem};
 use metadata::MetadataImage;
@@ -252,7 +252,7 @@ impl Controllers {
     fn set_addresses(&self) {
         let first = self.first.iter().enumerate().map(|(index, address)| (first_id(index), address.clone()));
         let leader = self.leader.iter().map(|leader| (leader.id, leader.address.clone()));
-        self.peers.set_addresses(first.chain(leader).collect::<BTreeMap<_, _>>());
+        self.peers.set_addresses(first.chain(leader).collect_map());
     }
 }
 

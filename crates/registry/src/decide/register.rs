@@ -11,6 +11,7 @@ use crate::{
     state::{Fingerprints, LATEST, Version},
     subject,
 };
+use base::ColdSort;
 use schema::ParsedSchema;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
@@ -341,7 +342,7 @@ impl<'a> Decider<'a> {
         let (parsed, _) = self.parse(context, &contract)?;
         if is_normalized(proposal, config) {
             contract.text = parsed.normalized_text();
-            contract.references.sort();
+            contract.references.cold_sort();
             contract.references.dedup();
         } else if !keeps_text(proposal, &contract) {
             contract.text = parsed.canonical_text();

@@ -7,6 +7,7 @@ use crate::{
     subject,
 };
 use axum::response::Response;
+use base::ColdSort;
 use schema::Guid;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
@@ -90,7 +91,7 @@ async fn users(call: &Call) -> Result<Vec<&Arc<Version>>> {
     let ((versions, _), with_deleted) = (with_id(call).await?, call.flag("deleted")?);
     let mut versions: Vec<_> =
         versions.iter().filter(|version| with_deleted || !version.is_deleted).collect();
-    versions.sort_by_key(|&version| (&version.subject, version.number));
+    versions.cold_sort_by_key(|&version| (&version.subject, version.number));
     call.visible(versions, |version| &version.subject).await
 }
 

@@ -9,6 +9,7 @@ use crate::{
     subject::{self, ANY_CONTEXT},
 };
 use axum::response::Response;
+use base::CollectOrdered;
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, slice, sync::Arc};
 use web::Operation;
@@ -79,7 +80,7 @@ pub(super) async fn referrers(call: &Call) -> Result<Response> {
     call.subject_for(Operation::Describe).await?;
     let (version, with_deleted) = (named_version(call, true).await?, call.flag("deleted")?);
     let referrers = call.state.referrers(version).into_iter().filter(|it| with_deleted || !it.is_deleted);
-    let ids: BTreeSet<_> = referrers.map(|referrer| (referrer.context(), referrer.id)).collect();
+    let ids: BTreeSet<_> = referrers.map(|referrer| (referrer.context(), referrer.id)).collect_set();
     reply(&call.page(ids.into_iter().map(|(_, id)| id), call.shared.settings.limits.schemas)?)
 }
 

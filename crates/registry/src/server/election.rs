@@ -2,6 +2,7 @@
 //! the same group. The eligible member with the smallest URL leads.
 
 use super::{Error, Shared, describe};
+use base::CollectOrdered;
 use client::{
     Admin, Bytes,
     admin::MemberRef,
@@ -90,7 +91,7 @@ fn elect(members: &[(String, Identity)], is_sticky: bool) -> Assignment {
         [former] if is_sticky => Some(former),
         _ => eligible().min_by_key(|(_, identity)| identity.url()),
     };
-    let urls: BTreeSet<_> = members.iter().map(|(_, identity)| identity.url()).collect();
+    let urls: BTreeSet<_> = members.iter().map(|(_, identity)| identity.url()).collect_set();
     let (master, master_identity) = leader.cloned().unzip();
     Assignment {
         error: if urls.len() < members.len() { DUPLICATE_URLS } else { 0 },

@@ -6,6 +6,7 @@ use crate::{
     record::{Fields, Key, Record, SchemaValue},
     subject,
 };
+use base::CollectOrdered;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use imbl::OrdMap;
 use schema::Guid;
@@ -180,7 +181,7 @@ impl State {
                 self.add_to_context(Arc::new(Version { is_deleted: true, ..Version::clone(&old) }));
             }
         }
-        for target in version.references().map(|(subject, _)| subject).collect::<BTreeSet<_>>() {
+        for target in version.references().map(|(subject, _)| subject).collect_set() {
             push(self.referrers.entry(target.into()).or_default(), Arc::clone(&version));
         }
         self.add_to_context(Arc::clone(&version));

@@ -1,6 +1,7 @@
 //! What a value is: a type, whether it may be absent, and what it is called.
 
 use super::{Error, Text, Value};
+use base::ColdSort;
 use std::{fmt, sync::Arc};
 
 /// Names of the schemas with which Kafka Connect marks logical types.
@@ -413,7 +414,7 @@ impl Fields {
             .collect();
         let mut by_name: Vec<u32> = (0..).take(list.len()).collect();
         let name = |index: u32| &list[index as usize].name;
-        by_name.sort_by(|&left, &right| name(left).cmp(name(right)));
+        by_name.cold_sort_by(|&left, &right| name(left).cmp(name(right)));
         if let Some(pair) = by_name.windows(2).find(|pair| name(pair[0]) == name(pair[1])) {
             return Err(Error::DuplicateField(name(pair[0]).to_string()));
         }

@@ -5,6 +5,7 @@
 
 use super::{Dialect, Reader, Token, Writer, reader::ExpectedKey};
 use crate::data::Value;
+use base::ColdSort;
 use std::{cmp::Ordering, fmt};
 
 /// The most columns that a [`RowReader`] can have.
@@ -195,7 +196,7 @@ impl RowReader {
 
     fn of(columns: Vec<Column>) -> Option<Self> {
         let mut by_name: Vec<usize> = (0..columns.len()).collect();
-        by_name.sort_unstable_by(|one, other| columns[*one].compare(&columns[*other].name));
+        by_name.cold_sort_by(|one, other| columns[*one].compare(&columns[*other].name));
         let is_ambiguous = by_name.windows(2).any(|pair| columns[pair[0]].name == columns[pair[1]].name);
         (!is_ambiguous && columns.len() <= MAX_COLUMNS).then_some(Self { columns, by_name })
     }

@@ -8,6 +8,7 @@ use crate::{
     data::{Schema, Text},
     document::{Content, Json, Members},
 };
+use base::ColdSort;
 use std::collections::{HashMap, HashSet};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -162,7 +163,7 @@ impl<'a> Converter<'a> {
             }
         }
         let mut fields: Vec<_> = fields.into_iter().collect();
-        fields.sort_unstable_by_key(|(_, (order, _))| *order);
+        fields.cold_sort_by_key(|(_, (order, _))| *order);
         let mut structure = Schema::structure();
         for (name, (_, id)) in fields {
             let optional =
@@ -194,7 +195,7 @@ fn enumeration(symbols: &[Json]) -> Schema {
     let Some(mut names) = symbols.iter().map(name).collect::<Option<Vec<Text>>>() else {
         return Schema::json();
     };
-    names.sort_unstable();
+    names.cold_sort();
     names.dedup();
     let parameters = names.into_iter().map(|name| (format!("{ENUM}.{name}").into(), name));
     let schema = Schema::string().with_parameter(ENUM, "").with_new_parameters(parameters);

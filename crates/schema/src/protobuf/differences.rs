@@ -7,6 +7,7 @@ use super::{
     tree::{Field, File, Message, Scalar, Type},
 };
 use crate::Difference;
+use base::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// Maximum number of fields and values that are compared.
@@ -216,7 +217,7 @@ impl<'a> Comparison<'a> {
             let known: Vec<&Field> =
                 members.filter_map(|it| writer.field(it.number.cast_unsigned())).collect();
             let single = known.iter().filter(|field| field.oneof.is_none()).count();
-            if single + known.iter().filter_map(|field| field.oneof).collect::<BTreeSet<_>>().len() > 1 {
+            if single + known.iter().filter_map(|field| field.oneof).collect_set().len() > 1 {
                 let names: Vec<&str> = known.iter().take(10).map(|field| field.name()).collect();
                 let description = format!(
                     "the reader's oneof `{}.{name}` holds only one of `{}`, and the writer can set several",

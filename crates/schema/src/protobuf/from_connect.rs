@@ -16,6 +16,7 @@ use crate::{
     data::{Fields, Kind, Logical, Schema},
     fit::oneof_name,
 };
+use base::{ColdSort, CollectOrdered};
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
@@ -35,7 +36,7 @@ pub fn from_connect(schema: &Schema, nulls: Nulls) -> Result<String> {
         })?;
         let wrappers = built_in_files().iter().filter(|(name, _)| **name == *WRAPPERS);
         source.definitions.messages = wrappers.flat_map(|(_, it)| it.definitions.messages.clone()).collect();
-        source.definitions.messages.sort_by_key(|message| message.name != wrapper(scalar));
+        source.definitions.messages.cold_sort_by_key(|message| message.name != wrapper(scalar));
         source.package = "google.protobuf".to_owned();
         return Ok(printer::print(&source, None));
     };
@@ -275,7 +276,7 @@ pub(super) struct Numbers {
 impl Numbers {
     pub(super) fn of(fields: &Fields) -> Self {
         let members = fields.iter().filter_map(|field| union_members(&field.schema)).flatten();
-        let reserved = fields.iter().chain(members).filter_map(|field| tag(&field.schema)).collect();
+        let reserved = fields.iter().chain(members).filter_map(|field| tag(&field.schema)).collect_set();
         Self { reserved, taken: BTreeSet::new(), next: 1 }
     }
 

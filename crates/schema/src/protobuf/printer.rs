@@ -13,6 +13,7 @@ use super::{
     },
     tree::{Definition, File, Scalar, Type},
 };
+use base::ColdSort;
 use std::{borrow::Cow, collections::HashMap, mem, sync::Arc};
 
 /// Returns the normalised form if the linked file is given, and else the canonical one.
@@ -42,7 +43,7 @@ impl Printer<'_> {
         for (keyword, imports) in [("import ", &source.imports), ("import public ", &source.public_imports)] {
             let mut imports: Vec<&String> = imports.iter().collect();
             if self.normalized.is_some() {
-                imports.sort();
+                imports.cold_sort();
                 imports.dedup();
             }
             for import in imports {
@@ -94,7 +95,7 @@ impl Printer<'_> {
     fn ordered<'i, T>(&self, items: &'i [T], number: impl Fn(&T) -> i32) -> Vec<&'i T> {
         let mut indexes: Vec<(i32, usize)> = items.iter().map(number).zip(0..).collect();
         if self.normalized.is_some() {
-            indexes.sort_unstable();
+            indexes.cold_sort();
         }
         indexes.into_iter().map(|(_, index)| &items[index]).collect()
     }
@@ -191,7 +192,7 @@ impl Printer<'_> {
     fn reserved(&mut self, statements: &[Vec<Reserved>]) {
         self.section(statements.len());
         let mut single: Vec<&Reserved> = statements.iter().flatten().collect();
-        single.sort();
+        single.cold_sort();
         let statements: Vec<&[Reserved]> = match self.normalized {
             Some(_) => single.into_iter().map(std::slice::from_ref).collect(),
             None => statements.iter().map(Vec::as_slice).collect(),
@@ -255,7 +256,7 @@ impl Printer<'_> {
         self.option_statements(&found.options);
         let mut values: Vec<_> = found.values.iter().collect();
         if self.normalized.is_some() {
-            values.sort_by(|left, right| (left.number, &left.name).cmp(&(right.number, &right.name)));
+            values.cold_sort_by(|left, right| (left.number, &left.name).cmp(&(right.number, &right.name)));
         }
         for value in values {
             self.put(&format!("{} = {}", value.name, value.number));

@@ -9,6 +9,7 @@ use crate::{
     Error, Mapping,
     data::{Schema, Text, Value},
 };
+use base::ColdSort;
 use std::{collections::HashMap, sync::Arc};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -102,7 +103,7 @@ impl<'a> Converter<'a> {
         if node_count > MAX_NODES || depth > MAX_DEPTH {
             return Err(too_large());
         }
-        fields.sort_unstable_by_key(|field| field.number);
+        fields.cold_sort_by_key(|field| field.number);
         let mut schema = structure.build()?;
         if !message.syntax.name.starts_with(DEFAULT_NAME) {
             schema = schema.with_name(self.name(scope_of(message.full_name()), &message.syntax.name));

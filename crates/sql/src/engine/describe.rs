@@ -12,6 +12,7 @@ use crate::{
     text::{Description, Error, Listing, ParsedStatement, Position, SourceKind, Statement, nearest},
     topology::{Host, topology, transient},
 };
+use base::CollectOrdered;
 use schema::registry::Memory;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -41,7 +42,7 @@ impl Engine {
             Listing::Properties => Response::Properties(self.list_properties(session)),
             Listing::Functions => Response::Functions(Functions::built_in().iter().collect()),
             Listing::Types => Response::Types(
-                self.catalogue.types().map(|(name, kind)| (name.to_owned(), kind.clone())).collect(),
+                self.catalogue.types().map(|(name, kind)| (name.to_owned(), kind.clone())).collect_map(),
             ),
             Listing::Variables => Response::Variables(session.variables.clone()),
             Listing::Connectors { .. } | Listing::ConnectorPlugins => {
@@ -196,7 +197,7 @@ impl Engine {
 
     fn list_properties(&self, session: &Session) -> Vec<PropertyValue> {
         let given = self.settings.0.keys().chain(session.properties.keys()).map(String::as_str);
-        let names: BTreeSet<&str> = SETTINGS.iter().map(|setting| setting.name).chain(given).collect();
+        let names: BTreeSet<&str> = SETTINGS.iter().map(|setting| setting.name).chain(given).collect_set();
         let property = |name: &str| {
             let value = if is_public(name) { self.setting(session, name) } else { Some("[hidden]") };
             let is_overridden = session.properties.contains_key(name);

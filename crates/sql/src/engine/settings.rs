@@ -15,6 +15,7 @@ use crate::{
     text::{Error, nearest},
     topology::{CollectLimits, registry_config},
 };
+use base::CollectOrdered;
 use client::properties::admin_policy;
 use config::policy::{Notice, Refusal, Refusals, Verdict, is_protective};
 use policy::{POLICY, QUERY_EXCEPTIONS};
@@ -229,7 +230,9 @@ pub(crate) fn streams_settings(settings: &Settings) -> Settings {
     let obeyed = obeyed.map(|(key, _)| (canonical(key), canonical(key)));
     // Of two values for a name, the later one wins.
     let names = internal_topics.into_iter().chain(obeyed);
-    names.filter_map(|(name, source)| Some((name.to_owned(), find(settings, source)?.to_owned()))).collect()
+    names
+        .filter_map(|(name, source)| Some((name.to_owned(), find(settings, source)?.to_owned())))
+        .collect_map()
 }
 
 /// Returns how the server connects to Kafka, from the settings of its file.

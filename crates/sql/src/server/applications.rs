@@ -21,6 +21,7 @@ use crate::{
     registry::delete_subjects,
     topology::Host,
 };
+use base::CollectOrdered;
 use client::Admin;
 use parking_lot::{Mutex, MutexGuard};
 use running::{RunningQuery, TargetState};
@@ -184,7 +185,7 @@ async fn remove_old_windows(shared: Weak<Shared>) {
         tokio::time::sleep(retention::CHECK_INTERVAL).await;
         let Some(shared) = shared.upgrade() else { return };
         let topics: BTreeMap<_, _> =
-            shared.windows().values().flatten().map(|(topic, kept)| (topic.clone(), *kept)).collect();
+            shared.windows().values().flatten().map(|(topic, kept)| (topic.clone(), *kept)).collect_map();
         if topics.is_empty() {
             continue;
         }

@@ -13,6 +13,7 @@ use crate::{
     engine::{Action, NewTopic, Outcome, QueryState, Response, Session, find_setting, with_clause_notices},
     text::{Error, Statement},
 };
+use base::CollectOrdered;
 use config::policy::Notice;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
@@ -64,7 +65,7 @@ impl Server {
         let min_isr =
             setting("ksql.internal.topic.min.insync.replicas").map(|it| ("min.insync.replicas", it));
         let configs = configs.into_iter().chain(min_isr);
-        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map();
         let replicas = setting("ksql.internal.topic.replicas").and_then(|replicas| replicas.parse().ok());
         let new = NewTopic { name: topic.clone(), partitions: 1, replicas, configs };
         await_brokers(&*parts.cluster, &new, Instant::now() + BROKERS_TIMEOUT).await;

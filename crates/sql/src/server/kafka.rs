@@ -7,6 +7,7 @@ use super::{
     transactions,
 };
 use crate::engine::{Insertion, NewTopic, TopicInfo, Topics};
+use base::CollectOrdered;
 use client::{
     Admin, Consumer, ErrorCode, OnUnknownTopic, Producer, TopicPartition,
     admin::{CreateOptions, IsolationLevel, OffsetSpec},
@@ -95,7 +96,7 @@ impl Cluster for KafkaCluster {
                 let info = TopicInfo { partitions: count(topic.partitions.len()), replicas: count(replicas) };
                 (topic.name.to_string(), info)
             };
-            Ok(topics.iter().map(info).collect())
+            Ok(topics.iter().map(info).collect_map())
         })
     }
 
@@ -252,9 +253,9 @@ pub(super) async fn offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, client::Error> {
-    let requested = partitions.iter().map(|at| (at.clone(), spec)).collect();
+    let requested = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
     let listed = Admin::new(cluster).list_offsets(&requested, IsolationLevel::ReadCommitted).await;
-    listed.into_iter().map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0)))).collect()
+    listed.into_iter().map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0)))).try_collect_map()
 }
 
 pub(super) fn received(record: ConsumedRecord) -> TopicRecord {

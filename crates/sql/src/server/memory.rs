@@ -17,6 +17,7 @@ use crate::{
     plan::QueryPlan,
     topology::{Host, Layout, laid_out},
 };
+use base::CollectOrdered;
 use parking_lot::{Mutex, MutexGuard};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::{InputRecord, OutputRecord};
@@ -204,7 +205,7 @@ impl Cluster for MemoryCluster {
     }
 
     fn topics(&self) -> BoxFuture<'_, Result<Topics, ClusterError>> {
-        let topics = self.state().topics.iter().map(|(name, (info, _))| (name.clone(), *info)).collect();
+        let topics = self.state().topics.iter().map(|(name, (info, _))| (name.clone(), *info)).collect_map();
         Box::pin(async { Ok(topics) })
     }
 

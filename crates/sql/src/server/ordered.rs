@@ -8,6 +8,7 @@ use super::{
     kafka::{committed_reader, offsets, partitions_of, received},
 };
 use crate::topology::SourceReader;
+use base::{ColdSort, CollectOrdered};
 use client::{
     Consumer, TopicPartition,
     admin::OffsetSpec,
@@ -50,7 +51,7 @@ pub(super) async fn read(
     until_end: bool,
 ) -> Result<Reader, ClusterError> {
     let Some(client) = cluster.client() else { return Ok(read_as_written(&**cluster, inputs)) };
-    inputs.sort_by_key(|input| !input.is_table);
+    inputs.cold_sort_by_key(|input| !input.is_table);
     let mut all = Vec::new();
     for (index, input) in inputs.iter().enumerate() {
         all.extend(partitions_of(client, &input.topic).await?.1.into_iter().map(|at| (at, index)));
@@ -205,7 +206,7 @@ struct Merge<T> {
 impl<T> Merge<T> {
     fn new(count: usize) -> Self {
         let queues = (0..count).map(|_| VecDeque::new()).collect();
-        Self { queues, heads: BinaryHeap::new(), empty: (0..count).collect() }
+        Self { queues, heads: BinaryHeap::new(), empty: (0..count).collect_set() }
     }
 
     fn waiting(&self, number: usize) -> usize {

@@ -6,6 +6,7 @@
 //! The markers of transactions have the time of the broker's clock, so they do not count as the latest.
 use super::kafka::committed_reader;
 use crate::plan::Step;
+use base::CollectOrdered;
 use client::{
     Admin, Error, TopicPartition,
     admin::{
@@ -28,7 +29,7 @@ pub(super) fn windows_of(plan: &Step, topology: &Topology, application: &str) ->
     let parts = topology.subtopologies(application);
     let changelogs = parts.iter().flat_map(|part| &part.changelogs);
     let kept = changelogs.filter_map(|changelog| Some((changelog.topic.to_string(), changelog.retention?)));
-    let mut topics: BTreeMap<String, Duration> = kept.collect();
+    let mut topics: BTreeMap<String, Duration> = kept.collect_map();
     if let Step::TableSink(sink) = plan
         && has_windows(&sink.source)
     {
@@ -104,7 +105,7 @@ pub(super) async fn remove_old(admin: &Admin, topics: &BTreeMap<String, Duration
         kept.extend(topic.partitions.iter().map(|partition| (at(partition.index), *longest)));
     }
 
-    let latest = kept.keys().map(|at| (at.clone(), OffsetSpec::MaxTimestamp)).collect();
+    let latest = kept.keys().map(|at| (at.clone(), OffsetSpec::MaxTimestamp)).collect_map();
     let mut oldest = BTreeMap::new();
     for (at, latest) in admin.list_offsets(&latest, IsolationLevel::ReadUncommitted).await {
         let kept = i64::try_from(kept[&at].as_millis()).unwrap_or(i64::MAX);
@@ -120,7 +121,7 @@ pub(super) async fn remove_old(admin: &Admin, topics: &BTreeMap<String, Duration
     let first = admin.list_offsets(&oldest, IsolationLevel::ReadUncommitted).await.into_iter();
     let before: BTreeMap<TopicPartition, i64> = first
         .filter_map(|(at, first)| Some((at, first.ok()?.offset.filter(|offset| *offset > 0)?)))
-        .collect();
+        .collect_map();
     for (at, removed) in admin.delete_records(&before).await {
         if let Err(error) = removed {
             tracing::info!("old windows in {at} were not removed: {error}");

@@ -12,6 +12,7 @@ use crate::{
     },
     topology::Tally,
 };
+use base::ColdSort;
 use client::{
     Admin,
     admin::{OffsetSpec, OffsetsOf},
@@ -98,7 +99,7 @@ impl Server {
                     .map(|it| it.topic.to_string()),
             );
         }
-        topics.sort();
+        topics.cold_sort();
         topics.dedup();
         let mut partitions = Vec::new();
         for topic in &topics {

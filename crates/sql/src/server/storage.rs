@@ -2,6 +2,7 @@
 //!
 //! The folder is opened when the first query needs it. Everything in it can be rebuilt from Kafka.
 use super::blocking;
+use base::CollectOrdered;
 use std::{
     collections::BTreeSet,
     env, fs, io,
@@ -55,7 +56,7 @@ impl Storage {
 
     /// Says which namespaces of an earlier run are still of use. The others are deleted when the folder is opened.
     pub(super) fn keep_only(&self, names: impl Iterator<Item = String>) {
-        self.opened().wanted = Some(names.map(|name| self.full_name(&name)).collect());
+        self.opened().wanted = Some(names.map(|name| self.full_name(&name)).collect_set());
     }
 
     /// Returns a namespace, which is empty if it is new.

@@ -17,6 +17,7 @@ use crate::{
         CollectLimits, Host, Inventory, Layout, Naming, PartitionCheck, RowCounts, StoredTable, laid_out,
     },
 };
+use base::CollectOrdered;
 use client::{
     Admin, TopicPartition,
     admin::{CommittedOffset, IsolationLevel, OffsetSpec, TopicRef},
@@ -97,7 +98,7 @@ impl Takeover {
     ) -> Result<Prepared> {
         let topics = admin.list_topics().await?;
         let partitions =
-            topics.iter().map(|topic| (topic.name.to_string(), partition_count(topic))).collect();
+            topics.iter().map(|topic| (topic.name.to_string(), partition_count(topic))).collect_map();
         let layout = Layout { application_id: application_id.to_owned(), partitions, ..Layout::default() };
         let mut start = Start { admin, query, host, layout, notices: Vec::new() };
         if query.physical_plan.has_state() {
@@ -124,7 +125,7 @@ impl Takeover {
             self.checks.iter().map(|check| layout.topic(&check.name, "repartition")).collect();
         let count = |topic: &str| layout.partitions.get(topic).copied();
         let sources = query.physical_plan.topics().into_iter();
-        self.partitions = sources.filter_map(|topic| Some((topic.to_owned(), count(topic)?))).collect();
+        self.partitions = sources.filter_map(|topic| Some((topic.to_owned(), count(topic)?))).collect_map();
         let topology = topology
             .with_repartition_counts(&layout.application_id, &|topic| count(topic).map(i32::unsigned_abs));
         let notice = |topic| {
@@ -229,7 +230,7 @@ impl Start<'_> {
         let topics = |(topology, _): (Topology, Inventory)| -> BTreeSet<Arc<str>> {
             let parts = topology.subtopologies(&self.layout.application_id);
             let changelogs = parts.iter().flat_map(|part| &part.changelogs).map(|it| &it.topic);
-            changelogs.chain(parts.iter().flat_map(|part| &part.repartition_sinks)).cloned().collect()
+            changelogs.chain(parts.iter().flat_map(|part| &part.repartition_sinks)).cloned().collect_set()
         };
         let current = topics(self.build()?);
         let released = self.build_with(Layout { naming: Naming::Released, ..self.layout.clone() });
@@ -260,7 +261,7 @@ impl Start<'_> {
         }
         let tables: Vec<&str> = missing.iter().filter_map(|store| store.refilled_from.as_deref()).collect();
         offsets.retain(|at, _| tables.contains(&&*at.topic));
-        let earliest = offsets.keys().map(|at| (at.clone(), OffsetSpec::Earliest)).collect();
+        let earliest = offsets.keys().map(|at| (at.clone(), OffsetSpec::Earliest)).collect_map();
         for (at, first) in self.admin.list_offsets(&earliest, IsolationLevel::ReadUncommitted).await {
             let offset = first?.offset.unwrap_or_default();
             offsets.insert(at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() });

@@ -7,6 +7,7 @@ use crate::{
     catalogue::{Format, Source},
     text::SqlType,
 };
+use base::CollectOrdered;
 use schema::{data::Decimal, registry::Registry};
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
@@ -43,7 +44,8 @@ impl Bench {
             return Err(format!("the output {record} has no topic"));
         }
         let (log, registry) = (self.log(), self.registry());
-        let names: BTreeSet<&str> = expected.iter().filter_map(|record| record["topic"].as_str()).collect();
+        let names: BTreeSet<&str> =
+            expected.iter().filter_map(|record| record["topic"].as_str()).collect_set();
         for topic in names {
             let wanted: Vec<&Value> = expected.iter().filter(|record| record["topic"] == topic).collect();
             let found = records(topic);

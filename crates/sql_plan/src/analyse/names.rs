@@ -8,6 +8,7 @@ use crate::{
         Error, Expression, Field, Location, Query, SelectItem, SortKey, SqlType, TimeUnit, nearest, quoted,
     },
 };
+use base::{ColdSort, CollectOrdered};
 use std::{collections::BTreeSet, sync::Arc};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -162,7 +163,7 @@ impl Names {
             several => {
                 let mut names: Vec<String> =
                     several.iter().map(|alias| format!("{}.{name}", alias.name)).collect();
-                names.sort();
+                names.cold_sort();
                 let names = listed(&names, "or");
                 Err(Error::new(format!("{at}: Column '{name}' is ambiguous. Could be {names}.")).at(at))
             }
@@ -356,7 +357,7 @@ fn numbered(name: &str) -> (String, usize) {
 impl<'a> NameGenerator<'a> {
     pub(crate) fn new(names: &'a Names) -> Self {
         let columns = names.sources.iter().flat_map(|alias| &alias.source.schema.0);
-        Self { names, used: columns.map(|column| numbered(&column.name)).collect() }
+        Self { names, used: columns.map(|column| numbered(&column.name)).collect_set() }
     }
 
     pub(crate) fn name(&mut self, expression: &Expression) -> String {

@@ -4,6 +4,7 @@ use super::{
     parser::Parser,
     quoted_if_needed, split,
 };
+use base::ColdSort;
 
 /// A stream or a table whose names can be completed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,7 +59,7 @@ pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usi
         // Names in backticks begin with one, which nobody has typed yet.
         fits || word.strip_prefix('`').is_some_and(|word| !begun.is_empty() && word.starts_with(begun))
     });
-    found.sort();
+    found.cold_sort();
     found.dedup();
     (start, found)
 }

@@ -1,4 +1,5 @@
 //! Cuts text into tokens that know their position.
+use base::ColdSort;
 use std::{fmt, sync::LazyLock};
 
 /// Line and column of a token, both counted from 1.
@@ -72,7 +73,7 @@ const RESERVED: &str = "SELECT FROM AS ALL DISTINCT WHERE WITHIN WINDOW GROUP BY
 pub(super) fn is_reserved(word: &str) -> bool {
     static SORTED: LazyLock<Vec<&str>> = LazyLock::new(|| {
         let mut words: Vec<&str> = RESERVED.split_ascii_whitespace().collect();
-        words.sort_unstable();
+        words.cold_sort();
         words
     });
     let upper = || word.bytes().map(|byte| byte.to_ascii_uppercase());

@@ -10,6 +10,7 @@ use super::{
     tree::extensions::MARK,
     unsupported,
 };
+use base::ColdSort;
 
 /// How deep brackets, types and statements may be nested: each level takes room on the stack.
 const MAX_DEPTH: usize = 100;
@@ -317,7 +318,7 @@ impl<'a> Parser<'a> {
         let token = self.peek();
         let expected = if self.expected_at == self.cursor { self.expected.as_slice() } else { &[] };
         let mut names: Vec<String> = expected.iter().map(|name| display_name(name)).collect();
-        names.sort();
+        names.cold_sort();
         // ksqlDB leaves the line empty when much would have fitted.
         let expecting = match names.as_slice() {
             [] => String::new(),

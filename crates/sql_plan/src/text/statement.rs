@@ -3,6 +3,7 @@ use super::{
     Column, ColumnRole, CreateAs, CreateSource, Description, Error, Expression, InsertValues, Listing,
     Location, Print, Property, QuerySelection, SourceKind, SqlType, Statement, lexer::Kind, parser::Parser,
 };
+use base::ColdSort;
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -164,7 +165,7 @@ impl Parser<'_> {
         for property in &mut properties {
             property.name = property.name.to_uppercase();
         }
-        properties.sort_by(|left, right| left.name.cmp(&right.name));
+        properties.cold_sort_by(|left, right| left.name.cmp(&right.name));
         Ok(properties)
     }
 

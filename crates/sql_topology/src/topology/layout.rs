@@ -15,6 +15,7 @@ use crate::{
     plan::Step,
     text::Field,
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -82,7 +83,7 @@ impl Layout {
             let name = topic.strip_prefix(&self.application_id)?.strip_prefix("-KSTREAM-")?;
             name.split_once("THIS-")?.1.strip_suffix("-store-changelog")?.parse().ok()
         };
-        let numbers: BTreeSet<u32> = self.partitions.keys().filter_map(number).collect();
+        let numbers: BTreeSet<u32> = self.partitions.keys().filter_map(number).collect_set();
         numbers.into_iter().collect()
     }
 }

@@ -7,6 +7,7 @@ use crate::{
     plan::{SourceStep, Step},
     text::Expression,
 };
+use base::ColdSort;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Identifies a step while its plan is borrowed. Names do not: the sources of a join of many share them.
@@ -48,7 +49,7 @@ impl Survey {
         let mut survey = Self::default();
         survey.visit(plan, plan, None, "");
         survey.number(plan, &mut 0);
-        survey.join_numbers.sort_unstable();
+        survey.join_numbers.cold_sort();
         survey
     }
 

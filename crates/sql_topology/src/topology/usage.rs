@@ -3,6 +3,7 @@ use crate::{
     plan::{SelectExpression, SelectStep, SourceStep, Step},
     text::Expression,
 };
+use base::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `None` stands for all columns.
@@ -18,7 +19,7 @@ pub(super) fn used_columns<'a>(
 ) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
     let mut topics = BTreeMap::new();
     visit(plan, None, converts_keys, &mut topics);
-    topics.into_iter().filter_map(|(topic, names)| Some((topic, names?))).collect()
+    topics.into_iter().filter_map(|(topic, names)| Some((topic, names?))).collect_map()
 }
 
 /// `used` has the columns of the step's result that later steps use.

@@ -17,7 +17,7 @@ use crate::{
     segment::Closed,
     wal,
 };
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use std::{
     collections::BTreeMap,
     io,
@@ -66,7 +66,7 @@ impl Log {
     fn all_files(&self) -> Result<Vec<SourceFile>, Error> {
         let segments = self.view.read().segments();
         let sizes: BTreeMap<i64, u32> =
-            segments.iter().map(|segment| (segment.base().0, segment.size())).collect();
+            segments.iter().map(|segment| (segment.base().0, segment.size())).collect_map();
         let active = sizes.keys().next_back().copied().unwrap_or_default();
         let folder = self.files.folder.read().clone();
         let entries =

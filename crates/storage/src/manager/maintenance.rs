@@ -4,7 +4,7 @@ use super::{
     marks::{HIGH_WATERMARKS, LOG_START_OFFSETS},
 };
 use crate::{Error, Log, fs, log::close_all, names, policy, properties};
-use base::BrokerEpoch;
+use base::{BrokerEpoch, ColdSort};
 use std::sync::{
     Arc,
     atomic::Ordering::{Relaxed, Release},
@@ -76,7 +76,7 @@ impl LogManager {
         if total <= bound {
             return;
         }
-        unflushed.sort_unstable_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+        unflushed.cold_sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
         for (bytes, log) in unflushed {
             log.request_checkpoint();
             total -= bytes;

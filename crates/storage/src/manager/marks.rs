@@ -4,7 +4,7 @@
 //! deleted records again.
 use super::{DirectorySlot, LogManager};
 use crate::{Error, Log, TopicPartition, checkpoint::Offsets, directory::Directory, fs::Entry, names};
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// What one directory says about its logs before they are opened.
@@ -58,7 +58,7 @@ impl Checkpoints {
     pub(super) fn check_log_starts(&mut self, directory: &Directory, entries: &[Entry]) {
         let path = directory.path.join(names::LOG_START_OFFSETS);
         let folders: BTreeSet<&str> =
-            entries.iter().map(|entry| entry.name.trim_start_matches(names::CASE_PREFIX)).collect();
+            entries.iter().map(|entry| entry.name.trim_start_matches(names::CASE_PREFIX)).collect_set();
         // After a crash, the line of a log that was deleted or moved may be left.
         let is_unknown = |name: &String| {
             let renamed = format!("{name}.");

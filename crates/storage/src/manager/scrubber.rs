@@ -8,7 +8,7 @@
 //! Not here: the pace, and the repair. A log with damage has a [gap](crate::Log::first_gap), which replication fills.
 use super::{DirectorySlot, LogManager};
 use crate::{Error, Log, TopicPartition, directory::Directory, fs, log::ScrubCursor, names, policy::millis};
-use base::Offset;
+use base::{ColdSort, Offset};
 use parking_lot::Mutex;
 use std::{
     collections::VecDeque,
@@ -112,7 +112,7 @@ impl Work {
     }
 
     fn begin(&mut self, mut partitions: Vec<TopicPartition>, now_ms: i64) {
-        partitions.sort_unstable();
+        partitions.cold_sort();
         let resume = self.resume.take();
         *self = Self { begun_ms: Some(now_ms), ..Self::default() };
         if let Some((partition, offset)) = resume {

@@ -7,7 +7,7 @@ use crate::{
     DirectoryId, Error, Log, LogConfig, TopicPartition, checkpoint::Offsets, directory::Directory, fs,
     log::is_folder_of, names, properties,
 };
-use base::{Offset, TopicId};
+use base::{CollectOrdered, Offset, TopicId};
 use std::{path::Path, path::PathBuf, sync::Arc};
 
 /// What it takes to open a log.
@@ -71,7 +71,8 @@ impl LogManager {
     ) -> Offsets {
         let broken = self.broken.lock();
         let here = broken.iter().filter(|(_, broken)| broken.log.directory == directory);
-        here.filter_map(|(partition, broken)| Some((partition.clone(), offset(&broken.log.marks)?))).collect()
+        here.filter_map(|(partition, broken)| Some((partition.clone(), offset(&broken.log.marks)?)))
+            .collect_map()
     }
 
     /// A log of a directory that was never checked after a crash, because it could not be opened.

@@ -18,7 +18,7 @@ use crate::{
     names::{self, suffix},
     parallel, properties,
 };
-use base::{Offset, TopicId};
+use base::{ColdSort, Offset, TopicId};
 use parking_lot::Mutex;
 use records::{BatchHeader, HEADER_LEN};
 use std::{
@@ -65,7 +65,7 @@ pub(crate) fn replay(
     was_orderly: bool,
 ) -> Result<Offsets, Error> {
     let mut names: Vec<FileName> = listing.iter().filter_map(|entry| FileName::parse(&entry.name)).collect();
-    names.sort_unstable();
+    names.cold_sort();
     let (has_met_damage, restored_bytes, ends) = Default::default();
     let mut replay = Replay { directory, has_met_damage, restored_bytes, ends };
     for name in &names {

@@ -2,7 +2,7 @@
 
 use crate::{
     instance::shared::{Shared, now_ms},
-    model::{collect::CollectMap as _, ids::TaskId},
+    model::ids::TaskId,
     planning::{
         assign::{
             self, Leader,
@@ -13,6 +13,7 @@ use crate::{
         restore,
     },
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use client::{
     TopicPartition,
@@ -58,7 +59,7 @@ impl ClassicProtocol {
     /// something that lets tasks move.
     pub(crate) fn advance(&mut self, lags: &BTreeMap<TaskId, i64>, reads_backlog: BTreeSet<i32>) -> bool {
         let acceptable = lags.iter().filter(|(_, lag)| **lag <= self.shared.tuning.acceptable_lag);
-        let caught_up: BTreeSet<TaskId> = acceptable.map(|(task, _)| *task).collect();
+        let caught_up: BTreeSet<TaskId> = acceptable.map(|(task, _)| *task).collect_set();
         self.has_advanced |=
             !caught_up.is_subset(&self.caught_up) || !self.reads_backlog.is_subset(&reads_backlog);
         (self.caught_up, self.reads_backlog) = (caught_up, reads_backlog);
@@ -107,7 +108,7 @@ impl Protocol for ClassicProtocol {
             standbys: tuning.standbys,
             max_warmups: tuning.max_warmups,
             acceptable_lag: tuning.acceptable_lag,
-            logged: layout.parts.iter().filter(|part| !part.changelogs.is_empty()).map(id_of).collect(),
+            logged: layout.parts.iter().filter(|part| !part.changelogs.is_empty()).map(id_of).collect_set(),
             ordered: self
                 .shared
                 .dataflow

@@ -15,6 +15,7 @@ use crate::{
     processing::task::GlobalTables,
     state::store::{Checkpoint, MetaRow, StoreKind, StoreSpec, Stores},
 };
+use base::CollectOrdered;
 use client::{
     Consumer, OnUnknownTopic, Producer, TopicPartition,
     consumer::{self, End, FetchedBatch, OnOutOfRange, Start},
@@ -286,7 +287,7 @@ fn explain(error: client::Error) -> Error {
 }
 
 fn topics(shared: &Shared) -> BTreeSet<Arc<str>> {
-    shared.topology.0.globals.iter().map(|table| Arc::clone(&table.topic)).collect()
+    shared.topology.0.globals.iter().map(|table| Arc::clone(&table.topic)).collect_set()
 }
 
 /// The names of the tables that are made from a topic.

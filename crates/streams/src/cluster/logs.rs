@@ -2,12 +2,10 @@
 
 use crate::{
     instance::{failures::is_outage, shared::Shared},
-    model::{
-        collect::CollectMap as _,
-        record::{Headers, InputRecord},
-    },
+    model::record::{Headers, InputRecord},
     planning::restore::Log,
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use client::{
     Error, OnUnknownTopic, TopicPartition,
@@ -26,7 +24,7 @@ pub(crate) async fn describe(
     partitions: &[TopicPartition],
     isolation: IsolationLevel,
 ) -> Result<BTreeMap<TopicPartition, Log>, Error> {
-    let names: BTreeSet<&str> = partitions.iter().map(|at| &*at.topic).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|at| &*at.topic).collect_set();
     let mut topics = HashMap::new();
     for name in names {
         let topic = shared.admin.cluster().fresh_topic(name, OnUnknownTopic::Fail).await?;

@@ -4,16 +4,14 @@
 use super::classic_protocol::{ClassicProtocol, offset_sums};
 use crate::{
     instance::{config::GroupProtocol, shared::Shared},
-    model::{
-        collect::CollectMap as _,
-        ids::{Host, TaskId},
-    },
+    model::ids::{Host, TaskId},
     planning::{
         assign::{self, SAME_TOPOLOGY, TaskAssignment, messages::Hosts},
         topics::InternalTopic,
     },
     processing::topology::Subtopology,
 };
+use base::CollectOrdered;
 use client::{
     Address, GroupMetadata, TopicPartition,
     admin::{StreamsTasks, TopicInfo},
@@ -233,7 +231,7 @@ fn given(tasks: &StreamsTasks) -> TaskAssignment {
             let subtopology = subtopology.parse().unwrap_or(-1);
             partitions.iter().map(move |partition| TaskId { subtopology, partition: *partition })
         });
-        ids.collect()
+        ids.collect_set()
     };
     let mut standbys = ids(&tasks.standby);
     standbys.extend(ids(&tasks.warmup));
@@ -266,10 +264,10 @@ fn subtopology(part: &Subtopology, own: &[InternalTopic], replication_factor: i1
                 .collect_map(),
         }
     };
-    let names = |topics: &BTreeSet<Arc<str>>| topics.iter().map(ToString::to_string).collect();
+    let names = |topics: &BTreeSet<Arc<str>>| topics.iter().map(ToString::to_string).collect_set();
     group::Subtopology {
         id: part.id.to_string(),
-        source_topics: part.sources.iter().map(ToString::to_string).collect(),
+        source_topics: part.sources.iter().map(ToString::to_string).collect_set(),
         repartition_source_topics: part
             .repartition_sources
             .iter()
@@ -277,7 +275,7 @@ fn subtopology(part: &Subtopology, own: &[InternalTopic], replication_factor: i1
                 info(&topic.topic, topic.partitions.and_then(|given| given.try_into().ok()).unwrap_or(0))
             })
             .collect(),
-        repartition_sink_topics: part.repartition_sinks.iter().map(ToString::to_string).collect(),
+        repartition_sink_topics: part.repartition_sinks.iter().map(ToString::to_string).collect_set(),
         state_changelog_topics: part.changelogs.iter().map(|changelog| info(&changelog.topic, 0)).collect(),
         copartition_groups: part.copartitioned.iter().map(names).collect(),
     }

@@ -6,9 +6,10 @@ use crate::{
         internal_topics::{self, SOURCE_TOPIC_TIMEOUT},
         shared::{Shared, now_ms},
     },
-    model::{collect::CollectMap as _, error::Error},
+    model::error::Error,
     planning::layout::{Change, Layout, TopicMetadata, TopicsByName},
 };
+use base::CollectOrdered;
 use client::{
     ErrorCode, TopicPartition,
     admin::{DescribeTopicsOptions, TopicRef},

@@ -6,10 +6,11 @@ use crate::{
         local_tasks::Ownership,
         shared::{Shared, now_ms},
     },
-    model::{collect::CollectMap as _, error::Error, ids::TaskId},
+    model::{error::Error, ids::TaskId},
     planning::restore,
     processing::task::{Part, Task, TaskOptions},
 };
+use base::CollectOrdered;
 use client::{
     TopicPartition,
     admin::{CommittedOffset, IsolationLevel, OffsetSpec, OffsetsOf},

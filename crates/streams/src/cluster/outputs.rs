@@ -15,13 +15,13 @@ use crate::{
         shared::{Shared, now_ms},
     },
     model::{
-        collect::CollectMap as _,
         drops::{DropReason, Drops},
         error::{BoxError, Decision, Error, ErrorKind, FailedRecord},
         record::{InputRecord, OutputRecord},
     },
     processing::engine::dead_letter,
 };
+use base::CollectOrdered;
 use channel::Channel;
 use client::{
     ErrorCode, GroupMetadata, OnUnknownTopic, TopicPartition,
@@ -74,7 +74,7 @@ impl Outputs {
         let changelogs = layout.parts.iter().flat_map(|part| &part.changelogs);
         Self {
             channel: Channel::new(shared, session),
-            changelogs: changelogs.map(|changelog| Arc::clone(&changelog.topic)).collect(),
+            changelogs: changelogs.map(|changelog| Arc::clone(&changelog.topic)).collect_set(),
             limits: HashMap::new(),
             sent: 0,
             suspects: 0,
@@ -131,7 +131,7 @@ impl Outputs {
         let last: BTreeMap<&Arc<str>, usize> =
             records.iter().map(|record| &record.topic).zip(0..).collect_map();
         let (mut logged, mut from) = (LastLogged::new(), 0);
-        for end in last.into_values().collect::<BTreeSet<usize>>() {
+        for end in last.into_values().collect_set() {
             self.send(&records[from..end]).await?;
             let delivery = Box::pin(self.send_checked(&records[end])).await?;
             logged.extend(delivery.map(|delivery| (Arc::clone(&records[end].topic), delivery)));

@@ -9,8 +9,9 @@ use crate::{
         failures::{finished, is_transient},
         shared::Shared,
     },
-    model::{collect::CollectMap as _, error::Error, ids::TaskId, sync::boxed},
+    model::{error::Error, ids::TaskId, sync::boxed},
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::{

@@ -2,10 +2,11 @@
 
 use super::config::Config;
 use crate::{
-    model::{collect::CollectMap as _, error::Error},
+    model::error::Error,
     planning::layout::{Layout, TopicMetadata, TopicsByName},
     processing::topology::Topology,
 };
+use base::CollectOrdered;
 use client::{
     Admin, ErrorCode, OnUnknownTopic,
     admin::{CreateOptions, DescribeTopicsOptions, NewTopic, TopicRef},

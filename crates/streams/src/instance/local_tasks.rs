@@ -1,6 +1,7 @@
 //! The active and standby tasks of all stream threads of an instance.
 
 use crate::model::{ids::TaskId, sync::lock};
+use base::CollectOrdered;
 use client::group::Session;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -41,7 +42,11 @@ impl LocalTasks {
 
     /// The tasks that run in this program, and that no other instance can have taken over.
     pub(crate) fn running(&self) -> BTreeSet<TaskId> {
-        lock(&self.running).iter().filter(|(_, session)| session.is_alive()).map(|(task, _)| *task).collect()
+        lock(&self.running)
+            .iter()
+            .filter(|(_, session)| session.is_alive())
+            .map(|(task, _)| *task)
+            .collect_set()
     }
 
     /// Whether a task is among those of [`running`](Self::running).

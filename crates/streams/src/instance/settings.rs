@@ -21,6 +21,7 @@ use crate::{
     state::store::State,
 };
 use ::config::policy::{Notice, Policy, Refusal, Refusals, Verdict};
+use base::CollectOrdered;
 use client::{
     TopicPartition,
     properties::{self, admin_policy},
@@ -305,7 +306,7 @@ impl Settings {
         settings: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Result<Vec<Notice>, Refusals> {
         let owned = settings.into_iter().map(|(key, value)| (key.as_ref().into(), value.as_ref().into()));
-        self.apply_all(&owned.collect())
+        self.apply_all(&owned.collect_map())
     }
 
     fn apply_all(&mut self, given: &BTreeMap<String, String>) -> Result<Vec<Notice>, Refusals> {

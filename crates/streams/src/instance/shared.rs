@@ -28,6 +28,7 @@ use crate::{
     },
     processing::topology::Topology,
 };
+use base::CollectOrdered;
 use client::{Admin, TopicPartition, consumer, producer};
 use std::{
     collections::BTreeSet,
@@ -89,14 +90,14 @@ impl Shared {
         let threads = config.threads.max(1);
         Ok(Self {
             process: Uuid::new_v4(),
-            repartitions: repartitions.map(|repartition| Arc::clone(&repartition.topic)).collect(),
+            repartitions: repartitions.map(|repartition| Arc::clone(&repartition.topic)).collect_set(),
             metrics: Metrics::default(),
             changelogs: ChangelogReader::default(),
             barriers: Barriers::new(&dataflow),
             dataflow,
             check_topics: Notify::new(),
             wakers: (0..threads).map(|_| Arc::default()).collect(),
-            first_inputs: layout.tasks.values().flatten().cloned().collect(),
+            first_inputs: layout.tasks.values().flatten().cloned().collect_set(),
             layout: watch::Sender::new(Arc::new(layout)),
             local_tasks: LocalTasks::default(),
             hosts: Mutex::default(),

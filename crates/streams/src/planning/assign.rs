@@ -10,11 +10,9 @@ pub(crate) mod balance;
 pub(crate) mod messages;
 pub(crate) mod placement;
 
-use crate::{
-    model::{collect::CollectMap as _, ids::TaskId},
-    processing::topology::Subtopology,
-};
+use crate::{model::ids::TaskId, processing::topology::Subtopology};
 use balance::Candidate;
+use base::CollectOrdered;
 use bytes::Bytes;
 use client::{
     TopicPartition,
@@ -105,7 +103,7 @@ pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String
         return (responses, problems);
     }
     let candidates: Vec<Candidate> = joined.iter().map(|member| candidate(tasks, member)).collect();
-    let mut shares = place(&tasks.keys().copied().collect(), &candidates, leader.rules);
+    let mut shares = place(&tasks.keys().copied().collect_set(), &candidates, leader.rules);
     let mut next_rebalances = Vec::with_capacity(shares.len());
     for (member, share) in shares.iter_mut().enumerate() {
         let mut next_rebalance = if share.is_provisional { leader.probe_at } else { i64::MAX };
@@ -136,7 +134,7 @@ pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String
             error: 0,
             next_rebalance,
         };
-        responses.push((member.id.to_owned(), tell(inputs.into_keys().cloned().collect(), &info)));
+        responses.push((member.id.to_owned(), tell(inputs.into_keys().cloned().collect_set(), &info)));
     }
     (responses, problems)
 }
@@ -161,7 +159,7 @@ fn candidate(tasks: &Tasks, member: &MemberSubscription<'_>) -> Candidate {
     let running =
         tasks.iter().filter(|(_, inputs)| !inputs.is_disjoint(&member.owned)).map(|(task, _)| *task);
     let MemberInfo { process, state, report, .. } = member.info.clone();
-    Candidate { process, running: running.collect(), state, report }
+    Candidate { process, running: running.collect_set(), state, report }
 }
 
 fn tell(partitions: BTreeSet<TopicPartition>, info: &LeaderInfo) -> Bytes {

@@ -8,10 +8,10 @@
 
 use super::layout::id_of;
 use crate::{
-    model::collect::CollectMap as _,
     processing::topology::{PlanKind, Role, Subtopology, Topology},
     state::store::StoreKind,
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
@@ -139,8 +139,9 @@ fn cycles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Cycle> {
     let mut cycles = BTreeMap::new();
     for (id, traits) in all.iter().filter(|(_, traits)| !traits.loops.is_empty()) {
         let parts: BTreeSet<i32> =
-            traits.ancestry.iter().copied().filter(|other| all[other].ancestry.contains(id)).collect();
-        let topics: BTreeSet<Arc<str>> = parts.iter().flat_map(|part| &all[part].loops).cloned().collect();
+            traits.ancestry.iter().copied().filter(|other| all[other].ancestry.contains(id)).collect_set();
+        let topics: BTreeSet<Arc<str>> =
+            parts.iter().flat_map(|part| &all[part].loops).cloned().collect_set();
         let has_streams = topics.iter().any(|topic| topic.ends_with("-repartition"));
         let mut behind = all.values().filter(|other| other.ancestry.contains(id));
         if parts.first() == Some(id) && behind.any(|other| other.has_time || (other.is_join && has_streams)) {

@@ -9,9 +9,10 @@ use super::{
     topics::{self, InternalTopic},
 };
 use crate::{
-    model::{collect::CollectMap as _, error::Error, ids::TaskId},
+    model::{error::Error, ids::TaskId},
     processing::topology::{Subtopology, Topology},
 };
+use base::CollectOrdered;
 use client::{TopicId, TopicPartition};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -81,14 +82,14 @@ impl Layout {
         let counts =
             existing.iter().map(|(name, metadata)| (Arc::clone(name), metadata.partitions)).collect_map();
         let topics = topics::plan(&parts, &counts).map_err(Error::Topics)?;
-        let inputs: BTreeSet<Arc<str>> = parts.iter().flat_map(Subtopology::inputs).cloned().collect();
+        let inputs: BTreeSet<Arc<str>> = parts.iter().flat_map(Subtopology::inputs).cloned().collect_set();
         let named = written.subtopologies(application_id);
-        let named: BTreeSet<Arc<str>> = named.iter().flat_map(Subtopology::inputs).cloned().collect();
+        let named: BTreeSet<Arc<str>> = named.iter().flat_map(Subtopology::inputs).cloned().collect_set();
         let used = inputs.iter().chain(topics.own.iter().map(|topic| &topic.name));
         Ok(Self {
             topics: used.filter_map(|name| Some((Arc::clone(name), *existing.get(name)?))).collect_map(),
             tasks: Arc::new(assign::tasks(&parts, &topics.inputs)),
-            matched: inputs.difference(&named).cloned().collect(),
+            matched: inputs.difference(&named).cloned().collect_set(),
             own: topics.own,
             has_patterns: written.has_patterns(),
             inputs,

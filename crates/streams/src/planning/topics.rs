@@ -4,10 +4,8 @@
 //! meet in a store must have equal numbers, because a task reads the same partition of each. A changelog has one for each
 //! task. Names and settings are those of Kafka Streams, so that an application can move from Java with its topics.
 
-use crate::{
-    model::collect::CollectMap as _,
-    processing::topology::{Changelog, Subtopology},
-};
+use crate::processing::topology::{Changelog, Subtopology};
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -38,7 +36,7 @@ pub(crate) struct Topics {
 ///
 /// The error names everything that does not fit.
 pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topics, Vec<String>> {
-    let sources: BTreeSet<&Arc<str>> = parts.iter().flat_map(|part| &part.sources).collect();
+    let sources: BTreeSet<&Arc<str>> = parts.iter().flat_map(|part| &part.sources).collect_set();
     let missing = sources.iter().filter(|topic| !existing.contains_key(**topic));
     let problems: Vec<String> =
         missing.map(|topic| format!("the input topic `{topic}` does not exist")).collect();
@@ -130,7 +128,7 @@ fn align(group: &BTreeSet<Arc<str>>, parts: &[Subtopology], known: &mut Partitio
         .filter(|topic| !is_free(topic))
         .filter_map(|topic| Some((topic, *known.get(topic)?)))
         .collect_map();
-    let numbers: BTreeSet<i32> = fixed.values().copied().collect();
+    let numbers: BTreeSet<i32> = fixed.values().copied().collect_set();
     if numbers.len() > 1 {
         let counts: Vec<String> =
             fixed.iter().map(|(topic, count)| format!("`{topic}` has {count}")).collect();

@@ -9,6 +9,7 @@ use crate::{
     tls::{Form, Identity, Pem, Roots, StoreOptions, Tls},
 };
 use ::config::policy::Notice;
+use base::CollectOrdered;
 use security::{Mechanism, scram::Hash};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
@@ -394,7 +395,7 @@ fn of_librdkafka(pairs: &BTreeMap<String, String>) -> Result<UnsecuredTokens, Er
     let seconds =
         seconds.map_err(|_| bad(get("lifeSeconds").unwrap_or_default(), "whole seconds in `lifeSeconds`"))?;
     let extensions = pairs.iter().filter_map(|(name, value)| Some((name.strip_prefix("extension_")?, value)));
-    let extensions = extensions.map(|(name, value)| (name.to_owned(), value.clone())).collect();
+    let extensions = extensions.map(|(name, value)| (name.to_owned(), value.clone())).collect_map();
     Ok(UnsecuredTokens { claims, lifetime: Duration::from_secs(seconds), extensions })
 }
 

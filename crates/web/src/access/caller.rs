@@ -5,6 +5,7 @@ use axum::{
     extract::FromRequestParts,
     http::{StatusCode, request::Parts},
 };
+use base::CollectOrdered;
 use parking_lot::Mutex;
 use std::{collections::BTreeSet, convert::Infallible, fmt, sync::Arc};
 use telemetry::audit::{self, Actor};
@@ -132,7 +133,7 @@ impl Caller {
         let Some(request) = &self.0 else { return Ok(()) };
         request.note(self.check(rights).await)?;
         request.required.lock().extend(rights.iter().cloned());
-        request.changes.lock().latest = rights.iter().cloned().collect();
+        request.changes.lock().latest = rights.iter().cloned().collect_set();
         Ok(())
     }
 
@@ -207,7 +208,7 @@ impl Request {
             None => None,
         };
         let credentials = renewed.as_ref().unwrap_or(credentials);
-        let resources = rights.iter().map(|right| right.resource.clone()).collect();
+        let resources = rights.iter().map(|right| right.resource.clone()).collect_set();
         let found = Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
         let has = |right: &Right| found.get(&right.resource).is_some_and(|all| all.contains(right.operation));
         Ok(rights.iter().map(has).collect())

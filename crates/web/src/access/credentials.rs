@@ -3,6 +3,7 @@
 //! Sources: RFC 7617 (Basic), RFC 6750 (Bearer), KIP-48 (delegation tokens).
 
 use super::rights::excerpt;
+use base::ColdSort;
 use base64::{Engine, engine::general_purpose::STANDARD_PAD_INDIFFERENT as BASE64};
 use std::{fmt, sync::Arc};
 use transport::{
@@ -80,7 +81,7 @@ impl Credentials {
             Self::DelegationToken { id, hmac } => scram(id, hmac, true),
             Self::BearerToken(token) => vec![Sasl::OauthBearer(Arc::new(Token::new(token)))],
         };
-        candidates.sort_by_key(|sasl| Some(sasl.mechanism()) != preferred);
+        candidates.cold_sort_by_key(|sasl| Some(sasl.mechanism()) != preferred);
         candidates
     }
 

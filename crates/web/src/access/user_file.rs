@@ -4,6 +4,7 @@
 //! `MD5:` and its digest, or `OBF:` and Jetty's obfuscation. As in both originals, a user who may log in has every right.
 
 use super::{Account, Authenticator, Credentials, LoginError, LoginFuture, Operations, Resource};
+use base::CollectOrdered;
 use md5::{Digest, Md5};
 use ring::digest::{SHA256, digest};
 use std::{
@@ -82,7 +83,7 @@ impl UserFile {
             let user = user.map_err(|reason| error(format!("the password of `{name}` {reason}")))?;
             Ok((name, user))
         };
-        lines.into_iter().map(user).collect()
+        lines.into_iter().map(user).try_collect_map()
     }
 
     fn check(&self, name: &str, password: &str) -> Result<(), LoginError> {

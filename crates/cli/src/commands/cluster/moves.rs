@@ -10,7 +10,7 @@ use crate::{
     times,
 };
 use balance::{Obstacle, Pause, Progress, Risk};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use clap::Args;
 use clap_complete::engine::ArgValueCompleter;
 use client::Admin;
@@ -245,13 +245,13 @@ pub(super) async fn balance(arguments: Balance) -> Result<(), Failure> {
 }
 
 pub(super) async fn replicate(arguments: Replicate) -> Result<(), Failure> {
-    let topics = arguments.topics.iter().map(|topic| topic.as_str().into()).collect();
+    let topics = arguments.topics.iter().map(|topic| topic.as_str().into()).collect_set();
     arguments.moving.run(Operation::Replicate(topics, arguments.replication_factor.into())).await
 }
 
 pub(super) async fn decommission(arguments: Decommission) -> Result<(), Failure> {
     let Decommission { brokers, allow_fewer_racks, cancel, moving } = arguments;
-    let brokers: BTreeSet<NodeId> = brokers.into_iter().collect();
+    let brokers: BTreeSet<NodeId> = brokers.into_iter().collect_set();
     if cancel {
         return moving.cancel(&brokers).await;
     }

@@ -3,6 +3,7 @@ use crate::{
     commands::roles,
     failure::{Exit, Failure},
 };
+use base::CollectOrdered;
 use clap::Args;
 use config::Properties;
 use serde_json::{Map, Value};
@@ -158,7 +159,7 @@ fn to_strings(config: Map<String, Value>) -> Result<Properties, Failure> {
         Value::Number(_) | Value::Bool(_) => Ok((key, value.to_string())),
         _ => Err(Failure::new(Exit::Usage, format!("the value of `{key}` must be a string"))),
     };
-    config.into_iter().map(text).collect()
+    config.into_iter().map(text).try_collect_map()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::{
     output::{self, Column, Format, Row},
     schema_registry::{Api, subject_path},
 };
+use base::CollectOrdered;
 use schema::Error;
 use serde::Serialize;
 use serde_json::Value;
@@ -62,7 +63,7 @@ pub(super) fn run(arguments: &Compare) -> Result<(), Failure> {
     let apis = [settings.open(&arguments.first)?, settings.open(&arguments.second)?];
     let mut comparison = Comparison { apis: &apis, mismatches: Vec::new(), versions: 0 };
     let subjects: BTreeSet<String> =
-        comparison.both(&|api| api.subjects(true))?.into_iter().flatten().collect();
+        comparison.both(&|api| api.subjects(true))?.into_iter().flatten().collect_set();
     comparison.settings(None)?;
     for subject in &subjects {
         comparison.subject(subject)?;
@@ -119,7 +120,7 @@ impl Comparison<'_> {
     fn subject(&mut self, subject: &str) -> Result<(), Error> {
         let all = self.both(&|api| api.versions(subject, true))?;
         let active = self.both(&|api| api.versions(subject, false))?;
-        for version in all.iter().flatten().copied().collect::<BTreeSet<_>>() {
+        for version in all.iter().flatten().copied().collect_set() {
             self.versions += 1;
             let place = (Some(subject), Some(version));
             let states =
@@ -159,7 +160,7 @@ impl Comparison<'_> {
                 found[side] = self.apis[side].get("/mode")?.unwrap_or_default();
             }
             let keys: BTreeSet<&String> =
-                found.iter().filter_map(Value::as_object).flat_map(|it| it.keys()).collect();
+                found.iter().filter_map(Value::as_object).flat_map(|it| it.keys()).collect_set();
             for key in keys {
                 self.expect_same((subject, None), key, [&found[0], &found[1]].map(|it| it[key].clone()));
             }

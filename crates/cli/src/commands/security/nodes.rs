@@ -1,6 +1,7 @@
 //! Pure: the settings of the nodes of a secured cluster.
 use super::{CA_CERTIFICATE, NODE_CERTIFICATE, NODE_DATA, authority::NODE_NAME};
 use crate::failure::{Exit, Failure};
+use base::CollectOrdered;
 use config::Properties;
 use std::{net::IpAddr, path::Path};
 
@@ -119,7 +120,7 @@ impl<'a> Plan<'a> {
         };
         let path = |name: &str| folder.join(name).display().to_string();
         let section = |pairs: &[(&str, &str)]| -> Properties {
-            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect_map()
         };
         let replicas = self.nodes.len().min(3);
         let mut basics = section(&[

@@ -9,6 +9,7 @@ use crate::{
     failure::{Exit, Failure},
     output,
 };
+use base::CollectOrdered;
 use host::machine::UserFolder;
 use rustyline::{
     Config, Editor, Helper,
@@ -56,7 +57,7 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn new(api: Api, format: Format, variables: Vec<(String, String)>) -> Self {
-        let variables = variables.into_iter().collect();
+        let variables = variables.into_iter().collect_map();
         Self { api, format, properties: BTreeMap::new(), variables, is_prompt: false }
     }
 

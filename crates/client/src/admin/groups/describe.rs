@@ -2,9 +2,8 @@ use super::{GroupState, GroupType, coordinator, subject};
 use crate::{
     Error, TopicPartition,
     admin::{AclOperation, Admin, Each, acls::authorized_operations, check, route::Call},
-    maps::CollectMap,
 };
-use base::NodeId;
+use base::{ColdSort, CollectOrdered, NodeId};
 use bytes::Bytes;
 use protocol::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ErrorCode, ShareGroupDescribeRequest,
@@ -280,7 +279,7 @@ fn flatten<'a>(topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> Vec<TopicP
     let mut partitions: Vec<TopicPartition> = topics
         .flat_map(|(topic, partitions)| partitions.iter().map(move |p| TopicPartition::new(topic, *p)))
         .collect();
-    partitions.sort();
+    partitions.cold_sort();
     partitions
 }
 
@@ -298,7 +297,7 @@ fn read_assignment(bytes: Bytes) -> Result<Vec<TopicPartition>, DecodeError> {
             assignment.push(TopicPartition::new(topic.as_str(), reader.read_i32()?));
         }
     }
-    assignment.sort();
+    assignment.cold_sort();
     Ok(assignment)
 }
 

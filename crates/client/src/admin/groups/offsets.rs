@@ -3,8 +3,8 @@ use crate::{
     Error, GroupMetadata, TopicPartition,
     admin::{Admin, Each, check, fanout::ItemResults, records::by_topic, route::Call},
     future::boxed,
-    maps::CollectMap,
 };
+use base::CollectOrdered;
 use protocol::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
     ErrorCode, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse,

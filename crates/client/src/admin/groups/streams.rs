@@ -5,9 +5,8 @@ use crate::{
         AclOperation, Admin, DescribeGroupsOptions, Each, acls::authorized_operations, check, route::Call,
     },
     group::heartbeat::LEAVE_EPOCH,
-    maps::CollectMap,
 };
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use protocol::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, streams_group_describe::response};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,11 +7,12 @@
 //! than racks.
 use super::{Member, Plan, Racks, SubscribedTopics, index, nothing, racks_matter};
 use crate::TopicPartition;
+use base::ColdSort;
 use std::{collections::BTreeMap, sync::Arc};
 
 pub(super) fn assign(members: &[&Member], topics: &SubscribedTopics<'_>) -> Plan {
     let mut places = members.to_vec();
-    places.sort_by_key(|member| member.place());
+    places.cold_sort_by_key(|member| member.place());
     let mut shares: Vec<Share<'_>> =
         topics.iter().map(|(topic, partitions)| Share::new(topic, partitions, &places)).collect();
 

@@ -2,11 +2,12 @@
 //! topic.
 use super::{Member, Plan, SubscribedTopics, index, nothing};
 use crate::TopicPartition;
+use base::ColdSort;
 
 pub(super) fn assign(members: &[&Member], topics: &SubscribedTopics<'_>) -> Plan {
     let mut plan = nothing(members);
     let mut circle = members.to_vec();
-    circle.sort_by_key(|member| member.place());
+    circle.cold_sort_by_key(|member| member.place());
     let mut turns = circle.iter().cycle();
     for (&topic, racks) in topics {
         for partition in 0..racks.len() {

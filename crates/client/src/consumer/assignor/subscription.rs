@@ -3,6 +3,7 @@
 //! It begins with a version of two bytes. Newer versions only add fields at the end. A version that is too new is
 //! read as the newest known one, without the additional fields.
 use crate::TopicPartition;
+use base::CollectOrdered;
 use bytes::Bytes;
 use protocol::{
     Message,
@@ -111,7 +112,7 @@ impl Subscription {
         let message: ConsumerProtocolSubscription = decode(SUBSCRIPTION, member, bytes.into())?;
         let owned = message.owned_partitions.iter();
         Ok(Self {
-            topics: message.topics.iter().map(|topic| topic.as_str().into()).collect(),
+            topics: message.topics.iter().map(|topic| topic.as_str().into()).collect_set(),
             user_data: message.user_data,
             owned: flat(owned.map(|owned| (owned.topic.as_str(), &owned.partitions[..]))),
             generation: message.generation_id.max(-1),

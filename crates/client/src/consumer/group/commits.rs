@@ -12,8 +12,8 @@ use crate::{
         state::{JobResult, State},
     },
     future::boxed,
-    maps::CollectMap,
 };
+use base::CollectOrdered;
 use protocol::ErrorCode;
 use std::{
     collections::BTreeMap,
@@ -56,7 +56,7 @@ impl State {
             Some((at.clone(), CommittedOffset { offset, leader_epoch: leader_epoch.unwrap_or(-1), metadata }))
         };
         let is_there = |at: &&TopicPartition| !self.fetcher.is_of_former_topic(at, &metadata);
-        self.fetcher.assigned().filter(is_there).filter_map(consumed).collect()
+        self.fetcher.assigned().filter(is_there).filter_map(consumed).collect_map()
     }
 
     /// As [`State::consumed`], without the offsets that the group already has.
@@ -166,7 +166,7 @@ impl State {
         if numbers.is_empty() {
             return;
         }
-        let partitions: Partitions = numbers.keys().cloned().collect();
+        let partitions: Partitions = numbers.keys().cloned().collect_set();
         group.requested.extend(numbers.clone());
         let committer = group.committer(&self.cluster);
         self.jobs.spawn(boxed(async move {

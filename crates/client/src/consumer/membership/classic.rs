@@ -13,6 +13,7 @@ use crate::{
         classic::{self as group, JoinParameters},
     },
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -217,7 +218,7 @@ impl Classic {
         owned
             .filter(|at| !self.settings.is_cooperative || !self.topics.contains(&at.topic))
             .cloned()
-            .collect()
+            .collect_set()
     }
 
     /// Gives up all partitions, because others may already have them.
@@ -271,8 +272,8 @@ impl Classic {
     fn synced(&mut self, now: Instant, target: Partitions) {
         self.member.has_synced(now);
         let owned = self.ownership.owned();
-        let revoked: Partitions = owned.difference(&target).cloned().collect();
-        let added: Partitions = target.difference(owned).cloned().collect();
+        let revoked: Partitions = owned.difference(&target).cloned().collect_set();
+        let added: Partitions = target.difference(owned).cloned().collect_set();
         if !revoked.is_empty() {
             // Others get these partitions in the next round.
             self.rejoin("partitions were given up");

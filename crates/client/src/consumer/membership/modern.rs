@@ -20,9 +20,8 @@ use super::{Change, Identity, Leave, NextStep, Ownership, Partitions, Polls, Sub
 use crate::{
     Backoff, Error, TopicPartition,
     group::heartbeat::{Heartbeats, LEAVE_EPOCH, Outcome, Phase, Response, STATIC_LEAVE_EPOCH},
-    maps::CollectMap,
 };
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -131,7 +130,8 @@ impl Modern {
     pub(in crate::consumer) fn learn(&mut self, names: impl IntoIterator<Item = (TopicId, Arc<str>)>) {
         self.names.extend(names);
         let is_wanted = |id: &TopicId| self.target.contains_key(id);
-        let owned: BTreeSet<Arc<str>> = self.ownership.owned().iter().map(|at| at.topic.clone()).collect();
+        let owned: BTreeSet<Arc<str>> =
+            self.ownership.owned().iter().map(|at| at.topic.clone()).collect_set();
         self.names.retain(|id, name| is_wanted(id) || owned.contains(name));
         self.reconcile();
     }
@@ -184,10 +184,10 @@ impl Modern {
             .flat_map(|(topic, partitions)| {
                 partitions.iter().map(|&partition| TopicPartition { topic: topic.clone(), partition })
             })
-            .collect();
+            .collect_set();
         let owned = self.ownership.owned();
-        let revoked: Partitions = owned.difference(&target).cloned().collect();
-        let added: Partitions = target.difference(owned).cloned().collect();
+        let revoked: Partitions = owned.difference(&target).cloned().collect_set();
+        let added: Partitions = target.difference(owned).cloned().collect_set();
         if !revoked.is_empty() || !added.is_empty() {
             self.ownership.push(Change::Revoke(revoked));
             self.ownership.push(Change::Assign(added));

@@ -7,7 +7,7 @@ use crate::{
         queue::{PartitionQueue, Rules, SendReadiness},
     },
 };
-use base::{NodeId, ProducerEpoch};
+use base::{CollectOrdered, NodeId, ProducerEpoch};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -135,7 +135,7 @@ impl Accumulator {
             self.stalled.entry(*node).or_insert(now);
         }
         let late = self.stalled.iter().filter(|(_, since)| **since + timeout <= now);
-        self.silent = late.map(|(node, _)| *node).collect();
+        self.silent = late.map(|(node, _)| *node).collect_set();
     }
 
     fn rules(&self, now: Instant) -> Rules {

@@ -8,7 +8,7 @@ use crate::{
         register_controller, unregister_broker,
     },
 };
-use base::{BrokerEpoch, NodeId, Offset};
+use base::{BrokerEpoch, CollectOrdered, NodeId, Offset};
 use protocol::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
     BrokerRegistrationRequest, BrokerRegistrationResponse, ControllerRegistrationRequest,
@@ -40,7 +40,7 @@ impl Decide for BrokerRegistrationRequest {
             cluster_id: self.cluster_id.clone(),
             incarnation_id: self.incarnation_id,
             endpoints: self.listeners.iter().map(endpoint).collect(),
-            features: self.features.iter().map(feature).collect(),
+            features: self.features.iter().map(feature).collect_map(),
             rack: self.rack.clone(),
             directories: self.log_dirs.iter().copied().map(DirectoryId).collect(),
             previous_epoch: BrokerEpoch(self.previous_broker_epoch),
@@ -142,7 +142,7 @@ impl Decide for ControllerRegistrationRequest {
             id: NodeId(self.controller_id),
             incarnation_id: self.incarnation_id,
             endpoints: self.listeners.iter().map(endpoint).collect(),
-            features: self.features.iter().map(feature).collect(),
+            features: self.features.iter().map(feature).collect_map(),
         };
         let Decision { records, reply: () } = register_controller(image, &registration);
         let reply = ControllerRegistrationResponse { error_message: None, ..Default::default() };

@@ -1,6 +1,7 @@
 //! AlterUserScramCredentials (KIP-554). The client sends the salted password, and only the keys derived from it are stored.
 use super::{Decide, Moment, within_limit};
 use crate::{Error, MetadataImage, Record, ScramMechanism, controller::Decision};
+use base::CollectOrdered;
 use protocol::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ErrorCode,
     alter_user_scram_credentials::{
@@ -53,7 +54,7 @@ impl Decide for AlterUserScramCredentialsRequest {
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> Self::Response {
         let deleted = self.deletions.iter().map(|deletion| &deletion.name);
         let users: BTreeSet<_> =
-            deleted.chain(self.upsertions.iter().map(|upsertion| &upsertion.name)).collect();
+            deleted.chain(self.upsertions.iter().map(|upsertion| &upsertion.name)).collect_set();
         let message = Text::copy_from(message);
         let results = users.into_iter().map(|user| result(user, code, Some(message.clone()))).collect();
         AlterUserScramCredentialsResponse { results, ..Default::default() }

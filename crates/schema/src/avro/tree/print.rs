@@ -5,6 +5,7 @@ use crate::{
     document::{Content, Json, Layout, Members, Numbers},
     json::{Dialect, Writer},
 };
+use base::ColdSort;
 use std::collections::HashSet;
 
 impl Tree {
@@ -126,7 +127,7 @@ impl Printer<'_> {
     fn aliases(&mut self, aliases: &[String], namespace: Option<&str>) {
         let mut names: Vec<&str> = aliases.iter().map(String::as_str).collect();
         if self.normalizes {
-            names.sort_unstable();
+            names.cold_sort();
         }
         if !names.is_empty() {
             let written = |name| namespace.map_or(name, |namespace| relative(name, namespace));
@@ -138,7 +139,7 @@ impl Printer<'_> {
     fn properties(&mut self, properties: &Members, first: &[&str]) {
         let mut list = if self.normalizes { properties.sorted() } else { properties.iter().collect() };
         if self.normalizes {
-            list.sort_by_key(|(name, _)| first.iter().position(|it| it == name).unwrap_or(first.len()));
+            list.cold_sort_by_key(|(name, _)| first.iter().position(|it| it == name).unwrap_or(first.len()));
         }
         for (name, value) in list {
             self.key(name);

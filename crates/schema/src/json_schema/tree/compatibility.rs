@@ -11,6 +11,7 @@ use super::{
     matching::maximum_matching,
 };
 use crate::{Difference, Policy, data::Decimal, document::Json};
+use base::CollectOrdered;
 use std::{
     collections::{BTreeSet, HashMap},
     mem::discriminant,
@@ -188,8 +189,7 @@ impl Changes {
     }
 
     fn enums(&mut self, writer: &[Json], reader: &[Json]) {
-        let [written, read] =
-            [writer, reader].map(|it| it.iter().map(Json::fingerprint).collect::<BTreeSet<_>>());
+        let [written, read] = [writer, reader].map(|it| it.iter().map(Json::fingerprint).collect_set());
         let (verdict, kind) = match (written.is_subset(&read), read.is_subset(&written)) {
             (true, true) => return,
             (true, false) => (Compatible, "ENUM_ARRAY_EXTENDED"),
@@ -442,7 +442,7 @@ impl Comparison<'_> {
             return Some(());
         }
         // The first branches without a partner are most likely two versions of one.
-        let taken: BTreeSet<usize> = partners.iter().flatten().copied().collect();
+        let taken: BTreeSet<usize> = partners.iter().flatten().copied().collect_set();
         let (left, right) =
             (partners.iter().position(Option::is_none)?, (0..read.len()).find(|it| !taken.contains(it))?);
         let cause = self.compare(written[left], read[right])?;

@@ -13,6 +13,7 @@ use crate::{
     document::{Content, Json, Members},
     parsed::check_size,
 };
+use base::ColdSort;
 use std::{
     collections::{BTreeSet, HashMap, HashSet, VecDeque},
     sync::OnceLock,
@@ -387,7 +388,7 @@ impl<'a> Parser<'a> {
             object.properties.push((name.into(), self.child(json)));
         }
         object.by_name = (0..object.properties.len()).collect();
-        object.by_name.sort_unstable_by_key(|position| &object.properties[*position].0);
+        object.by_name.cold_sort_by_key(|position| &object.properties[*position].0);
         object.required =
             self.typed("required", "an array with the names of properties", names).unwrap_or_default();
         for (text, json) in self.members("patternProperties") {

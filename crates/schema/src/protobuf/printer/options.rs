@@ -4,6 +4,7 @@ use crate::protobuf::{
     syntax::{Constant, Field, Label, ProtoOption, integer},
     tree::{Declaration, Definition, File},
 };
+use base::CollectOrdered;
 use std::{borrow::Cow, collections::BTreeMap};
 
 impl Printer<'_> {
@@ -68,7 +69,7 @@ impl Printer<'_> {
                 let fields: Vec<(String, &Constant)> = if is_normalized {
                     let present = fields.iter().filter(|(_, value)| !value.items().is_empty());
                     let sorted: BTreeMap<_, _> =
-                        present.map(|(name, value)| (self.key(name), value)).collect();
+                        present.map(|(name, value)| (self.key(name), value)).collect_map();
                     sorted.into_iter().collect()
                 } else {
                     fields.iter().map(|(name, value)| (name.clone(), value)).collect()

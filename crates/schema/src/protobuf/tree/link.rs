@@ -6,6 +6,7 @@ use crate::{
         self, Definitions, Label, MAX_NUMBER, Position, Source, camel_case, error, flag, qualified,
     },
 };
+use base::ColdSort;
 use std::{collections::HashMap, sync::Arc};
 
 type Result<T> = std::result::Result<T, ParseError>;
@@ -150,7 +151,7 @@ impl File {
         let fields: Vec<Field> =
             all.map(|(field, oneof)| self.link_field(&declaration, field, oneof)).collect::<Result<_>>()?;
         let mut by_number: Vec<usize> = (0..fields.len()).collect();
-        by_number.sort_by_key(|index| fields[*index].number);
+        by_number.cold_sort_by_key(|index| fields[*index].number);
         if self.messages[index].is_map_entry {
             check_map_entry(&syntax, &fields)?;
         }

@@ -3,6 +3,7 @@ use crate::{
     ParseError,
     protobuf::syntax::{Definitions, Field, Message, Reserved, error},
 };
+use base::ColdSort;
 use std::collections::{HashMap, HashSet};
 
 pub(super) fn check(definitions: &Definitions) -> Result<(), ParseError> {
@@ -22,7 +23,7 @@ pub(super) fn check(definitions: &Definitions) -> Result<(), ParseError> {
 fn check_fields(message: &Message) -> Result<(), ParseError> {
     let members = message.oneofs.iter().flat_map(|oneof| &oneof.fields);
     let mut fields: Vec<&Field> = message.fields.iter().chain(members).map(|field| &**field).collect();
-    fields.sort_by_key(|field| (field.number, field.position));
+    fields.cold_sort_by_key(|field| (field.number, field.position));
     let refuse = |field: &Field, problem: &str| {
         Err(error(field.position, format!("the field `{:.200}` of `{}` {problem}", field.name, message.name)))
     };

@@ -10,6 +10,7 @@ use crate::{
     text::{Column, Comparison, Expression, SqlType},
     topology::is_volatile,
 };
+use base::ColdSort;
 use bytes::Bytes;
 use schema::data::Value;
 
@@ -90,7 +91,7 @@ impl KeyFilter {
             return vec![KeySpan::ALL];
         }
         spans.retain(|span| span.to.as_ref().is_none_or(|to| span.from <= *to));
-        spans.sort();
+        spans.cold_sort();
         spans.dedup_by(|next, span| {
             let overlaps = span.to.as_ref().is_none_or(|to| next.from <= *to);
             if overlaps {

@@ -4,6 +4,7 @@ use crate::{
     server::ClusterError,
     topology::{ForeignState, Layout, PartitionCheck, SchemaId, StateTopic},
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use client::{
     Admin, Consumer, TopicPartition,
@@ -45,7 +46,7 @@ pub(super) async fn of_changelogs(
     layout: &Layout,
     stores: &[StateTopic],
 ) -> Result<Arc<[Sample]>> {
-    Ok(read(admin, layout, stores.iter().map(|store| store.topic.as_str()).collect()).await?.into())
+    Ok(read(admin, layout, stores.iter().map(|store| store.topic.as_str()).collect_set()).await?.into())
 }
 
 /// Runs the checks on the last records of their sources, and returns the last objection.
@@ -54,7 +55,7 @@ pub(super) async fn check_sources(
     layout: &Layout,
     checks: &[Arc<PartitionCheck>],
 ) -> Result<Option<String>> {
-    let samples = read(admin, layout, checks.iter().map(|check| check.topic.as_str()).collect()).await?;
+    let samples = read(admin, layout, checks.iter().map(|check| check.topic.as_str()).collect_set()).await?;
     let checks = checks.to_vec();
     blocking(move || {
         let objection = |check: &Arc<PartitionCheck>| {

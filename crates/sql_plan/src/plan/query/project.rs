@@ -7,6 +7,7 @@ use crate::{
     plan::{KeyPart, SORT_COLUMN_PREFIX, SelectExpression, SelectStep, Step, StepProperties},
     text::{ColumnRole, Error, Expression, Field, SourceKind, SqlType, quoted},
 };
+use base::ColdSort;
 
 /// Splits the selected columns into keys and values, and makes the step that computes them.
 pub(super) fn projected(
@@ -61,7 +62,7 @@ pub(super) fn projected(
             } else {
                 let name =
                     quoted(&super::key_name(&names.internal(&selected[found[0]].expression), taken.len()));
-                aliases.sort();
+                aliases.cold_sort();
                 let aliases = listed(&aliases, "and");
                 format!(
                     "The projection contains a key column ({name}) more than once, aliased as: {aliases}.\n{advice}"

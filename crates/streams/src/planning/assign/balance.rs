@@ -2,6 +2,7 @@
 
 use super::messages::{RUNNING, Report};
 use crate::model::ids::TaskId;
+use base::ColdSort;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +29,7 @@ pub(crate) fn balance(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BT
     }
     // All tasks of a partition follow each other, so that a member does not keep those of one sub-topology only.
     let mut left: Vec<TaskId> = tasks.iter().copied().collect();
-    left.sort_by_key(|task| (task.partition, task.subtopology));
+    left.cold_sort_by_key(|task| (task.partition, task.subtopology));
     left.retain(|task| {
         let owner = members.iter().position(|member| member.running.contains(task));
         !owner.is_some_and(|owner| shares.give(owner, *task))
@@ -44,7 +45,7 @@ pub(crate) fn balance(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BT
             .enumerate()
             .filter_map(|(at, member)| Some((Reverse(state(member)?), shares.tasks[at].len(), at)))
             .collect();
-        with_state.sort();
+        with_state.cold_sort();
         !with_state.into_iter().any(|(.., at)| shares.give(at, *task))
     });
     for task in left {

@@ -5,10 +5,8 @@
 //! It reads versions 7 (Kafka 2.6) and later.
 
 use super::Tasks;
-use crate::model::{
-    collect::CollectMap as _,
-    ids::{Host, TaskId},
-};
+use crate::model::ids::{Host, TaskId};
+use base::CollectOrdered;
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{
     TopicPartition,
@@ -215,7 +213,7 @@ impl LeaderInfo {
         }
         let all = [&self.hosts.active, &self.hosts.standby];
         let partitions = all.into_iter().flat_map(BTreeMap::values).flatten();
-        let topics: BTreeSet<&Arc<str>> = partitions.map(|at| &at.topic).collect();
+        let topics: BTreeSet<&Arc<str>> = partitions.map(|at| &at.topic).collect_set();
         let numbers: BTreeMap<&Arc<str>, i32> = topics.into_iter().zip(0..).collect_map();
         put_length(&mut out, numbers.len());
         for (topic, number) in &numbers {
@@ -248,12 +246,12 @@ impl LeaderInfo {
             let task = read_task(bytes, version)?;
             let inputs = bytes
                 .read_array(false, |bytes| Ok(TopicPartition::new(read_text(bytes)?, bytes.read_i32()?)))?;
-            Ok((task, inputs.into_iter().collect()))
+            Ok((task, inputs.into_iter().collect_set()))
         })?;
         let topics: HashMap<i32, Arc<str>> = bytes
             .read_array(false, |bytes| Ok((bytes.read_i32()?, read_text(bytes)?)))?
             .into_iter()
-            .collect();
+            .collect_map();
         let hosts =
             Hosts { active: read_hosts(&mut bytes, &topics)?, standby: read_hosts(&mut bytes, &topics)? };
         Ok(Self {
@@ -288,7 +286,7 @@ fn read_hosts(bytes: &mut Reader, topics: &HashMap<i32, Arc<str>>) -> Result<Par
         let named = partitions.into_iter().filter_map(|(topic, partition)| {
             Some(TopicPartition::new(Arc::clone(topics.get(&topic)?), partition))
         });
-        Ok((Host { name, port: u16::try_from(port).unwrap_or(0) }, named.collect()))
+        Ok((Host { name, port: u16::try_from(port).unwrap_or(0) }, named.collect_set()))
     })?;
     Ok(hosts.into_iter().collect_map())
 }

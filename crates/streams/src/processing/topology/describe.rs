@@ -4,6 +4,7 @@ use super::{
     Plan, PlanKind, SinkTopic,
     java_order::{Tree, hash_set_order},
 };
+use base::ColdSort;
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
 /// Names in the order in which a Java program sees them in a set.
@@ -62,7 +63,7 @@ fn arrange(plan: &Plan, members: &[usize], described: &mut [DescribedNode]) -> V
     }
     let sizes: Vec<usize> = described.iter().map(|node| node.size).collect();
     let mut order = members.to_vec();
-    order.sort_by(|left, right| {
+    order.cold_sort_by(|left, right| {
         sizes[*right].cmp(&sizes[*left]).then_with(|| plan.nodes[*left].name.cmp(&plan.nodes[*right].name))
     });
     order

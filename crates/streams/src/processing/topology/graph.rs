@@ -10,6 +10,7 @@ use crate::{
     processing::engine::NodeFactory,
     state::store::StoreSpec,
 };
+use base::ColdSort;
 use std::{
     any::TypeId,
     cmp::Reverse,
@@ -200,7 +201,7 @@ impl Graph {
             Some(pattern) => builder.pattern_source(&site.name, &pattern, timestamps, make),
             None => builder.source(&site.name, topics, timestamps, make),
         });
-        stream.topics.sort();
+        stream.topics.cold_sort();
         stream.topics.dedup();
         self.lock().nodes[id].stream = Some(stream);
         id

@@ -4,6 +4,7 @@
 
 use super::{Plan, PlanKind, Role, SinkTopic, SourceTopic, Topology};
 use crate::state::store::{StoreKind, changelog_topic};
+use base::{ColdSort, CollectOrdered};
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
@@ -74,7 +75,7 @@ impl Topology {
     pub fn subtopologies(&self, application_id: &str) -> Vec<Subtopology> {
         let plan = &*self.0;
         let groups: BTreeSet<usize> =
-            plan.nodes.iter().filter(|node| node.make.is_some()).map(|node| node.group).collect();
+            plan.nodes.iter().filter(|node| node.make.is_some()).map(|node| node.group).collect_set();
         groups.into_iter().map(|id| subtopology(plan, id, application_id)).collect()
     }
 
@@ -105,7 +106,7 @@ impl Topology {
             }
             _ => None,
         });
-        topics.collect::<BTreeSet<_>>().into_iter().collect()
+        topics.collect_set().into_iter().collect()
     }
 }
 
@@ -176,7 +177,7 @@ fn copartitioned(
         groups.push(topics);
     }
     groups.retain(|group| group.len() > 1);
-    groups.sort();
+    groups.cold_sort();
     groups
 }
 

@@ -2,6 +2,7 @@
 
 use super::{PlanKind, SourceTopic, Topology};
 use crate::model::error::Error;
+use base::CollectOrdered;
 use java::regex::AnchoredPattern;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -40,7 +41,7 @@ impl Topology {
     /// the same topic.
     pub fn matching(&self, application_id: &str, topics: &[Arc<str>]) -> Result<Self, Error> {
         let mut candidates: BTreeSet<&Arc<str>> =
-            topics.iter().filter(|name| !name.starts_with("__")).collect();
+            topics.iter().filter(|name| !name.starts_with("__")).collect_set();
         for part in self.subtopologies(application_id) {
             let changelogs = part.changelogs.iter().map(|changelog| &changelog.topic);
             for own in changelogs.chain(&part.repartition_sinks) {

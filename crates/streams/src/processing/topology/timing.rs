@@ -1,6 +1,7 @@
 //! Pure: decides when operators see their records, so that neither caches nor async calls change a result.
 
 use super::{Plan, Role};
+use base::CollectOrdered;
 use std::{
     collections::{BTreeSet, HashSet},
     sync::Arc,
@@ -38,7 +39,7 @@ fn ancestors(plan: &Plan) -> Vec<BTreeSet<usize>> {
     // Parents come before their children.
     for node in &plan.nodes {
         let before = node.parents.iter().flat_map(|parent| all[*parent].iter().chain([parent]));
-        all.push(before.copied().collect());
+        all.push(before.copied().collect_set());
     }
     all
 }
@@ -47,11 +48,11 @@ fn ancestors(plan: &Plan) -> Vec<BTreeSet<usize>> {
 fn remove_caches_before_lookups(plan: &mut Plan, ancestors: &[BTreeSet<usize>]) {
     let lookups = plan.nodes.iter().filter(|node| node.role == Role::Lookup);
     let read: HashSet<&Arc<str>> =
-        lookups.flat_map(|node| node.stores.iter().filter(|store| !node.owned.contains(store))).collect();
+        lookups.flat_map(|node| node.stores.iter().filter(|store| !node.owned.contains(store))).collect_set();
     let owners = plan.nodes.iter().zip(ancestors);
     let owners = owners.filter(|(node, _)| node.owned.iter().any(|store| read.contains(store)));
     let before: HashSet<&Arc<str>> =
-        owners.flat_map(|(_, before)| before).flat_map(|at| &plan.nodes[*at].owned).collect();
+        owners.flat_map(|(_, before)| before).flat_map(|at| &plan.nodes[*at].owned).collect_set();
     for store in &mut plan.stores {
         store.cached &= !before.contains(&store.name);
     }

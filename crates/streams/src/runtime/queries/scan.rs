@@ -12,6 +12,7 @@ use crate::{
         store::{Format, KeyRange, Page, Selection, StoreKind, StoredEntry, decode},
     },
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
@@ -207,9 +208,9 @@ impl Merge {
     async fn fetch(&mut self) -> Result<(), QueryError> {
         let Ok(selection) = &self.selection else { return Ok(()) };
         if self.partitions.is_none() {
-            self.drained = self.source.partitions(&selection.keys)?.into_iter().collect();
+            self.drained = self.source.partitions(&selection.keys)?.into_iter().collect_set();
         }
-        let begin = || self.drained.iter().map(|partition| (*partition, Buffered::default())).collect();
+        let begin = || self.drained.iter().map(|partition| (*partition, Buffered::default())).collect_map();
         let (partitions, source) = (self.partitions.get_or_insert_with(begin), &self.source);
         let request = |partition: &i32| PageRequest {
             store: source.store.clone(),

@@ -4,9 +4,10 @@ use super::{MAX_SLEEP, step_size::StepSize};
 use crate::{
     cluster::opening::OpenTask,
     instance::{barriers::Barrier, local_tasks::Ownership, metrics::TaskGauges},
-    model::{collect::CollectMap as _, record::InputRecord},
+    model::record::InputRecord,
     processing::task::Task,
 };
+use base::CollectOrdered;
 use client::{Consumer, TopicPartition};
 use std::{
     collections::{BTreeMap, VecDeque},

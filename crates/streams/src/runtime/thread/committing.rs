@@ -12,11 +12,12 @@ use crate::{
         outputs::{self, LastLogged},
     },
     instance::shared::{Shared, now_ms},
-    model::{collect::CollectMap as _, error::Error, ids::TaskId},
+    model::{error::Error, ids::TaskId},
     planning::layout::Layout,
     processing::task::{Commit, Progress},
     state::backend::WriteBatch,
 };
+use base::CollectOrdered;
 use client::{TopicPartition, admin::CommittedOffset};
 use std::{
     collections::BTreeMap,

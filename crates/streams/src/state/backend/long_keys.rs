@@ -5,7 +5,8 @@
 //! are stored as they are.
 
 use super::{Entry, Order, WriteBatch, sort_entries};
-use crate::model::{collect::CollectMap as _, error::BoxError};
+use crate::model::error::BoxError;
+use base::CollectOrdered;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use std::{collections::BTreeMap, ops::Bound};
 

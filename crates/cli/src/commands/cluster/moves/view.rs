@@ -4,7 +4,7 @@ use crate::{
     progress,
 };
 use balance::{Load, Progress};
-use base::NodeId;
+use base::{ColdSort, NodeId};
 use inspect::moves::Proposal;
 use serde::Serialize;
 use std::{
@@ -100,7 +100,7 @@ impl Document for PlanDocument {
         let mut sections = vec![Section::Grid(Grid::of(&self.brokers))];
         let mut largest: Vec<&Move> = self.moves.iter().filter(|planned| planned.copies()).collect();
         let copying = largest.len();
-        largest.sort_by_key(|planned| std::cmp::Reverse(planned.bytes));
+        largest.cold_sort_by_key(|planned| std::cmp::Reverse(planned.bytes));
         largest.truncate(MAX_TABLE_MOVES);
         let mut fields = vec![("new replicas", counted(copying as u64, "partition"))];
         if copying > largest.len() {

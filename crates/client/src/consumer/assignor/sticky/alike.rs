@@ -3,6 +3,7 @@
 //! Members keep what they own up to that number, and the rest is distributed. The members that get one more are
 //! chosen by what they own, and then by need.
 use super::{Group, Owners, claims::PreviousClaims};
+use base::ColdSort;
 use std::collections::VecDeque;
 
 pub(super) fn assign(group: &Group<'_>, previous: &PreviousClaims) -> Owners {
@@ -62,7 +63,7 @@ impl<'a> Shares<'a> {
         }
         for (member, mut owned) in owned.into_iter().enumerate() {
             // If a member must give up partitions, those with the highest index go first.
-            owned.sort_by_key(|&partition| (self.group.partitions[partition].index, partition));
+            owned.cold_sort_by_key(|&partition| (self.group.partitions[partition].index, partition));
             if owned.len() < self.quota {
                 self.below.push(member);
             } else if owned.len() > self.quota && self.extras > 0 {

@@ -4,12 +4,13 @@
 //! partitions move from a member to one that has at least two fewer, until that is no longer possible. Each move
 //! improves the balance, so this ends.
 use super::{Group, Owners, claims::PreviousClaims, movements::Movements};
+use base::{ColdSort, CollectOrdered};
 use std::collections::BTreeSet;
 
 pub(super) fn assign(group: &Group<'_>, previous: &PreviousClaims) -> Owners {
     // Begin with the topics that the fewest members can read.
     let mut topics: Vec<usize> = (0..group.topics.len()).collect();
-    topics.sort_by_key(|&topic| group.topics[topic].subscribers.len());
+    topics.cold_sort_by_key(|&topic| group.topics[topic].subscribers.len());
     let all: Vec<usize> = topics.iter().flat_map(|&topic| group.topics[topic].partitions.clone()).collect();
 
     let mut balance = Balance::new(group);
@@ -54,7 +55,7 @@ impl<'a> Balance<'a> {
             group,
             owners: vec![None; group.partitions.len()],
             sizes: vec![0; members],
-            by_size: (0..members).map(|member| (0, member)).collect(),
+            by_size: (0..members).map(|member| (0, member)).collect_set(),
             movements: Movements::default(),
         }
     }
