@@ -389,6 +389,16 @@ impl Quorum {
     /// # Errors
     /// For a message that belongs to another cluster or voter, or that cannot be read, and when this member has stopped.
     pub async fn answer(&self, message: Bytes) -> Result<Bytes, Error> {
+        self.answer_boxed(message).await
+    }
+
+    /// Boxed, so that openraft is compiled here and not in each crate that polls the future.
+    #[inline(never)]
+    fn answer_boxed(&self, message: Bytes) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(self.answer_inner(message))
+    }
+
+    async fn answer_inner(&self, message: Bytes) -> Result<Bytes, Error> {
         let refused = |error: io::Error| Error::Message(error.to_string());
         let (recipient, message) = messages::decode(message).map_err(refused)?;
         if let Some(vote) = message.vote() {

@@ -20,6 +20,7 @@ use crate::{
     watchdog::{LeaderContact, Watchdog},
 };
 use base::{LeaderEpoch, NodeId, Offset};
+use futures_util::future::BoxFuture;
 use host::Host;
 use metadata::{
     MetadataImage, Record,
@@ -243,7 +244,20 @@ impl Quorum {
     }
 
     /// Like [`Quorum::open`], with these timeouts.
-    pub async fn open_with(mut config: QuorumConfig, timeouts: QuorumTimeouts) -> Result<Self, Error> {
+    pub async fn open_with(config: QuorumConfig, timeouts: QuorumTimeouts) -> Result<Self, Error> {
+        Self::open_with_boxed(config, timeouts).await
+    }
+
+    /// Boxed, so that openraft is compiled here and not in each crate that polls the future.
+    #[inline(never)]
+    fn open_with_boxed(
+        config: QuorumConfig,
+        timeouts: QuorumTimeouts,
+    ) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::open_with_inner(config, timeouts))
+    }
+
+    async fn open_with_inner(mut config: QuorumConfig, timeouts: QuorumTimeouts) -> Result<Self, Error> {
         let key = VoterKey { id: config.node_id, directory: config.directory_id };
         let OpenedFolder { snapshot, log, first, voters, has_kraft_version } = start::open(&config, key)?;
         let dir = log.dir().to_owned();
@@ -292,6 +306,15 @@ impl Quorum {
     /// Waits for a leader, without end where others must be there for it: machines may start minutes apart. The leader of a new cluster
     /// writes the first records, and the others wait for them.
     pub async fn ready(&self) -> Result<(), Error> {
+        self.ready_boxed().await
+    }
+
+    #[inline(never)]
+    fn ready_boxed(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.ready_inner())
+    }
+
+    async fn ready_inner(&self) -> Result<(), Error> {
         self.wait_for_metadata().await.map_err(|error| self.cause_of(error))
     }
 

@@ -9,6 +9,7 @@ use crate::{
     node::{Node, fatal},
     raft_types::{Metadata, Voter},
 };
+use futures_util::future::BoxFuture;
 use openraft::{
     ChangeMembers, RaftMetrics,
     async_runtime::watch::WatchReceiver as _,
@@ -37,6 +38,20 @@ impl Quorum {
     /// # Errors
     /// [`Error::DuplicateVoter`] names the voter that has this id. If it has another directory, remove it first.
     pub async fn add_voter(&self, key: VoterKey, endpoints: Vec<VoterEndpoint>) -> Result<(), Error> {
+        self.add_voter_boxed(key, endpoints).await
+    }
+
+    /// Boxed, so that openraft is compiled here and not in each crate that polls the future.
+    #[inline(never)]
+    fn add_voter_boxed(
+        &self,
+        key: VoterKey,
+        endpoints: Vec<VoterEndpoint>,
+    ) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.add_voter_inner(key, endpoints))
+    }
+
+    async fn add_voter_inner(&self, key: VoterKey, endpoints: Vec<VoterEndpoint>) -> Result<(), Error> {
         if let Some(voter) = self.voter_keys().into_iter().find(|voter| voter.id == key.id) {
             return Err(Error::DuplicateVoter(voter));
         }
@@ -62,6 +77,15 @@ impl Quorum {
     /// # Errors
     /// [`Error::UnknownVoter`]
     pub async fn remove_voter(&self, key: VoterKey) -> Result<(), Error> {
+        self.remove_voter_boxed(key).await
+    }
+
+    #[inline(never)]
+    fn remove_voter_boxed(&self, key: VoterKey) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.remove_voter_inner(key))
+    }
+
+    async fn remove_voter_inner(&self, key: VoterKey) -> Result<(), Error> {
         let voters = self.voter_keys();
         if !voters.contains(&key) {
             let metrics = self.raft().metrics().borrow_watched().clone();
