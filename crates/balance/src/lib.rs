@@ -4,7 +4,7 @@
 //! a [`Plan`] for a [`Goal`], and carries out the [`Step`]s of an [`Execution`].
 //!
 //! Nothing has to be stored. A plan starts from the targets of the reassignments that are running, so a new plan continues the work
-//! of one that was interrupted.
+//! of one that was interrupted. A balanced cluster gets an empty plan.
 //!
 //! Not here: clocks, requests, moves between the log directories of one broker. Sources: KIP-73 (throttles), KIP-455 (reassignments).
 #![forbid(unsafe_code)]
