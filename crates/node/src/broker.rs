@@ -1,6 +1,6 @@
 //! The broker role, which may also be a controller. It runs on the caller's runtime and on threads of its own.
 use crate::{Error, Role, RoleFuture};
-use broker::{Broker, StartError, is_this_machine};
+use broker::{Broker, StartError, is_this_machine, missing_feature};
 use config::ServerConfig;
 use std::{fs, io, net::SocketAddr, path::Path};
 use storage::{LogManager, StorageOptions};
@@ -14,7 +14,7 @@ pub struct Settings {
 impl Settings {
     /// Fails if the settings need a missing feature, or would found a new cluster beside other controllers.
     pub fn review(config: ServerConfig) -> Result<Self, Error> {
-        if let Some(missing) = config.missing_feature() {
+        if let Some(missing) = missing_feature(&config) {
             return Err(Error::MissingFeature(missing));
         }
         if !config.metadata_log_dir().join("meta.properties").exists()

@@ -1,7 +1,7 @@
 //! Starts a broker, and stops it.
 use super::{
     admin::{AdminPort, Stage},
-    empty_folders,
+    empty_folders, lone_controller,
     metadata_publisher::MetadataPublisher,
     network::{BoundSocket, Shards, SocketOptions},
     reconfiguration::Reconfigurer,
@@ -118,11 +118,12 @@ impl Broker {
         if bound.is_empty() && roles.broker {
             return Err(StartError::NoListener);
         }
-        let for_controllers = bind(&host, &config, true)?;
-        check_features(&config)?;
+        let served = lone_controller::served_listeners(&host.network, &config);
+        let for_controllers = bind(&host, &served, true)?;
+        check_features(&served)?;
         let access_control = AccessControl::of(&config)?;
         let admin = AdminPort::open(&host, &config)?;
-        let security = Arc::new(Security::load(&config)?);
+        let security = Arc::new(Security::load(&served)?);
         let storage = Arc::new(open_storage(&host, &config, &security, &admin).await?);
         let identity = storage.meta_properties().expect("the folders are formatted");
         let directory =
