@@ -1,6 +1,6 @@
 //! Decides when the controller moves replicas by itself.
 use crate::{Cluster, Goal, Plan, plan};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -24,12 +24,12 @@ impl Trigger {
             cluster.brokers.get(id).is_none_or(|broker| !broker.is_alive && !broker.in_maintenance)
         };
         let with_replicas = cluster.partitions.values().flat_map(|partition| &partition.replicas);
-        let away: BTreeSet<NodeId> = with_replicas.filter(is_away).copied().collect();
+        let away: BTreeSet<NodeId> = with_replicas.filter(is_away).copied().collect_set();
         self.away_since =
-            away.into_iter().map(|id| (id, self.away_since.get(&id).copied().unwrap_or(now))).collect();
+            away.into_iter().map(|id| (id, self.away_since.get(&id).copied().unwrap_or(now))).collect_map();
         let is_lost =
             |since: Instant| timeout.is_some_and(|timeout| now.saturating_duration_since(since) >= timeout);
-        self.away_since.iter().filter(|(_, since)| is_lost(**since)).map(|(id, _)| *id).collect()
+        self.away_since.iter().filter(|(_, since)| is_lost(**since)).map(|(id, _)| *id).collect_set()
     }
 
     /// Whether [`Trigger::plan`] may find work. It needs no sizes, so the caller can leave them out.

@@ -1,5 +1,5 @@
 //! What is known about a cluster at one moment.
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// The setting of a broker that is in maintenance.
@@ -112,7 +112,7 @@ impl Cluster {
         &self,
         replicas: impl Fn(&PartitionId, &Partition) -> Vec<NodeId>,
     ) -> BTreeMap<NodeId, Load> {
-        let mut loads: BTreeMap<_, _> = self.brokers.keys().map(|id| (*id, Load::default())).collect();
+        let mut loads: BTreeMap<_, _> = self.brokers.keys().map(|id| (*id, Load::default())).collect_map();
         for (id, partition) in &self.partitions {
             for (position, broker) in replicas(id, partition).into_iter().enumerate() {
                 let load = loads.entry(broker).or_default();
@@ -140,7 +140,7 @@ impl Cluster {
     /// Returns the bytes that each broker with known disks can take, besides those that running reassignments still bring.
     pub(crate) fn room(&self, min_free: Option<u64>) -> BTreeMap<NodeId, i128> {
         let known = self.brokers.iter().filter_map(|(id, broker)| Some((*id, broker.room(min_free)?)));
-        let mut room: BTreeMap<_, _> = known.collect();
+        let mut room: BTreeMap<_, _> = known.collect_map();
         for partition in self.partitions.values() {
             for id in &partition.adding {
                 room.entry(*id).and_modify(|room| *room -= i128::from(partition.missing_on(*id)));

@@ -9,7 +9,7 @@
 //! No phase undoes what an earlier one has reached. Equal arguments give equal plans, and a cluster that has carried out its plan
 //! gets an empty one.
 use crate::{Cluster, Load, PartitionId};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use layout::Layout;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,13 +54,13 @@ impl Goal {
 
     /// Empties these brokers, and spreads the leaders over the others.
     pub fn drain(brokers: impl IntoIterator<Item = NodeId>) -> Self {
-        Self { drain: brokers.into_iter().collect(), ..Self::leaders() }
+        Self { drain: brokers.into_iter().collect_set(), ..Self::leaders() }
     }
 
     /// Gives these topics so many replicas.
     pub fn replicate(topics: impl IntoIterator<Item = Arc<str>>, factor: usize) -> Self {
         Self {
-            replication_factors: topics.into_iter().map(|topic| (topic, factor)).collect(),
+            replication_factors: topics.into_iter().map(|topic| (topic, factor)).collect_map(),
             ..Self::default()
         }
     }

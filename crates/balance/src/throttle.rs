@@ -3,7 +3,7 @@
 //! A rate on each broker limits the replicas that each topic lists. A replica that is in sync is never limited, so producers do not
 //! wait for a throttle.
 use crate::{Cluster, Move, PartitionId};
-use base::NodeId;
+use base::{ColdSort, CollectOrdered, NodeId};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The settings of a broker with the rates in bytes per second: for sending, and for receiving.
@@ -19,14 +19,14 @@ pub type Lists = BTreeMap<Arc<str>, [String; 2]>;
 pub fn lists(cluster: &Cluster, starting: &[Move]) -> Lists {
     let running = cluster.partitions.iter().filter(|(_, partition)| !partition.adding.is_empty());
     let mut copies: BTreeMap<&PartitionId, [Vec<NodeId>; 2]> =
-        running.map(|(id, partition)| (id, [partition.origin(), partition.adding.clone()])).collect();
+        running.map(|(id, partition)| (id, [partition.origin(), partition.adding.clone()])).collect_map();
     for planned in starting.iter().filter(|planned| planned.added().next().is_some()) {
         copies.insert(&planned.partition, [planned.from.clone(), planned.added().collect()]);
     }
     let mut lists = Lists::new();
     for (id, sides) in copies {
         for (list, mut brokers) in lists.entry(id.topic.clone()).or_default().iter_mut().zip(sides) {
-            brokers.sort_unstable();
+            brokers.cold_sort();
             for broker in brokers {
                 let comma = if list.is_empty() { "" } else { "," };
                 list.push_str(&format!("{comma}{}:{broker}", id.index));
@@ -50,7 +50,7 @@ pub fn changes(current: &Lists, wanted: &Lists) -> BTreeMap<Arc<str>, Vec<Change
         let changes: Vec<Change> = (0..2).filter(differs).map(change).collect();
         (!changes.is_empty()).then(|| (topic.clone(), changes))
     };
-    current.keys().chain(wanted.keys()).filter_map(of_topic).collect()
+    current.keys().chain(wanted.keys()).filter_map(of_topic).collect_map()
 }
 
 #[cfg(test)]

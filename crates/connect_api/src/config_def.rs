@@ -26,6 +26,7 @@ mod validation;
 pub use self::config::{Config, Password, Value};
 use crate::collect::CollectTree;
 pub use ::config::policy::{Notice, Policy, Refusal, Refusals, Verdict};
+use base::ColdSort;
 pub use review::summarize;
 use serde::Serialize;
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -369,7 +370,7 @@ impl ConfigDef {
 
     /// Sorts the settings by name.
     pub fn sorted(mut self) -> Self {
-        self.keys.sort_by(|a, b| a.name.cmp(&b.name));
+        self.keys.cold_sort_by(|a, b| a.name.cmp(&b.name));
         self
     }
 

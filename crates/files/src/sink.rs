@@ -18,6 +18,7 @@ use crate::{
     settings::{now_ms, refusal},
     store::{Store, if_found},
 };
+use base::CollectOrdered;
 use client::TopicPartition;
 use connect_api::{
     Result,
@@ -191,7 +192,7 @@ impl Sink {
         }
         let rewind =
             |(at, partition): (&TopicPartition, &mut Partition)| Some((at.clone(), partition.rewind.take()?));
-        reply.rewind = self.partitions.iter_mut().filter_map(rewind).collect();
+        reply.rewind = self.partitions.iter_mut().filter_map(rewind).collect_map();
         Ok(reply)
     }
 
@@ -220,7 +221,7 @@ impl Sink {
             self.partitions
                 .iter()
                 .filter_map(|(at, partition)| Some((at.clone(), partition.durable()?)))
-                .collect(),
+                .collect_map(),
         )
     }
 }

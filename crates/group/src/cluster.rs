@@ -3,7 +3,7 @@
 //! The shell keeps one view up to date and hands a clone to each shard. Clones share everything.
 
 use super::{GroupId, GroupType};
-use base::TopicId;
+use base::{ColdSort, TopicId};
 use config::{GroupSettings, ModernGroupConfig};
 use imbl::OrdMap;
 use std::{ops::Bound, sync::Arc};
@@ -33,7 +33,7 @@ impl Topic {
 
     /// Returns a topic with one partition for each list of racks. A list has an entry for each replica with a rack.
     pub fn with_racks(name: Text, id: TopicId, mut racks: Vec<Vec<Text>>) -> Self {
-        racks.iter_mut().for_each(|racks| racks.sort_unstable());
+        racks.iter_mut().for_each(|racks| racks.cold_sort());
         let partition_count = i32::try_from(racks.len()).expect("partitions are counted in i32");
         let hash = topic_hash(&name, id, &racks);
         if racks.iter().all(Vec::is_empty) {

@@ -15,7 +15,7 @@ use super::{
     timers::Timer,
     turn::{Notice, Turn, Undo},
 };
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use std::{
     collections::{BTreeSet, VecDeque},
     ops::Bound,
@@ -94,9 +94,9 @@ impl Groups {
 
     pub(crate) fn forget_topics(&mut self, turn: &mut Turn<'_>, topics: &[(Text, TopicId)]) {
         // Several may have had one name.
-        let deleted: BTreeSet<&(Text, TopicId)> = topics.iter().collect();
+        let deleted: BTreeSet<&(Text, TopicId)> = topics.iter().collect_set();
         for (group_id, group) in &self.by_id {
-            let known: BTreeSet<&Text> = group.offsets.topics().collect();
+            let known: BTreeSet<&Text> = group.offsets.topics().collect_set();
             for topic in known {
                 let of_that_name = deleted.range::<(Text, TopicId), _>((topic.clone(), TopicId::NONE)..);
                 for (_, topic_id) in of_that_name.take_while(|(name, _)| name == topic) {

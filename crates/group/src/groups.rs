@@ -13,7 +13,7 @@ use super::{
     records::{self, ParsedRecord},
     turn::{Turn, Undo},
 };
-use base::{Offset, ProducerId, TopicId};
+use base::{CollectOrdered, Offset, ProducerId, TopicId};
 use bytes::Bytes;
 use coordinator::{EndOfTransaction, Position, ReplayResult, Token};
 use std::collections::{BTreeMap, BTreeSet};
@@ -301,7 +301,7 @@ impl Groups {
 
     fn matching(&self, filter: &List) -> impl Iterator<Item = &Membership> {
         let wanted = |filter: &[Text]| -> BTreeSet<String> {
-            filter.iter().map(|wanted| wanted.trim().to_ascii_lowercase()).collect()
+            filter.iter().map(|wanted| wanted.trim().to_ascii_lowercase()).collect_set()
         };
         let (states, types) = (wanted(&filter.states), wanted(&filter.types));
         let matches = |filter: &BTreeSet<String>, value: &str| {

@@ -6,7 +6,7 @@ use super::{
     records::{self, OffsetValue},
     turn::Turn,
 };
-use base::{Offset, ProducerId, TopicId};
+use base::{CollectOrdered, Offset, ProducerId, TopicId};
 use coordinator::EndOfTransaction;
 use std::collections::{BTreeMap, BTreeSet};
 use wire::Text;
@@ -122,7 +122,7 @@ impl GroupOffsets {
         let all = self.pending.values().chain([&self.committed]);
         let partitions = all.filter_map(|offsets| offsets.0.get(topic)).flatten();
         let same = partitions.filter(|(_, committed)| same_topic(committed.value.topic_id, id));
-        same.map(|(partition, _)| *partition).collect()
+        same.map(|(partition, _)| *partition).collect_set()
     }
 
     pub(crate) fn replay(

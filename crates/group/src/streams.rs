@@ -56,6 +56,7 @@ use crate::{
     sessions::Timeout,
     turn::Turn,
 };
+use base::CollectOrdered;
 use coordinator::{CoordinatorRecord, ReplayError};
 use endpoints::EndpointsEpoch;
 use member::{Member, MemberState};
@@ -159,7 +160,7 @@ impl StreamsGroup {
             current.revoking.clear();
             // The member that returns may commit with any of its epochs.
             let active = current.assigned.iter().filter(|(_, role)| **role == Role::Active);
-            current.active_since = active.map(|(task, _)| (task.clone(), 0)).collect();
+            current.active_since = active.map(|(task, _)| (task.clone(), 0)).collect_map();
             Writer { group_id: &self.id, batch: &mut turn.out.records }.current(&request.member_id, &current);
         } else {
             self.remove(turn, &request.member_id);
@@ -300,7 +301,7 @@ impl Members for StreamsGroup {
     fn tombstones(&self, records: &mut Vec<CoordinatorRecord>) {
         let mut writer = Writer { group_id: &self.id, batch: records };
         let ids: BTreeSet<&MemberId> =
-            self.stored.members.keys().chain(self.stored.target.members.keys()).collect();
+            self.stored.members.keys().chain(self.stored.target.members.keys()).collect_set();
         for id in ids {
             writer.remove_member(id);
         }

@@ -1,6 +1,7 @@
 //! One view of every kind of group: classic, consumer, share and streams.
 //!
 //! Each kind has requests of its own for its members and its offsets. This module finds the kind, and sends the right ones.
+use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Error, ErrorCode, TopicPartition,
     admin::{
@@ -97,7 +98,7 @@ fn partitions_of_tasks(
             partitions.extend(indexes.map(|index| TopicPartition::new(topic.as_str(), *index)));
         }
     }
-    partitions.sort();
+    partitions.cold_sort();
     partitions
 }
 
@@ -131,7 +132,7 @@ pub async fn positions(
         let positions = committed.map(|(at, committed)| {
             (at, Position { offset: committed.offset, metadata: committed.metadata, unfinished: None })
         });
-        return Ok(positions.collect());
+        return Ok(positions.collect_map());
     }
     let all = OffsetsOf { group: group_id.to_owned(), partitions: None };
     let listed = admin.list_share_group_offsets(&[all]).await.only()?;
@@ -141,7 +142,7 @@ pub async fn positions(
     let positions = listed.offsets.into_iter().map(|(at, share)| {
         (at, Position { offset: share.start_offset, metadata: String::new(), unfinished: share.lag })
     });
-    Ok(positions.collect())
+    Ok(positions.collect_map())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //!
 //! Only Kafka's requests are used. The crate `balance` makes the decisions.
 use balance::{Cluster, Goal, Limits, Obstacle, Pause, Plan, Progress, Risk};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use client::Admin;
 use observer::Observer;
 use std::{collections::BTreeSet, num::NonZeroU64, sync::Arc, time::Duration};
@@ -180,7 +180,7 @@ impl Proposal {
         let cluster = observer.cluster().await?;
         let controllers = match operation {
             Operation::Balance | Operation::BalanceLeaders | Operation::Replicate(..) => BTreeSet::new(),
-            _ => observer.voters(&cluster).await?.into_keys().collect(),
+            _ => observer.voters(&cluster).await?.into_keys().collect_set(),
         };
         check(&operation, &cluster, &controllers)?;
         let plan = feasible_plan(&cluster, &goal)?;
@@ -238,7 +238,7 @@ fn check(operation: &Operation, cluster: &Cluster, controllers: &BTreeSet<NodeId
         }
         Operation::BalanceLeaders => Ok(()),
         Operation::Replicate(topics, _) => {
-            let existing: BTreeSet<&Arc<str>> = cluster.partitions.keys().map(|id| &id.topic).collect();
+            let existing: BTreeSet<&Arc<str>> = cluster.partitions.keys().map(|id| &id.topic).collect_set();
             let unknown = topics.iter().find(|topic| !existing.contains(topic));
             unknown.map_or(Ok(()), |topic| Err(client::Error::UnknownTopic(topic.to_string()).into()))
         }

@@ -6,6 +6,7 @@ use crate::{
     groups::{self, Position},
     topic_role::{Role, role_of},
 };
+use base::CollectOrdered;
 use client::{
     Admin, ErrorCode, TopicPartition,
     admin::{CommittedOffset, GroupState, GroupType, IsolationLevel, OffsetSpec},
@@ -166,12 +167,12 @@ impl Plan {
             .iter()
             .map(|new| (TopicPartition::new(new.topic.as_str(), new.partition), new.new_offset));
         let results = match self.is_share_group {
-            true => admin.alter_share_group_offsets(&self.group, &offsets.collect()).await,
+            true => admin.alter_share_group_offsets(&self.group, &offsets.collect_map()).await,
             false => {
                 let committed = |(at, offset)| {
                     (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() })
                 };
-                admin.alter_group_offsets(&self.group, &offsets.map(committed).collect()).await
+                admin.alter_group_offsets(&self.group, &offsets.map(committed).collect_map()).await
             }
         };
         results.all::<Vec<_>>()?;
@@ -257,7 +258,7 @@ async fn fetch_offsets(
         _ => None,
     };
     for spec in [OffsetSpec::Earliest, OffsetSpec::Latest].into_iter().chain(time) {
-        let specs = wanted.iter().map(|at| (at.clone(), spec)).collect();
+        let specs = wanted.iter().map(|at| (at.clone(), spec)).collect_map();
         let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
         for (at, listed) in listed {
             let (Some(partition), Some(offset)) = (offsets.get_mut(&at), listed.offset) else { continue };

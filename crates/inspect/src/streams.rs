@@ -10,6 +10,7 @@ use crate::{
     offset_reset::{self, NewOffset, Plan, Target},
     topic_role::role_of,
 };
+use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, ErrorCode, Topic, TopicPartition,
     admin::{
@@ -108,7 +109,7 @@ impl Application {
         let mut application =
             Self { id: id.to_owned(), protocol: None, state: None, members: Vec::new(), topics: Vec::new() };
         let committed = committed_offsets(admin, id).await?;
-        let mut read: BTreeSet<String> = committed.keys().map(|at| at.topic.to_string()).collect();
+        let mut read: BTreeSet<String> = committed.keys().map(|at| at.topic.to_string()).collect_set();
         let mut declared = BTreeMap::new();
         match groups.iter().find(|group| group.group_id == id).map(|group| group.group_type) {
             None => {}
@@ -128,7 +129,7 @@ impl Application {
             let role = declared.get(&*topic.name).copied().or_else(by_name);
             used.extend(role.map(|role| (role, topic)));
         }
-        used.sort_by(|a, b| (a.0, &a.1.name).cmp(&(b.0, &b.1.name)));
+        used.cold_sort_by(|a, b| (a.0, &a.1.name).cmp(&(b.0, &b.1.name)));
         let consumed = || used.iter().filter(|(role, _)| *role != Role::Changelog).map(|(_, topic)| &**topic);
         let starts = list_offsets(admin, consumed(), OffsetSpec::Earliest).await;
         let ends = list_offsets(admin, consumed(), OffsetSpec::Latest).await;
@@ -229,9 +230,9 @@ async fn list_offsets(
     spec: OffsetSpec,
 ) -> BTreeMap<TopicPartition, i64> {
     let led = topics.filter(|topic| topic.partitions.iter().all(|partition| partition.leader.is_some()));
-    let specs = led.flat_map(partitions_of).map(|at| (at, spec)).collect();
+    let specs = led.flat_map(partitions_of).map(|at| (at, spec)).collect_map();
     let listed = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await;
-    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?.offset?))).collect()
+    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?.offset?))).collect_map()
 }
 
 /// What a reset changes.
@@ -290,7 +291,7 @@ impl Reset {
         }
         let is_streams_group = application.protocol == Some(GroupType::Streams.word());
         let kept = application.topics.iter().map(|it| it.topic.clone()).filter(|it| !deletions.contains(it));
-        let kept_offsets = (is_streams_group && options.forget_topology).then(|| kept.collect());
+        let kept_offsets = (is_streams_group && options.forget_topology).then(|| kept.collect_set());
         let members = application.members.iter().map(|member| member.member.clone()).collect();
         Ok(Self { application: id, members, is_streams_group, kept_offsets, offsets, deletions })
     }

@@ -2,6 +2,7 @@
 //!
 //! [`Sample::fetch`] sends the requests. [`Monitor`] computes rates without I/O and without a clock.
 use crate::groups;
+use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Cluster, Error, TopicPartition,
     admin::{GroupFilter, GroupState, IsolationLevel, OffsetSpec, TransactionFilter, TransactionState},
@@ -73,7 +74,7 @@ impl Sample {
         let at = Instant::now();
         let listed = admin.list_offsets(&partitions, IsolationLevel::ReadUncommitted).await;
         let ends: BTreeMap<TopicPartition, i64> =
-            listed.into_iter().filter_map(|(at, end)| Some((at, end.ok()?.offset?))).collect();
+            listed.into_iter().filter_map(|(at, end)| Some((at, end.ok()?.offset?))).collect_map();
         let mut groups = Vec::new();
         for listed in admin.list_groups(&GroupFilter::default()).await?.found {
             let Ok(positions) = groups::positions(&admin, &listed.group_id, listed.group_type).await else {
@@ -170,14 +171,15 @@ impl Monitor {
     /// Returns the topics of the latest sample with their rates.
     pub fn topics(&self, order: Order) -> Vec<TopicRate<'_>> {
         let previous = self.previous.iter().flat_map(|sample| &sample.topics);
-        let previous: BTreeMap<&str, i64> = previous.map(|t| (t.name.as_str(), t.log_end_offsets)).collect();
+        let previous: BTreeMap<&str, i64> =
+            previous.map(|t| (t.name.as_str(), t.log_end_offsets)).collect_map();
         let mut rates = Vec::new();
         for topic in self.latest.iter().flat_map(|sample| &sample.topics) {
             let appended =
                 previous.get(topic.name.as_str()).map_or(0, |end| (topic.log_end_offsets - end).max(0));
             rates.push(TopicRate { topic, rate: self.per_second(appended) });
         }
-        rates.sort_by(|a, b| match order {
+        rates.cold_sort_by(|a, b| match order {
             Order::Name => a.topic.name.cmp(&b.topic.name),
             Order::Busiest => b.rate.total_cmp(&a.rate).then_with(|| a.topic.name.cmp(&b.topic.name)),
         });
@@ -188,14 +190,14 @@ impl Monitor {
     pub fn groups(&self, order: Order) -> Vec<GroupRate<'_>> {
         let previous = self.previous.iter().flat_map(|sample| &sample.groups);
         let previous: BTreeMap<&str, i64> =
-            previous.filter_map(|g| Some((g.name.as_str(), g.lag?))).collect();
+            previous.filter_map(|g| Some((g.name.as_str(), g.lag?))).collect_map();
         let mut rates = Vec::new();
         for group in self.latest.iter().flat_map(|sample| &sample.groups) {
             let change =
                 previous.get(group.name.as_str()).zip(group.lag).map_or(0, |(before, lag)| lag - before);
             rates.push(GroupRate { group, lag_rate: self.per_second(change) });
         }
-        rates.sort_by(|a, b| match order {
+        rates.cold_sort_by(|a, b| match order {
             Order::Name => a.group.name.cmp(&b.group.name),
             Order::Busiest => b.group.lag.cmp(&a.group.lag).then_with(|| a.group.name.cmp(&b.group.name)),
         });

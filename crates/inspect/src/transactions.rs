@@ -2,6 +2,7 @@
 //!
 //! Partitions and coordinators are asked one after the other, so a transaction can end in between. Therefore the partitions are asked
 //! again at the end, and only a transaction that is still open at the same offset counts.
+use base::CollectOrdered;
 use client::{
     Admin, Error, ErrorCode, TopicPartition,
     admin::{ProducerState, TransactionFilter},
@@ -67,9 +68,9 @@ pub async fn hanging(
     suspects.retain(|open| open.last_timestamp_ms.is_none_or(|written| written <= before_ms));
     let owners = transactional_ids(admin, &suspects).await?;
     suspects.retain(|open| !owners.contains_key(&(open.producer_id, open.at())));
-    let partitions: BTreeSet<TopicPartition> = suspects.iter().map(OpenTransaction::at).collect();
+    let partitions: BTreeSet<TopicPartition> = suspects.iter().map(OpenTransaction::at).collect_set();
     let still_open = open(admin, &Vec::from_iter(partitions)).await?;
-    let still_open: BTreeSet<_> = still_open.iter().map(|open| (open.at(), open.start_offset)).collect();
+    let still_open: BTreeSet<_> = still_open.iter().map(|open| (open.at(), open.start_offset)).collect_set();
     suspects.retain(|open| still_open.contains(&(open.at(), open.start_offset)));
     Ok(suspects)
 }
@@ -85,7 +86,7 @@ async fn transactional_ids(
     admin: &Admin,
     open: &[OpenTransaction],
 ) -> Result<BTreeMap<(i64, TopicPartition), String>, Error> {
-    let producer_ids: BTreeSet<i64> = open.iter().map(|open| open.producer_id).collect();
+    let producer_ids: BTreeSet<i64> = open.iter().map(|open| open.producer_id).collect_set();
     if producer_ids.is_empty() {
         return Ok(BTreeMap::new());
     }

@@ -12,6 +12,7 @@ use ::client::{
         ResourcePattern,
     },
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
@@ -254,7 +255,7 @@ async fn add(admin: &Admin, all: AclsByResource) -> Outcome {
             .await
             .map_err(|error| refused(&error))?
             .into_iter()
-            .collect();
+            .collect_set();
         for acl in acls.intersection(&existing) {
             writeln!(out, "Acl (pattern={pattern}, entry={acl}) already exists.")?;
         }

@@ -5,6 +5,7 @@ use super::{
     render::java_or,
 };
 use ::client::{Admin, OfferedApi, admin::DescribeClusterOptions};
+use base::ColdSort;
 use std::io::Write;
 use terminal::ForPeople;
 
@@ -22,7 +23,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
 /// Returns the API versions of each node, or the error of its request.
 pub(super) async fn show(admin: &Admin) -> Outcome {
     let mut nodes = admin.describe_cluster(DescribeClusterOptions::default()).await?.brokers;
-    nodes.sort_by_key(|node| node.id);
+    nodes.cold_sort_by_key(|node| node.id);
     let out = &mut ForPeople::stdout();
     for node in nodes {
         let rack = java_or("null", node.rack.as_deref());

@@ -4,6 +4,7 @@ use super::{
     options::{Arguments, split},
 };
 use ::client::{Admin, Cluster, Config, Producer, Properties, producer, properties};
+use base::CollectOrdered;
 use std::{collections::BTreeMap, fs, time::Duration};
 
 pub(super) type Pairs = BTreeMap<String, String>;
@@ -92,7 +93,7 @@ pub(super) fn key_values<'a>(texts: impl Iterator<Item = &'a str>) -> Pairs {
         let (key, value) = text.split_once('=').unwrap_or((text, ""));
         (key.to_owned(), value.to_owned())
     };
-    texts.map(pair).collect()
+    texts.map(pair).collect_map()
 }
 
 /// Refuses bootstrap servers that are not HOST:PORT with commas, before anything else is tried.

@@ -8,7 +8,7 @@ use ::client::{
     Admin, Error,
     admin::{ClusterNode, DescribeClusterOptions},
 };
-use base::NodeId;
+use base::{ColdSort, NodeId};
 use std::io::{self, Write};
 use terminal::ForPeople;
 
@@ -119,7 +119,7 @@ async fn list_endpoints(args: &Arguments, admin: &Admin) -> Outcome {
         }
         Err(error) => return Err(error.into()),
     };
-    nodes.sort_by_key(|node| node.id);
+    nodes.cold_sort_by_key(|node| node.id);
     Ok(print(&mut ForPeople::stdout(), &nodes, is_controllers)?)
 }
 

@@ -13,6 +13,7 @@ use ::client::{
         ScramChange, ScramMechanism,
     },
 };
+use base::{ColdSort, CollectOrdered};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
@@ -157,7 +158,7 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
         .types
         .iter()
         .filter(|kind| entities.types.iter().filter(|other| other == kind).count() > 1)
-        .collect();
+        .collect_set();
     if !twice.is_empty() {
         return fail(format!("Duplicate entity type(s) specified: {}", join(twice, ",")));
     }
@@ -393,7 +394,7 @@ async fn all_names(admin: &Admin, kind: &str) -> Result<Vec<String>, Stop> {
         "client-metrics" => configured(admin, ResourceType::ClientMetrics).await?,
         _ => {
             let groups = admin.list_groups(&GroupFilter::default()).await?.all()?;
-            let mut names: BTreeSet<String> = groups.into_iter().map(|group| group.group_id).collect();
+            let mut names: BTreeSet<String> = groups.into_iter().map(|group| group.group_id).collect_set();
             // Brokers before Kafka 4.1 cannot list them.
             names.extend(configured(admin, ResourceType::Group).await.unwrap_or_default());
             names.into_iter().collect()
@@ -435,7 +436,7 @@ async fn describe_resources(args: &Arguments, admin: &Admin, entities: &Entities
             writeln!(out, "{which} configs for {} {name} are:", singular(kind))?;
         }
         let mut entries = entries(admin, &resource(kind, &name)).await?;
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.cold_sort_by(|a, b| a.name.cmp(&b.name));
         let source = dynamic_source(kind, &name);
         for entry in entries.iter().filter(|entry| all || entry.source == source) {
             writeln!(out, "  {}", line(entry))?;
@@ -492,7 +493,7 @@ fn filter(entities: &Entities) -> QuotaFilter {
         };
         (quota_type(kind), name)
     });
-    QuotaFilter { matches: matches.collect(), strict: true }
+    QuotaFilter { matches: matches.collect_map(), strict: true }
 }
 
 async fn describe_quotas(admin: &Admin, entities: &Entities) -> Outcome {
@@ -605,14 +606,14 @@ async fn alter_quotas(
             .iter()
             .zip(&entities.names)
             .map(|(kind, name)| (quota_type(kind), Some(name.clone()).filter(|name| !name.is_empty())))
-            .collect(),
+            .collect_map(),
     );
     let now = admin.describe_quotas(&filter(entities)).await?.remove(&entity).unwrap_or_default();
     let absent: Vec<&String> = deleted.iter().filter(|key| !now.contains_key(*key)).collect();
     if !absent.is_empty() {
         return Err(Stop::Failed(format!("Invalid config(s): {}", join(absent, ","))));
     }
-    let mut changes: BTreeMap<String, Option<f64>> = deleted.into_iter().map(|key| (key, None)).collect();
+    let mut changes: BTreeMap<String, Option<f64>> = deleted.into_iter().map(|key| (key, None)).collect_map();
     for (key, text) in added {
         let value = text
             .parse()

@@ -8,7 +8,7 @@ use ::client::{
     Admin,
     admin::{FeatureUpdate, UpgradeType},
 };
-use base::NodeId;
+use base::{ColdSort, NodeId};
 use std::{collections::BTreeMap, io::Write};
 use terminal::ForPeople;
 
@@ -226,7 +226,7 @@ pub(super) fn first_levels<'a>(
         |name: &str| name == METADATA_VERSION || FEATURES.iter().any(|feature| feature.name == name);
     if let Some(name) = requested.keys().find(|name| !is_known(name)) {
         let mut names: Vec<&str> = FEATURES.iter().map(|feature| feature.name).collect();
-        names.sort_unstable();
+        names.cold_sort();
         let names = names.join(", ");
         return Err(Stop::Failed(format!("Unsupported feature: {name}. Supported features are: {names}")));
     }

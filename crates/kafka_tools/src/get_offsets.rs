@@ -8,6 +8,7 @@ use ::client::{
     TopicPartition, TopicPattern,
     admin::{IsolationLevel, OffsetSpec},
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
@@ -147,7 +148,7 @@ async fn print(args: &Arguments) -> Outcome {
         requested.iter().for_each(|at| skip(&format!("{}-{}", at.topic, at.partition), unsupported));
         return Ok(());
     };
-    let requested = requested.into_iter().map(|at| (at, spec)).collect();
+    let requested = requested.into_iter().map(|at| (at, spec)).collect_map();
     let mut offsets = BTreeMap::new();
     for (at, result) in admin.list_offsets(&requested, IsolationLevel::ReadUncommitted).await {
         let name = format!("{}-{}", at.topic, at.partition);

@@ -5,7 +5,7 @@ use super::{
     render::join,
 };
 use ::client::admin::{DescribeClusterOptions, LogDir, LogDirReplica};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, io::Write};
 use terminal::ForPeople;
@@ -28,7 +28,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
 }
 
 fn list<'a>(args: &'a Arguments, name: &str) -> Result<BTreeSet<&'a str>, Stop> {
-    Ok(args.get(name)?.unwrap_or_default().split(',').filter(|item| !item.is_empty()).collect())
+    Ok(args.get(name)?.unwrap_or_default().split(',').filter(|item| !item.is_empty()).collect_set())
 }
 
 async fn describe(args: &Arguments) -> Outcome {
@@ -40,7 +40,7 @@ async fn describe(args: &Arguments) -> Outcome {
             .insert(NodeId(id.parse().map_err(|_| Stop::Failed(format!("For input string: \"{id}\"")))?));
     }
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    let existing: BTreeSet<NodeId> = cluster.brokers.iter().map(|broker| broker.id).collect();
+    let existing: BTreeSet<NodeId> = cluster.brokers.iter().map(|broker| broker.id).collect_set();
     if !requested.is_subset(&existing) {
         return Err(Stop::Failed(format!(
             "ERROR: The given brokers do not exist from --broker-list: {}. Current existent brokers: {}",

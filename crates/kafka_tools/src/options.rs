@@ -4,6 +4,7 @@
 //! single value fails only when that value is read. Words that are no option are kept in [`Arguments::rest`].
 //! `--help` and `--version` are known to every tool.
 use super::Stop;
+use base::ColdSort;
 use std::{fmt::Write as _, str::FromStr};
 
 /// One option of a tool.
@@ -151,7 +152,7 @@ impl Options {
     /// Two columns, options by name.
     fn text(&self) -> String {
         let mut options: Vec<Opt> = self.all().collect();
-        options.sort_by_key(|option| option.name);
+        options.cold_sort_by_key(|option| option.name);
         table(&options)
     }
 }

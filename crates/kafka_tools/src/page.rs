@@ -3,6 +3,7 @@ use super::{
     Syntax, TOOLS,
     options::{Arity, Opt},
 };
+use base::ColdSort;
 use std::fmt::Write as _;
 
 const HEAD: &str = "\
@@ -44,7 +45,7 @@ pub fn page() -> String {
 
 fn table(page: &mut String, options: &[&[Opt]]) {
     let mut options: Vec<&Opt> = options.iter().copied().flatten().collect();
-    options.sort_by_key(|option| option.name);
+    options.cold_sort_by_key(|option| option.name);
     if options.is_empty() {
         return;
     }

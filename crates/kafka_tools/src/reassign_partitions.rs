@@ -10,7 +10,7 @@ use ::client::{
     Admin, ErrorCode, TopicPartition,
     admin::{DescribeClusterOptions, DescribeTopicsOptions, Reassignment, TopicRef},
 };
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use log_dirs::Directories;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -120,7 +120,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             "verify" | "cancel" => {
                 let text = read("reassignment-json-file")?;
                 let (target, directories) =
-                    (files::assignment(&text)?.into_iter().collect(), files::directories(&text)?);
+                    (files::assignment(&text)?.into_iter().collect_map(), files::directories(&text)?);
                 let admin = client::admin(&args).await?;
                 let has_ended = if action == "verify" {
                     let is_moving = verify(&admin, out, &target).await?;
@@ -211,7 +211,7 @@ async fn generate(
     by_rack: bool,
 ) -> Outcome {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    check_brokers(&cluster.brokers.iter().map(|broker| broker.id).collect(), brokers)?;
+    check_brokers(&cluster.brokers.iter().map(|broker| broker.id).collect_set(), brokers)?;
     let chosen = cluster.brokers.into_iter().filter(|broker| brokers.contains(&broker.id));
     let chosen: Vec<plan::Broker> =
         chosen.map(|broker| plan::Broker { id: broker.id, rack: broker.rack.filter(|_| by_rack) }).collect();
@@ -253,7 +253,7 @@ async fn replicas(admin: &Admin, topic: &str) -> Result<Option<Assignment>, Stop
     match described {
         Ok(described) => {
             let partitions = described.partitions.into_iter();
-            Ok(Some(partitions.map(|p| (TopicPartition::new(topic, p.index), p.replicas)).collect()))
+            Ok(Some(partitions.map(|p| (TopicPartition::new(topic, p.index), p.replicas)).collect_map()))
         }
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(None),
         Err(error) => Err(error.into()),
@@ -276,9 +276,9 @@ async fn execute(
         ));
     }
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    check_brokers(&cluster.brokers.iter().map(|broker| broker.id).collect(), target.values().flatten())?;
+    check_brokers(&cluster.brokers.iter().map(|broker| broker.id).collect_set(), target.values().flatten())?;
     let mut current = Assignment::new();
-    for topic in target.keys().map(|at| &at.topic).collect::<BTreeSet<_>>() {
+    for topic in target.keys().map(|at| &at.topic).collect_set() {
         let partitions = replicas(admin, topic).await?;
         let partitions = partitions.ok_or_else(|| Stop::Failed(format!("Topic {topic} not found.")))?;
         current.extend(partitions.into_iter().filter(|(at, _)| target.contains_key(at)));
@@ -309,11 +309,15 @@ async fn execute(
         writeln!(out, "The inter-broker throttle limit was set to {rate} B/s")?;
     }
     if let Some(rate) = between_directories {
-        throttles::limit_log_dirs(admin, directories.keys().map(|replica| replica.broker).collect(), rate)
-            .await?;
+        throttles::limit_log_dirs(
+            admin,
+            directories.keys().map(|replica| replica.broker).collect_set(),
+            rate,
+        )
+        .await?;
         writeln!(out, "The replica-alter-dir throttle limit was set to {rate} B/s")?;
     }
-    let wanted = target.iter().map(|(at, replicas)| (at.clone(), Some(replicas.clone()))).collect();
+    let wanted = target.iter().map(|(at, replicas)| (at.clone(), Some(replicas.clone()))).collect_map();
     let failed = alter(admin, &wanted, !args.has("disallow-replication-factor-change")).await;
     if !failed.is_empty() {
         return Err(Stop::Failed(format!("Error reassigning partition(s):\n{}", failed.join("\n"))));
@@ -330,7 +334,7 @@ async fn alter(
     allow_replication_factor_change: bool,
 ) -> Vec<String> {
     let answers: BTreeMap<_, _> =
-        admin.alter_reassignments(wanted, allow_replication_factor_change).await.into_iter().collect();
+        admin.alter_reassignments(wanted, allow_replication_factor_change).await.into_iter().collect_map();
     let refused = answers.into_iter().filter_map(|(at, answer)| Some((at, answer.err()?)));
     refused.map(|(at, error)| format!("{at}: {}", errors::message(&error))).collect()
 }
@@ -344,7 +348,7 @@ async fn verify(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Res
     let moving = admin.list_reassignments(None).await?;
     let mut current = Assignment::new();
     let settled = target.keys().filter(|at| !moving.contains_key(at));
-    for topic in settled.map(|at| &at.topic).collect::<BTreeSet<_>>() {
+    for topic in settled.map(|at| &at.topic).collect_set() {
         current.extend(replicas(admin, topic).await?.unwrap_or_default());
     }
     writeln!(out, "Status of partition reassignment:")?;
@@ -373,7 +377,7 @@ async fn cancel(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Out
     if moving.is_empty() {
         writeln!(out, "None of the specified partition reassignments are active.")?;
     } else {
-        let failed = alter(admin, &moving.keys().map(|at| (at.clone(), None)).collect(), true).await;
+        let failed = alter(admin, &moving.keys().map(|at| (at.clone(), None)).collect_map(), true).await;
         if !failed.is_empty() {
             let (plural, failed) = (plural(failed.len()), failed.join("\n"));
             return Err(Stop::Failed(format!(

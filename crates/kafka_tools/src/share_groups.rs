@@ -13,6 +13,7 @@ use ::client::{
     Admin,
     admin::{GroupFilter, GroupListing, GroupState, GroupType},
 };
+use base::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) static OPTIONS: Options = Options {
@@ -117,10 +118,10 @@ async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
     const ERRORS: &str = "org.apache.kafka.common.errors";
     let listed = share_groups(admin, Vec::new()).await?.into_iter();
     let states: BTreeMap<String, Option<GroupState>> =
-        listed.map(|group| (group.group_id, group.state)).collect();
+        listed.map(|group| (group.group_id, group.state)).collect_map();
     let named: BTreeSet<&str> = match args.has("all-groups") {
-        true => states.keys().map(String::as_str).collect(),
-        false => args.all("group").collect(),
+        true => states.keys().map(String::as_str).collect_set(),
+        false => args.all("group").collect_set(),
     };
     let (mut empty, mut failed) = (Vec::new(), BTreeMap::new());
     for group in named {

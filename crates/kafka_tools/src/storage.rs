@@ -8,6 +8,7 @@ use super::{
     options::{Arguments, Opt, flag, value},
     subcommands::{Command, Program, with_files},
 };
+use base::CollectOrdered;
 use config::ServerConfig;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -118,7 +119,8 @@ fn server(args: &Arguments) -> Result<ServerConfig, Stop> {
 }
 
 fn folders(server: &ServerConfig) -> Vec<PathBuf> {
-    let all: BTreeSet<PathBuf> = server.log_dirs().into_iter().chain([server.metadata_log_dir()]).collect();
+    let all: BTreeSet<PathBuf> =
+        server.log_dirs().into_iter().chain([server.metadata_log_dir()]).collect_set();
     all.into_iter().collect()
 }
 

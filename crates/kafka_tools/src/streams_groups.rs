@@ -20,6 +20,7 @@ use ::client::{
         Subtopology,
     },
 };
+use base::CollectOrdered;
 use std::collections::BTreeSet;
 
 pub(super) static OPTIONS: Options = Options {
@@ -198,7 +199,7 @@ fn subtopologies(group: &StreamsGroupDescription) -> impl Iterator<Item = &Subto
 async fn input_partitions(admin: &Admin, id: &str) -> Result<BTreeSet<TopicPartition>, Stop> {
     let group = description(admin, id).await.map_err(|error| execution(&error))?;
     let inputs: BTreeSet<&str> =
-        subtopologies(&group).flat_map(|part| &part.source_topics).map(String::as_str).collect();
+        subtopologies(&group).flat_map(|part| &part.source_topics).map(String::as_str).collect_set();
     let committed = admin.group_offsets(id).await?;
-    Ok(committed.into_keys().filter(|at| inputs.contains(&*at.topic)).collect())
+    Ok(committed.into_keys().filter(|at| inputs.contains(&*at.topic)).collect_set())
 }

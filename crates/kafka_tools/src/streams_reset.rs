@@ -10,6 +10,7 @@ use ::client::{
     Admin, ErrorCode, TopicPartition,
     admin::{IsolationLevel, OffsetSpec},
 };
+use base::CollectOrdered;
 use inspect::{
     offset_reset::{NewOffset, Target, parse_offsets},
     streams::{Application, Error, Reset, ResetOptions},
@@ -142,7 +143,9 @@ impl Goal {
         let starts = list_offsets(admin, &partitions, OffsetSpec::Earliest).await?;
         let ends = list_offsets(admin, &partitions, OffsetSpec::Latest).await?;
         let target = match target {
-            Target::Offset(offset) => Target::Each(partitions.into_iter().map(|at| (at, offset)).collect()),
+            Target::Offset(offset) => {
+                Target::Each(partitions.into_iter().map(|at| (at, offset)).collect_map())
+            }
             Target::Shift(count) => {
                 let committed = match admin.group_offsets(id).await {
                     Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
@@ -152,7 +155,7 @@ impl Goal {
                 let shifted = |(at, end): (&TopicPartition, &i64)| {
                     (at.clone(), committed.get(at).map_or(*end, |it| it.offset).saturating_add(count))
                 };
-                Target::Each(ends.iter().map(shifted).collect())
+                Target::Each(ends.iter().map(shifted).collect_map())
             }
             Target::Each(offsets) => {
                 if let Some(at) = partitions.iter().find(|at| !offsets.contains_key(at)) {
@@ -196,9 +199,9 @@ async fn list_offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
-    let specs = partitions.iter().map(|at| (at.clone(), spec)).collect();
+    let specs = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
     let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
-    Ok(listed.into_iter().map(|(at, listed)| (at, listed.offset.unwrap_or(0))).collect())
+    Ok(listed.into_iter().map(|(at, listed)| (at, listed.offset.unwrap_or(0))).collect_map())
 }
 
 fn print_topics(inputs: &[String], intermediates: &[String], exists: &dyn Fn(&String) -> bool) {

@@ -12,7 +12,7 @@ use ::client::{
         TopicDescription, TopicRef,
     },
 };
-use base::{NodeId, TopicId};
+use base::{CollectOrdered, NodeId, TopicId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
@@ -260,12 +260,12 @@ fn assignment(args: &Arguments) -> Result<Vec<Vec<NodeId>>, Stop> {
             let id = id.trim().parse().map_err(|_| Stop::Failed(format!("For input string: \"{id}\"")))?;
             replicas.push(NodeId(id));
         }
-        let distinct: BTreeSet<_> = replicas.iter().collect();
+        let distinct: BTreeSet<_> = replicas.iter().collect_set();
         if distinct.len() < replicas.len() {
             let twice: BTreeSet<_> = replicas
                 .iter()
                 .filter(|id| replicas.iter().filter(|other| other == id).count() > 1)
-                .collect();
+                .collect_set();
             return Err(Stop::Failed(format!(
                 "Partition replica lists may not contain duplicate entries: {}",
                 join(twice, ",")
@@ -306,7 +306,7 @@ async fn describe(args: &Arguments, admin: &Admin) -> Outcome {
     let configs = admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await;
     let configs: BTreeMap<Resource, Vec<ConfigEntry>> = configs.all()?;
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    let alive: BTreeSet<NodeId> = cluster.brokers.iter().map(|broker| broker.id).collect();
+    let alive: BTreeSet<NodeId> = cluster.brokers.iter().map(|broker| broker.id).collect_set();
     let all: Vec<TopicPartition> = topics
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|p| TopicPartition::new(topic.name.as_str(), p.index)))

@@ -12,7 +12,7 @@ use ::client::{
         TransactionDescription, TransactionFilter,
     },
 };
-use base::NodeId;
+use base::{ColdSort, CollectOrdered, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -145,7 +145,7 @@ async fn list(args: &Arguments, admin: &Admin) -> Outcome {
     };
     let listed = async { admin.list_transactions(&filter).await?.all() };
     let mut listed = listed.await.map_err(failed("Failed to list transactions"))?;
-    listed.sort_by_key(|listing| listing.coordinator);
+    listed.cold_sort_by_key(|listing| listing.coordinator);
     let row = |listing: ::client::admin::TransactionListing| {
         [
             listing.transactional_id,
@@ -373,7 +373,7 @@ async fn without_coordinated<'a>(
     admin: &Admin,
     open: Vec<OpenTransaction<'a>>,
 ) -> Result<Vec<OpenTransaction<'a>>, Stop> {
-    let producer_ids: BTreeSet<i64> = open.iter().map(|(_, producer)| producer.producer_id).collect();
+    let producer_ids: BTreeSet<i64> = open.iter().map(|(_, producer)| producer.producer_id).collect_set();
     let what = format!("Failed to list transactions for {} producers", producer_ids.len());
     let filter = TransactionFilter {
         producer_ids: producer_ids.into_iter().collect(),

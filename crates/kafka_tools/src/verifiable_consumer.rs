@@ -13,6 +13,7 @@ use ::client::{
     admin::CommittedOffset,
     consumer::{Config, FetchedBatch, ListenerFuture, RebalanceListener},
 };
+use base::CollectOrdered;
 use client::Pairs;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, io, time::Duration};
@@ -196,7 +197,7 @@ impl Plan {
             return Ok(None);
         }
         let offset = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
-        let offsets: BTreeMap<_, _> = next.map(|next| (at.clone(), offset(next))).into_iter().collect();
+        let offsets: BTreeMap<_, _> = next.map(|next| (at.clone(), offset(next))).into_iter().collect_map();
         let result = consumer.commit_offsets(&offsets).await;
         if let Err(error) = &result
             && error.code() == Some(ErrorCode::FENCED_INSTANCE_ID)

@@ -1,7 +1,7 @@
 //! The assignment that the phases of a plan change. Brokers and partitions are indexes here, and each change takes constant time.
 use super::{Goal, Move};
 use crate::{Cluster, Partition, PartitionId};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Layout<'a> {
@@ -75,7 +75,7 @@ impl<'a> Layout<'a> {
     /// Starts from the targets of the running reassignments.
     pub(super) fn new(cluster: &'a Cluster, goal: &Goal) -> Self {
         let brokers = brokers(cluster, goal);
-        let indexes: BTreeMap<NodeId, usize> = brokers.iter().map(|broker| broker.id).zip(0..).collect();
+        let indexes: BTreeMap<NodeId, usize> = brokers.iter().map(|broker| broker.id).zip(0..).collect_map();
         let mut layout = Self { brokers, partitions: Vec::new(), topic_replicas: BTreeMap::new() };
         for (index, (id, state)) in cluster.partitions.iter().enumerate() {
             let previous = layout.partitions.last();
@@ -183,9 +183,10 @@ impl<'a> Layout<'a> {
 }
 
 fn brokers(cluster: &Cluster, goal: &Goal) -> Vec<PlannedBroker> {
-    let mut ids: BTreeSet<NodeId> = cluster.brokers.keys().copied().collect();
+    let mut ids: BTreeSet<NodeId> = cluster.brokers.keys().copied().collect_set();
     ids.extend(cluster.partitions.values().flat_map(|partition| &partition.replicas));
-    let racks: BTreeMap<_, usize> = cluster.brokers.values().map(|broker| &broker.rack).zip(0..).collect();
+    let racks: BTreeMap<_, usize> =
+        cluster.brokers.values().map(|broker| &broker.rack).zip(0..).collect_map();
     let room = cluster.room(goal.min_free);
     let planned = |id| {
         let (broker, is_drained) = (cluster.brokers.get(&id), goal.drain.contains(&id));

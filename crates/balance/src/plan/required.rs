@@ -1,5 +1,6 @@
 //! The moves that a goal names: away from drained brokers, and to another replication factor.
 use super::{Goal, Obstacle, layout::Layout};
+use base::{ColdSort, CollectOrdered};
 use std::{cmp::Reverse, collections::BTreeSet};
 
 /// Changes every partition that needs it. Returns those that cannot be changed.
@@ -17,7 +18,7 @@ pub(super) fn place(layout: &mut Layout<'_>, goal: &Goal) -> Vec<Obstacle> {
     };
     let mut partitions: Vec<usize> = (0..layout.partitions.len()).filter(needs_change).collect();
     // The large ones first, so that the small ones can even out the sizes.
-    partitions.sort_by_key(|partition| Reverse(layout.partitions[*partition].size));
+    partitions.cold_sort_by_key(|partition| Reverse(layout.partitions[*partition].size));
     let available = layout.available();
     let mut obstacles = Vec::new();
     for partition in partitions.iter().copied() {
@@ -118,7 +119,7 @@ fn least_useful(layout: &Layout<'_>, partition: usize) -> usize {
 
 fn racks(layout: &Layout<'_>, partition: usize) -> usize {
     let racks = layout.partitions[partition].brokers().filter_map(|broker| layout.brokers[broker].rack);
-    racks.collect::<BTreeSet<_>>().len()
+    racks.collect_set().len()
 }
 
 fn restore(layout: &mut Layout<'_>, partition: usize, brokers: &[usize]) {

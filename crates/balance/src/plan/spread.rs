@@ -3,6 +3,7 @@ use super::{
     layout::{Layout, scramble},
     required::best_target,
 };
+use base::CollectOrdered;
 use std::{cmp::Reverse, collections::BTreeSet};
 
 /// How many replicas are compared to choose one. Comparing all of them would take quadratic time.
@@ -23,7 +24,7 @@ pub(super) fn spread(layout: &mut Layout<'_>) {
 
 /// Moves replicas from a rack that has two more of a partition than another. Returns whether any has moved.
 fn spread_over_racks(layout: &mut Layout<'_>, available: &[usize]) -> bool {
-    let racks: BTreeSet<_> = available.iter().map(|broker| layout.brokers[*broker].rack).collect();
+    let racks: BTreeSet<_> = available.iter().map(|broker| layout.brokers[*broker].rack).collect_set();
     if racks.len() < 2 {
         return false;
     }
@@ -53,7 +54,7 @@ fn move_to_other_rack(layout: &Layout<'_>, partition: usize, available: &[usize]
 /// Moves replicas from the broker with the most to the one with the fewest. Returns whether any has moved.
 fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     let count = |layout: &Layout<'_>, broker: usize| (layout.brokers[broker].held.len(), broker);
-    let mut by_count: BTreeSet<_> = available.iter().map(|broker| count(layout, *broker)).collect();
+    let mut by_count: BTreeSet<_> = available.iter().map(|broker| count(layout, *broker)).collect_set();
     let brokers = layout.brokers.len();
     let (mut is_blocked, mut is_served) = (vec![false; brokers * brokers], vec![false; brokers]);
     let mut moves = 0;

@@ -4,6 +4,7 @@
 //! are in the log, so the broker waits until it sees their effect.
 use super::request::RequestContext;
 use ::metadata::{AccessControlEntry, MetadataImage, QuotaEntity, ScramMechanism, controller::Decide};
+use base::CollectOrdered;
 use protocol::*;
 use std::time::Duration;
 
@@ -70,7 +71,7 @@ impl AccessChange for DeleteAclsRequest {
 impl AccessChange for AlterUserScramCredentialsRequest {
     fn is_in(&self, response: &Self::Response, image: &MetadataImage, _: &RequestContext) -> bool {
         let failed = response.results.iter().filter(|result| result.error_code != NONE);
-        let failed: std::collections::BTreeSet<_> = failed.map(|result| &result.user).collect();
+        let failed: std::collections::BTreeSet<_> = failed.map(|result| &result.user).collect_set();
         let deleted = self.deletions.iter().map(|deletion| (&deletion.name, deletion.mechanism, None));
         let set = self
             .upsertions

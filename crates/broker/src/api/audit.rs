@@ -8,6 +8,7 @@ mod data;
 
 pub(super) use self::{access::*, cluster::*, data::*};
 use super::request::RequestContext;
+use base::CollectOrdered;
 use protocol::{ErrorCode, Request};
 use std::{collections::BTreeMap, fmt::Display};
 use wire::Text;
@@ -54,7 +55,7 @@ impl ChangeLog {
 
     /// All other topics were created.
     pub(crate) fn set_creation_results(&mut self, failures: &[(Text, ErrorCode)]) {
-        let failures: BTreeMap<_, _> = failures.iter().map(|(name, code)| (topic(name), *code)).collect();
+        let failures: BTreeMap<_, _> = failures.iter().map(|(name, code)| (topic(name), *code)).collect_map();
         for change in &mut self.changes {
             change.result = Some(failures.get(&change.resource).copied().unwrap_or(ErrorCode::NONE));
         }

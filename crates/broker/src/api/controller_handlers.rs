@@ -14,6 +14,7 @@ use crate::api::{
     routes,
 };
 use ::metadata::controller::Decide;
+use base::ColdSort;
 use protocol::{
     AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterUserScramCredentialsRequest, ApiKey,
@@ -139,7 +140,7 @@ pub(crate) fn specs() -> &'static [&'static ApiSpec] {
             .leak();
         let shared = routes::specs().iter().copied().filter(|spec| AS_ON_BROKERS.contains(&spec.key));
         let mut specs: Vec<_> = specs.iter().chain(shared).collect();
-        specs.sort_by_key(|spec| spec.key as i16);
+        specs.cold_sort_by_key(|spec| spec.key as i16);
         specs
     });
     &SORTED

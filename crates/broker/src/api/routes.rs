@@ -7,6 +7,7 @@ use super::{
     invocation::{Error, Invocation, alone, decode, two_phase},
     request::{ApiSpec, RequestContext},
 };
+use base::ColdSort;
 use protocol::{ApiKey, ProduceRequest};
 use wire::Reader;
 
@@ -21,7 +22,7 @@ macro_rules! serve {
             const ALL: &[&ApiSpec] = &[$(&handlers$(::$alone_module)+::SPEC,)* $(&handlers$(::$phased_module)+::SPEC,)* &handlers::produce::SPEC];
             static SORTED: std::sync::LazyLock<Vec<&'static ApiSpec>> = std::sync::LazyLock::new(|| {
                 let mut specs = ALL.to_vec();
-                specs.sort_by_key(|spec| spec.key as i16);
+                specs.cold_sort_by_key(|spec| spec.key as i16);
                 specs
             });
             &SORTED

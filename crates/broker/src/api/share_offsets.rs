@@ -2,7 +2,7 @@
 //! leaders of the partitions.
 use super::services::Services;
 use crate::coordinators::persister::ShareError;
-use base::{LeaderEpoch, NodeId, Offset, TopicId};
+use base::{CollectOrdered, LeaderEpoch, NodeId, Offset, TopicId};
 use group::{
     GroupId,
     share::{
@@ -61,7 +61,7 @@ pub(crate) async fn progress(
         }
         Err(error) => (*id, Err(for_clients(error))),
     });
-    results.collect()
+    results.collect_map()
 }
 
 /// Deletes the state of these topics, or of all. Returns a result for each topic that had state.
@@ -75,7 +75,7 @@ pub(crate) async fn delete(
     let partitions =
         topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
     let operations: Vec<_> = partitions.map(|id| (id, Operation::Delete)).collect();
-    let mut results: BTreeMap<_, _> = topics.iter().map(|topic| (topic.topic_id, Ok(()))).collect();
+    let mut results: BTreeMap<_, _> = topics.iter().map(|topic| (topic.topic_id, Ok(()))).collect_map();
     for (((topic_id, _), _), result) in
         operations.iter().zip(services.persister.execute(group_id, &operations).await)
     {
@@ -84,7 +84,7 @@ pub(crate) async fn delete(
         }
     }
     let deleted =
-        results.iter().filter(|(_, result)| result.is_ok()).map(|(topic_id, _)| *topic_id).collect();
+        results.iter().filter(|(_, result)| result.is_ok()).map(|(topic_id, _)| *topic_id).collect_set();
     services.groups.execute(group_id, FinishDeletion { group_id: group_id.clone(), deleted }).await?;
     Ok(results)
 }

@@ -9,7 +9,7 @@ use super::controller_client::ControllerClient;
 use crate::context::NodeContext;
 use ::metadata::{ConfigResource, MetadataImage};
 use balance::{Cluster, DRAINING, Execution, Limits, MAINTENANCE, Trigger};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use config::Scope;
 use quorum::Quorum;
 use requests::Requests;
@@ -173,7 +173,7 @@ impl Balancer {
 
     /// Logs the reasons that are new.
     fn warn(&mut self, reasons: impl IntoIterator<Item = String>) {
-        let reasons: BTreeSet<String> = reasons.into_iter().collect();
+        let reasons: BTreeSet<String> = reasons.into_iter().collect_set();
         for reason in reasons.difference(&self.warnings) {
             tracing::warn!(reason, "the automatic balancer cannot move some replicas");
         }

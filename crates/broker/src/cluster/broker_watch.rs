@@ -14,7 +14,7 @@ use ::metadata::{
     BrokerRegistration, Endpoint,
     controller::{Decision, Sessions},
 };
-use base::{BrokerEpoch, NodeId};
+use base::{BrokerEpoch, CollectOrdered, NodeId};
 use host::network::Stream;
 use quorum::Quorum;
 use std::{
@@ -44,7 +44,7 @@ pub(crate) async fn watch_brokers(node: Arc<NodeContext>, voter: Quorum) {
     loop {
         let image = changes.image();
         let others = image.live_brokers().filter(|broker| broker.id != node.node_id);
-        let others: BTreeMap<_, _> = others.map(|broker| ((broker.id, broker.epoch), broker)).collect();
+        let others: BTreeMap<_, _> = others.map(|broker| ((broker.id, broker.epoch), broker)).collect_map();
         tasks.retain(|registration, _| others.contains_key(registration));
         for (registration, broker) in others {
             tasks.entry(registration).or_insert_with(|| BrokerWatch::start(&node, &voter, broker));

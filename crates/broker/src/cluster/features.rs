@@ -4,6 +4,7 @@
 //! keeps its levels until an operator raises them.
 use crate::context::{NodeContext, error::StartError, feature_levels::COORDINATORS_MARK};
 use ::metadata::{Error, MetadataImage, Record, VersionRange, feature};
+use base::CollectOrdered;
 use protocol::metadata_records::{ConfigRecord, FeatureLevelRecord};
 use quorum::VoterSet;
 use std::{collections::BTreeMap, time::Duration};
@@ -57,7 +58,7 @@ pub(crate) fn kraft_version(node: &NodeContext) -> VersionRange {
 pub(crate) fn registered() -> BTreeMap<Text, VersionRange> {
     let offered = SUPPORTED.iter().map(|feature| (feature.name, feature.range));
     let mark = (COORDINATORS_MARK, VersionRange { min: 0, max: 1 });
-    offered.chain([mark]).map(|(name, range)| (Text::from_static(name), range)).collect()
+    offered.chain([mark]).map(|(name, range)| (Text::from_static(name), range)).collect_map()
 }
 
 /// Waits until the first records of a new cluster are applied. A controller can lead before it has committed them, and a broker

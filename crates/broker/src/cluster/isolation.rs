@@ -6,7 +6,7 @@ use crate::{
     cluster::other_brokers::OtherBrokers,
     context::{NodeContext, contact::Contact},
 };
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use protocol::{DescribeClusterRequest, DescribeClusterResponse, ErrorCode};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{
@@ -36,7 +36,8 @@ async fn ask_without_session(node: &NodeContext, others: &OtherBrokers, session_
     loop {
         let image = node.image();
         let ids = image.live_brokers().map(|broker| broker.id).filter(|id| *id != node.node_id);
-        let requests: BTreeMap<NodeId, _> = ids.map(|id| (id, DescribeClusterRequest::default())).collect();
+        let requests: BTreeMap<NodeId, _> =
+            ids.map(|id| (id, DescribeClusterRequest::default())).collect_map();
         let asked = requests.len();
         let responses = others.request_each(requests).await;
         let is_valid = |response: &&DescribeClusterResponse| {

@@ -4,6 +4,7 @@ use crate::{
     context::error::StartError,
 };
 use ::metadata::controller::{ElectionDefaults, ElectionIntervals, bootstrap, cluster_min_in_sync_replicas};
+use base::CollectOrdered;
 use config::{Layers, Properties, ServerConfig};
 use host::{Host, network::Network};
 use quorum::{
@@ -150,7 +151,7 @@ async fn open_quorum(
                 let (listener, host) = (listener.clone(), Text::from(voter.host.clone()));
                 (key, VoterEndpoint { listener, host, port: voter.port })
             })
-            .collect();
+            .collect_map();
         let own = VoterKey { id: config.node.node_id, directory: Uuid::nil() };
         options.endpoints = options.voters.get(&own).cloned().into_iter().collect();
     }

@@ -9,6 +9,7 @@ use crate::context::{
 };
 use ::metadata::{MetadataImage, Topic};
 use balance::{Goal, Move};
+use base::CollectOrdered;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,7 +35,7 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
     loop {
         tokio::time::sleep(INTERVAL).await;
         let image = node.image();
-        let before = std::mem::replace(&mut known, image.brokers().map(|broker| broker.id).collect());
+        let before = std::mem::replace(&mut known, image.brokers().map(|broker| broker.id).collect_set());
         is_due |= !known.is_subset(&before);
         let Some(topic) = image.topic_named(name) else { continue };
         if !is_due || checked.replace(image.next_offset()) == Some(image.next_offset()) {

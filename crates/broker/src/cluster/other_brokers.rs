@@ -1,6 +1,6 @@
 //! Sends requests to other brokers.
 use crate::context::NodeContext;
-use base::{NodeId, Offset};
+use base::{CollectOrdered, NodeId, Offset};
 use parking_lot::Mutex;
 use protocol::Request;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -84,6 +84,6 @@ impl OtherBrokers {
             let endpoint = broker.endpoint(&self.node.config.inter_broker_listener)?;
             Some((broker.id, Address { host: endpoint.host.to_string(), port: endpoint.port }))
         });
-        self.peers.set_addresses(addresses.collect());
+        self.peers.set_addresses(addresses.collect_map());
     }
 }

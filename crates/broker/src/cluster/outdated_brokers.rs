@@ -8,6 +8,7 @@ use crate::context::{
     feature_levels::{Release, release},
 };
 use ::metadata::feature::TRANSACTION_VERSION;
+use base::CollectOrdered;
 use protocol::{ApiVersionsRequest, ErrorCode};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use wire::Text;
@@ -32,14 +33,14 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
                 && release(broker) == Release::Unknown
                 && known.get(&broker.id) != Some(&broker.epoch)
         });
-        let mut epochs: BTreeMap<_, _> = unknown.map(|broker| (broker.id, broker.epoch)).collect();
+        let mut epochs: BTreeMap<_, _> = unknown.map(|broker| (broker.id, broker.epoch)).collect_map();
         if epochs.is_empty() {
             match changes.next().await {
                 Some(_) => continue,
                 None => return,
             }
         }
-        let requests = epochs.keys().map(|id| (*id, request.clone())).collect();
+        let requests = epochs.keys().map(|id| (*id, request.clone())).collect_map();
         for (id, response) in others.request_each(requests).await {
             if response.error_code != ErrorCode::NONE.0 {
                 continue;

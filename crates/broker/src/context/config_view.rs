@@ -1,6 +1,7 @@
 //! Settings as they hold here: the cluster's metadata over this server's file, in the words of the `config` crate.
 use crate::context::NodeContext;
 use ::metadata::{ConfigResource, ConfigResourceType, ConfigValues, MetadataImage};
+use base::CollectOrdered;
 use config::{Entry, GroupSettings, Layers, Properties, RecordLimits, TopicConfig};
 use std::sync::Arc;
 use wire::Text;
@@ -31,7 +32,7 @@ impl Dynamic {
 }
 
 pub(crate) fn to_properties(values: &ConfigValues) -> Properties {
-    values.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
+    values.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect_map()
 }
 
 /// What the logs of a topic go by.

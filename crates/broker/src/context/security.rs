@@ -15,6 +15,7 @@ mod principal_mapping;
 pub(crate) mod providers;
 pub(crate) mod tls;
 
+use base::{ColdSort, CollectOrdered};
 use config::{Properties, SecurityProtocol, ServerConfig};
 use host::threads::Threads;
 pub(crate) use listener::{AuthenticationCounters, SecureListener};
@@ -69,7 +70,7 @@ impl Security {
         // A controller without a listener is alone.
         let for_controllers = for_controllers.filter(|name| !roles.controller || served.contains(name));
         let mut names: Vec<_> = served.iter().chain([&for_brokers]).chain(&for_controllers).collect();
-        names.sort();
+        names.cold_sort();
         names.dedup();
         for name in names {
             let protocol = config.protocol_of(name).unwrap_or(SecurityProtocol::Plaintext);
@@ -171,7 +172,7 @@ impl Security {
         let changed = config.properties.iter().filter(|(key, value)| {
             providers::is_security_setting(key) && self.file.properties.get(*key) != Some(value)
         });
-        changed.map(|(key, value)| (key.clone(), value.clone())).collect()
+        changed.map(|(key, value)| (key.clone(), value.clone())).collect_map()
     }
 
     fn settings(&self, dynamic: &Properties) -> Result<ServerConfig, String> {

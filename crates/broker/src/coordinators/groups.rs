@@ -10,6 +10,7 @@ use super::{
 use crate::{context::NodeContext, partitions::partition::Partition};
 use ::metadata::{Changes, MetadataImage};
 use arc_swap::ArcSwap;
+use base::CollectOrdered;
 use events::GroupEvents;
 use group::{
     Cluster, Effect, Error, Failure, ForgetTopics, GroupConfig, GroupId, GroupOperation, GroupShard,
@@ -118,7 +119,7 @@ impl GroupCoordinator {
 
     /// Topics were deleted: their offsets go, without anyone waiting for it.
     pub(crate) fn forget_topics(&self, topics: &ForgetTopics) {
-        let ids: BTreeSet<_> = topics.topics.iter().map(|(_, id)| *id).collect();
+        let ids: BTreeSet<_> = topics.topics.iter().map(|(_, id)| *id).collect_set();
         self.persister.coordinator.forget_topics(&ids);
         for shard in self.runtime.shards() {
             shard.notify(topics.clone().into_request());

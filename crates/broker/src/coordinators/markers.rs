@@ -14,7 +14,7 @@ use crate::{
     context::{NodeContext, internal_topics::OFFSETS_TOPIC},
     partitions::topics::Topics,
 };
-use base::{NodeId, Offset};
+use base::{CollectOrdered, NodeId, Offset};
 use coordinator::EndOfTransaction;
 use planted::TransactionBug;
 use protocol::{
@@ -142,7 +142,7 @@ impl MarkerWriter {
         let mut codes: PartitionCodes = leaderless
             .iter()
             .map(|(topic, index)| ((topic.clone(), index), ErrorCode::LEADER_NOT_AVAILABLE))
-            .collect();
+            .collect_map();
         let mut sent = Vec::new();
         for (leader, partitions) in by_leader {
             sent.extend(

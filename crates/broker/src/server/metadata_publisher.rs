@@ -38,7 +38,7 @@ use crate::{
     server::reconfiguration::Reconfigurer,
 };
 use ::metadata::{Changes, ConfigResourceType, MetadataImage, PartitionUpdate};
-use base::{BrokerEpoch, NodeId, TopicId};
+use base::{BrokerEpoch, CollectOrdered, NodeId, TopicId};
 use config::TopicConfig;
 use group::ForgetTopics;
 use quorum::ImageChanges;
@@ -218,10 +218,11 @@ impl MetadataPublisher {
         let Some(topic) = self.image.topic_named(name) else { return };
         let updates = changes.partitions.iter().filter(|update| *update.topic.name == *name);
         let changed: BTreeSet<i32> = match self.has_coordinators {
-            true => {
-                updates.filter(|update| update.leader_epoch_changed()).map(|update| update.index).collect()
-            }
-            false => topic.partitions.keys().copied().collect(),
+            true => updates
+                .filter(|update| update.leader_epoch_changed())
+                .map(|update| update.index)
+                .collect_set(),
+            false => topic.partitions.keys().copied().collect_set(),
         };
         for index in changed {
             match self.topics.partition(name, index) {
@@ -441,7 +442,7 @@ impl MetadataPublisher {
             return;
         }
         let broken: BTreeSet<_> =
-            self.storage.broken_logs().into_iter().map(|(partition, _)| partition).collect();
+            self.storage.broken_logs().into_iter().map(|(partition, _)| partition).collect_set();
         for topic in image.topics() {
             let is_here = |partition: &::metadata::Partition| partition.replicas.contains(&self.node.node_id);
             for (index, _) in topic.partitions.iter().filter(|(_, partition)| is_here(partition)) {
@@ -582,13 +583,13 @@ impl MetadataPublisher {
             self.reconfigurer.apply(image);
         }
         let names: BTreeSet<Text> = match brokers_changed {
-            true => table.iter().map(|topic| topic.name.clone()).collect(),
+            true => table.iter().map(|topic| topic.name.clone()).collect_set(),
             false => changes
                 .configs
                 .iter()
                 .filter(|resource| resource.resource_type == ConfigResourceType::Topic)
                 .map(|resource| resource.name.clone())
-                .collect(),
+                .collect_set(),
         };
         for name in names {
             let Some(topic) = table.by_name(&name) else { continue };

@@ -18,6 +18,7 @@ use crate::{
     },
     settings::exactly_once::Boundary,
 };
+use base::ColdSort;
 use client::{Admin, ErrorCode, TopicPartition, admin::CommittedOffset};
 use connect_api::{collect::CollectTree, record::document};
 use serde::{Deserialize, Serialize};
@@ -55,7 +56,7 @@ impl Connect {
                 offset: Some(offset),
             };
             let mut positions: Vec<_> = offsets.into_iter().map(position).collect();
-            positions.sort_by_key(|position| format!("{:?}", position.partition));
+            positions.cold_sort_by_key(|position| format!("{:?}", position.partition));
             return Ok(positions);
         }
         let (admin, group) = self.consumer_group(name, &connector).await?;

@@ -12,6 +12,7 @@ use crate::{
     config_def::{ConfigDef, nearest},
     connector::{Converter, HeaderConverter, Predicate, Transformation},
 };
+use base::ColdSort;
 pub use connect_api::plugin::{ConnectorPlugin, Kind, Plugin, TaskPlugin};
 use serde::Serialize;
 
@@ -94,7 +95,7 @@ impl Catalogue {
         all.extend(self.header_converters.iter().map(|plugin| info(plugin, Kind::HeaderConverter)));
         all.extend(self.transformations.iter().map(|plugin| info(plugin, Kind::Transformation)));
         all.extend(self.predicates.iter().map(|plugin| info(plugin, Kind::Predicate)));
-        all.sort_by(|a, b| (a.kind, &a.class).cmp(&(b.kind, &b.class)));
+        all.cold_sort_by(|a, b| (a.kind, &a.class).cmp(&(b.kind, &b.class)));
         all
     }
 

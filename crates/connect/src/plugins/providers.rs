@@ -11,6 +11,7 @@ use crate::{
     config_def::{Settings, nearest, with_prefix},
     plugins::lookup::list,
 };
+use base::CollectOrdered;
 use client::{Properties, TopicPattern};
 use std::{
     collections::BTreeMap,
@@ -76,7 +77,7 @@ impl Providers {
                 value.map_err(|error| Error::new(format!("cannot look up the value of {key}: {error}")))?;
             Ok((key.clone(), value))
         });
-        resolved.collect()
+        resolved.try_collect_map()
     }
 
     fn resolve_value(&self, value: &str) -> Result<String> {

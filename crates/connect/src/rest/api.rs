@@ -9,6 +9,7 @@ use axum::{
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use base::CollectOrdered;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -154,7 +155,7 @@ pub(super) fn settings(values: serde_json::Map<String, Value>) -> ApiResult<Sett
         })?;
         Ok((key, value))
     };
-    values.into_iter().map(text).collect()
+    values.into_iter().map(text).try_collect_map()
 }
 
 /// Returns the text of a setting. `None` is a null.

@@ -16,6 +16,7 @@ use crate::{
     config_def::{ConfigDef, Notice, Policy, Refusal, Refusals, Settings, Verdict, summarize},
     plugins::lookup::{self, CONVERTERS, list},
 };
+use base::ColdSort;
 use connect_api::collect::CollectTree;
 
 /// The verdicts so far, and the settings that no part has taken yet.
@@ -129,7 +130,7 @@ fn stages<'a>(
 ) {
     let mut aliases = list(settings, list_key);
     // The alias `a.b` must take its settings before `a` does.
-    aliases.sort_by_key(|alias| std::cmp::Reverse(alias.len()));
+    aliases.cold_sort_by_key(|alias| std::cmp::Reverse(alias.len()));
     for alias in aliases {
         let prefix = format!("{list_key}.{alias}.");
         let class = settings.get(&format!("{prefix}type")).map_or("", |class| class.trim());

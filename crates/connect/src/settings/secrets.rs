@@ -5,6 +5,7 @@
 //! such as `${file:/run/secrets:password}`, is no secret and stays as it is.
 
 use crate::config_def::{ConfigDef, Password, Settings, Type};
+use base::ColdSort;
 use connect_api::collect::CollectTree;
 use std::ops::Range;
 
@@ -253,7 +254,7 @@ impl Secrets {
         // Taking out very short texts would make others unreadable.
         let mut secrets: Vec<_> =
             resolved.iter().flat_map(secret).filter(|secret| secret.len() >= 4).collect();
-        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        secrets.cold_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         Self(secrets)
     }
 

@@ -8,6 +8,7 @@ use crate::{
     plugin::{ConnectorPlugin, Task},
     record::{Record, SinkRecord},
 };
+use base::ColdSort;
 use client::TopicPartition;
 use std::{
     future::poll_fn,
@@ -93,7 +94,7 @@ pub async fn check_sink_exactly_once(
 }
 
 fn judge(mut stored: Vec<i64>, durable: usize) {
-    stored.sort_unstable();
+    stored.cold_sort();
     if let Some(pair) = stored.windows(2).find(|pair| pair[0] == pair[1]) {
         panic!("the record at offset {} was written twice", pair[0]);
     }

@@ -9,6 +9,7 @@ use super::{
     table::{Raw, Row, Table, transaction_block},
 };
 use crate::hex::uuid;
+use base::ColdSort;
 use connect_api::{
     Result,
     record::{Header, Record, SourcePartition, SourceRecord},
@@ -251,7 +252,7 @@ impl Events {
             return;
         };
         let mut tables: Vec<_> = by_table.into_iter().map(|(id, count)| (id.to_string(), count)).collect();
-        tables.sort();
+        tables.cold_sort();
         java::sort_in_hash_order(&mut tables, |(name, _)| name);
         let tables =
             tables.into_iter().map(|(name, count)| Value::Struct([name.into(), count.into()].into()));

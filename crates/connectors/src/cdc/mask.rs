@@ -2,6 +2,7 @@
 
 use super::names::Patterns;
 use crate::hex::to_hex;
+use base::ColdSort;
 use connect_api::{config_def::Settings, connector::Finding};
 use ring::digest::{self, Algorithm};
 use schema::data::{Schema, Value};
@@ -39,7 +40,7 @@ pub(super) fn parse(settings: &Settings) -> Result<Vec<(Patterns, Mask)>, Findin
         let mask = mask.ok_or_else(|| Finding { key: key.clone(), message: message.to_owned() })?;
         masks.push((Patterns::parse(key, columns)?, mask));
     }
-    masks.sort_by_key(|(_, mask)| matches!(mask, Mask::Truncate(_)));
+    masks.cold_sort_by_key(|(_, mask)| matches!(mask, Mask::Truncate(_)));
     Ok(masks)
 }
 

@@ -11,6 +11,7 @@ use super::{
     settings::Settings,
     table::{Row, Table, size},
 };
+use base::ColdSort;
 use connect_api::{Result, record::Document};
 use serde_json::{Value as Json, json};
 use std::{collections::VecDeque, sync::Arc};
@@ -67,7 +68,7 @@ pub(super) struct Snapshot {
 impl Snapshot {
     pub(super) fn new(settings: &Arc<Settings>, mut tables: Vec<TableId>, progress: Progress) -> Self {
         tables.retain(|id| *id >= progress.table && settings.snapshots(id));
-        tables.sort();
+        tables.cold_sort();
         Self {
             settings: Arc::clone(settings),
             tables: tables.into(),

@@ -3,6 +3,7 @@
 //! An address can have a password. So nothing here prints one: errors and [`Address`]' own text leave out everything
 //! behind `?` and before `@`.
 
+use base::CollectOrdered;
 use std::{collections::BTreeMap, fmt};
 
 /// A kind of database, with a way of its own to write SQL.
@@ -70,7 +71,7 @@ impl Address {
         let mut parameters: BTreeMap<String, String> = pairs
             .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
             .map(|(key, value)| (decode(key), decode(value)))
-            .collect();
+            .collect_map();
         if dialect == Dialect::Sqlite {
             if place.is_empty() {
                 return Err(Error::NoFile);

@@ -3,6 +3,7 @@
 mod basic;
 mod industries;
 
+use base::ColdSort;
 use connect_api::{Result, config_def::nearest};
 use rand::{RngExt, rngs::StdRng};
 use schema::data::{Decimal, Schema, Value};
@@ -73,7 +74,7 @@ fn all() -> impl Iterator<Item = &'static Quickstart> {
 /// Returns the names of all quickstarts, sorted.
 pub(super) fn names() -> Vec<&'static str> {
     let mut names: Vec<_> = all().map(|quickstart| quickstart.name).collect();
-    names.sort_unstable();
+    names.cold_sort();
     names
 }
 

@@ -11,6 +11,7 @@ use crate::service::{
     choice::{self, OnBadRecord},
     endpoint, refusal,
 };
+use base::ColdSort;
 use connect_api::{
     Error, Result,
     config_def::{Config, Settings},
@@ -201,7 +202,7 @@ impl SinkTask for Task {
             }
             // An index may have been deleted.
             self.write(records, &actions, &mut reply).await.inspect_err(|_| self.prepared.clear())?;
-            reply.rejected.sort_by_key(service::record_index);
+            reply.rejected.cold_sort_by_key(service::record_index);
             Ok(reply)
         })
     }

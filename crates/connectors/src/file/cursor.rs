@@ -4,6 +4,7 @@
 //! or a new container. If the file under the name has another fingerprint, the old one is looked for beside it, and read to its end first.
 
 use super::lines::{Encoding, Lines, cut};
+use base::CollectOrdered;
 use connect_api::{Error, Result, record::SourceOffset};
 use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
 use std::{
@@ -65,7 +66,7 @@ impl Cursor {
     /// Kafka's connector reads `position`, and ignores the rest.
     pub(super) fn to_offset(&self) -> SourceOffset {
         let fingerprint = self.fingerprint.map(|fingerprint| ("fingerprint".to_owned(), fingerprint.into()));
-        [("position".to_owned(), self.position.into())].into_iter().chain(fingerprint).collect()
+        [("position".to_owned(), self.position.into())].into_iter().chain(fingerprint).collect_map()
     }
 
     /// Reads the next lines. A file that does not exist yet has none.

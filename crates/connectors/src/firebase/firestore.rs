@@ -10,6 +10,7 @@ use super::{
     document::{self, Layout},
 };
 use crate::service::{self, refusal};
+use base::ColdSort;
 use client::TopicPartition;
 use connect_api::{
     Error, Result,
@@ -204,7 +205,7 @@ impl SinkTask for Task {
             for writes in by_partition.values() {
                 self.write(records, writes, &mut reply).await?;
             }
-            reply.rejected.sort_by_key(service::record_index);
+            reply.rejected.cold_sort_by_key(service::record_index);
             Ok(reply)
         })
     }

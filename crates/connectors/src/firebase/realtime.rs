@@ -7,6 +7,7 @@ use super::{
     tree::{self, Change, Mode},
 };
 use crate::service::{self, refusal};
+use base::ColdSort;
 use connect_api::{
     Error, Result,
     config_def::{Config, Settings},
@@ -110,7 +111,7 @@ impl SinkTask for Task {
                 }
             }
             self.write(&changes, &mut reply).await?;
-            reply.rejected.sort_by_key(service::record_index);
+            reply.rejected.cold_sort_by_key(service::record_index);
             Ok(reply)
         })
     }

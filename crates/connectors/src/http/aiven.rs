@@ -2,6 +2,7 @@
 
 use super::{settings, sink::Task, target::Target};
 use crate::service::{choice, endpoint, refusal};
+use base::CollectOrdered;
 use connect_api::{
     Result,
     config_def::{
@@ -161,5 +162,5 @@ fn translate(config: &Config) -> Result<Settings> {
     }
     let tls = given.iter().filter(|(key, _)| is_of_tls(key));
     let tls = tls.map(|(key, value)| (key.replacen(TLS_PREFIX, settings::TLS_PREFIX, 1), value.clone()));
-    Ok(own.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).chain(tls).collect())
+    Ok(own.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).chain(tls).collect_map())
 }

@@ -5,6 +5,7 @@ use crate::{
     kafka,
     service::{choice, refusal},
 };
+use base::ColdSort;
 use client::{
     Admin, ErrorCode,
     admin::{CreateOptions, NewTopic},
@@ -97,7 +98,7 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
             && kind.is_none_or(|kind| kind == client)
             && policy(Some(client)).knows(name)
     });
-    own.sort_by_key(|((of, kind, _), _)| (kind.is_some(), of.is_some()));
+    own.cold_sort_by_key(|((of, kind, _), _)| (kind.is_some(), of.is_some()));
     let own: Settings =
         own.into_iter().map(|((.., name), value)| (name.to_owned(), value.clone())).collect_tree();
     match (own.contains_key("bootstrap.servers"), side, config.clients()) {

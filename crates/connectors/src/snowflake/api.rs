@@ -2,6 +2,7 @@
 
 use super::{channel::Rows, names};
 use crate::service::{self, CachedToken, JWT_LIFETIME, choice, refusal};
+use base::CollectOrdered;
 use connect_api::{Error, Result, config_def::Config};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -177,7 +178,7 @@ impl Api {
         }
         let body = success(&response, &format!("report on the channels of the table {table}"))?;
         let statuses = body["channel_statuses"].as_object().into_iter().flatten();
-        statuses.map(|(name, status)| Ok((name.clone(), ChannelStatus::parse(status)?))).collect()
+        statuses.map(|(name, status)| Ok((name.clone(), ChannelStatus::parse(status)?))).try_collect_map()
     }
 
     /// Returns the path of a table's pipe. Snowflake reads each name in it as an identifier, so only quotes keep lower case.

@@ -6,6 +6,7 @@ use crate::{
     records::{GroupMetadata, MemberMetadata},
     turn::Turn,
 };
+use base::ColdSort;
 use wire::Text;
 
 /// A member with all its protocols. Its record has only the one that was chosen.
@@ -21,7 +22,7 @@ impl ClassicGroup {
         let record = self.record(|_, member| member.assignment.clone());
         let members = record.members.into_iter().zip(self.members.values()).map(|(stored, member)| {
             let mut protocols = member.protocols.clone();
-            protocols.sort_by_key(|protocol| Some(&protocol.name) != self.protocol.as_ref());
+            protocols.cold_sort_by_key(|protocol| Some(&protocol.name) != self.protocol.as_ref());
             ClassicMember { stored, protocols }
         });
         (self.generation, members.collect())

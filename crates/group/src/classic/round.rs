@@ -5,6 +5,7 @@ use crate::{
     Reply, records,
     turn::{Notice, Turn},
 };
+use base::CollectOrdered;
 use std::time::Duration;
 
 impl ClassicGroup {
@@ -145,7 +146,7 @@ impl ClassicGroup {
             }
             self.record_heartbeat(turn, member_id);
         }
-        self.pending_sync = member_ids.into_iter().collect();
+        self.pending_sync = member_ids.into_iter().collect_set();
         self.set_sync_timer(turn);
         self.notice_generation(turn);
     }

@@ -5,7 +5,7 @@ use crate::{
     MemberId, Reply, Sync, SyncReply, records,
     turn::{Notice, Turn, Undo},
 };
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use bytes::Bytes;
 use coordinator::Token;
 use std::collections::BTreeMap;
@@ -67,7 +67,7 @@ impl ClassicGroup {
     /// Replaying the record makes the group stable. Members that the leader forgot get an empty assignment.
     fn persist_assignment(&mut self, turn: &mut Turn<'_>, assignments: &[(MemberId, Bytes)]) {
         let by_member: BTreeMap<&MemberId, &Bytes> =
-            assignments.iter().map(|(id, bytes)| (id, bytes)).collect();
+            assignments.iter().map(|(id, bytes)| (id, bytes)).collect_map();
         let mut record = self.record(|member_id, _| {
             by_member.get(member_id).map(|assignment| Bytes::copy_from_slice(assignment)).unwrap_or_default()
         });

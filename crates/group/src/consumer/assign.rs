@@ -9,7 +9,7 @@ mod uniform;
 
 use super::Assignment;
 use crate::{Cluster, InstanceId, MemberId};
-use base::TopicId;
+use base::{ColdSort, CollectOrdered, TopicId};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ pub(super) struct Problem<'a> {
 impl<'a> Problem<'a> {
     /// Returns the class of members that subscribe to these topics, each given with its number of partitions.
     pub(super) fn add_class(&mut self, topics: impl IntoIterator<Item = (TopicId, i32)>) -> usize {
-        let topics: BTreeMap<TopicId, i32> = topics.into_iter().collect();
+        let topics: BTreeMap<TopicId, i32> = topics.into_iter().collect_map();
         let next = self.classes.len();
         *self.classes.entry(topics.keys().copied().collect()).or_insert_with(|| {
             for (topic_id, count) in topics {
@@ -91,7 +91,7 @@ impl<'a> Problem<'a> {
     pub(super) fn solve(mut self, assignor: Assignor) -> impl Iterator<Item = (Subscriber<'a>, Assignment)> {
         // Static members come first, by instance id, so that a restart does not change their order.
         self.members
-            .sort_by_key(|member| (member.instance_id.is_none(), member.instance_id, member.member_id));
+            .cold_sort_by_key(|member| (member.instance_id.is_none(), member.instance_id, member.member_id));
         let targets = match assignor {
             Assignor::Uniform => uniform::assign(&self),
             Assignor::Range => range::assign(&self),

@@ -16,6 +16,7 @@ use crate::{
     Cluster, Error, Failure, Generation, Heartbeat, InstanceId, Join, JoinReply, Leave, LeaveResult,
     LeavingMember, MemberId, Protocol, Sync, SyncReply, classic::new_member_id, subscription, turn::Turn,
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use protocol::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, consumer_protocol_assignment,
@@ -182,7 +183,7 @@ pub(super) fn subscriber(subscription: &ConsumerProtocolSubscription) -> Profile
     Profile {
         rack_id: subscription.rack_id.clone().filter(|rack| !rack.is_empty()),
         subscription: Subscription {
-            topics: Arc::new(subscription.topics.iter().cloned().collect()),
+            topics: Arc::new(subscription.topics.iter().cloned().collect_set()),
             pattern: None,
         },
         ..Profile::default()
@@ -202,7 +203,7 @@ pub(super) fn with_topic_ids<'a>(
     topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>,
 ) -> Assignment {
     let topics = topics.filter_map(|(name, partitions)| Some((cluster.topic_named(name)?.id, partitions)));
-    topics.flat_map(|(id, partitions)| partitions.iter().map(move |index| (id, *index))).collect()
+    topics.flat_map(|(id, partitions)| partitions.iter().map(move |index| (id, *index))).collect_set()
 }
 
 /// Encodes an assignment in the version of the member's own metadata.

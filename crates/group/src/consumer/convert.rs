@@ -20,6 +20,7 @@ use crate::{
     subscription,
     turn::Turn,
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use protocol::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 use std::collections::BTreeSet;
@@ -99,7 +100,7 @@ impl ConsumerGroup {
         for (member_id, mut assigned, owned) in claims {
             // During a cooperative rebalance a member can still own a partition that is assigned to nobody.
             assigned.extend(owned.into_iter().filter(|partition| taken.insert(*partition)));
-            let held = assigned.iter().map(|partition| (*partition, generation)).collect();
+            let held = assigned.iter().map(|partition| (*partition, generation)).collect_map();
             let progress = Progress {
                 epoch: generation,
                 previous_epoch: generation,

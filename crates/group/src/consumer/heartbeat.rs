@@ -15,6 +15,7 @@ use crate::{
     kind::Missing,
     turn::Turn,
 };
+use base::CollectOrdered;
 use std::sync::Arc;
 
 impl Groups {
@@ -71,7 +72,10 @@ impl ConsumerGroup {
         }
         self.check_metadata_hash(turn);
         let owned: Option<Assignment> = request.owned.as_ref().map(|topics| {
-            topics.iter().flat_map(|(id, partitions)| partitions.iter().map(|index| (*id, *index))).collect()
+            topics
+                .iter()
+                .flat_map(|(id, partitions)| partitions.iter().map(|index| (*id, *index)))
+                .collect_set()
         });
         let sender = self.identify(request, owned.as_ref())?;
         self.check_size(sender, turn.cluster)?;
@@ -186,7 +190,7 @@ fn updated_profile(member: Option<&Member>, request: &Heartbeat) -> Profile {
     profile.client_host.clone_from(&request.client_host);
     profile.classic = None;
     if let Some(topics) = &request.topics {
-        profile.subscription.topics = Arc::new(topics.iter().cloned().collect());
+        profile.subscription.topics = Arc::new(topics.iter().cloned().collect_set());
     }
     if let Some(pattern) = &request.pattern {
         profile.subscription.pattern = Some(pattern.clone()).filter(|pattern| !pattern.is_empty());

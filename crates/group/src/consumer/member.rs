@@ -2,6 +2,7 @@
 
 use super::{Assignment, TopicPartition};
 use crate::{Error, Failure, Generation, InstanceId, Protocol};
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -113,13 +114,13 @@ impl Progress {
 
     /// The same assignment for a member that begins again at `epoch`, as the next process of a static member does.
     pub(super) fn restarted(&self, epoch: i32) -> Self {
-        let from_start = |held: &HeldPartitions| held.keys().map(|partition| (*partition, 0)).collect();
+        let from_start = |held: &HeldPartitions| held.keys().map(|partition| (*partition, 0)).collect_map();
         let (assigned, revoking) = (from_start(&self.assigned), from_start(&self.revoking));
         Self { epoch, previous_epoch: epoch, state: self.state, assigned, revoking }
     }
 
     pub(super) fn assignment(&self) -> Assignment {
-        self.assigned.keys().copied().collect()
+        self.assigned.keys().copied().collect_set()
     }
 }
 

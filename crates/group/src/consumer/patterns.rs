@@ -6,6 +6,7 @@
 
 use super::{ConsumerGroup, Heartbeat, re2};
 use crate::{Cluster, Effect, GroupId, turn::Turn};
+use base::CollectOrdered;
 use std::{
     collections::{BTreeSet, VecDeque},
     fmt,
@@ -170,7 +171,7 @@ impl ConsumerGroup {
         // The log may refuse a change. So only a search that finds none confirms what is stored.
         let confirmed_at = Some(result.names_version).filter(|_| !has_changed);
         self.searches = Searches { running_since: None, finished_at: Some(turn.now.instant), confirmed_at };
-        let searched: BTreeSet<&Text> = result.matches.iter().map(|(pattern, _)| pattern).collect();
+        let searched: BTreeSet<&Text> = result.matches.iter().map(|(pattern, _)| pattern).collect_set();
         if self.index.patterns.names().any(|pattern| !searched.contains(pattern)) {
             self.search(turn, None, result.filter.as_ref());
         }

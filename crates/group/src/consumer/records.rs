@@ -11,7 +11,7 @@ use crate::{
     kind::Kind,
     records::{decode, encode, tombstone},
 };
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use coordinator::{CoordinatorRecord, ReplayError};
 use protocol::{
     Record as _,
@@ -85,7 +85,7 @@ impl Kind for ConsumerGroup {
             }
             MatchesKey::KEY => {
                 let (key, value) = decode::<MatchesKey, MatchesValue>(record)?;
-                let matches = value.map(|value| Matches { topics: value.topics.into_iter().collect() });
+                let matches = value.map(|value| Matches { topics: value.topics.into_iter().collect_set() });
                 Record::Matches(key.regular_expression, matches)
             }
             other => unreachable!("record type {other} is not among those of consumer groups"),
@@ -284,7 +284,7 @@ fn read_profile(value: ProfileValue) -> Profile {
         client_id: value.client_id,
         client_host: value.client_host,
         subscription: Subscription {
-            topics: Arc::new(value.subscribed_topic_names.into_iter().collect()),
+            topics: Arc::new(value.subscribed_topic_names.into_iter().collect_set()),
             pattern: value.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
         },
         rebalance_timeout_ms: value.rebalance_timeout_ms,
@@ -295,7 +295,9 @@ fn read_profile(value: ProfileValue) -> Profile {
 
 fn read_target(value: &TargetValue) -> Assignment {
     let topics = value.topic_partitions.iter();
-    topics.flat_map(|topic| topic.partitions.iter().map(|index| (TopicId(topic.topic_id), *index))).collect()
+    topics
+        .flat_map(|topic| topic.partitions.iter().map(|index| (TopicId(topic.topic_id), *index)))
+        .collect_set()
 }
 
 fn held_topics(held: &HeldPartitions) -> Vec<HeldTopic> {

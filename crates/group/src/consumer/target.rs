@@ -7,6 +7,7 @@ use super::{
     member::{Profile, Subscription},
 };
 use crate::{Cluster, Effect, MemberId, turn::Turn};
+use base::CollectOrdered;
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
@@ -51,7 +52,7 @@ impl ConsumerGroup {
     pub(super) fn check_metadata_hash(&mut self, turn: &Turn<'_>) {
         if self.may_have_changed_topics(turn.cluster) {
             let subscriptions = self.index.patterns.names().flat_map(|pattern| self.topics_matching(pattern));
-            let names: BTreeSet<&Text> = self.index.topics.names().chain(subscriptions).collect();
+            let names: BTreeSet<&Text> = self.index.topics.names().chain(subscriptions).collect_set();
             if turn.cluster.metadata_hash(names) == self.metadata_hash {
                 self.hash_checked_at = Some(turn.cluster.topics_version());
             }

@@ -6,7 +6,7 @@
 
 use super::PartitionId;
 use crate::epochs::Partitions;
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
@@ -46,7 +46,7 @@ fn spread(
     assigned: &mut [Partitions],
 ) {
     let mut holders: BTreeMap<PartitionId, BTreeSet<usize>> =
-        partitions.map(|id| (id, BTreeSet::new())).collect();
+        partitions.map(|id| (id, BTreeSet::new())).collect_map();
     let (Some(&(first, _)), Some(&(last, _))) = (holders.keys().next(), holders.keys().next_back()) else {
         return;
     };

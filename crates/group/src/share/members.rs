@@ -16,6 +16,7 @@ use crate::{
     sessions::Timeout,
     turn::Turn,
 };
+use base::CollectOrdered;
 use coordinator::{CoordinatorRecord, ReplayError};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -169,7 +170,7 @@ impl Members for ShareGroup {
     }
 
     fn tombstones(&self, out: &mut Vec<CoordinatorRecord>) {
-        let member_ids: BTreeSet<_> = self.members.keys().chain(self.target.members.keys()).collect();
+        let member_ids: BTreeSet<_> = self.members.keys().chain(self.target.members.keys()).collect_set();
         out.extend(
             member_ids.into_iter().flat_map(|member_id| records::member_tombstones(&self.id, member_id)),
         );

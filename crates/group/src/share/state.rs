@@ -14,7 +14,7 @@ mod records;
 
 use self::records::Record;
 use super::{ShareKey, StateBatch, ranges::RangeMap};
-use base::{LeaderEpoch, Offset, TopicId};
+use base::{CollectOrdered, LeaderEpoch, Offset, TopicId};
 use coordinator::{
     Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError,
     ReplayResult, Token, TransitionOf,
@@ -448,7 +448,7 @@ impl Coordinator for StateShard {
         }
         if out.records.is_empty() {
             self.prune_at = Some(now.instant + self.config.prune_interval);
-            let topics = self.entries.keys().map(|key| key.topic_id).collect();
+            let topics = self.entries.keys().map(|key| key.topic_id).collect_set();
             out.effects.push(Prune { before: self.oldest_snapshot(), after: self.written_to, topics });
         } else {
             self.cold = Some(cold);

@@ -13,6 +13,7 @@ use super::{
     loads::{Loads, Quota},
     member::Participant,
 };
+use base::ColdSort;
 use std::{cmp::Reverse, collections::BTreeMap};
 use wire::Text;
 
@@ -144,7 +145,7 @@ impl Assignor<'_> {
                 claims.push(((rank(index, claim), Reverse(offset), *nth, turn), index, *claim));
             }
         }
-        claims.sort_by(|a, b| a.0.cmp(&b.0));
+        claims.cold_sort_by(|a, b| a.0.cmp(&b.0));
         claims.into_iter().map(|(_, task, claim)| (task, claim)).collect()
     }
 

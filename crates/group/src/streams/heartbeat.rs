@@ -21,6 +21,7 @@ use crate::{
     epochs::{JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH, check_member_epoch},
     turn::Turn,
 };
+use base::ColdSort;
 use config::GroupSettings;
 use coordinator::Now;
 use std::{borrow::Cow, sync::Arc, time::Duration};
@@ -370,7 +371,7 @@ impl Round<'_> {
                 progress: self.soft.reports.get(id).map(|report| &report.progress),
             })
             .collect();
-        members.sort_by_key(|member| member.id);
+        members.cold_sort_by_key(|member| member.id);
         members
     }
 

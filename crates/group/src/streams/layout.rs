@@ -6,6 +6,7 @@
 
 use super::{InternalTopic, Status, StatusCode, Subtopology, TaskId, Topology, topology::MAX_TASKS};
 use crate::Cluster;
+use base::CollectOrdered;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, BinaryHeap},
@@ -54,7 +55,7 @@ impl Layout {
     fn derive(topology: &Topology, cluster: &Cluster) -> Result<Self, Status> {
         let existing = |topic: &Text| cluster.topic_named(topic).map(|topic| topic.partition_count);
         let sources = topology.subtopologies.values().flat_map(|subtopology| &subtopology.source_topics);
-        let absent: BTreeSet<&Text> = sources.filter(|topic| existing(topic).is_none()).collect();
+        let absent: BTreeSet<&Text> = sources.filter(|topic| existing(topic).is_none()).collect_set();
         if !absent.is_empty() {
             let detail = format!("Source topics {} are missing.", summarize(absent.into_iter()));
             return Err(Status { code: StatusCode::MissingSourceTopics, detail });
@@ -126,9 +127,10 @@ pub(super) fn repartition_counts(
 ) -> Result<BTreeMap<Text, i32>, String> {
     let mut order: Vec<(&Text, &Subtopology)> = topology.subtopologies.iter().collect();
     java::sort_in_hash_order(&mut order, |(id, _)| id.as_str());
-    let positions: BTreeMap<&Text, usize> = order.iter().enumerate().map(|(at, (id, _))| (*id, at)).collect();
+    let positions: BTreeMap<&Text, usize> =
+        order.iter().enumerate().map(|(at, (id, _))| (*id, at)).collect_map();
     let mut counts: BTreeMap<Text, i32> =
-        fixed_counts(topology).map(|(name, count)| (name.clone(), count)).collect();
+        fixed_counts(topology).map(|(name, count)| (name.clone(), count)).collect_map();
     let largest_input = |subtopology: &Subtopology, counts: &BTreeMap<Text, i32>| {
         let known =
             subtopology.repartition_source_topics.keys().filter_map(|topic| counts.get(topic).copied());
@@ -152,7 +154,7 @@ pub(super) fn repartition_counts(
         }
     }
     let read = order.iter().flat_map(|(_, subtopology)| subtopology.repartition_source_topics.keys());
-    let open: BTreeSet<&Text> = read.filter(|topic| !counts.contains_key(*topic)).collect();
+    let open: BTreeSet<&Text> = read.filter(|topic| !counts.contains_key(*topic)).collect_set();
     if open.is_empty() {
         return Ok(counts);
     }
@@ -185,7 +187,7 @@ impl Counts<'_> {
 
     /// Gives the repartition topics of each copartition group the partitions of the group's other topics.
     fn copartition(&mut self, topology: &Topology) -> Result<(), Status> {
-        let fixed: BTreeSet<&Text> = fixed_counts(topology).map(|(name, _)| name).collect();
+        let fixed: BTreeSet<&Text> = fixed_counts(topology).map(|(name, _)| name).collect_set();
         for subtopology in topology.subtopologies.values() {
             let is_flexible = |topic: &Text| {
                 subtopology.repartition_source_topics.contains_key(topic) && !fixed.contains(topic)

@@ -4,6 +4,7 @@
 //! tags there is one zone.
 
 use super::member::Participant;
+use base::CollectOrdered;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -70,7 +71,7 @@ impl<'a> Loads<'a> {
             let rank = loads.rank(process);
             loads.zones[loads.processes[process].zone].processes.insert(rank);
         }
-        loads.firsts = loads.zones.iter().filter_map(|zone| zone.processes.first().copied()).collect();
+        loads.firsts = loads.zones.iter().filter_map(|zone| zone.processes.first().copied()).collect_set();
         loads
     }
 

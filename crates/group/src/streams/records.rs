@@ -11,6 +11,7 @@ use crate::{
     epochs::INITIAL_EPOCH,
     records::{decode, encode, tombstone},
 };
+use base::CollectOrdered;
 use coordinator::{CoordinatorRecord, ReplayError};
 use protocol::{
     Record as _,
@@ -256,7 +257,7 @@ fn read_member(value: MemberValue) -> MemberMetadata {
         topology_epoch: value.topology_epoch,
         process_id: value.process_id,
         endpoint: value.user_endpoint.map(|endpoint| Endpoint { host: endpoint.host, port: endpoint.port }),
-        tags: value.client_tags.into_iter().map(|tag| (tag.key, tag.value)).collect(),
+        tags: value.client_tags.into_iter().map(|tag| (tag.key, tag.value)).collect_map(),
     }
 }
 

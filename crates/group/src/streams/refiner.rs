@@ -8,6 +8,7 @@
 
 use super::{Role, TaskId, Tasks, layout::Layout, member::Participant, tasks::Progress};
 use crate::MemberId;
+use base::{ColdSort, CollectOrdered};
 use std::collections::{BTreeMap, HashMap};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,13 +78,18 @@ pub(super) fn refine(
         }
     }
     // Warm-ups that are under way keep their places.
-    delays
-        .sort_by_key(|delay| (!delay.copies.holders.contains(&(delay.successor, Role::Warmup)), delay.task));
+    delays.cold_sort_by_key(|delay| {
+        (!delay.copies.holders.contains(&(delay.successor, Role::Warmup)), delay.task)
+    });
     for (position, delay) in delays.iter().enumerate() {
         refiner.hold_back(delay, position < limits.replicas, &mut tasks);
         waiting.entry(members[delay.successor].id.detached()).or_default().push(delay.task.clone());
     }
-    Refined { tasks: members.iter().map(|member| member.id.detached()).zip(tasks).collect(), waiting, limits }
+    Refined {
+        tasks: members.iter().map(|member| member.id.detached()).zip(tasks).collect_map(),
+        waiting,
+        limits,
+    }
 }
 
 /// Collects the copies of each stateful task that is not active on its target member.

@@ -5,6 +5,7 @@
 //! If only one of its stores is idle, the offset moves and the lag stays unknown; that warm-up ends after a fixed time.
 
 use super::{Heartbeat, Role, TaskId, TaskOffsets, Tasks, Topology, tasks::Progress};
+use base::CollectOrdered;
 use config::GroupSettings;
 use std::{
     collections::BTreeMap,
@@ -40,7 +41,7 @@ impl Report {
                 let (subtopology, _) = topology.subtopologies.get_key_value(&task.subtopology)?;
                 Some((TaskId { subtopology: subtopology.clone(), partition: task.partition }, *offset))
             });
-            known.collect::<TaskOffsets>()
+            known.collect_map()
         };
         if request.is_join() {
             *self = Self::default();
@@ -73,15 +74,17 @@ impl Report {
             }
             (task.clone(), watch)
         };
-        *unknown =
-            with_role(Role::Warmup).filter(|task| progress.reported_lag(task).is_none()).map(watch).collect();
+        *unknown = with_role(Role::Warmup)
+            .filter(|task| progress.reported_lag(task).is_none())
+            .map(watch)
+            .collect_map();
 
         let idle_limit = MIN_IDLE_TIME.max(settings.streams_heartbeat_interval_ms * INTERVALS);
         let limit = idle_limit.max(settings.streams_task_offset_interval_ms * INTERVALS);
         let ready = unknown
             .iter()
             .filter(|(_, watch)| now - watch.moved_at >= idle_limit || now - watch.since >= limit);
-        progress.presumed_ready = ready.map(|(task, _)| task.clone()).collect();
+        progress.presumed_ready = ready.map(|(task, _)| task.clone()).collect_set();
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::layout;
 use crate::Failure;
+use base::CollectOrdered;
 use protocol::group_records::{StreamsGroupTopologyValue, streams_group_topology_value as value};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::Text;
@@ -93,7 +94,7 @@ impl Topology {
     pub(super) fn from_record(record: StreamsGroupTopologyValue) -> Self {
         let parts = record.subtopologies.iter();
         let subtopologies: BTreeMap<Text, Subtopology> =
-            parts.map(|part| (part.subtopology_id.detached(), Subtopology::new(part))).collect();
+            parts.map(|part| (part.subtopology_id.detached(), Subtopology::new(part))).collect_map();
         let (mut readers, mut required_topics) = (BTreeMap::<Text, Vec<Text>>::new(), BTreeSet::new());
         for (id, subtopology) in &subtopologies {
             for topic in subtopology.inputs() {
@@ -117,22 +118,22 @@ impl Topology {
     /// Returns every topic that the topology names, once.
     pub fn topics(&self) -> BTreeSet<&Text> {
         let sinks = self.subtopologies.values().flat_map(|subtopology| &subtopology.repartition_sink_topics);
-        self.required_topics.iter().chain(sinks).collect()
+        self.required_topics.iter().chain(sinks).collect_set()
     }
 }
 
 impl Subtopology {
     fn new(part: &value::Subtopology) -> Self {
         let internal = |topics: &[value::TopicInfo]| {
-            topics.iter().map(|topic| (topic.name.clone(), InternalTopic::new(topic))).collect()
+            topics.iter().map(|topic| (topic.name.clone(), InternalTopic::new(topic))).collect_map()
         };
-        let copartitioned = |group| copartitioned_topics(part, group).flatten().cloned().collect();
+        let copartitioned = |group| copartitioned_topics(part, group).flatten().cloned().collect_set();
         Self {
-            source_topics: part.source_topics.iter().cloned().collect(),
+            source_topics: part.source_topics.iter().cloned().collect_set(),
             repartition_source_topics: internal(&part.repartition_source_topics),
-            repartition_sink_topics: part.repartition_sink_topics.iter().cloned().collect(),
+            repartition_sink_topics: part.repartition_sink_topics.iter().cloned().collect_set(),
             changelog_topics: internal(&part.state_changelog_topics),
-            copartition_groups: part.copartition_groups.iter().map(copartitioned).collect(),
+            copartition_groups: part.copartition_groups.iter().map(copartitioned).collect_set(),
         }
     }
 
@@ -148,7 +149,7 @@ impl InternalTopic {
         Self {
             partitions: topic.partitions,
             replication_factor: topic.replication_factor,
-            configs: configs.collect(),
+            configs: configs.collect_map(),
         }
     }
 }

@@ -4,6 +4,7 @@ use super::{
     state::{ClusterState, GroupLag, StuckGroup},
 };
 use crate::{groups, transactions};
+use base::CollectOrdered;
 use client::{
     Admin, Error, TopicPartition,
     admin::{GroupFilter, GroupState, IsolationLevel, OffsetSpec, TransactionFilter, TransactionState},
@@ -38,7 +39,7 @@ impl ClusterState {
                 .extend(led.map(|p| (TopicPartition::new(topic.name.clone(), p.index), OffsetSpec::Latest)));
         }
         let listed = admin.list_offsets(&requested, isolation).await;
-        listed.into_iter().filter_map(|(at, end)| Some((at, end.ok()?.offset?))).collect()
+        listed.into_iter().filter_map(|(at, end)| Some((at, end.ok()?.offset?))).collect_map()
     }
 
     async fn fetch_transactions(
@@ -92,7 +93,7 @@ impl ClusterState {
         if !rebalancing.is_empty() {
             tokio::time::sleep(REBALANCE_TIME).await;
         }
-        let topics: BTreeSet<&str> = self.topics.iter().map(|topic| &*topic.name).collect();
+        let topics: BTreeSet<&str> = self.topics.iter().map(|topic| &*topic.name).collect_set();
         for before in rebalancing {
             let Ok(group) = groups::describe(admin, &before.group_id).await else { continue };
             let now = &group.description;
@@ -121,7 +122,7 @@ fn stuck(group: &groups::Group, topics: &BTreeSet<&str>) -> StuckGroup {
         .flat_map(|streams| &streams.topology)
         .flat_map(|topology| &topology.subtopologies);
     let sources: BTreeSet<&String> =
-        subtopologies.flatten().flat_map(|subtopology| &subtopology.source_topics).collect();
+        subtopologies.flatten().flat_map(|subtopology| &subtopology.source_topics).collect_set();
     StuckGroup {
         id: description.group_id.clone(),
         state: description.state,

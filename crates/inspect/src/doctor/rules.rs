@@ -1,6 +1,7 @@
 //! Pure: the rules that turn the state of a cluster into findings.
 use super::{ClusterState, Finding, Severity, broker_problems, coordinators, partitions::ReplicaCheck};
 use crate::is_internal;
+use base::ColdSort;
 use client::{Error, Topic, admin::GroupState};
 use std::{collections::BTreeMap, time::Duration};
 use terminal::{byte_size, counted, with_causes, word};
@@ -28,7 +29,7 @@ pub fn diagnose(state: &ClusterState, describe: fn(&Error) -> String) -> Vec<Fin
             next_step,
         );
     }
-    findings.sort_by_key(|finding| finding.severity);
+    findings.cold_sort_by_key(|finding| finding.severity);
     findings
 }
 

@@ -1,6 +1,6 @@
 //! Collects the state of a cluster with admin requests.
 use crate::{acls::is_denial, all_brokers, transactions::OpenTransaction};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use client::{
     Admin, Cluster, Error, ErrorCode, Topic,
     admin::{DescribeConfigsOptions, Features, GroupState, LogDir, Quorum, Resource, TransactionDescription},
@@ -120,7 +120,7 @@ impl ClusterState {
     /// The addresses of the brokers that are not fenced, and respond.
     pub(super) fn running_brokers(&self) -> BTreeMap<NodeId, &str> {
         let running = self.brokers.iter().filter(|broker| !broker.fenced && broker.connect_error.is_none());
-        running.map(|broker| (NodeId(broker.id), &*broker.address)).collect()
+        running.map(|broker| (NodeId(broker.id), &*broker.address)).collect_map()
     }
 
     pub(super) fn setting(&self, topic: &Topic, key: &str) -> Option<&str> {
@@ -198,7 +198,7 @@ impl ClusterState {
             }
             let (Resource::Topic(topic), Ok(entries)) = (resource, entries) else { continue };
             let values = entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?)));
-            self.settings.insert(topic, values.collect());
+            self.settings.insert(topic, values.collect_map());
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Prepares a node for a restart, and gives it its work back afterwards.
 use super::{Error, is_transient, observer::Observer, runner::Runner};
 use balance::{Cluster, MAINTENANCE, Risk, plan, risks_of_stopping};
-use base::NodeId;
+use base::{ColdSort, NodeId};
 use std::time::Instant;
 
 const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
@@ -48,7 +48,7 @@ pub(super) async fn risks(
         entry.and_then(|entry| entry.value.as_ref()?.trim().parse().ok()).unwrap_or(1)
     };
     let mut risks = risks_of_stopping(node, cluster, &voters, min_in_sync);
-    risks.sort_by_key(|risk| !risk.is_permanent());
+    risks.cold_sort_by_key(|risk| !risk.is_permanent());
     Ok(risks)
 }
 

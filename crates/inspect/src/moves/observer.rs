@@ -1,7 +1,7 @@
 //! Describes a cluster as the planner needs it.
 use super::{is_deleted, is_transient};
 use balance::{Broker, Cluster, DRAINING, Disk, MAINTENANCE, Partition, PartitionId, Voters};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use client::{
     Admin, Error,
     admin::{ConfigEntry, ConfigSource, DescribeConfigsOptions, LogDir, QuorumReplica, Resource},
@@ -122,7 +122,7 @@ impl Observer {
             .voters
             .iter()
             .map(|voter| (voter.id, has_caught_up(voter) && is_running(&voter.id)))
-            .collect())
+            .collect_map())
     }
 
     /// Returns these settings of the topics that still exist.
@@ -131,12 +131,12 @@ impl Observer {
         topics: impl Iterator<Item = &str>,
         names: &[&str],
     ) -> Result<BTreeMap<String, Vec<ConfigEntry>>, Error> {
-        let topics: BTreeSet<&str> = topics.collect();
+        let topics: BTreeSet<&str> = topics.collect_set();
         let resources: Vec<Resource> =
             topics.into_iter().map(|topic| Resource::Topic(topic.to_owned())).collect();
         let described = self.admin.describe_configs(&resources, &only(names)).await.into_iter();
         let existing = described.filter(|(_, entries)| !entries.as_ref().is_err_and(is_deleted));
-        existing.map(|(topic, entries)| Ok((topic.name().to_owned(), entries?))).collect()
+        existing.map(|(topic, entries)| Ok((topic.name().to_owned(), entries?))).try_collect_map()
     }
 }
 
@@ -173,7 +173,7 @@ fn disks(directories: &[LogDir]) -> Vec<Disk> {
     if usable.is_empty() {
         return vec![Disk { total: u64::MAX, free: 0 }];
     }
-    let volumes: BTreeSet<_> = usable.iter().filter_map(|found| found.total.zip(found.usable)).collect();
+    let volumes: BTreeSet<_> = usable.iter().filter_map(|found| found.total.zip(found.usable)).collect_set();
     let known = volumes.into_iter().filter(|(total, _)| total.0 > 0);
     known.map(|(total, free)| Disk { total: total.0, free: free.0 }).collect()
 }

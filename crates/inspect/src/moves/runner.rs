@@ -3,7 +3,7 @@ use super::{
     Error, Event, Listener, Options, is_deleted, is_transient, observer::Observer, throttles::Throttles,
 };
 use balance::{Cluster, DRAINING, Execution, Goal, Move, PartitionId, Plan, Progress, Step};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use client::{
     Admin, ErrorCode, TopicPartition,
     admin::{ConfigChange, Each, ElectionType, Resource},
@@ -61,7 +61,7 @@ impl<'a> Runner<'a> {
 
     /// Reports the reasons that are new, and pauses. The pauses grow, and leave a large cluster most of its time.
     pub(super) async fn wait(&mut self, reasons: impl IntoIterator<Item = String>) {
-        let reasons: BTreeSet<String> = reasons.into_iter().collect();
+        let reasons: BTreeSet<String> = reasons.into_iter().collect_set();
         for reason in reasons.difference(&self.reasons) {
             (self.listener)(Event::Waiting(reason.clone()));
         }
@@ -196,7 +196,7 @@ impl<'a> Runner<'a> {
             let chosen =
                 moves.iter().filter(|planned| planned.changes_replication_factor() == changes_factor);
             let targets: BTreeMap<_, _> =
-                chosen.map(|planned| (at(&planned.partition), Some(planned.to.clone()))).collect();
+                chosen.map(|planned| (at(&planned.partition), Some(planned.to.clone()))).collect_map();
             let admin = &self.observer.admin;
             let may_change = changes_factor || !self.can_guard_factor;
             match first_failure(admin.alter_reassignments(&targets, may_change).await, &[]) {
@@ -245,7 +245,7 @@ pub async fn cancel(admin: &Admin, brokers: &BTreeSet<NodeId>) -> Result<usize, 
 }
 
 async fn cancel_reassignments(admin: &Admin, partitions: &[PartitionId]) -> Result<(), client::Error> {
-    let targets = partitions.iter().map(|id| (at(id), None)).collect();
+    let targets = partitions.iter().map(|id| (at(id), None)).collect_map();
     first_failure(admin.alter_reassignments(&targets, true).await, &[ErrorCode::NO_REASSIGNMENT_IN_PROGRESS])
 }
 

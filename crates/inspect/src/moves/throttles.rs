@@ -7,7 +7,7 @@ use balance::{
     Cluster, Move,
     throttle::{self, Lists, RATES, REPLICAS},
 };
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use client::{
     Admin, Error,
     admin::{ConfigChange, ConfigEntry, Resource},
@@ -43,7 +43,7 @@ impl Throttles {
         let lists = settings
             .iter()
             .map(|(topic, entries)| (topic.as_str().into(), REPLICAS.map(|name| value(entries, name))));
-        Ok(Self { admin: observer.admin.clone(), rate, lists: lists.collect(), limited: BTreeSet::new() })
+        Ok(Self { admin: observer.admin.clone(), rate, lists: lists.collect_map(), limited: BTreeSet::new() })
     }
 
     /// Throttles the reassignments that run or are about to start, and no others.

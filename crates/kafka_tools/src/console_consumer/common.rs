@@ -6,6 +6,7 @@ use crate::{
     render::join,
     verifiable::wait_for_signal,
 };
+use base::CollectOrdered;
 use std::{
     collections::BTreeSet,
     io::Write,
@@ -68,7 +69,7 @@ pub(crate) fn group_id(
     file_option: &str,
 ) -> Result<Option<String>, Stop> {
     let in_properties = in_properties.into_iter().flatten().map(String::as_str);
-    let groups: BTreeSet<&str> = in_properties.chain(args.get("group")?).collect();
+    let groups: BTreeSet<&str> = in_properties.chain(args.get("group")?).collect_set();
     if groups.len() > 1 {
         return Err(args.usage_error(format!(
             "The group ids provided in different places (directly using '--group', via '--consumer-property', or via \

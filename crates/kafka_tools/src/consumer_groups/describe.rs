@@ -16,6 +16,7 @@ use ::client::{
         OffsetSpec,
     },
 };
+use base::{ColdSort, CollectOrdered};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
@@ -75,10 +76,11 @@ impl PartitionRow {
 async fn rows(admin: &Admin, group: &str, description: &GroupDescription) -> Result<Vec<PartitionRow>, Stop> {
     let committed = reset::committed(admin, group).await?;
     let assigned: BTreeSet<&TopicPartition> =
-        description.members.iter().flat_map(|member| &member.assignment).collect();
-    let all: BTreeSet<TopicPartition> = committed.keys().chain(assigned.iter().copied()).cloned().collect();
+        description.members.iter().flat_map(|member| &member.assignment).collect_set();
+    let all: BTreeSet<TopicPartition> =
+        committed.keys().chain(assigned.iter().copied()).cloned().collect_set();
     let (_, leaderless) = reset::existing_partitions(admin, &all).await.map_err(|error| execution(&error))?;
-    let specs = all.difference(&leaderless).map(|at| (at.clone(), OffsetSpec::Latest)).collect();
+    let specs = all.difference(&leaderless).map(|at| (at.clone(), OffsetSpec::Latest)).collect_map();
     let ends: BTreeMap<TopicPartition, ListedOffset> = admin
         .list_offsets(&specs, IsolationLevel::ReadUncommitted)
         .await
@@ -93,11 +95,11 @@ async fn rows(admin: &Admin, group: &str, description: &GroupDescription) -> Res
     };
     let mut members: Vec<&GroupMember> =
         description.members.iter().filter(|member| !member.assignment.is_empty()).collect();
-    members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
+    members.cold_sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
     for member in members {
         let owner = [member.member_id.clone(), member.host.clone(), member.client_id.clone()];
-        let owned: BTreeSet<&TopicPartition> = member.assignment.iter().collect();
+        let owned: BTreeSet<&TopicPartition> = member.assignment.iter().collect_set();
         rows.extend(owned.into_iter().map(|at| row(at, Some(owner.clone()))));
     }
     rows.extend(committed.keys().filter(|at| !assigned.contains(at)).map(|at| row(at, None)));

@@ -9,6 +9,7 @@ use ::client::{
     Admin, Error, ErrorCode, TopicPartition,
     admin::{CommittedOffset, DescribeGroupsOptions, GroupState, IsolationLevel, OffsetSpec},
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -122,7 +123,7 @@ async fn reset_one(args: &Arguments, admin: &Admin, group: &str) -> Result<Offse
     let offsets: Offsets = offsets
         .into_iter()
         .map(|(at, offset)| (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() }))
-        .collect();
+        .collect_map();
     if args.has("execute") {
         admin.alter_group_offsets(group, &offsets).await.all::<Vec<_>>()?;
     }
@@ -140,7 +141,7 @@ pub(crate) async fn existing_partitions(
     admin: &Admin,
     wanted: &Partitions,
 ) -> Result<(Partitions, Partitions), Error> {
-    let topics: BTreeSet<&str> = wanted.iter().map(|at| &*at.topic).collect();
+    let topics: BTreeSet<&str> = wanted.iter().map(|at| &*at.topic).collect_set();
     let (mut existing_partitions, mut leaderless) = (Partitions::new(), Partitions::new());
     for name in topics {
         let topic = admin.describe_topic(name).await?;
@@ -181,7 +182,7 @@ pub(crate) async fn target(
     wanted: Partitions,
 ) -> Result<NewOffsets, Stop> {
     if let Some(offset) = first_number(args, "to-offset")? {
-        return in_range(admin, wanted.into_iter().map(|at| (at, offset)).collect()).await;
+        return in_range(admin, wanted.into_iter().map(|at| (at, offset)).collect_map()).await;
     }
     if args.has("to-earliest") {
         return listed(admin, wanted, OffsetSpec::Earliest).await;
@@ -238,10 +239,10 @@ pub(crate) async fn target(
 }
 
 pub(crate) async fn listed(admin: &Admin, wanted: Partitions, spec: OffsetSpec) -> Result<NewOffsets, Stop> {
-    let specs = wanted.into_iter().map(|at| (at, spec)).collect();
+    let specs = wanted.into_iter().map(|at| (at, spec)).collect_map();
     let offsets = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all::<Vec<_>>();
     let offsets = offsets.map_err(|error| execution(&error))?;
-    Ok(offsets.into_iter().map(|(at, found)| (at, found.offset.unwrap_or(-1))).collect())
+    Ok(offsets.into_iter().map(|(at, found)| (at, found.offset.unwrap_or(-1))).collect_map())
 }
 
 /// A partition without a record at or after the time gets its log end offset.
@@ -255,14 +256,14 @@ async fn at_time(admin: &Admin, wanted: Partitions, ms: i64) -> Result<NewOffset
             at.topic
         );
     }
-    found.extend(listed(admin, none.into_keys().collect(), OffsetSpec::Latest).await?);
+    found.extend(listed(admin, none.into_keys().collect_set(), OffsetSpec::Latest).await?);
     Ok(found)
 }
 
 /// Offsets outside the log become its beginning or end, with a warning.
 async fn in_range(admin: &Admin, wanted: NewOffsets) -> Result<NewOffsets, Stop> {
-    let earliest = listed(admin, wanted.keys().cloned().collect(), OffsetSpec::Earliest).await?;
-    let latest = listed(admin, wanted.keys().cloned().collect(), OffsetSpec::Latest).await?;
+    let earliest = listed(admin, wanted.keys().cloned().collect_set(), OffsetSpec::Earliest).await?;
+    let latest = listed(admin, wanted.keys().cloned().collect_set(), OffsetSpec::Latest).await?;
     let mut kept = NewOffsets::new();
     for (at, offset) in wanted {
         let (first, last) = (earliest[&at], latest[&at]);

@@ -2,7 +2,7 @@
 //!
 //! Kafka refuses some that can be read, as no segment is like that; they are shown with its reason.
 use super::frame;
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use protocol::{
     layouts::REMOTE_LOG_METADATA_RECORDS,
     remote_log_metadata_records::{
@@ -141,7 +141,7 @@ fn segment_id(topic_partition: &str, id: Uuid) -> String {
 
 /// In their order; of two of the same epoch the last counts.
 fn leader_epochs(entries: impl Iterator<Item = (i32, i64)>) -> Result<String, String> {
-    let entries: BTreeMap<i32, i64> = entries.collect();
+    let entries: BTreeMap<i32, i64> = entries.collect_map();
     if entries.is_empty() {
         return Err("segmentLeaderEpochs can not be null or empty".to_owned());
     }

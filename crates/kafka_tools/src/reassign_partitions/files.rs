@@ -2,7 +2,7 @@
 use super::{Assignment, Directories};
 use crate::{Stop, render::join};
 use ::client::{TopicPartition, admin::PartitionReplica};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +43,7 @@ pub(super) fn whole_assignment(text: &str) -> Result<Assignment, Stop> {
     let (mut twice, mut repeated) = (BTreeSet::new(), Vec::new());
     for (at, replicas) in list {
         let again = replicas.iter().enumerate().filter(|(place, id)| replicas[..*place].contains(id));
-        let again: BTreeSet<NodeId> = again.map(|(_, id)| *id).collect();
+        let again: BTreeSet<NodeId> = again.map(|(_, id)| *id).collect_set();
         if !again.is_empty() {
             repeated.push(format!("{at} contains multiple entries for {}", join(again, ",")));
         }

@@ -5,6 +5,7 @@ use ::client::{
     Admin, ErrorCode,
     admin::{PartitionReplica, ReplicaLogDirs},
 };
+use base::{ColdSort, CollectOrdered};
 use std::{
     collections::BTreeMap,
     io::Write,
@@ -81,7 +82,8 @@ pub(super) async fn cancel(
     timeout: Duration,
 ) -> Outcome {
     let moving = describe(admin, wanted).await?.into_iter().filter(|(_, dirs)| dirs.future.is_some());
-    let back: Directories = moving.filter_map(|(replica, dirs)| Some((replica, dirs.current?.0))).collect();
+    let back: Directories =
+        moving.filter_map(|(replica, dirs)| Some((replica, dirs.current?.0))).collect_map();
     if back.is_empty() {
         // Kafka's tool has no end of line here either.
         return Ok(write!(out, "None of the specified partition moves are active.")?);
@@ -99,7 +101,7 @@ async fn describe(
 
 fn by_broker<T>(items: impl IntoIterator<Item = (PartitionReplica, T)>) -> Vec<(PartitionReplica, T)> {
     let mut items: Vec<_> = items.into_iter().collect();
-    items.sort_by_key(|(replica, _)| replica.broker);
+    items.cold_sort_by_key(|(replica, _)| replica.broker);
     items
 }
 

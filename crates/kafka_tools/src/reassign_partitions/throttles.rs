@@ -6,7 +6,7 @@ use ::client::{
     admin::{ConfigChange, DescribeClusterOptions, Reassignment, Resource},
 };
 use balance::throttle::{RATES, REPLICAS};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
@@ -48,7 +48,7 @@ fn senders_and_receivers<'a>(
     target: &'a Assignment,
 ) -> BTreeMap<&'a TopicPartition, [BTreeSet<NodeId>; 2]> {
     let sides = |from: &[NodeId], to: &[NodeId]| {
-        [from.iter().copied().collect(), to.iter().copied().filter(|id| !from.contains(id)).collect()]
+        [from.iter().copied().collect_set(), to.iter().copied().filter(|id| !from.contains(id)).collect_set()]
     };
     let mut copies = BTreeMap::new();
     for (at, Reassignment { replicas, adding, .. }) in moving {
@@ -76,7 +76,7 @@ pub(super) async fn clear(admin: &Admin, out: &mut impl Write, target: &Assignme
     let delete =
         |keys: &[&str]| keys.iter().map(|key| ConfigChange::Delete((*key).to_owned())).collect::<Vec<_>>();
     let brokers = live_brokers(admin).await?;
-    let topics: BTreeSet<&str> = target.keys().map(|at| &*at.topic).collect();
+    let topics: BTreeSet<&str> = target.keys().map(|at| &*at.topic).collect_set();
     let (count, list) = (brokers.len(), join(&brokers, ","));
     writeln!(out, "Clearing broker-level throttles on broker{} {list}", plural(count))?;
     let rates = [RATES[0], RATES[1], LOG_DIR_RATE];
@@ -92,5 +92,5 @@ pub(super) async fn clear(admin: &Admin, out: &mut impl Write, target: &Assignme
 
 async fn live_brokers(admin: &Admin) -> Result<BTreeSet<NodeId>, ::client::Error> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    Ok(cluster.brokers.iter().map(|broker| broker.id).collect())
+    Ok(cluster.brokers.iter().map(|broker| broker.id).collect_set())
 }

@@ -18,6 +18,7 @@ use ::client::{
     Admin,
     admin::{DescribeGroupsOptions, GroupDescription, GroupMember, GroupState},
 };
+use base::ColdSort;
 use std::{
     collections::BTreeMap,
     io::{self, Write},
@@ -81,7 +82,7 @@ fn warn_about_state(group: &GroupDescription) -> io::Result<()> {
 fn members(group: &GroupDescription) -> io::Result<Option<Table>> {
     warn_about_state(group)?;
     let mut members: Vec<&GroupMember> = group.members.iter().collect();
-    members.sort_by_key(|member| &member.member_id);
+    members.cold_sort_by_key(|member| &member.member_id);
     let rows = members.iter().map(|member| {
         vec![
             group.group_id.clone(),

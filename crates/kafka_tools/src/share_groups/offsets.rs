@@ -11,6 +11,7 @@ use ::client::{
     Admin, ErrorCode, TopicPartition,
     admin::{CommittedOffset, DescribeGroupsOptions, GroupState, OffsetSpec, OffsetsOf, ShareGroupOffset},
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
@@ -69,8 +70,8 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin) -> Outcome {
     }
     let shown = |(at, offset)| (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() });
     let by_group =
-        (!offsets.is_empty()).then(|| (group.to_owned(), offsets.into_iter().map(shown).collect()));
-    reset::print(args, &by_group.into_iter().collect())
+        (!offsets.is_empty()).then(|| (group.to_owned(), offsets.into_iter().map(shown).collect_map()));
+    reset::print(args, &by_group.into_iter().collect_map())
 }
 
 async fn new_offsets(args: &Arguments, admin: &Admin, group: &str) -> Result<reset::NewOffsets, Stop> {
@@ -89,7 +90,7 @@ async fn new_offsets(args: &Arguments, admin: &Admin, group: &str) -> Result<res
     if !args.has("to-current") {
         return reset::target(args, admin, group, wanted).await;
     }
-    let without_offset = wanted.iter().filter(|at| !current.contains_key(at)).cloned().collect();
+    let without_offset = wanted.iter().filter(|at| !current.contains_key(at)).cloned().collect_set();
     let mut offsets = reset::listed(admin, without_offset, OffsetSpec::Latest).await?;
     offsets.extend(
         current
@@ -101,9 +102,9 @@ async fn new_offsets(args: &Arguments, admin: &Admin, group: &str) -> Result<res
 }
 
 pub(super) async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
-    let topics: BTreeSet<String> = args.all("topic").map(str::to_owned).collect();
+    let topics: BTreeSet<String> = args.all("topic").map(str::to_owned).collect_set();
     let results = admin.delete_share_group_offsets(args.require("group")?, &Vec::from_iter(topics)).await;
-    let results: BTreeMap<String, _> = results.into_iter().collect();
+    let results: BTreeMap<String, _> = results.into_iter().collect_map();
     if let Some(error) = results.values().find_map(|result| result.as_ref().err()) {
         match error.code() {
             Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}

@@ -5,6 +5,7 @@ use ::client::{
     Admin, Error,
     admin::{GroupState, StreamsGroupDescription, TopicRef},
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
@@ -14,9 +15,9 @@ use terminal::ForPeople;
 pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>) -> Outcome {
     let listed = listings(admin, Vec::new()).await?.into_iter();
     let states: BTreeMap<String, Option<GroupState>> =
-        listed.map(|group| (group.group_id, group.state)).collect();
+        listed.map(|group| (group.group_id, group.state)).collect_map();
     let (mut empty, mut failed, mut topics) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-    for group in groups.into_iter().collect::<BTreeSet<_>>() {
+    for group in groups.into_iter().collect_set() {
         if let Some(reason) = obstacle(&group, states.get(&group).copied()) {
             failed.insert(group, reason);
             continue;
@@ -88,7 +89,7 @@ fn print_groups(deleted: &[String], failed: &BTreeMap<String, String>) -> io::Re
 /// Returns the repartition and changelog topics that are the group's own. Says so of those that it leaves out, unless
 /// they are input topics too.
 pub(super) fn internal_topics(group: &StreamsGroupDescription) -> io::Result<BTreeSet<String>> {
-    let inputs: BTreeSet<&String> = subtopologies(group).flat_map(|part| &part.source_topics).collect();
+    let inputs: BTreeSet<&String> = subtopologies(group).flat_map(|part| &part.source_topics).collect_set();
     let named = subtopologies(group)
         .flat_map(|part| part.repartition_source_topics.iter().chain(&part.state_changelog_topics));
     let (id, mut own) = (&group.group_id, BTreeSet::new());

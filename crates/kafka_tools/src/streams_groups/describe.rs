@@ -15,6 +15,7 @@ use ::client::{
     Admin, TopicPartition,
     admin::{GroupState, OffsetSpec, StreamsGroupDescription, StreamsMember, StreamsTasks},
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
@@ -129,7 +130,7 @@ fn tasks(prefix: &str, tasks: &StreamsTasks) -> String {
 
 /// Returns the partitions that active tasks read. A task also stands for partitions that its smaller inputs lack.
 fn active_partitions(group: &StreamsGroupDescription) -> BTreeSet<TopicPartition> {
-    let by_id: BTreeMap<&String, _> = subtopologies(group).map(|part| (&part.id, part)).collect();
+    let by_id: BTreeMap<&String, _> = subtopologies(group).map(|part| (&part.id, part)).collect_map();
     let mut partitions = BTreeSet::new();
     for (id, indexes) in group.members.iter().flat_map(|member| &member.assignment.active) {
         let Some(part) = by_id.get(id) else { continue };

@@ -10,6 +10,7 @@ use ::client::{
     Admin, ErrorCode, TopicPartition,
     admin::{CommittedOffset, GroupState, StreamsGroupDescription},
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
@@ -59,7 +60,7 @@ async fn reset_one(args: &Arguments, admin: &Admin, id: &str) -> Result<Offsets,
     let offsets = target(args, admin, id, wanted).await?.into_iter();
     let offsets: Offsets = offsets
         .map(|(at, offset)| (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() }))
-        .collect();
+        .collect_map();
     if args.has("execute") {
         admin.alter_group_offsets(id, &offsets).await.all::<Vec<_>>()?;
         if let Some(group) = &group {
@@ -91,7 +92,7 @@ async fn scope(args: &Arguments, admin: &Admin, id: &str) -> Result<Option<BTree
 async fn delete_internal_topics(args: &Arguments, admin: &Admin, group: &StreamsGroupDescription) -> Outcome {
     let topics = match args.has("delete-all-internal-topics") {
         true => delete::internal_topics(group)?,
-        false => args.all("delete-internal-topic").map(str::to_owned).collect(),
+        false => args.all("delete-internal-topic").map(str::to_owned).collect_set(),
     };
     let reason = match delete::delete_topics(admin, &topics).await.first() {
         None => return Ok(()),

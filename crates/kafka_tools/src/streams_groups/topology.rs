@@ -2,6 +2,7 @@
 use super::print_error;
 use crate::{Stop, render::join};
 use ::client::{Admin, admin::StreamsGroupDescription};
+use base::CollectOrdered;
 use protocol::{
     ErrorCode, StreamsGroupDescribeRequest,
     streams_group_describe::response::{TopologyDescription, TopologyDescriptionNode as Node},
@@ -56,7 +57,7 @@ fn format(topology: &TopologyDescription) -> String {
 }
 
 fn format_node(node: &Node, all: &[&Node]) -> String {
-    let sorted = |names: &[Text]| join(names.iter().collect::<BTreeSet<_>>(), ", ");
+    let sorted = |names: &[Text]| join(names.iter().collect_set(), ", ");
     let or_none = |names: &[Text]| if names.is_empty() { "none".to_owned() } else { sorted(names) };
     let before = all.iter().filter(|other| other.successors.contains(&node.name));
     let before = or_none(&before.map(|other| other.name.clone()).collect::<Vec<_>>());

@@ -1,6 +1,7 @@
 //! Changes of ACLs, users, quotas and delegation tokens.
 use super::{Auditor, Change, change, list, set_all, set_by_resource, set_in_order, unless};
 use ::metadata::ScramMechanism;
+use base::ColdSort;
 use protocol::*;
 use security::acl::{Operation, PatternType, Permission, ResourceType};
 use wire::Text;
@@ -79,7 +80,7 @@ pub(crate) const ALTER_USER_SCRAM_CREDENTIALS: Auditor<AlterUserScramCredentials
 fn quota_entity<'a>(parts: impl Iterator<Item = (&'a Text, &'a Option<Text>)>) -> String {
     let mut parts: Vec<_> =
         parts.map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>"))).collect();
-    parts.sort_unstable();
+    parts.cold_sort();
     format!("QUOTA:{}", parts.join(","))
 }
 

@@ -4,6 +4,7 @@
 //! Errors, for each resource: those of the incremental form.
 use super::*;
 use crate::api::config_changes;
+use base::CollectOrdered;
 use protocol::{
     AlterConfigsRequest, AlterConfigsResponse,
     alter_configs::{request::AlterConfigsResource, response::AlterConfigsResourceResponse},
@@ -25,7 +26,7 @@ pub(crate) async fn handle(context: &RequestContext, request: AlterConfigsReques
         let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
         let replace = |own: &mut config::Properties| {
             let values = resource.configs.iter().filter_map(|new| Some((&new.name, new.value.as_ref()?)));
-            *own = values.map(|(key, value)| (key.to_string(), value.to_string())).collect();
+            *own = values.map(|(key, value)| (key.to_string(), value.to_string())).collect_map();
         };
         let failed =
             config_changes::check_broker(context.node(), resource_type, &resource_name, &replace).err()?;

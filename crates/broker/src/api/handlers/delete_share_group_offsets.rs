@@ -5,6 +5,7 @@
 //! group has no state for it), COORDINATOR_NOT_AVAILABLE. A deletion that failed can be repeated.
 use super::{share_requests as shared, *};
 use crate::{api::share_offsets, coordinators::persister::ShareError};
+use base::CollectOrdered;
 use protocol::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
     delete_share_group_offsets::response::DeleteShareGroupOffsetsResponseTopic as Topic,
@@ -35,7 +36,7 @@ async fn delete(
     request: DeleteShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, ShareError> {
     let (group_id, image) = (shared::group_id(context, &request.group_id)?, context.node().image());
-    let ids = request.topics.iter().filter_map(|topic| image.topic_id(&topic.topic_name)).collect();
+    let ids = request.topics.iter().filter_map(|topic| image.topic_id(&topic.topic_name)).collect_set();
     let results = share_offsets::delete(context.services(), &group_id, Some(ids)).await?;
     let topics = request.topics.into_iter().map(|topic| {
         let id = image.topic_id(&topic.topic_name);

@@ -4,6 +4,7 @@
 //! Errors: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, DELEGATION_TOKEN_AUTH_DISABLED.
 use super::*;
 use ::metadata::DelegationToken;
+use base::CollectOrdered;
 use protocol::describe_delegation_token::response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };
@@ -31,7 +32,7 @@ pub(crate) async fn handle(
         };
     };
     let owners: Option<BTreeSet<String>> = request.owners.map(|owners| {
-        owners.iter().map(|owner| format!("{}:{}", owner.principal_type, owner.principal_name)).collect()
+        owners.iter().map(|owner| format!("{}:{}", owner.principal_type, owner.principal_name)).collect_set()
     });
     let is_wanted = |token: &DelegationToken| {
         let mut principals = [&token.owner, &token.requester].into_iter().chain(&token.renewers);

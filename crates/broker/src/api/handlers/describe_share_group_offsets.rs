@@ -9,6 +9,7 @@ use crate::{
     api::share_offsets::{self, Progress},
     coordinators::persister::ShareError,
 };
+use base::CollectOrdered;
 use group::share::ListInitialized;
 use protocol::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
@@ -59,7 +60,8 @@ async fn describe(context: &RequestContext, request: RequestGroup) -> Result<Vec
         }
     };
     let known = topics.iter().filter(|(_, id, _)| !id.is_none());
-    let partitions = known.flat_map(|(_, id, indexes)| indexes.iter().map(|index| (*id, *index))).collect();
+    let partitions =
+        known.flat_map(|(_, id, indexes)| indexes.iter().map(|index| (*id, *index))).collect_set();
     let progress = share_offsets::progress(services, &group_id, &partitions).await;
     // Clients retry an error of the group, and take one of a partition for final.
     if let Some(error) =

@@ -5,7 +5,7 @@
 use super::*;
 use crate::{api::authorization::ResourceType, context::internal_topics};
 use ::metadata::{MetadataImage, Topic};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use protocol::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     describe_topic_partitions::response::{
@@ -28,7 +28,7 @@ pub(crate) async fn handle(
     let configured = context.node().config.network.max_request_partition_size_limit;
     let limit = usize::try_from(request.response_partition_limit.min(configured).max(1)).unwrap_or(1);
     let all = request.topics.is_empty();
-    let mut names: BTreeSet<Text> = request.topics.into_iter().map(|topic| topic.name).collect();
+    let mut names: BTreeSet<Text> = request.topics.into_iter().map(|topic| topic.name).collect_set();
     if let Some(cursor) = &request.cursor {
         let misses_cursor = !all && !names.contains(&cursor.topic_name);
         if misses_cursor || cursor.partition_index < 0 {

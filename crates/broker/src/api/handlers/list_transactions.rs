@@ -7,7 +7,7 @@
 //! the id. It is compiled and matched on a thread that serves no connections.
 use super::*;
 use crate::{context::tasks, coordinators::transactions::TransactionCoordinator};
-use base::ProducerId;
+use base::{CollectOrdered, ProducerId};
 use protocol::{
     ListTransactionsRequest, ListTransactionsResponse, list_transactions::response::TransactionState,
 };
@@ -37,7 +37,7 @@ pub(crate) async fn handle(
     let mut filter = Filter::default();
     filter.states =
         (!request.state_filters.is_empty()).then(|| State::ALL.into_iter().filter(is_wanted).collect());
-    filter.producer_ids = request.producer_id_filters.into_iter().map(ProducerId).collect();
+    filter.producer_ids = request.producer_id_filters.into_iter().map(ProducerId).collect_set();
     filter.min_duration_ms = Some(request.duration_filter).filter(|ms| *ms >= 0);
     let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
     match list(context, Arc::new(filter), pattern).await {

@@ -18,6 +18,7 @@ use crate::{
     context::internal_topics,
 };
 use ::metadata::{MetadataImage, Topic};
+use base::{ColdSort, CollectOrdered};
 use protocol::{
     MetadataRequest, MetadataResponse,
     metadata::{
@@ -73,7 +74,7 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
                 topics.extend(create(context, &missing).await);
             }
             let image = context.node().image();
-            let answered: BTreeSet<Text> = topics.iter().filter_map(|topic| topic.name.clone()).collect();
+            let answered: BTreeSet<Text> = topics.iter().filter_map(|topic| topic.name.clone()).collect_set();
             let left =
                 named.iter().filter(|topic| topic.name.as_ref().is_none_or(|name| !answered.contains(name)));
             topics.extend(left.map(|topic| find(context, &image, topic)));
@@ -145,7 +146,7 @@ fn missing_names(context: &RequestContext, named: &[MetadataRequestTopic]) -> Ve
         .filter_map(|topic| topic.name.clone())
         .filter(|name| image.topic_id(name).is_none())
         .collect();
-    missing.sort_unstable();
+    missing.cold_sort();
     missing.dedup();
     missing
 }

@@ -1,6 +1,7 @@
 //! What the handlers of share groups have in common.
 use super::{current_leader::CurrentLeader, *};
 use crate::coordinators::persister::ShareError;
+use base::CollectOrdered;
 use group::{
     GroupId, GroupType, MemberId,
     share::{
@@ -67,7 +68,7 @@ pub(super) fn unreadable<'a>(
     let mut check = |id: TopicId| {
         *topics.entry(id).or_insert_with(|| access.require_by_id(permission!(Read on Topic), id))
     };
-    partitions.filter_map(|id| Some((*id, check(id.0).err()?.into()))).collect()
+    partitions.filter_map(|id| Some((*id, check(id.0).err()?.into()))).collect_map()
 }
 
 /// Applies the acknowledgements of a request now. The returned future waits until they are stored.

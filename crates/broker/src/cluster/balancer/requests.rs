@@ -9,6 +9,7 @@ use balance::{
     Cluster, Step,
     throttle::{self, Change, Lists, RATES, REPLICAS},
 };
+use base::CollectOrdered;
 use protocol::{
     ElectLeadersRequest, ErrorCode, IncrementalAlterConfigsRequest,
     elect_leaders::request::TopicPartitions,
@@ -63,7 +64,7 @@ impl Requests {
                 REPLICAS.map(|key| values.get(key).map(ToString::to_string).unwrap_or_default()),
             )
         });
-        lists.collect()
+        lists.collect_map()
     }
 
     async fn set_throttles(&self, wanted: &Lists, rate: Option<u64>) -> Result<(), Error> {

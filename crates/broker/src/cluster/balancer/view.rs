@@ -2,7 +2,7 @@
 use crate::context::NodeContext;
 use ::metadata::{BrokerRegistration, ConfigResource, MetadataImage, Topic};
 use balance::{Broker, Cluster, DRAINING, Disk, MAINTENANCE, Partition, PartitionId};
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use protocol::{
     AlterPartitionReassignmentsRequest, DescribeLogDirsRequest, DescribeLogDirsResponse, ErrorCode,
     alter_partition_reassignments::request::{ReassignablePartition, ReassignableTopic},
@@ -97,7 +97,7 @@ impl SizeReader {
             let endpoint = broker.endpoint(&self.listener).or(broker.endpoints.first())?;
             Some((broker.id, Address { host: endpoint.host.to_string(), port: endpoint.port }))
         };
-        self.peers.set_addresses(image.brokers().filter_map(address).collect());
+        self.peers.set_addresses(image.brokers().filter_map(address).collect_map());
         for id in image.brokers().filter(|broker| broker.is_active()).map(|broker| broker.id) {
             match self.peers.request(id, Purpose::Control, &DescribeLogDirsRequest { topics: None }).await {
                 Ok(response) => add_sizes(cluster, id, &response),
@@ -115,7 +115,7 @@ fn add_sizes(cluster: &mut Cluster, id: NodeId, response: &DescribeLogDirsRespon
     let online = || response.results.iter().filter(|directory| directory.error_code == ErrorCode::NONE.0);
     // Directories with equal figures are on one volume.
     let volumes: BTreeSet<_> =
-        online().map(|found| (bytes(found.total_bytes), bytes(found.usable_bytes))).collect();
+        online().map(|found| (bytes(found.total_bytes), bytes(found.usable_bytes))).collect_set();
     let disks = volumes.into_iter().filter(|(total, _)| *total > 0).map(|(total, free)| Disk { total, free });
     cluster.brokers.entry(id).or_default().disks = disks.collect();
     for topic in online().flat_map(|directory| &directory.topics) {

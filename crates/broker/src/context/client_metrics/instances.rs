@@ -3,6 +3,7 @@
 //! Clients choose their ids and their values, so both the number of instances and the memory of the values are bounded. An instance
 //! that is forgotten loses nothing but its values, because its subscription id is computed anew.
 use super::{otlp, subscriptions::Demand};
+use base::ColdSort;
 use protocol::ErrorCode;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use uuid::Uuid;
@@ -195,7 +196,7 @@ impl Series {
         let mut labels: Vec<_> =
             point.attributes.iter().rev().map(|(key, value)| (label_name(key), value.clone())).collect();
         labels.retain(|(name, value)| !value.is_empty() && !OWN_LABELS.contains(&name.as_str()));
-        labels.sort_by(|a, b| a.0.cmp(&b.0));
+        labels.cold_sort_by(|a, b| a.0.cmp(&b.0));
         labels.dedup_by(|a, b| a.0 == b.0);
         let name = point.name.strip_prefix("org.apache.kafka.").unwrap_or(point.name);
         Self {

@@ -14,6 +14,7 @@
 //!
 //! Holdings below [`COUNTED_FROM`] are not counted: they are what a connection costs anyway, and `max.connections` bounds
 //! them.
+use base::ColdSort;
 use parking_lot::Mutex;
 use std::{
     cmp::Reverse,
@@ -158,13 +159,13 @@ impl ClientMemory {
         let most_wanted = staying.iter().map(|seen| seen.wanted).max().unwrap_or(0);
         let for_others = self.for_requests().saturating_sub(most_wanted);
         if total(&staying) > for_others {
-            staying.sort_by_key(|seen| seen.waits_since);
+            staying.cold_sort_by_key(|seen| seen.waits_since);
             // More than one needs, as others will follow.
             self.close(&mut staying, for_others.min(self.limit / 2), |seen| {
                 seen.waits_since <= patient_since
             });
         }
-        staying.sort_by_key(|seen| Reverse(seen.size));
+        staying.cold_sort_by_key(|seen| Reverse(seen.size));
         self.close(&mut staying, self.limit, |seen| seen.waits_since != BUSY);
         staying.retain(|seen| seen.wanted > 0);
         let least_wanted = staying.iter().map(|seen| seen.wanted).min().unwrap_or(0);

@@ -4,6 +4,7 @@
 //! their ids, so the number of accounts is bounded: at the limit, the half that has used least of its quota is forgotten.
 use super::rules::{Quota, QuotaType};
 use crate::context::limits::{Rate, Windows};
+use base::ColdSort;
 use std::{collections::HashMap, time::Duration};
 
 pub(super) const MAX_ACCOUNTS: usize = 1024;
@@ -69,7 +70,7 @@ impl Ledger {
     fn forget_lighter_half(&mut self, now: Duration) {
         let load = |(hash, account): (&u64, &mut Account)| (account.load(now), *hash);
         let mut loads: Vec<_> = self.accounts.iter_mut().map(load).collect();
-        loads.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
+        loads.cold_sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
         loads.iter().take(MAX_ACCOUNTS / 2).for_each(|(_, hash)| drop(self.accounts.remove(hash)));
     }
 

@@ -3,6 +3,7 @@ use super::{
     key_source::{self, KeySource},
     login_modules::{self, LoginModules},
 };
+use base::CollectOrdered;
 use config::ServerConfig;
 use security::{
     Mechanism,
@@ -74,7 +75,7 @@ impl SaslMechanisms {
                     let user = |(option, password): (&String, &String)| {
                         Some((option.strip_prefix("user_")?.to_owned(), password.clone()))
                     };
-                    Verifier::Plain(options.iter().filter_map(user).collect())
+                    Verifier::Plain(options.iter().filter_map(user).collect_map())
                 }
                 Mechanism::Scram(hash) => {
                     let own = options.filter(|_| settings.is_controller_listener(listener));

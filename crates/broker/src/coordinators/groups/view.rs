@@ -6,6 +6,7 @@ use crate::{
 use ::metadata::{
     Change, Changes, ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, Partition, Topic,
 };
+use base::CollectOrdered;
 use group::{Cluster, GroupId};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -77,7 +78,7 @@ fn changed_topics<'a>(image: &'a MetadataImage, changes: &'a Changes) -> Vec<&'a
         update.before.as_ref().is_none_or(|before| before.replicas != update.partition.replicas)
     });
     let topics = changes.topics_created.iter().chain(moved.map(|update| &update.topic));
-    topics.map(|topic| (topic.id, topic)).collect::<BTreeMap<_, _>>().into_values().collect()
+    topics.map(|topic| (topic.id, topic)).collect_map().into_values().collect()
 }
 
 fn with_racks(image: &MetadataImage, topic: &Topic) -> group::Topic {

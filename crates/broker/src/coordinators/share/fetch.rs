@@ -7,7 +7,7 @@ use crate::{
     coordinators::persister::ShareError,
     partitions::{partition::storage_error_code, waiters::Waiter},
 };
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use group::share::{
     PartitionId,
     locks::{AcquireMode, AcquiredRange, Acquisition},
@@ -76,7 +76,7 @@ impl SharePartitions {
         let mut fetch = Fetch { share: self, session, limits, read_committed, bytes: 0, records: 0 };
         let waiter = Arc::new(Waiter::default());
         let mut sources: BTreeMap<usize, Arc<LoadedPartition>> = BTreeMap::new();
-        let mut due: BTreeSet<usize> = (0..partitions.all.len()).collect();
+        let mut due: BTreeSet<usize> = (0..partitions.all.len()).collect_set();
         while self.sessions.lock().contains(session) {
             for &place in &due {
                 let failure = sources.remove(&place).and_then(|loaded| loaded.failure());
@@ -95,7 +95,7 @@ impl SharePartitions {
             let is_last_look = Instant::now() >= deadline;
             if limits.min_bytes > 1 {
                 let is_ready = is_last_look || fetch.has_min_bytes(&sources).await;
-                due = sources.keys().copied().filter(|_| is_ready).collect();
+                due = sources.keys().copied().filter(|_| is_ready).collect_set();
             }
             for place in due {
                 let Some(loaded) = sources.get(&place) else { continue };
@@ -109,10 +109,12 @@ impl SharePartitions {
             let changed =
                 tokio::time::timeout_at(deadline.into(), waiter.changed()).await.unwrap_or_default();
             due = match changed.is_empty() {
-                true => {
-                    sources.iter().filter(|(_, loaded)| loaded.is_closed()).map(|(place, _)| *place).collect()
-                }
-                false => changed.into_iter().filter(|place| sources.contains_key(place)).collect(),
+                true => sources
+                    .iter()
+                    .filter(|(_, loaded)| loaded.is_closed())
+                    .map(|(place, _)| *place)
+                    .collect_set(),
+                false => changed.into_iter().filter(|place| sources.contains_key(place)).collect_set(),
             };
         }
         if fetch.records > 0 && !self.sessions.lock().contains(session) {

@@ -1,6 +1,6 @@
 //! Reads batches of a partition for a share group, and says which of them have records to deliver.
 use crate::{context::read_threads::on_read_thread, partitions::partition::Partition};
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use bytes::Bytes;
 use group::share::locks::BatchSpan;
 use records::{Batches, RecordBatch};
@@ -68,7 +68,7 @@ fn read_piece(partition: &Partition, read: Read, read_committed: bool) -> Result
     let aborted: BTreeMap<_, _> = aborted
         .iter()
         .map(|aborted| ((aborted.producer_id.0, aborted.first_offset), aborted.last_offset))
-        .collect();
+        .collect_map();
     let is_aborted = |batch: &RecordBatch| {
         let of_producer = (batch.producer_id.0, Offset::ZERO)..=(batch.producer_id.0, batch.base_offset);
         batch.is_transactional()

@@ -9,7 +9,7 @@ use crate::{
     coordinators::batches::{BatchRequest, PartitionCodes, REQUEST_TIMEOUT},
     partitions::partition::{Partition, storage_error_code},
 };
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use coordinator::Producer;
 use protocol::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ErrorCode,
@@ -133,7 +133,10 @@ impl TransactionCoordinator {
 
 fn codes_of(partitions: &Partitions, reply: &Result<Reply, txn::Error>) -> PartitionCodes {
     let code = |topic, index| TransactionCoordinator::code_of(reply, topic, index);
-    partitions.iter().map(|(topic, index)| ((topic.clone(), index), code(topic.as_str(), index))).collect()
+    partitions
+        .iter()
+        .map(|(topic, index)| ((topic.clone(), index), code(topic.as_str(), index)))
+        .collect_map()
 }
 
 /// Reduces the response of a coordinator, or its absence, to the errors that [`TransactionCoordinator::admit`] names.

@@ -4,6 +4,7 @@
 //! the log itself is the cause: such a log counts as uncleanable, as in Kafka.
 //!
 //! Not here: clocks, and the order of the logs that may be cleaned (`storage::cleaner::Candidate::by_urgency`).
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -94,7 +95,7 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Takes note of all compacted logs that have something to clean.
     pub(super) fn observe(&mut self, dirty: Vec<DirtyLog>, now: Instant) {
-        self.dirty = dirty.into_iter().map(|log| (log.partition.clone(), log)).collect();
+        self.dirty = dirty.into_iter().map(|log| (log.partition.clone(), log)).collect_map();
         let is_dirty = |partition: &TopicPartition| self.dirty.contains_key(partition);
         self.setbacks.retain(|partition, _| is_dirty(partition));
         self.due_since.retain(|partition, _| self.dirty.get(partition).is_some_and(|log| log.is_due));

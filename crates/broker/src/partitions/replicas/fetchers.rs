@@ -21,7 +21,7 @@ use crate::{
     },
 };
 use ::metadata::MetadataImage;
-use base::{BrokerEpoch, NodeId};
+use base::{BrokerEpoch, CollectOrdered, NodeId};
 use config::ReplicationConfig;
 use fetch_loop::FetchLoop;
 use host::threads::{TaskThread, Threads};
@@ -136,7 +136,7 @@ impl Fetchers {
             let endpoint = broker.endpoint(listener)?;
             Some((broker.id, Address { host: endpoint.host.to_string(), port: endpoint.port }))
         };
-        self.common.peers.set_addresses(image.brokers().filter_map(address).collect());
+        self.common.peers.set_addresses(image.brokers().filter_map(address).collect_map());
     }
 
     /// Keeps partitions up to date from now on. Each fetcher learns of all its new ones at once.

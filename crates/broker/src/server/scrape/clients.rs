@@ -4,6 +4,7 @@ use crate::context::{
     client_metrics::OWN_LABELS,
     quotas::{QuotaType, Usage},
 };
+use base::{ColdSort, CollectOrdered};
 use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed};
 use telemetry::{Encoder, Kind};
 
@@ -22,14 +23,14 @@ fn write_quotas(node: &NodeContext, encoder: &mut Encoder) {
         throttles.sample(&[("quota", quota_type.key())], node.quotas.throttles(quota_type));
     }
     let mut usage = node.quotas.usage();
-    usage.sort_by(|a, b| (b.rate / b.limit).total_cmp(&(a.rate / a.limit)));
+    usage.cold_sort_by(|a, b| (b.rate / b.limit).total_cmp(&(a.rate / a.limit)));
     // Names that were shortened can be equal. The heavier account then wins.
     let accounts: BTreeMap<_, _> = usage
         .iter()
         .take(MAX_ACCOUNTS)
         .rev()
         .map(|usage| ((usage.quota_type, &usage.names), usage))
-        .collect();
+        .collect_map();
     if accounts.is_empty() {
         return;
     }

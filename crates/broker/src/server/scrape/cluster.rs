@@ -1,7 +1,7 @@
 //! The broker as a replica of partitions, the controller, and the metadata that both go by.
 use crate::{api::services::Services, context::contact::Contact};
 use ::metadata::{MetadataImage, Partition};
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use quorum::{Quorum, QuorumDescription};
 use std::collections::BTreeSet;
 use telemetry::{Encoder, Kind};
@@ -57,7 +57,7 @@ impl<'a> HostedPartitions<'a> {
             .iter()
             .filter(|directory| directory.offline)
             .map(|directory| directory.directory_id)
-            .collect();
+            .collect_set();
         let mut hosted = Self { count: 0, offline: 0, led: Vec::new(), producer_ids: 0 };
         for topic in image.topics() {
             let here = table.by_id(topic.id);

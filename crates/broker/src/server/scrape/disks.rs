@@ -1,5 +1,6 @@
 //! Damage in the logs, the scrubber, and moves between log directories.
 use crate::api::services::Services;
+use base::ColdSort;
 use storage::DamageSummary;
 use telemetry::{Encoder, Kind};
 
@@ -33,7 +34,7 @@ fn damage(services: &Services, encoder: &mut Encoder) {
     let logs = services.storage.logs();
     let all = logs.iter().map(|log| (log.partition(), log.damage()));
     let mut damaged: Vec<_> = all.filter(|(_, damage)| *damage != DamageSummary::default()).collect();
-    damaged.sort_unstable_by_key(|(partition, _)| *partition);
+    damaged.cold_sort_by_key(|(partition, _)| *partition);
     for (name, help, gauge) in DAMAGE_GAUGES {
         let mut family = encoder.family(name, Kind::Gauge, help);
         for (partition, damage) in damaged.iter().filter(|(_, damage)| gauge(damage) > 0) {

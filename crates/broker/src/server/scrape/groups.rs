@@ -1,7 +1,7 @@
 //! Groups of every kind, and how far they have read.
 use super::time_lag;
 use crate::api::services::Services;
-use base::NodeId;
+use base::{CollectOrdered, NodeId};
 use group::{FetchOffsets, GroupId, GroupType, List};
 use protocol::{
     ErrorCode, ListOffsetsRequest,
@@ -51,7 +51,7 @@ impl GroupMetrics {
             metrics.members.insert(group.group_id.to_string(), group.members);
             metrics.collect_group(services, group.group_id).await;
         }
-        let partitions = metrics.committed.keys().map(|(_, topic, index)| (topic, *index)).collect();
+        let partitions = metrics.committed.keys().map(|(_, topic, index)| (topic, *index)).collect_set();
         metrics.ends = list_offsets(services, partitions, LATEST).await;
         metrics.collect_time_lag(services).await;
         metrics
@@ -66,14 +66,14 @@ impl GroupMetrics {
             .committed
             .iter()
             .filter(|((_, topic, index), offset)| self.end(topic, *index) > Some(**offset));
-        let lagging = lagging.map(|((_, topic, index), _)| (topic, *index)).collect();
+        let lagging = lagging.map(|((_, topic, index), _)| (topic, *index)).collect_set();
         let starts = list_offsets(services, lagging, EARLIEST).await;
         // Records that retention has removed wait for nobody.
         let unread = |((_, topic, index), offset): (&(String, String, i32), &i64)| {
             let start = starts.get(topic).and_then(|starts| starts.get(index)).unwrap_or(offset);
             Some(((topic.clone(), *index, *start.max(offset)), self.end(topic, *index)?))
         };
-        let ages = time_lag::measure(services, self.committed.iter().filter_map(unread).collect()).await;
+        let ages = time_lag::measure(services, self.committed.iter().filter_map(unread).collect_map()).await;
         let mut lag_ms = BTreeMap::new();
         for committed @ ((group, topic, _), _) in &self.committed {
             let age = unread(committed).and_then(|(position, _)| ages.get(&position).copied());

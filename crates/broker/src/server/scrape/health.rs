@@ -3,6 +3,7 @@ use crate::{
     api::services::Services,
     context::{NodeContext, contact::Contact},
 };
+use base::CollectOrdered;
 use quorum::Quorum;
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
 use telemetry::{Encoder, Kind};
@@ -49,7 +50,7 @@ fn active_controller(services: Option<&Services>, encoder: &mut Encoder) {
 /// A directory whose disk does not tell its space has no samples.
 fn disks(node: &NodeContext, encoder: &mut Encoder) {
     let paths: BTreeSet<_> =
-        node.config.log_dirs().into_iter().chain([node.config.metadata_log_dir()]).collect();
+        node.config.log_dirs().into_iter().chain([node.config.metadata_log_dir()]).collect_set();
     let spaces =
         paths.iter().filter_map(|path| Some((path.to_string_lossy(), node.host.files.space(path).ok()?)));
     let spaces: Vec<_> = spaces.collect();

@@ -1,6 +1,6 @@
 //! Share groups: what this broker's partitions deliver, and the lag of the groups that it coordinates.
 use crate::api::{services::Services, share_offsets};
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use group::{GroupId, GroupType, List, share::ListInitialized};
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 use telemetry::{Encoder, Kind};
@@ -113,7 +113,7 @@ async fn collect_progress(services: &Services, starts: &mut Vec<Sample>, lags: &
             services.groups.execute(&group_id, ListInitialized(group_id.clone())).await.unwrap_or_default();
         let partitions =
             topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
-        let partitions = partitions.collect();
+        let partitions = partitions.collect_set();
         let all = share_offsets::progress(services, &group_id, &partitions).await;
         for topic in &topics {
             for &partition in &topic.partitions {

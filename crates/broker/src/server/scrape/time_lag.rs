@@ -3,7 +3,7 @@
 //! It is measured, not estimated. So the marker of a transaction is no lag, and a restart forgets nothing. The cost is one
 //! short read for each offset that lags and has changed since the previous scrape.
 use crate::{api::services::Services, context::tasks, partitions::partition::Partition};
-use base::{NodeId, Offset};
+use base::{CollectOrdered, NodeId, Offset};
 use bytes::Bytes;
 use protocol::{
     ErrorCode, FetchRequest,
@@ -90,13 +90,13 @@ pub(super) async fn measure(services: &Services, ends: BTreeMap<Position, i64>) 
     }
     done.extend(local.await.unwrap_or_default());
     let found = done.iter().filter_map(|search| Some((search.position.clone(), search.timestamp?)));
-    *services.node.metrics.lag_timestamps.lock() = found.collect();
+    *services.node.metrics.lag_timestamps.lock() = found.collect_map();
     let now_ms = services.node.now_ms();
     let age = |search: Search| match search.timestamp {
         Some(timestamp) => (timestamp >= 0).then(|| (search.position, (now_ms - timestamp).max(0))),
         None => Some((search.position, 0)),
     };
-    done.into_iter().filter_map(age).collect()
+    done.into_iter().filter_map(age).collect_map()
 }
 
 fn read_here((partition, mut search): (Arc<Partition>, Search), deadline: Instant) -> Option<Search> {

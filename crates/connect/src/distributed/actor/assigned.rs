@@ -16,6 +16,7 @@ use crate::{
         restarts::{Cause, RestartTimer, Restarts},
     },
 };
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -113,7 +114,7 @@ impl LocalWork {
                 configs.connector(&id.connector).is_some_and(|connector| id.task < connector.tasks.len())
             }
         };
-        let wanted: BTreeSet<_> = parts.iter().filter(is_configured).cloned().collect();
+        let wanted: BTreeSet<_> = parts.iter().filter(is_configured).cloned().collect_set();
         let mut actions = self.give_up(|part| !wanted.contains(part), configs);
         for part in wanted {
             match part {

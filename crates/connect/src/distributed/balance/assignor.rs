@@ -13,6 +13,7 @@
 //! Connectors and tasks are balanced apart from each other.
 
 use crate::distributed::part::Part;
+use base::ColdSort;
 use connect_api::collect::CollectTree;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -326,7 +327,7 @@ fn surplus(configured: &BTreeSet<Part>, loads: &[Load]) -> Revocations {
 /// Gives parts to the members with the fewest of their kind, in turn.
 fn distribute<'a>(loads: &mut [Load], kind: Kind, parts: impl Iterator<Item = &'a Part>) {
     let mut parts = parts.peekable();
-    loads.sort_by(|a, b| (a.parts(kind).len(), &a.member).cmp(&(b.parts(kind).len(), &b.member)));
+    loads.cold_sort_by(|a, b| (a.parts(kind).len(), &a.member).cmp(&(b.parts(kind).len(), &b.member)));
     while parts.peek().is_some() && !loads.is_empty() {
         let least = loads[0].parts(kind).len();
         let end = loads.iter().position(|load| load.parts(kind).len() > least).unwrap_or(loads.len());

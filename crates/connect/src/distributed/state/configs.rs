@@ -11,6 +11,7 @@ use crate::{
     config_def::Settings,
     herder::{Target, TaskId},
 };
+use base::CollectOrdered;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fmt};
@@ -198,7 +199,7 @@ fn properties(value: &Value) -> Result<Settings, String> {
         Some(value) => Ok((key.clone(), value.to_owned())),
         None => Err(format!("its setting `{key}` is no text")),
     };
-    properties.map(text).collect()
+    properties.map(text).try_collect_map()
 }
 
 fn target(value: &Value) -> Result<Target, String> {

@@ -11,6 +11,7 @@ use super::{
     connection::Postgres,
     pgoutput::Relation,
 };
+use base::ColdSort;
 use connect_api::{Error, Result};
 
 const SQL: Flavor = Flavor::Postgres;
@@ -171,7 +172,7 @@ impl Postgres {
             description.columns.push(column);
         }
         let mut key: Vec<_> = attributes.iter().filter_map(|it| Some((it.key_order?, &it.name))).collect();
-        key.sort();
+        key.cold_sort();
         let key: Option<_> = key.into_iter().map(|(_, name)| description.position(name)).collect();
         Ok(Description { primary_key: key.unwrap_or_default(), ..description })
     }

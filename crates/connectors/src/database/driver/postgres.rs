@@ -15,6 +15,7 @@ use crate::database::{
     names::{Quoting, TableName},
     table::Table,
 };
+use base::CollectOrdered;
 use columns::Types;
 use session::{DataRow, Event, Field, Session};
 use std::{
@@ -121,7 +122,7 @@ impl Server {
         let unique = super::unique_keys(&keys);
         let element = |field: &Field| Some((field.name.clone(), arrays::element_type(field.type_id)?));
         let (element_types, max_name_bytes) =
-            (all.fields.iter().filter_map(element).collect(), Some(MAX_NAME_BYTES));
+            (all.fields.iter().filter_map(element).collect_map(), Some(MAX_NAME_BYTES));
         Ok(Table { columns, unique, generated, max_name_bytes, element_types, ..Table::default() })
     }
 

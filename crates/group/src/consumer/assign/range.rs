@@ -3,6 +3,7 @@
 //! So topics with the same subscribers and the same number of partitions are split in the same way, as joins need it.
 
 use super::{Assignment, Problem};
+use base::ColdSort;
 
 /// Returns a target for each member of the problem, in their order.
 pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
@@ -16,7 +17,7 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
         // With more subscribers than partitions, only the first ones get any.
         let candidates = topic.classes.iter().flat_map(|class| members_of[*class].iter().take(count));
         let mut subscribers: Vec<usize> = candidates.copied().collect();
-        subscribers.sort_unstable();
+        subscribers.cold_sort();
         subscribers.truncate(count);
         let mut partitions = (0..).map(|index| (*topic_id, index));
         for (position, member) in subscribers.iter().enumerate() {

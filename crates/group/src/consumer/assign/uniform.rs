@@ -6,7 +6,7 @@
 
 use super::{Assignment, Problem, SubscribedTopic};
 use crate::consumer::TopicPartition;
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, BinaryHeap},
@@ -22,7 +22,7 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
         .topics
         .iter()
         .map(|(topic_id, topic)| (*topic_id, vec![None; topic.partition_count]))
-        .collect();
+        .collect_map();
     let mut loads = Loads::new(problem, keep_previous(problem, &mut owners));
     // Topics with few subscribers leave the least choice, so they come first.
     let mut topics: Vec<_> = problem.topics.iter().collect();

@@ -11,6 +11,7 @@ use crate::{
     },
     turn::Turn,
 };
+use base::CollectOrdered;
 use std::{collections::BTreeSet, time::Duration};
 use wire::Text;
 
@@ -36,7 +37,7 @@ impl Heartbeat {
 
     /// Returns the member's subscription if the heartbeat changes it.
     fn changed_subscription(&self, old: &Subscription) -> Option<Subscription> {
-        let topics = self.topics.as_ref().map(|topics| topics.iter().cloned().collect::<BTreeSet<_>>());
+        let topics = self.topics.as_ref().map(|topics| topics.iter().cloned().collect_set());
         let is_same = topics.as_ref().is_none_or(|topics| *topics == old.topics)
             && (self.rack_id.is_none() || self.rack_id == old.rack_id)
             && (&self.client_id, &self.client_host) == (&old.client_id, &old.client_host);
@@ -128,7 +129,7 @@ impl ShareGroup {
     fn subscribed_with<'a>(&'a self, old: &BTreeSet<Text>, new: &'a BTreeSet<Text>) -> BTreeSet<&'a Text> {
         let others =
             self.subscribed.names().filter(|name| self.subscribed.get(name) > 1 || !old.contains(*name));
-        others.chain(new).collect()
+        others.chain(new).collect_set()
     }
 
     /// Writes the next group epoch if the assignment is outdated. Returns the group epoch.
@@ -154,7 +155,7 @@ impl ShareGroup {
 
     fn assignable(&self, subscribed: &BTreeSet<&Text>, cluster: &Cluster) -> Partitions {
         let topics = subscribed.iter().filter_map(|name| cluster.topic_named(name));
-        topics.filter_map(|topic| Some((topic.id, self.topics.initialized(topic.id)?.clone()))).collect()
+        topics.filter_map(|topic| Some((topic.id, self.topics.initialized(topic.id)?.clone()))).collect_map()
     }
 
     /// Writes a new target assignment. Returns the part of the member whose heartbeat this is.
@@ -171,7 +172,7 @@ impl ShareGroup {
             .chain([(member_id, topics)])
             .collect();
         let subscribers = members.iter().map(|(member_id, topics)| Subscriber {
-            topics: topics.iter().filter_map(|name| Some(turn.cluster.topic_named(name)?.id)).collect(),
+            topics: topics.iter().filter_map(|name| Some(turn.cluster.topic_named(name)?.id)).collect_set(),
             previous: self.target.members.get(*member_id),
         });
         let mut assigned = assignor::assign(&subscribers.collect::<Vec<_>>(), assignable);

@@ -9,7 +9,7 @@ use crate::{
     epochs::{INITIAL_EPOCH, Partitions},
     records::{decode, encode, tombstone},
 };
-use base::TopicId;
+use base::{CollectOrdered, TopicId};
 use coordinator::{CoordinatorRecord, ReplayError};
 use protocol::{
     Record as _,
@@ -133,7 +133,7 @@ pub(super) fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Reco
                 rack_id: value.rack_id,
                 client_id: value.client_id,
                 client_host: value.client_host,
-                topics: value.subscribed_topic_names.into_iter().collect(),
+                topics: value.subscribed_topic_names.into_iter().collect_set(),
             });
             Record::Subscription(MemberId(key.member_id), subscription)
         }
@@ -170,16 +170,16 @@ pub(super) fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Reco
                 let infos = infos.into_iter().filter(|info| !info.partitions.is_empty());
                 infos
                     .map(|info| {
-                        (TopicId(info.topic_id), (info.topic_name, info.partitions.into_iter().collect()))
+                        (TopicId(info.topic_id), (info.topic_name, info.partitions.into_iter().collect_set()))
                     })
-                    .collect()
+                    .collect_map()
             };
             let deleting =
                 value.deleting_topics.into_iter().map(|info| (TopicId(info.topic_id), info.topic_name));
             Record::Topics(StateTopics {
                 initializing: named(value.initializing_topics),
                 initialized: named(value.initialized_topics),
-                deleting: deleting.collect(),
+                deleting: deleting.collect_map(),
             })
         }
     })
@@ -191,5 +191,5 @@ fn lists(partitions: &Partitions) -> impl Iterator<Item = (Uuid, Vec<i32>)> {
 
 fn sets(topics: impl Iterator<Item = (Uuid, Vec<i32>)>) -> Partitions {
     let topics = topics.filter(|(_, indexes)| !indexes.is_empty());
-    topics.map(|(id, indexes)| (TopicId(id), indexes.into_iter().collect())).collect()
+    topics.map(|(id, indexes)| (TopicId(id), indexes.into_iter().collect_set())).collect_map()
 }

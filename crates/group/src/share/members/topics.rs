@@ -10,7 +10,7 @@ use crate::{
     share::{BeginAlter, BeginDeletion, InitializeState, Initialized, PartitionId, TopicPartitions},
     turn::Turn,
 };
-use base::{Offset, TopicId};
+use base::{CollectOrdered, Offset, TopicId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Instant,
@@ -62,7 +62,7 @@ fn insert(partitions: &mut NamedPartitions, name: &Text, (topic_id, index): Part
 impl ShareGroup {
     pub(crate) fn list_initialized(&self, cluster: &Cluster) -> Vec<TopicPartitions> {
         let initialized = self.topics.initialized.iter().map(|(id, (_, indexes))| (*id, indexes.clone()));
-        super::named(&initialized.collect(), cluster)
+        super::named(&initialized.collect_map(), cluster)
     }
 
     /// Returns the partitions of these topics that have no state.
@@ -70,9 +70,9 @@ impl ShareGroup {
         let topics = subscribed.iter().filter_map(|name| cluster.topic_named(name));
         let missing = topics.map(|topic| {
             let is_missing = |index: &i32| !contains(&self.topics.initialized, (topic.id, *index));
-            (topic.id, (0..topic.partition_count).filter(is_missing).collect::<BTreeSet<_>>())
+            (topic.id, (0..topic.partition_count).filter(is_missing).collect_set())
         });
-        missing.filter(|(_, indexes)| !indexes.is_empty()).collect()
+        missing.filter(|(_, indexes)| !indexes.is_empty()).collect_map()
     }
 
     /// Has state initialized for those of the partitions that nobody is working on.
@@ -148,7 +148,7 @@ impl ShareGroup {
         self.check_empty()?;
         let StateTopics { initializing, initialized, deleting } = &self.topics;
         let mut wanted: BTreeSet<_> =
-            initializing.keys().chain(initialized.keys()).chain(deleting.keys()).collect();
+            initializing.keys().chain(initialized.keys()).chain(deleting.keys()).collect_set();
         wanted.retain(|id| request.topics.as_ref().is_none_or(|topics| topics.contains(*id)));
         let cluster = turn.cluster;
         let mut found = Vec::new();

@@ -1,6 +1,7 @@
 //! Takes a StreamsGroupHeartbeat apart. The topology is checked here, so that a bad one costs the group's shard nothing.
 use crate::{api::request::RequestContext, context::internal_topics::is_internal};
 use ::metadata::controller::validate_topic_name;
+use base::CollectOrdered;
 use group::{
     Failure,
     streams::{
@@ -34,7 +35,7 @@ pub(super) fn read(
         rebalance_timeout_ms: (request.rebalance_timeout_ms != -1).then_some(request.rebalance_timeout_ms),
         process_id: request.process_id,
         endpoint: request.user_endpoint.map(|endpoint| Endpoint { host: endpoint.host, port: endpoint.port }),
-        tags: request.client_tags.map(|tags| tags.into_iter().map(|tag| (tag.key, tag.value)).collect()),
+        tags: request.client_tags.map(|tags| tags.into_iter().map(|tag| (tag.key, tag.value)).collect_map()),
         endpoints_epoch: request.endpoint_information_epoch,
         shutdown_application: request.shutdown_application,
     })

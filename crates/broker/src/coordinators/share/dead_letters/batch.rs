@@ -7,7 +7,7 @@ use crate::{
     },
     partitions::partition::{Partition, storage_error_code},
 };
-use base::Offset;
+use base::{CollectOrdered, Offset};
 use bytes::Bytes;
 use group::share::locks::{Cause, DeadLetters};
 use protocol::ErrorCode;
@@ -157,5 +157,5 @@ fn contents(batch: &RecordBatch) -> Result<BTreeMap<Offset, Content>, records::E
     records
         .iter()
         .map(|record| record.map(|record| (record.offset, (share(record.key), share(record.value)))))
-        .collect()
+        .try_collect_map()
 }

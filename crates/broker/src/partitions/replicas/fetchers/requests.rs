@@ -1,7 +1,7 @@
 //! The requests of a fetcher to its leader, and what their responses say.
 use super::{Common, Fetcher, FollowerPartition, Key};
 use crate::partitions::replicas::session::SessionFields;
-use base::{LeaderEpoch, Offset};
+use base::{CollectOrdered, LeaderEpoch, Offset};
 use bytes::Bytes;
 use protocol::{
     DescribeConfigsRequest, ErrorCode, FetchRequest, ListOffsetsRequest, MetadataRequest,
@@ -95,7 +95,7 @@ impl Fetcher {
         let found = followed.iter().zip(answers).filter(|(followed, answer)| {
             answer.partition_index == followed.key.1 && answer.error_code == ErrorCode::NONE.0
         });
-        found.map(|(followed, answer)| (followed.key, Offset(answer.offset))).collect()
+        found.map(|(followed, answer)| (followed.key, Offset(answer.offset))).collect_map()
     }
 
     /// Finds out whether another node than the leader responds on a connection. Returns what that node says about itself.
