@@ -55,7 +55,7 @@ impl Detector {
 impl Codec {
     /// Returns how many bytes in front of a payload are no part of its value.
     pub(super) fn length_to_skip(&self, form: &Form, id: SchemaId, payload: &[u8]) -> Result<usize, Error> {
-        if !form.is_bare_bytes() || self.mapping.bytes_without_length {
+        if !form.is_bare_bytes() || (self.mapping.bytes_without_length && !self.mapping.bytes_with_length) {
             return Ok(0);
         }
         let size = avro::size_of_length(payload);

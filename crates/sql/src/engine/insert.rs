@@ -105,7 +105,12 @@ pub(super) fn insertions_with(
         // Values that cannot begin with the keys may be in the order of CREATE, as the release with data format 2 took them.
         Err(error) if insert.columns.is_empty() && !is_delete => {
             let declared: Vec<&str> = source.schema.0.iter().map(|column| column.name.as_str()).collect();
-            new_rows(&declared).or(Err(error))?
+            let new_rows = new_rows(&declared).or(Err(error))?;
+            tracing::warn!(
+                "an INSERT INTO {} has its values in the declared order, not the keys first; name its columns",
+                source.name
+            );
+            new_rows
         }
         new_rows => new_rows?,
     };

@@ -17,7 +17,7 @@ use crate::{
     topology::ResultRow,
 };
 use futures_util::FutureExt as _;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     hash::{BuildHasher, RandomState},
@@ -77,17 +77,13 @@ struct RunningSelect {
 pub(super) struct Selects(Arc<Mutex<BTreeMap<String, RunningSelect>>>);
 
 impl Selects {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, RunningSelect>> {
-        self.0.lock()
-    }
-
     pub(super) fn count(&self) -> usize {
-        self.lock().len()
+        self.0.lock().len()
     }
 
     pub(super) fn is_of_other_caller(&self, id: &str, caller: &web::Caller) -> bool {
         let name = caller.to_string();
-        self.lock().get(id).is_some_and(|select| select.owner != name)
+        self.0.lock().get(id).is_some_and(|select| select.owner != name)
     }
 
     /// Runs a query in a task of its own until it ends, its client goes, or it is closed.
@@ -100,13 +96,13 @@ impl Selects {
     ) {
         let (selects, own) = (self.clone(), id.clone());
         // Registered before it runs, so that it cannot end before it is known.
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         let task = tokio::spawn(async move {
             tokio::select! {
                 () = query => {}
                 () = sender.closed() => {}
             }
-            selects.lock().remove(&own);
+            selects.0.lock().remove(&own);
         });
         known.insert(id, RunningSelect { task: task.abort_handle(), owner: owner.to_string() });
     }
@@ -185,13 +181,13 @@ impl Server {
 
     /// Ends a SELECT. Returns false if there is none with this id.
     pub fn close(&self, id: &str) -> bool {
-        let found = self.0.selects.lock().remove(id);
+        let found = self.0.selects.0.lock().remove(id);
         found.inspect(|select| select.task.abort()).is_some()
     }
 
     /// Ends all SELECTs. Persistent queries go on.
     pub fn close_all(&self) {
-        let selects = std::mem::take(&mut *self.0.selects.lock());
+        let selects = std::mem::take(&mut *self.0.selects.0.lock());
         selects.into_values().for_each(|select| select.task.abort());
     }
 }

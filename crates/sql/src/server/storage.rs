@@ -3,12 +3,13 @@
 //! The folder is opened when the first query needs it. Everything in it can be rebuilt from Kafka.
 use super::blocking;
 use base::CollectOrdered;
+use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
     env, fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::{SystemTime, UNIX_EPOCH},
@@ -56,7 +57,7 @@ impl Storage {
 
     /// Says which namespaces of an earlier run are still of use. The others are deleted when the folder is opened.
     pub(super) fn keep_only(&self, names: impl Iterator<Item = String>) {
-        self.opened().wanted = Some(names.map(|name| self.full_name(&name)).collect_set());
+        self.opened.lock().wanted = Some(names.map(|name| self.full_name(&name)).collect_set());
     }
 
     /// Returns a namespace, which is empty if it is new.
@@ -78,7 +79,7 @@ impl Storage {
 
     /// Frees the name of a namespace at once, and deletes its content in the background.
     pub(super) fn remove(&self, name: &str) {
-        let (name, mut opened) = (self.full_name(name), self.opened());
+        let (name, mut opened) = (self.full_name(name), self.opened.lock());
         let Some(state) = opened.state.clone() else {
             opened.wanted.as_mut().map(|wanted| wanted.remove(&name));
             return;
@@ -89,7 +90,7 @@ impl Storage {
 
     /// The size of the folder in bytes, if it is open.
     pub(super) fn size_bytes(&self) -> Option<u64> {
-        let state = self.opened.try_lock().ok()?.state.clone()?;
+        let state = self.opened.try_lock()?.state.clone()?;
         state.size_bytes()
     }
 
@@ -118,12 +119,8 @@ impl Storage {
         format!("{}/{name}", self.cluster_id)
     }
 
-    fn opened(&self) -> MutexGuard<'_, Opened> {
-        self.opened.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn state(&self) -> Result<State, String> {
-        let mut opened = self.opened();
+        let mut opened = self.opened.lock();
         if let Some(state) = &opened.state {
             return Ok(state.clone());
         }

@@ -110,7 +110,7 @@ impl Server {
         let (sender, selects, id) = (sender.downgrade(), self.0.selects.clone(), Arc::<str>::from(id));
         let query = Arc::clone(&id);
         let may_wait = move |waited: Duration| {
-            let is_open = is_push && selects.lock().contains_key(&*id);
+            let is_open = is_push && selects.0.lock().contains_key(&*id);
             // The first records of a push query may be read a moment before it is registered.
             let limit = if is_push { Duration::from_secs(1) } else { PULL_REGISTRY_TIMEOUT };
             sender.upgrade().is_some_and(|sender| !sender.is_closed()) && (is_open || waited < limit)
@@ -129,7 +129,7 @@ impl Server {
         settings: &Settings,
         results: Results,
     ) -> Result<Run, Failure> {
-        let (plan, failed) = (&selection.plan, |reason: String| Failure::internal(reason));
+        let plan = &selection.plan;
         let invalid = |error: Error| Failure::bad_request(error.message);
         let (host, produced) = (Arc::clone(host), Produced::default());
         if selection.scope == Scope::Latest
@@ -171,7 +171,7 @@ impl Server {
                 inputs.have_plain_keys &=
                     source.formats.key_format.format == Format::Kafka && source.window.is_none();
             }
-            let (namespace, guard) = self.0.services.storage.temporary().map_err(failed)?;
+            let (namespace, guard) = self.0.services.storage.temporary().map_err(Failure::internal)?;
             (options.state, state) = (namespace, Some(guard));
             // The rows of a shared reader have been through the caches of their persistent query.
             let is_off =
@@ -180,10 +180,10 @@ impl Server {
         }
         let interval = find_setting(settings, "commit.interval.ms").and_then(|it| it.parse().ok());
         let commit_interval = options.caches.then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
-        let mut runner =
-            Runner::partitioned(&topology, &options, inputs).map_err(|error| failed(explain(&error)))?;
+        let mut runner = Runner::partitioned(&topology, &options, inputs)
+            .map_err(|error| Failure::internal(explain(&error)))?;
         let start = InputRecord { value: Some(bytes::Bytes::new()), ..InputRecord::default() };
-        runner.process(START_TOPIC, start, self.now()).map_err(|error| failed(explain(&error)))?;
+        runner.process(START_TOPIC, start, self.now()).map_err(|error| Failure::internal(explain(&error)))?;
         Ok(Run { steps: Steps::Topology(runner), host, produced, results, commit_interval, state })
     }
 
