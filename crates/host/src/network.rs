@@ -20,6 +20,9 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
+/// Whether new data is signalled after a short read. Windows signals it only after a read has found none.
+pub const SIGNALS_AFTER_SHORT_READ: bool = cfg!(unix);
+
 /// What a machine is connected to.
 #[derive(Clone, Debug, Default)]
 pub enum Network {

@@ -66,8 +66,7 @@ impl Socket {
             let result = self.stream.try_io(Interest::READABLE, || {
                 count = self.stream.try_read_buf(buffer)?;
                 // A short read has emptied the socket. Saying so saves each request a system call that finds nothing.
-                // Windows signals new data only after a read has really found none.
-                if cfg!(unix) && count > 0 && buffer.remaining() > 0 {
+                if host::network::SIGNALS_AFTER_SHORT_READ && count > 0 && buffer.remaining() > 0 {
                     Err(io::ErrorKind::WouldBlock.into())
                 } else {
                     Ok(())
