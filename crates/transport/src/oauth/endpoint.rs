@@ -92,14 +92,18 @@ impl Endpoint {
 /// Converts what follows `file:`.
 fn file_path(text: &str) -> PathBuf {
     let path = percent_decode(text.strip_prefix("//").unwrap_or(text));
-    let has_drive = cfg!(windows) && matches!(path.as_bytes(), [b'/', _, b':', ..]);
-    path[usize::from(has_drive)..].into()
+    host::fs::from_uri_path(&path).to_owned()
 }
 
 fn read(path: &Path) -> Result<Bytes, Error> {
     let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_RESPONSE_BYTES as u64).read_to_end(&mut bytes));
-    read.map(|_| bytes.into()).map_err(|error| unreadable(path, &error))
+    File::open(path)
+        .and_then(|file| file.take(MAX_RESPONSE_BYTES as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| unreadable(path, &error))?;
+    if bytes.len() > MAX_RESPONSE_BYTES {
+        return Err(unreadable(path, &"it is larger than 1 MiB"));
+    }
+    Ok(bytes.into())
 }
 
 fn unreadable(path: &Path, reason: &dyn fmt::Display) -> Error {

@@ -88,6 +88,8 @@ async fn a_file_is_read_again_and_may_be_empty_while_it_is_written() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let provider = provider(&format!("file:{}", file.path().display()).replace('\\', "/"), "").unwrap();
     assert!(provider.token().await.unwrap_err().to_string().ends_with("it is empty"));
+    std::fs::write(file.path(), "a".repeat(2 << 20)).unwrap();
+    assert!(provider.token().await.unwrap_err().to_string().ends_with("larger than 1 MiB"));
     for (content, expected) in [("\u{feff}a\n", "a"), ("b", "b"), ("", "b")] {
         std::fs::write(file.path(), content).unwrap();
         assert_eq!(provider.token().await.unwrap().value.reveal(), expected);

@@ -2,11 +2,22 @@
 //!
 //! A failure is only a warning, because the server may need no login.
 use client::{Sasl, sasl::TokenProvider};
-use std::{fmt, sync::Arc, thread};
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+};
 use web::Credentials;
 
 #[derive(Debug)]
-pub(super) struct Tokens(Arc<dyn TokenProvider>);
+pub(super) struct Tokens {
+    provider: Arc<dyn TokenProvider>,
+    /// After a failure, further requests do not wait for the provider again.
+    has_failed: AtomicBool,
+}
 
 impl Tokens {
     pub(super) fn of(settings: &config::Properties) -> Option<Self> {
@@ -17,15 +28,23 @@ impl Tokens {
         let mut config = client::Config::new(Vec::new());
         client::Properties::from_iter(login).apply(&mut config).map_err(|error| warn(&error)).ok()?;
         let Sasl::OauthBearer(provider) = config.sasl? else { return None };
-        Some(Self(provider))
+        Some(Self { provider, has_failed: false.into() })
     }
 
     /// Blocks while it fetches a token. That runs on its own thread, so the caller may be inside a runtime.
     pub(super) fn current(&self) -> Option<Credentials> {
-        let fetch =
-            || tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(self.0.token());
+        if self.has_failed.load(Ordering::Relaxed) {
+            return None;
+        }
+        let fetch = || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?
+                .block_on(self.provider.token())
+        };
         let token =
             thread::scope(|scope| scope.spawn(fetch).join()).expect("fetching a token does not panic");
+        self.has_failed.store(token.is_err(), Ordering::Relaxed);
         Some(Credentials::BearerToken(token.map_err(|error| warn(&error)).ok()?.value.reveal().to_owned()))
     }
 }
