@@ -228,7 +228,7 @@ fn scrub_piece(log: &Log, work: &mut Work, max_bytes: u32) -> ScrubCounts {
     };
     if piece.damaged_places > 0 {
         let (partition, from, to) = (log.partition(), work.from.offset, piece.next.offset);
-        tracing::warn!(%partition, %from, %to, slots = piece.damaged_places, "the scrubber has found damage between these offsets");
+        tracing::warn!(%partition, %from, %to, places = piece.damaged_places, "the scrubber has found damage between these offsets");
     }
     // A truncation may have taken the piece away.
     work.from = if piece.next.offset > work.from.offset {
