@@ -13,6 +13,12 @@ pub fn name() -> String {
     crate::system::process::machine_name()
 }
 
+/// Returns the paths at which file systems are mounted. Only Linux lists them.
+pub fn mount_points() -> Vec<String> {
+    let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    mounts.lines().filter_map(|line| line.split(' ').nth(1)).map(str::to_owned).collect()
+}
+
 /// Returns the folder that a shell means by `~`. Windows' `cmd` has none.
 pub fn tilde_folder() -> Option<PathBuf> {
     if cfg!(windows) { None } else { env::home_dir() }
