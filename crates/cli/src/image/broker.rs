@@ -52,9 +52,18 @@ pub(crate) fn settings(
     zookeeper::replace_values(variables, &mut settings);
     if !has_data(&settings) {
         zookeeper::check_alone(variables, &settings, is_bitnami)?;
+        if storage::is_formatted(Path::new(storage::OWN_FOLDER)) {
+            variables.warn(format!(
+                "the data in {} is not used; KAFKA_LOG_DIRS chooses the folder",
+                storage::OWN_FOLDER
+            ));
+        }
     }
     listeners::complete(&mut settings, is_bitnami);
     let mut cluster = NewCluster::of(variables, &settings)?;
+    if let Some(controllers) = &cluster.controllers {
+        listeners::advertise_controller(&mut settings, controllers);
+    }
     if is_bitnami {
         bitnami::add_tls(variables, &folder, &mut settings)?;
         cluster.credentials = bitnami::add_sasl(variables, &folder, &mut settings)?;

@@ -58,6 +58,10 @@ fn names(settings: &Properties) -> Vec<String> {
     parts.map(|(name, _)| name.to_ascii_uppercase()).collect()
 }
 
+fn node_id(settings: &Properties) -> &str {
+    settings.get("node.id").or_else(|| settings.get("broker.id")).map_or("1", |id| id.trim())
+}
+
 fn protocol_map(settings: &Properties) -> ProtocolMap {
     settings.get(PROTOCOLS).and_then(|text| ProtocolMap::parse(text)).unwrap_or_default()
 }
@@ -97,7 +101,7 @@ fn derive_from_advertised(settings: &mut Properties, is_bitnami: bool) {
 fn add_controller_listener(settings: &mut Properties) {
     let voters =
         settings.get("controller.quorum.voters").and_then(|text| Voters::parse(text)).unwrap_or_default();
-    let id = settings.get("node.id").or_else(|| settings.get("broker.id")).map_or("1", |id| id.trim());
+    let id = node_id(settings);
     let Some(own) = voters.0.iter().find(|voter| voter.id.0.to_string() == id) else { return };
     let map = protocol_map(settings);
     let is_plaintext = map.get(&inter_broker_name(settings)) == Some(SecurityProtocol::Plaintext);
@@ -110,6 +114,20 @@ fn add_controller_listener(settings: &mut Properties) {
     if map.get(CONTROLLER).is_none() {
         let others = map.to_text().unwrap_or_default();
         settings.insert(PROTOCOLS.to_owned(), format!("{others},{CONTROLLER}:PLAINTEXT"));
+    }
+}
+
+/// Advertises the address that this node has among the initial controllers, each of which is `ID@HOST:PORT:DIRECTORY`.
+/// Otherwise it would announce the container's host name, which changes with each new container.
+pub(super) fn advertise_controller(settings: &mut Properties, controllers: &str) {
+    let id = format!("{}@", node_id(settings));
+    let own = controllers.split(',').find_map(|entry| entry.trim().strip_prefix(&id)?.rsplit_once(':'));
+    if let Some((address, _)) = own
+        && let Some(name) = controller_names(settings).first()
+        && let Some(advertised) = settings.get_mut(ADVERTISED)
+        && !advertised.to_ascii_uppercase().contains(&format!("{name}://"))
+    {
+        *advertised += &format!(",{name}://{address}");
     }
 }
 

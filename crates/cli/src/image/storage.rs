@@ -3,7 +3,7 @@ use super::variables::Variables;
 use crate::failure::{Exit, Failure};
 use config::{Properties, ServerConfig};
 use std::{
-    env, fs,
+    env,
     io::{self, Write},
     path::Path,
     process::{Command, Output},
@@ -28,13 +28,11 @@ const SHARED_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 pub(crate) fn data_folder() -> &'static str {
     let with_data =
         [OWN_FOLDER].into_iter().chain(OTHER_FOLDERS).find(|folder| is_formatted(Path::new(folder)));
-    with_data
-        .unwrap_or_else(|| folder_in_volume(&fs::read_to_string("/proc/self/mounts").unwrap_or_default()))
+    with_data.unwrap_or_else(|| folder_in_volume(host::machine::mount_points()))
 }
 
-/// `mounts` has a line for each mount, whose second word is its path.
-pub(super) fn folder_in_volume(mounts: &str) -> &'static str {
-    let mut volumes: Vec<&str> = mounts.lines().filter_map(|line| line.split(' ').nth(1)).collect();
+pub(super) fn folder_in_volume(mut volumes: Vec<String>) -> &'static str {
+    // Mounts such as `/` are not meant for Kafka's data.
     volumes.retain(|path| path.contains("kafka") || path.contains("kraft") || *path == "/bitnami");
     let is_in_volume = |folder: &&str| volumes.iter().any(|volume| Path::new(folder).starts_with(volume));
     OTHER_FOLDERS.into_iter().find(is_in_volume).unwrap_or(OWN_FOLDER)
@@ -48,7 +46,7 @@ pub(super) fn is_formatted(folder: &Path) -> bool {
 pub(crate) struct NewCluster {
     id: Option<String>,
     /// The value of `--initial-controllers`.
-    controllers: Option<String>,
+    pub(super) controllers: Option<String>,
     /// The values of `--add-scram`.
     pub(super) credentials: Vec<String>,
 }

@@ -84,6 +84,14 @@ fn brokers_that_met_in_zookeeper_need_one_more_line() {
 }
 
 #[test]
+fn an_initial_controller_keeps_its_address() {
+    check(
+        "KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://:1 KAFKA_INITIAL_CONTROLLERS=11@a:2:x,1@b:2:y",
+        "advertised.listeners=PLAINTEXT://:1,CONTROLLER://b:2",
+    );
+}
+
+#[test]
 fn key_stores_and_passwords_come_from_files() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, "secret\n").unwrap();
@@ -122,7 +130,7 @@ fn no_variable_is_dropped_silently() {
         "KSQL_A",
     ] {
         let (_, warnings) = translate(&format!("{name}=secret PATH=/bin KAFKA_SERVICE_HOST=a")).unwrap();
-        assert_eq!(warnings, format!("variables without effect here: {name}"));
+        assert!(warnings.ends_with(&format!("variables without effect here: {name}")), "{warnings}");
     }
     let (_, warnings) = translate("KAFKA_NUM_PARTITIONS=2 KAFKA_CFG_NUM_PARTITIONS=3").unwrap();
     assert!(warnings.contains("two variables set `num.partitions`"));
@@ -148,9 +156,6 @@ fn data_goes_into_the_volume() {
         ("/bitnami/kafka/config", storage::OWN_FOLDER),
         ("/tmp", storage::OWN_FOLDER),
     ] {
-        assert_eq!(
-            storage::folder_in_volume(&format!("overlay / overlay rw\ndisk {volume} ext4 rw")),
-            expected
-        );
+        assert_eq!(storage::folder_in_volume(vec!["/".to_owned(), volume.to_owned()]), expected);
     }
 }

@@ -9,6 +9,9 @@ const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorize
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 const ADD_VOTERS: &str = "add the same line to each broker, with the id and the host name of all, and start them with empty \
                           volumes: `KAFKA_CONTROLLER_QUORUM_VOTERS=1@HOST1:9099,2@HOST2:9099,...`";
+/// Until the ACLs are loaded, only super users are served, and the controllers need each other to load them.
+const ADD_SUPER_USER: &str = "; with an authorizer, also add the brokers' principal to `KAFKA_SUPER_USERS`: without TLS or SASL \
+                              that is `User:ANONYMOUS`, which lets every client without a login pass the ACLs";
 
 /// Replaces the values that only work with ZooKeeper.
 pub(super) fn replace_values(variables: &mut Variables, settings: &mut Properties) {
@@ -43,8 +46,10 @@ pub(super) fn check_alone(
     let what = format!(
         "this seems to be one of several brokers that find each other through ZooKeeper, because {sign}"
     );
-    let next_step =
-        format!("{ADD_VOTERS}; if it is the only broker, add `KAFKA_PROCESS_ROLES=broker,controller`");
+    let super_user = if has("authorizer.class.name") { ADD_SUPER_USER } else { "" };
+    let next_step = format!(
+        "{ADD_VOTERS}{super_user}; if it is the only broker, add `KAFKA_PROCESS_ROLES=broker,controller`"
+    );
     Err(Failure::new(Exit::Usage, what).next_step(next_step))
 }
 
