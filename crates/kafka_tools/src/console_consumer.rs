@@ -14,9 +14,9 @@ use ::client::{
     consumer::{Config, End, FetchedBatch, Start},
 };
 use client::Pairs;
-use common::IdleTimer;
+use common::{IdleTimer, Next};
 use formatter::Formatter;
-use std::{ops::ControlFlow, time::Duration};
+use std::time::Duration;
 
 pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to read data from Kafka topics and outputs it to standard output.",
@@ -148,8 +148,11 @@ impl Plan {
         let mut idle = IdleTimer::start(self.idle_timeout);
         while *count < self.max_messages {
             let polled = consumer.poll(idle.poll_timeout()).await;
-            let ControlFlow::Break(batch) = idle.check(polled) else { continue };
-            let Some(batch) = batch else { break };
+            let batch = match idle.check(polled) {
+                Next::Batch(batch) => batch,
+                Next::Poll => continue,
+                Next::End => break,
+            };
             if !self.show(consumer, &batch, count)? {
                 break;
             }
@@ -161,15 +164,16 @@ impl Plan {
     /// Prints records. Returns whether standard output is still open.
     fn show(&self, consumer: &mut Consumer, batch: &FetchedBatch, count: &mut u64) -> Result<bool, Stop> {
         let mut text = Vec::new();
-        let mut unread = None;
+        let (mut unread, mut next_offset) = (None, None);
         let mut failed = Ok(());
         for record in batch.records() {
             // As in Kafka, a record that cannot be formatted counts as read, and those behind it do not.
             if failed.is_err() || *count >= self.max_messages {
-                unread = record.ok().map(|record| record.offset.0);
+                unread = record.ok().map(|record| record.offset.0).or(next_offset);
                 break;
             }
             let shown = record.map_err(|error| super::errors::message(&error)).and_then(|record| {
+                next_offset = Some(record.offset.0 + 1);
                 self.formatter.write(&mut text, batch.at.partition, batch.batch().timestamp_type(), &record)
             });
             *count += 1;

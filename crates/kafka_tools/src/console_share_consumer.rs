@@ -4,7 +4,7 @@
 use super::{
     Outcome, Stop, client,
     console_consumer::{
-        common::{self, IdleTimer},
+        common::{self, IdleTimer, Next},
         formatter::Formatter,
     },
     errors,
@@ -16,7 +16,7 @@ use ::client::{
     share::{AcknowledgeType, AcquiredBatch, Config},
 };
 use client::Pairs;
-use std::{ops::ControlFlow, time::Duration};
+use std::time::Duration;
 
 pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
@@ -125,8 +125,11 @@ impl Plan {
         while *count < self.max_messages {
             let polled = consumer.poll(idle.poll_timeout()).await;
             consumer.outcomes().into_values().filter_map(Result::err).for_each(|error| warn_lost(&error));
-            let ControlFlow::Break(batch) = idle.check(polled) else { continue };
-            let Some(batch) = batch else { break };
+            let batch = match idle.check(polled) {
+                Next::Batch(batch) => batch,
+                Next::Poll => continue,
+                Next::End => break,
+            };
             if !self.show(consumer, &batch, count)? {
                 break;
             }

@@ -95,7 +95,7 @@ pub(crate) fn print_list(args: &Arguments, groups: &[GroupListing]) -> Outcome {
     }
     let width = width(15, groups.iter().map(|group| group.group_id.as_str()));
     writeln!(out, "{:width$} STATE", "GROUP")?;
-    for group in &groups {
+    for group in groups {
         writeln!(out, "{:width$} {}", group.group_id, group.state.unwrap_or(GroupState::Unknown))?;
     }
     Ok(())

@@ -10,7 +10,6 @@ use base::CollectOrdered;
 use std::{
     collections::BTreeSet,
     io::Write,
-    ops::ControlFlow,
     time::{Duration, Instant},
 };
 use terminal::ForPeople;
@@ -88,6 +87,13 @@ pub(crate) fn max_messages(args: &Arguments) -> Result<u64, Stop> {
     })
 }
 
+/// What follows a poll.
+pub(crate) enum Next<B> {
+    Batch(B),
+    Poll,
+    End,
+}
+
 /// Applies `--timeout-ms` to the wait for one batch.
 pub(crate) struct IdleTimer {
     timeout: Duration,
@@ -103,16 +109,16 @@ impl IdleTimer {
         self.timeout.saturating_sub(self.started.elapsed()).min(Duration::from_secs(3600))
     }
 
-    /// Decides whether to poll again. After an error or the timeout, it prints the reason and breaks without a batch.
-    pub(crate) fn check<B>(&self, polled: Result<Option<B>, ::client::Error>) -> ControlFlow<Option<B>> {
+    /// Decides whether to poll again. After an error or the timeout, it prints the reason.
+    pub(crate) fn check<B>(&self, polled: Result<Option<B>, ::client::Error>) -> Next<B> {
         let exception = match polled {
-            Ok(Some(batch)) => return ControlFlow::Break(Some(batch)),
-            Ok(None) if self.started.elapsed() < self.timeout => return ControlFlow::Continue(()),
+            Ok(Some(batch)) => return Next::Batch(batch),
+            Ok(None) if self.started.elapsed() < self.timeout => return Next::Poll,
             Ok(None) => "org.apache.kafka.common.errors.TimeoutException".to_owned(),
             Err(error) => errors::exception(&error),
         };
         complain!("ERROR Error processing message, terminating consumer process: {exception}");
-        ControlFlow::Break(None)
+        Next::End
     }
 }
 
