@@ -11,7 +11,6 @@ use crate::{
     },
     state::store::{Cause, Format, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp},
 };
-use base::ColdSort;
 use bytes::Bytes;
 use std::collections::HashMap;
 
@@ -221,7 +220,7 @@ struct Encoded {
 
 impl Stores {
     fn put_in_order(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
-        entries.cold_sort_by_key(|entry| entry.revision);
+        entries.sort_unstable_by_key(|entry| entry.revision);
         let has_windows = self.kind(id).retention().is_some();
         for Encoded { key, suffix, value, cause, .. } in entries {
             if has_windows {

@@ -7,7 +7,6 @@
 //! Not here: the backend. The caller reads it, and tells the group what was found.
 
 use super::{Cause, KeyRange};
-use base::CollectOrdered;
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, HashMap},
@@ -403,7 +402,7 @@ impl Groups {
             return below;
         };
         let mut all: BTreeMap<Suffix, Option<Bytes>> =
-            below.into_iter().map(|(suffix, value)| (suffix, Some(value))).collect_map();
+            below.into_iter().map(|(suffix, value)| (suffix, Some(value))).collect();
         all.extend(changes.iter().map(|entry| (entry.suffix, entry.value.clone())));
         all.into_iter().filter_map(|(suffix, value)| Some((suffix, value?))).collect()
     }
