@@ -24,7 +24,7 @@ use fjall::{
     compaction::Leveled, config::PartitioningPolicy,
 };
 use std::{
-    fmt,
+    fmt, io,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -75,11 +75,13 @@ impl Disk {
         let folder = folder.as_ref().to_owned();
         let context = |error: fjall::Error| -> BoxError {
             match error {
-                fjall::Error::Locked => format!(
-                    "the state folder {} is in use; each instance of an application needs its own",
-                    folder.display()
-                )
-                .into(),
+                fjall::Error::Locked => {
+                    let text = format!(
+                        "the state folder {} is in use; each instance of an application needs its own",
+                        folder.display()
+                    );
+                    io::Error::new(io::ErrorKind::ResourceBusy, text).into()
+                }
                 error => format!("cannot open the state in {}: {error}", folder.display()).into(),
             }
         };
