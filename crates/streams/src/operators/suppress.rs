@@ -98,7 +98,7 @@ pub(crate) fn suppress<K: Datum, V: Datum>(table: Arc<SuppressedTable<K, V>>) ->
             table: Arc::clone(&table),
             store,
             waiting: index_by_time(init.stores, store)?,
-            clock: init.clocks.register(&table.spec.name),
+            clock: init.clocks.register_buffer(&table.spec.name),
             feeds_regroup: init.traits.feeds_regroup,
         })
     })

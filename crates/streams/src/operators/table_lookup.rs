@@ -68,7 +68,7 @@ struct GraceBuffer {
 
 impl GraceBuffer {
     fn open(init: &mut InitContext<'_>, name: &Arc<str>, grace: i64) -> Result<Self, Error> {
-        let (store, clock) = (init.store(name)?, init.clocks.register(name));
+        let (store, clock) = (init.store(name)?, init.clocks.register_buffer(name));
         let mut sequence = i32::try_from(init.stores.operator_state(store).unwrap_or(0)).unwrap_or(0);
         for entry in init.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
             let (place, _) = entry.map_err(Error::State)?;

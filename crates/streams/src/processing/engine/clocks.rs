@@ -16,6 +16,7 @@ pub(crate) struct Clocks {
 /// behind that of the task, as after a filter. The sides of a join share one, and so do cogrouped streams.
 pub(crate) struct OperatorClock {
     name: Arc<str>,
+    is_of_buffer: bool,
     /// -1 before the first record.
     pub(crate) stream_time: i64,
     /// In an outer join, the time of the first record that waits for a partner.
@@ -33,8 +34,22 @@ impl Clocks {
             return ClockId(known);
         }
         let (name, throttle) = (Arc::clone(name), EmitThrottle::default());
-        self.operators.push(OperatorClock { name, stream_time: -1, first_unmatched: i64::MAX, throttle });
+        self.operators.push(OperatorClock {
+            name,
+            is_of_buffer: false,
+            stream_time: -1,
+            first_unmatched: i64::MAX,
+            throttle,
+        });
         ClockId(self.operators.len() - 1)
+    }
+
+    /// The same for a suppression or a grace buffer. If the metadata of an offset is full, these clocks are left out first,
+    /// because that only delays results.
+    pub(crate) fn register_buffer(&mut self, name: &Arc<str>) -> ClockId {
+        let id = self.register(name);
+        self.get(id).is_of_buffer = true;
+        id
     }
 
     #[inline]
@@ -50,10 +65,11 @@ impl Clocks {
         clock.stream_time
     }
 
-    /// The stream times that are known, by the names of their clocks.
+    /// The stream times that are known, by the names of their clocks. Those of buffers come last.
     pub(crate) fn stream_times(&self) -> Vec<(String, i64)> {
         let started = self.operators.iter().filter(|clock| clock.stream_time >= 0);
-        started.map(|clock| (clock.name.to_string(), clock.stream_time)).collect()
+        let (buffers, windows): (Vec<_>, Vec<_>) = started.partition(|clock| clock.is_of_buffer);
+        windows.iter().chain(&buffers).map(|clock| (clock.name.to_string(), clock.stream_time)).collect()
     }
 
     /// Takes over the stream times of an earlier task, so that closed windows stay closed.
