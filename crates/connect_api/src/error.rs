@@ -65,11 +65,13 @@ impl Error {
         self.allows_restart
     }
 
-    /// Adds the cause.
+    /// Adds the cause. If that is an error [without restart](Error::without_restart), so is this one.
     #[cold]
     #[inline(never)]
     pub fn because(mut self, source: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
-        self.source = Some(source.into());
+        let source = source.into();
+        self.allows_restart &= source.downcast_ref::<Self>().is_none_or(Self::allows_restart);
+        self.source = Some(source);
         self
     }
 
@@ -161,5 +163,17 @@ impl From<schema::data::Error> for Error {
 impl From<client::Error> for Error {
     fn from(error: client::Error) -> Self {
         Self::new(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_that_forbids_a_restart_forbids_it_for_its_wrapper() {
+        assert!(Error::new("outer").because(Error::new("inner")).allows_restart());
+        assert!(!Error::new("outer").because(Error::new("inner").without_restart()).allows_restart());
+        assert!(!Error::new("outer").without_restart().because("text").allows_restart());
     }
 }
