@@ -11,10 +11,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use imbl::OrdMap;
 use schema::Guid;
 use serde_json::Value;
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, OnceLock},
-};
+use std::sync::{Arc, OnceLock};
 
 /// Why a record was skipped.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
