@@ -50,7 +50,7 @@ impl JavaOptions {
     pub fn jaas_file(&self) -> Option<&str> {
         // A second `=` tells Java to read no other file.
         let path = self.property("java.security.auth.login.config")?.trim_start_matches('=');
-        Some(path.trim_matches(['"', '\'']).trim_start_matches("file:"))
+        host::fs::from_uri_path(path.trim_matches(['"', '\'']).trim_start_matches("file:")).to_str()
     }
 }
 
