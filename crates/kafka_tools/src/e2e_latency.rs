@@ -11,7 +11,6 @@ use ::client::{
     consumer::{self, End, OnOutOfRange, Start},
     producer::{self, Acks, Header, Record},
 };
-use base::ColdSort;
 use std::{
     io::Write,
     time::{Duration, Instant},
@@ -260,7 +259,7 @@ async fn create(admin: &Admin, topic: &str) -> Outcome {
 fn report(out: &mut impl Write, mut latencies: Vec<Duration>) -> Outcome {
     let total: Duration = latencies.iter().sum();
     writeln!(out, "Avg latency: {:.4} ms", total.as_secs_f64() * 1000.0 / latencies.len() as f64)?;
-    latencies.cold_sort();
+    latencies.sort_unstable();
     let at = |part: f64| latencies[(latencies.len() as f64 * part) as usize].as_millis();
     let (p50, p99, p999) = (at(0.5), at(0.99), at(0.999));
     Ok(writeln!(out, "Percentiles: 50th = {p50}, 99th = {p99}, 99.9th = {p999}")?)

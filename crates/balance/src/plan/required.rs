@@ -1,7 +1,7 @@
 //! The moves that a goal names: away from drained brokers, and to another replication factor.
 use super::{Goal, Obstacle, layout::Layout};
 use base::{ColdSort, CollectOrdered};
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::cmp::Reverse;
 
 /// Changes every partition that needs it. Returns those that cannot be changed.
 pub(super) fn place(layout: &mut Layout<'_>, goal: &Goal) -> Vec<Obstacle> {

@@ -95,7 +95,7 @@ impl Stats {
 
     pub(super) fn total_line(&mut self, now_ms: u64) -> String {
         let (records, mib, mean) = self.all.rates(now_ms - self.start_ms);
-        self.latencies.cold_sort();
+        self.latencies.sort_unstable();
         let at = |part: f64| {
             let index = (part * self.latencies.len() as f64) as usize;
             self.latencies.get(index).copied().unwrap_or(0)

@@ -7,7 +7,7 @@ use protocol::{
     ErrorCode, StreamsGroupDescribeRequest,
     streams_group_describe::response::{TopologyDescription, TopologyDescriptionNode as Node},
 };
-use std::{collections::BTreeSet, io::Write};
+use std::io::Write;
 use terminal::ForPeople;
 use wire::Text;
 

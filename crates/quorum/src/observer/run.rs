@@ -16,12 +16,7 @@ use base::{CollectOrdered, NodeId, Offset};
 use bytes::BytesMut;
 use host::{Host, files::FileSystem};
 use metadata::MetadataImage;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use transport::{Address, Backoff, Chain, Peers, Purpose};
 

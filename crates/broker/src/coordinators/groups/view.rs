@@ -8,7 +8,7 @@ use ::metadata::{
 };
 use base::CollectOrdered;
 use group::{Cluster, GroupId};
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 /// The view before any metadata.
 pub(super) fn initial(node: &NodeContext) -> Cluster {

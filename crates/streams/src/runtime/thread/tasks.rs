@@ -8,7 +8,6 @@ use crate::{
     planning::{assign::Tasks, layout::Layout},
     state::store::ChangeBudget,
 };
-use base::ColdSort;
 use std::{
     collections::{BTreeMap, HashMap},
     sync::Arc,
@@ -104,7 +103,7 @@ impl TaskSet {
     pub(super) fn in_components(&self) -> Vec<TaskId> {
         let mut ids: Vec<TaskId> = self.active.keys().copied().collect();
         if !self.shared.dataflow.cycles.is_empty() {
-            ids.cold_sort_by_key(|id| self.component(*id));
+            ids.sort_by_key(|id| self.component(*id));
         }
         ids
     }

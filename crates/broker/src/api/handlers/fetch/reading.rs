@@ -15,7 +15,7 @@ use crate::{
         waiters::Waiter,
     },
 };
-use base::{ColdSort, LeaderEpoch, Offset};
+use base::{LeaderEpoch, Offset};
 use protocol::{
     ErrorCode,
     fetch::response::{AbortedTransaction, EpochEndOffset, PartitionData},
@@ -135,7 +135,7 @@ impl Fetch {
         loop {
             if !changed.is_empty() {
                 changed.append(&mut released);
-                changed.cold_sort();
+                changed.sort_unstable();
                 changed.dedup();
                 found = self.look_at(found, &changed).await;
                 if self.is_enough(&found) {
