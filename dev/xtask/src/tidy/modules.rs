@@ -12,7 +12,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Crates that must declare layers. Any other may.
-const LAYERED: &[&str] = &["crates/broker/src/", "crates/connect/src/"];
+const LAYERED: &[&str] =
+    &["crates/broker/src/", "crates/cli/src/", "crates/connect/src/", "crates/streams/src/"];
 
 /// The segments of a path from the crate's root.
 type Path<'a> = Vec<&'a str>;
