@@ -157,7 +157,7 @@ impl GlobalReader {
         link_serdes(Arc::downgrade(&self.shared));
         let (at, now) = (batch.at.clone(), now_ms());
         let applied = batch.records().try_for_each(|record| {
-            let record = logs::input(&batch, record?);
+            let record = logs::input(batch, record?);
             if let Err(error) = self.tables.update_from(&at, &record, now, &mut self.dead_letters) {
                 // After an outage the record is read again.
                 self.consumer.seek(&at, record.offset)?;

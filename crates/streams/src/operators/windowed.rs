@@ -276,7 +276,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
             });
             if let (Some((index, changed)), Some(value)) = (&mut changed, &value)
                 && changed.update(context.engine, (*index, suffix), timestamp, |old| {
-                    fold.add_to(&key, value, old)
+                    fold.add_to(&key, value, old);
                 })?
             {
                 continue;

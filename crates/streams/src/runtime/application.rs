@@ -46,7 +46,8 @@ impl Application {
 
     /// As [`start`](Self::start), with settings that were given as text.
     pub async fn start_with(topology: &Topology, settings: Settings) -> Result<Self, Error> {
-        let (handle, ending) = supervisor::start(topology.clone(), settings).await?;
+        let (instance, ending) = supervisor::start(topology.clone(), settings).await?;
+        let handle = Handle::new(instance);
         Ok(Self { handle, ending })
     }
 

@@ -42,10 +42,14 @@ use std::{fmt, sync::Arc};
 #[derive(Clone)]
 pub struct Handle {
     pub(crate) shared: Arc<Shared>,
-    pub(super) _instance: Arc<Instance>,
+    _instance: Arc<Instance>,
 }
 
 impl Handle {
+    pub(super) fn new(instance: Instance) -> Self {
+        Self { shared: Arc::clone(&instance.shared), _instance: Arc::new(instance) }
+    }
+
     /// Returns what the instance does, in the terms of Kafka Streams.
     pub fn status(&self) -> Status {
         self.health().status()

@@ -4,10 +4,7 @@
 //! system beside it, because it calls the program's functions, which may compute or block for long. With a `pool`, instances
 //! share the runtime, and borrow these threads.
 
-use super::{
-    handle::Handle,
-    thread::{Control, StreamThread},
-};
+use super::thread::{Control, StreamThread};
 use crate::{
     cluster::{barrier_lookup, globals::GlobalReader, monitor},
     instance::{
@@ -36,7 +33,7 @@ pub(super) type Ending = JoinHandle<Result<(), Error>>;
 
 /// Keeps an instance running. When it is dropped, the instance ends without a commit.
 pub(super) struct Instance {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     _workers: Arc<Workers>,
 }
 
@@ -47,7 +44,7 @@ impl Drop for Instance {
 }
 
 /// Starts an instance. The future is boxed, so that the runtime is compiled here and not in each program that polls it.
-pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Handle, Ending)> {
+pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Instance, Ending)> {
     Box::pin(async move {
         let workers = match &settings.tuning.pool {
             Some(pool) => Arc::clone(&pool.0),
@@ -58,12 +55,12 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Handle, Endi
         beginning.spawn_on::<Job<_>>(Box::pin(begin(topology, settings)), workers.handle());
         let Startup { shared, threads, mut work } =
             finished(beginning.join_next().await.expect("it has a job"))?;
-        let instance = Arc::new(Instance { shared: Arc::clone(&shared), _workers: Arc::clone(&workers) });
+        let instance = Instance { shared: Arc::clone(&shared), _workers: Arc::clone(&workers) };
         for thread in threads {
             work.spawn_on(start_thread(&shared, thread, &workers)?, workers.handle());
         }
-        let ending = workers.handle().spawn::<Job<()>>(Box::pin(supervise(Arc::clone(&shared), work)));
-        Ok((Handle { shared, _instance: instance }, ending))
+        let ending = workers.handle().spawn::<Job<()>>(Box::pin(supervise(shared, work)));
+        Ok((instance, ending))
     })
 }
 

@@ -127,7 +127,7 @@ impl Graph {
         stores: Vec<StoreSpec>,
     ) -> GraphId {
         self.add(name, parents, move |builder, site| {
-            builder.processor(&site.name, make, &site.parents, stores)
+            builder.processor(&site.name, make, &site.parents, stores);
         })
     }
 
