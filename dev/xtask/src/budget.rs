@@ -53,6 +53,8 @@ fn build(cargo: &mut Command) -> Result<f64> {
         let stat = fs::read_to_string("/proc/self/stat").context("the budget is measured on Linux")?;
         cpu_seconds_of_children(&stat).with_context(|| format!("no CPU times in `{stat}`"))
     };
+    // A compiler cache would make the time meaningless.
+    cargo.env("RUSTC_WRAPPER", "");
     let before = cpu_seconds()?;
     steps::run(cargo.args(["build", "--quiet", "--locked", "--release", "--timings"]))?;
     Ok(cpu_seconds()? - before)
