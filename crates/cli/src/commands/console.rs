@@ -52,7 +52,7 @@ pub(crate) struct Arguments {
     cluster: ClusterArguments,
 }
 
-pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let settings = Settings::review(&properties(arguments)?, (arguments.listen, arguments.port).into())?;
     roles::warn(settings.notices());
     if !settings.has_login() && !arguments.listen.is_loopback() {

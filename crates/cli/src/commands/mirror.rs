@@ -57,7 +57,7 @@ pub(crate) struct Arguments {
     overrides: Vec<(String, String)>,
 }
 
-pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { file, from, to, topics, groups, clusters, overrides } = arguments;
     let mut properties = Properties::new();
     if from.is_some() {

@@ -22,7 +22,7 @@ pub(super) fn connected() -> Option<&'static Cluster> {
 }
 
 /// Returns what an error message about an address needs to know.
-pub(super) fn bootstrap_state() -> BootstrapState {
+pub(crate) fn bootstrap_state() -> BootstrapState {
     let addresses = BOOTSTRAP_ADDRESSES.get().into_iter().flatten().map(ToString::to_string);
     BootstrapState { addresses: addresses.collect(), is_connected: CLUSTER.get().is_some() }
 }

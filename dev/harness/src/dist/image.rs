@@ -106,12 +106,12 @@ fn settings(containerfile: &str) -> Result<Value> {
     for line in stage.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         match line.split_once(' ').unwrap_or_default() {
             ("ENV", variable) if !variable.contains([' ', '"', '\'', '$', '\\']) => {
-                environment.push(variable)
+                environment.push(variable);
             }
             ("USER", user) => settings["User"] = user.into(),
             ("WORKDIR", folder) => settings["WorkingDir"] = folder.into(),
             ("VOLUME", folders) => {
-                folders.split(' ').for_each(|folder| settings["Volumes"][folder] = json!({}))
+                folders.split(' ').for_each(|folder| settings["Volumes"][folder] = json!({}));
             }
             ("EXPOSE", ports) => {
                 ports.split(' ').for_each(|port| settings["ExposedPorts"][format!("{port}/tcp")] = json!({}));

@@ -2,10 +2,7 @@
 //!
 //! The client retries for as long as it is polled, and reports nothing meanwhile. But a person who waits
 //! must learn that the broker is gone, and a command with an end must not wait for ever.
-use crate::{
-    cluster,
-    failure::{Exit, Failure, description_of},
-};
+use crate::failure::{Exit, Failure, connection, description_of};
 use client::{Cluster, Consumer, Error, TopicPartition};
 use protocol::MetadataRequest;
 use std::{
@@ -109,7 +106,7 @@ impl Outage {
 
 /// Returns the addresses of the brokers for a message.
 pub(super) fn addresses() -> String {
-    cluster::bootstrap_state().addresses.join(", ")
+    connection::bootstrap_state().addresses.join(", ")
 }
 
 fn gone(error: &Error, limit: Duration) -> Failure {
