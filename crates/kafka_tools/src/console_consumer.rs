@@ -2,8 +2,8 @@
 //!
 //! It is a member of a group, so that partitions and topics that come later are read too. Without `--group` that is one
 //! with a random id, for which nothing is committed. Only `--partition` does without.
-pub(crate) mod common;
 pub(crate) mod formatter;
+pub(crate) mod session;
 
 use super::{
     Outcome, Stop, client,
@@ -14,14 +14,14 @@ use ::client::{
     consumer::{Config, End, FetchedBatch, Start},
 };
 use client::Pairs;
-use common::{IdleTimer, Next};
 use formatter::Formatter;
+use session::{IdleTimer, Next};
 use std::time::Duration;
 
 pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to read data from Kafka topics and outputs it to standard output.",
     options: &[
-        common::COMMON_OPTIONS,
+        session::COMMON_OPTIONS,
         &[
             value("include", "String: Java regex (String)", "A regular expression of topics to read."),
             value(
@@ -102,11 +102,11 @@ impl Plan {
             (None, _) => Topics::Matching(args.get("include")?.unwrap_or_default().to_owned()),
         };
         let timeout: Option<i64> = args.number("timeout-ms")?;
-        let max_messages = common::max_messages(args)?;
+        let max_messages = session::max_messages(args)?;
         Ok(Self {
             topics,
             properties,
-            formatter: common::formatter_of(args)?,
+            formatter: session::formatter_of(args)?,
             max_messages,
             idle_timeout: timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis),
             skips_errors: args.has("skip-message-on-error"),
@@ -117,8 +117,8 @@ impl Plan {
         let mut count = 0;
         let end = match self.consumer().await {
             Ok(mut consumer) => {
-                let end = common::until_signal(self.read(&mut consumer, &mut count)).await;
-                if let Err(error) = consumer.close(common::CLOSE_TIMEOUT).await {
+                let end = session::until_signal(self.read(&mut consumer, &mut count)).await;
+                if let Err(error) = consumer.close(session::CLOSE_TIMEOUT).await {
                     complain!("WARN {}", super::errors::exception(&error));
                 }
                 end
@@ -188,7 +188,7 @@ impl Plan {
                 }
             }
         }
-        let is_open = common::print(&text);
+        let is_open = session::print(&text);
         if !is_open {
             unread = batch.records().next().and_then(Result::ok).map(|record| record.offset.0);
         }
@@ -217,11 +217,11 @@ fn check(args: &mut Arguments) -> Outcome {
         _ => {}
     }
     args.require_all(&["bootstrap-server"])?;
-    common::rename(args, &[("consumer-property", "command-property"), ("consumer.config", "command-config")])
+    session::rename(args, &[("consumer-property", "command-property"), ("consumer.config", "command-config")])
 }
 
 fn set_group(args: &Arguments, of_file: Option<&String>, properties: &mut Pairs) -> Outcome {
-    let named = common::group_id(args, [of_file, properties.get("group.id")], "consumer.config")?;
+    let named = session::group_id(args, [of_file, properties.get("group.id")], "consumer.config")?;
     let group = match (named, args.has("partition")) {
         (Some(_), true) => {
             return Err(args.usage_error("Options group and partition cannot be specified together."));

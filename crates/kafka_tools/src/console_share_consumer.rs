@@ -4,8 +4,8 @@
 use super::{
     Outcome, Stop, client,
     console_consumer::{
-        common::{self, IdleTimer, Next},
         formatter::Formatter,
+        session::{self, IdleTimer, Next},
     },
     errors,
     options::{Arguments, Options, flag, value},
@@ -21,7 +21,7 @@ use std::time::Duration;
 pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
     options: &[
-        common::COMMON_OPTIONS,
+        session::COMMON_OPTIONS,
         &[
             value("group", "String: share group id", "The share group. (default: console-share-consumer)"),
             value("consumer-config", "String: config file", "The old name of --command-config."),
@@ -77,14 +77,14 @@ impl Plan {
             (false, true) => AcknowledgeType::Release,
             (false, false) => AcknowledgeType::Accept,
         };
-        common::rename(
+        session::rename(
             args,
             &[("consumer-property", "command-property"), ("consumer-config", "command-config")],
         )?;
         let mut properties = client::read_properties(args.get("command-config")?)?;
         let given = client::key_values(args.all("command-property"));
         let group =
-            common::group_id(args, [properties.get("group.id"), given.get("group.id")], "consumer-config")?;
+            session::group_id(args, [properties.get("group.id"), given.get("group.id")], "consumer-config")?;
         properties.extend(given);
         properties.insert("group.id".to_owned(), group.unwrap_or_else(|| DEFAULT_ID.to_owned()));
         properties.insert("bootstrap.servers".to_owned(), args.require("bootstrap-server")?.to_owned());
@@ -94,8 +94,8 @@ impl Plan {
         Ok(Self {
             topic: args.require("topic")?.to_owned(),
             properties,
-            formatter: common::formatter_of(args)?,
-            max_messages: common::max_messages(args)?,
+            formatter: session::formatter_of(args)?,
+            max_messages: session::max_messages(args)?,
             idle_timeout: timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis),
             acknowledgement,
             rejects_on_error: args.has("reject-message-on-error"),
@@ -109,8 +109,8 @@ impl Plan {
         let mut consumer = ShareConsumer::new(&client::connect(config).await?, own);
         consumer.subscribe([self.topic.as_str()]);
         let mut count = 0;
-        let end = common::until_signal(self.read(&mut consumer, &mut count)).await;
-        match consumer.close(common::CLOSE_TIMEOUT).await {
+        let end = session::until_signal(self.read(&mut consumer, &mut count)).await;
+        match consumer.close(session::CLOSE_TIMEOUT).await {
             Ok(outcomes) => {
                 outcomes.into_values().filter_map(Result::err).for_each(|error| warn_lost(&error));
             }
@@ -163,7 +163,7 @@ impl Plan {
                 }
             }
         }
-        if !common::print(&text) {
+        if !session::print(&text) {
             return Ok(false);
         }
         for (offset, kind) in acknowledgements {
