@@ -45,7 +45,7 @@ use edges::{EdgeKeys, EdgeValues, Key, KeySerde, Reader, RowSink, Writer};
 use evaluator::Evaluator;
 use layout::StatePlan;
 use rows::{Explode, Filter, Row, Select};
-use schema::{data::Value, registry::Registry};
+use schema::data::Value;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::{Consumed, KStream, KTable, Produced, StreamsBuilder, Topology, Windowed, serde::Raw};
 

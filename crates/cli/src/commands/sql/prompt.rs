@@ -24,7 +24,7 @@ use serde_json::{Value, json, value::RawValue};
 use sql::text::{self, Nameable, Parsed, Statement};
 use std::{
     collections::BTreeMap,
-    fs, io,
+    fs,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };

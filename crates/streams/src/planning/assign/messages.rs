@@ -251,7 +251,7 @@ impl LeaderInfo {
         let topics: HashMap<i32, Arc<str>> = bytes
             .read_array(false, |bytes| Ok((bytes.read_i32()?, read_text(bytes)?)))?
             .into_iter()
-            .collect_map();
+            .collect();
         let hosts =
             Hosts { active: read_hosts(&mut bytes, &topics)?, standby: read_hosts(&mut bytes, &topics)? };
         Ok(Self {

@@ -48,11 +48,11 @@ fn ancestors(plan: &Plan) -> Vec<BTreeSet<usize>> {
 fn remove_caches_before_lookups(plan: &mut Plan, ancestors: &[BTreeSet<usize>]) {
     let lookups = plan.nodes.iter().filter(|node| node.role == Role::Lookup);
     let read: HashSet<&Arc<str>> =
-        lookups.flat_map(|node| node.stores.iter().filter(|store| !node.owned.contains(store))).collect_set();
+        lookups.flat_map(|node| node.stores.iter().filter(|store| !node.owned.contains(store))).collect();
     let owners = plan.nodes.iter().zip(ancestors);
     let owners = owners.filter(|(node, _)| node.owned.iter().any(|store| read.contains(store)));
     let before: HashSet<&Arc<str>> =
-        owners.flat_map(|(_, before)| before).flat_map(|at| &plan.nodes[*at].owned).collect_set();
+        owners.flat_map(|(_, before)| before).flat_map(|at| &plan.nodes[*at].owned).collect();
     for store in &mut plan.stores {
         store.cached &= !before.contains(&store.name);
     }

@@ -210,7 +210,7 @@ impl Merge {
         if self.partitions.is_none() {
             self.drained = self.source.partitions(&selection.keys)?.into_iter().collect_set();
         }
-        let begin = || self.drained.iter().map(|partition| (*partition, Buffered::default())).collect_map();
+        let begin = || self.drained.iter().map(|partition| (*partition, Buffered::default())).collect();
         let (partitions, source) = (self.partitions.get_or_insert_with(begin), &self.source);
         let request = |partition: &i32| PageRequest {
             store: source.store.clone(),
