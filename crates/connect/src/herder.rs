@@ -12,7 +12,7 @@ pub(crate) mod restarts;
 mod tests;
 
 use crate::{catalogue::Kind, config_def::Settings};
-use connect_api::collect::CollectTree;
+use base::CollectOrdered;
 use restarts::{Cause, RestartTimer, Restarts};
 use serde::Serialize;
 use std::{
@@ -331,7 +331,7 @@ pub struct Herder {
 
 impl FromIterator<(String, Connector)> for Herder {
     fn from_iter<T: IntoIterator<Item = (String, Connector)>>(connectors: T) -> Self {
-        Self { connectors: connectors.into_iter().collect_tree(), run: 0 }
+        Self { connectors: connectors.into_iter().collect_map(), run: 0 }
     }
 }
 
@@ -575,7 +575,7 @@ impl Herder {
             match connector.tasks.get_mut(place) {
                 Some(task) if is_same_config && task.config == config => continue,
                 Some(task) => {
-                    (task.config, task.timer) = (config, RestartTimer::new(connector.restarts, now))
+                    (task.config, task.timer) = (config, RestartTimer::new(connector.restarts, now));
                 }
                 None => connector.tasks.push(Task {
                     config,

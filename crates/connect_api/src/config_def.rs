@@ -24,9 +24,8 @@ mod tests;
 mod validation;
 
 pub use self::config::{Config, Password, Value};
-use crate::collect::CollectTree;
 pub use ::config::policy::{Notice, Policy, Refusal, Refusals, Verdict};
-use base::ColdSort;
+use base::{ColdSort, CollectOrdered};
 pub use review::summarize;
 use serde::Serialize;
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -396,7 +395,7 @@ impl ConfigDef {
 pub fn with_prefix(settings: &Settings, prefix: &str) -> Settings {
     let strip =
         |(key, value): (&String, &String)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()));
-    settings.iter().filter_map(strip).collect_tree()
+    settings.iter().filter_map(strip).collect_map()
 }
 
 /// Returns the candidate that somebody who wrote `name` probably meant.

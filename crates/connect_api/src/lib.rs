@@ -9,8 +9,6 @@
 #![warn(missing_docs)]
 
 pub mod clients;
-#[doc(hidden)]
-pub mod collect;
 pub mod config_def;
 pub mod conformance;
 pub mod connector;

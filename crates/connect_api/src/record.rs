@@ -1,6 +1,6 @@
 //! Records on their way between connectors and topics, and the source offsets.
 
-use crate::collect::CollectTree;
+use base::CollectOrdered;
 use client::{TopicPartition, producer::RecordMetadata};
 use schema::data::{Data, Text};
 use std::{
@@ -61,7 +61,7 @@ pub type Document = BTreeMap<String, serde_json::Value>;
 
 /// Returns a document with these fields.
 pub fn document<'a>(fields: impl IntoIterator<Item = (&'a str, serde_json::Value)>) -> Document {
-    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_tree()
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_map()
 }
 
 /// The part of a source that a record came from, such as a file or a table. Each part has its own position.

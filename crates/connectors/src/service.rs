@@ -86,8 +86,3 @@ pub(crate) fn leading(sizes: impl Iterator<Item = usize>, max_bytes: usize) -> u
         })
         .count()
 }
-
-/// Returns the key by which rejected records are sorted.
-pub(crate) fn record_index(rejected: &(usize, Error)) -> usize {
-    rejected.0
-}

@@ -18,9 +18,9 @@ use crate::{
     },
     settings::exactly_once::Boundary,
 };
-use base::ColdSort;
+use base::{ColdSort, CollectOrdered};
 use client::{Admin, ErrorCode, TopicPartition, admin::CommittedOffset};
-use connect_api::{collect::CollectTree, record::document};
+use connect_api::record::document;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -198,7 +198,7 @@ impl Connect {
         }
         let problem = |error: client::Error| failed(&error.into());
         if !set.is_empty() {
-            let altered = admin.alter_group_offsets(&group, &set.into_iter().collect_tree()).await;
+            let altered = admin.alter_group_offsets(&group, &set.into_iter().collect_map()).await;
             altered.all::<Vec<_>>().map_err(problem)?;
         }
         if !forgotten.is_empty() {

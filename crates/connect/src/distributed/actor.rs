@@ -255,16 +255,16 @@ impl Actor {
     async fn group_message(&mut self, message: GroupMessage) {
         match message {
             GroupMessage::Tasks(name, tasks, response) => {
-                drop(response.send(self.put_tasks(name, tasks).await))
+                drop(response.send(self.put_tasks(name, tasks).await));
             }
             GroupMessage::LogLevel(logger, level, response) => {
-                drop(response.send(self.set_log_level(logger, level).await))
+                drop(response.send(self.set_log_level(logger, level).await));
             }
             GroupMessage::PlanFencing(connector, response) => {
-                drop(response.send(self.plan_round(connector).await))
+                drop(response.send(self.plan_round(connector).await));
             }
             GroupMessage::CompleteFencing(round, response) => {
-                drop(response.send(self.complete_round(round).await))
+                drop(response.send(self.complete_round(round).await));
             }
             GroupMessage::VerifyTask(id, run, response) => _ = response.send(self.may_write(&id, run).await),
         }

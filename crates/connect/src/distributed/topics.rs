@@ -14,13 +14,13 @@ use crate::{
         topics::create_unless_exists,
     },
 };
+use base::CollectOrdered;
 use client::{
     Admin, Cluster, Producer, Replay,
     admin::{DescribeConfigsOptions, IsolationLevel, NewTopic, OffsetSpec, Resource},
     consumer::{self, ConsumedRecord},
     producer,
 };
-use connect_api::collect::CollectTree;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{sync::Mutex, time::sleep};
 
@@ -120,7 +120,7 @@ pub(super) async fn read_to_end(
     replay.catch_up(&mut *apply).await?;
     loop {
         let positions = replay.positions();
-        let latest = positions.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect_tree();
+        let latest = positions.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect_map();
         for (at, listed) in admin.list_offsets(&latest, IsolationLevel::ReadUncommitted).await {
             // Later records do not count, and a truncated log may never reach its earlier end.
             let present = listed?.offset.unwrap_or(0);

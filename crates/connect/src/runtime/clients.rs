@@ -9,13 +9,14 @@ use crate::{
     config_def::{Config, Settings, with_prefix},
     settings::clients::{ClientType, is_client_setting},
 };
+use base::CollectOrdered;
 use client::{
     Admin, Cluster, Consumer, Producer, Properties,
     admin::IsolationLevel,
     consumer,
     producer::{self, TransactionalProducer},
 };
-use connect_api::{clients::ClientSettings, collect::CollectTree};
+use connect_api::clients::ClientSettings;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OnceCell;
 
@@ -55,8 +56,8 @@ impl Clients {
     /// Returns what a connector needs to make clients of its own.
     pub(crate) fn settings(&self, connector: &Settings) -> ClientSettings {
         let common = self.worker.clone().into_iter().filter(|(key, _)| is_client_setting(key));
-        let common: Settings = common.collect_tree();
-        let of = |client| common.clone().into_iter().chain(self.own(client, connector)).collect_tree();
+        let common: Settings = common.collect_map();
+        let of = |client| common.clone().into_iter().chain(self.own(client, connector)).collect_map();
         let mut settings = ClientSettings::default();
         [settings.producer, settings.consumer, settings.admin] = ClientType::ALL.map(of);
         settings

@@ -14,11 +14,12 @@ use crate::{
     record::{Record, SinkRecord, SourceOffsets, SourceRecord},
     settings::connector,
 };
+use base::CollectOrdered;
 use client::{
     ByteCount, Cluster, Consumer, TopicPartition, TopicPattern,
     consumer::{self, End, Start},
 };
-use connect_api::{collect::CollectTree, plugin::Task};
+use connect_api::plugin::Task;
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout_at};
@@ -266,7 +267,7 @@ fn sent(chain: &Chain, record: &Record) -> Result<Preview> {
     let headers = encoded.headers.iter().map(|(key, value)| (key.to_string(), text(value.as_ref())));
     Ok(Preview {
         topic: record.topic.to_string(),
-        headers: headers.collect_tree(),
+        headers: headers.collect_map(),
         key: text(encoded.key),
         value: text(encoded.value),
     })
@@ -283,7 +284,7 @@ fn shown(record: &Record) -> Preview {
             .headers
             .iter()
             .map(|header| (header.key.to_string(), text(&header.value)))
-            .collect_tree(),
+            .collect_map(),
     }
 }
 

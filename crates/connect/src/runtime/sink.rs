@@ -17,12 +17,12 @@ use crate::{
     payload::Parts,
     record::{Record, SinkRecord},
 };
+use base::CollectOrdered;
 use client::{
     Consumer, TopicPartition,
     admin::CommittedOffset,
     consumer::{ConsumedRecord, Event, FetchedBatch, Position},
 };
-use connect_api::collect::CollectTree;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
@@ -382,12 +382,12 @@ impl Sink {
             self.taken.contains_key(*at) && self.committed.get(*at) != Some(*offset)
         };
         let new: Offsets =
-            durable.iter().filter(is_new).map(|(at, offset)| (at.clone(), *offset)).collect_tree();
+            durable.iter().filter(is_new).map(|(at, offset)| (at.clone(), *offset)).collect_map();
         if new.is_empty() {
             return Ok(());
         }
         let offset = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
-        let commit = new.iter().map(|(at, next)| (at.clone(), offset(*next))).collect_tree();
+        let commit = new.iter().map(|(at, next)| (at.clone(), offset(*next))).collect_map();
         let committed = consumer.commit_offsets(&commit).await;
         self.context.metrics.committed(committed.is_ok(), started.elapsed());
         match committed {

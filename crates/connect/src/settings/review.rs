@@ -16,8 +16,7 @@ use crate::{
     config_def::{ConfigDef, Notice, Policy, Refusal, Refusals, Settings, Verdict, summarize},
     plugins::lookup::{self, CONVERTERS, list},
 };
-use base::ColdSort;
-use connect_api::collect::CollectTree;
+use base::{ColdSort, CollectOrdered};
 
 /// The verdicts so far, and the settings that no part has taken yet.
 pub(super) struct Review {
@@ -35,7 +34,7 @@ impl Review {
     }
 
     fn take(&mut self, is_taken: &dyn Fn(&str) -> bool) -> Settings {
-        self.rest.extract_if(.., |key, _| is_taken(key)).collect_tree()
+        self.rest.extract_if(.., |key, _| is_taken(key)).collect_map()
     }
 
     /// Takes and judges the settings that the policy knows.

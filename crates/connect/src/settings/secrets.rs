@@ -5,8 +5,7 @@
 //! such as `${file:/run/secrets:password}`, is no secret and stays as it is.
 
 use crate::config_def::{ConfigDef, Password, Settings, Type};
-use base::ColdSort;
-use connect_api::collect::CollectTree;
+use base::{ColdSort, CollectOrdered};
 use std::ops::Range;
 
 /// Endings of keys that hold secrets although no definition says so, for example those of clients.
@@ -60,7 +59,7 @@ pub(crate) fn hide(definition: Option<&ConfigDef>, settings: &Settings) -> Setti
         };
         (key.clone(), value)
     };
-    settings.iter().map(shown).collect_tree()
+    settings.iter().map(shown).collect_map()
 }
 
 /// Puts the passwords of `known` where `settings` have `[hidden]`.

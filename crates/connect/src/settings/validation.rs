@@ -21,7 +21,7 @@ use crate::{
     },
     plugins::lookup::{self, CONVERTERS, list},
 };
-use connect_api::collect::CollectTree;
+use base::CollectOrdered;
 
 const STAGES: [&str; 2] = ["transforms", "predicates"];
 
@@ -201,7 +201,7 @@ fn own(settings: &Settings) -> Settings {
         .iter()
         .filter(|(key, _)| !is_foreign(key))
         .map(|(key, value)| (key.clone(), value.clone()))
-        .collect_tree()
+        .collect_map()
 }
 
 /// Finds transformations and predicates that have settings and would never run. A field would then go out unmasked.

@@ -93,11 +93,13 @@ fn standalone() -> ConfigDef {
             "",
             "Client settings that a connector may override under the policy `Allowlist`.",
         ),
- key("mainstem.connector.oauth.allowlist",
-            Type::List,
+        keys::list(
+            "mainstem.connector.oauth.allowlist",
             "",
-            "OAuth token endpoints, and files with certificates for them, that a connector may name for its Kafka clients. `*` allows all.",),])
-        .with_policy(policy())
+            "OAuth token endpoints, and files with certificates for them, that a connector may name for its Kafka clients. `*` allows all.",
+        ),
+    ])
+    .with_policy(policy())
 }
 
 fn policy() -> Policy {

@@ -7,8 +7,9 @@ use super::{
     table::{Raw, Row},
 };
 use crate::kafka::{self, failure};
+use base::CollectOrdered;
 use client::{Admin, Replay, admin::IsolationLevel, consumer};
-use connect_api::{Result, collect::CollectTree, config_def, record::Document};
+use connect_api::{Result, config_def, record::Document};
 use serde_json::Value as Json;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{select, sync::mpsc, time::sleep};
@@ -143,7 +144,7 @@ impl Follower {
     async fn positions_of_debezium(&self, admin: &Admin) -> Positions {
         let committed = admin.group_offsets(self.settings.config.string("signal.kafka.groupId")).await;
         let own = committed.into_iter().flatten().filter(|(at, _)| *at.topic == *self.topic);
-        own.map(|(at, committed)| (at.partition, committed.offset)).collect_tree()
+        own.map(|(at, committed)| (at.partition, committed.offset)).collect_map()
     }
 
     fn accept(&mut self, record: &consumer::ConsumedRecord) -> Option<Received> {

@@ -202,7 +202,7 @@ impl SinkTask for Task {
             }
             // An index may have been deleted.
             self.write(records, &actions, &mut reply).await.inspect_err(|_| self.prepared.clear())?;
-            reply.rejected.cold_sort_by_key(service::record_index);
+            reply.rejected.cold_sort_by_key(|(index, _)| *index);
             Ok(reply)
         })
     }

@@ -205,7 +205,7 @@ impl SinkTask for Task {
             for writes in by_partition.values() {
                 self.write(records, writes, &mut reply).await?;
             }
-            reply.rejected.cold_sort_by_key(service::record_index);
+            reply.rejected.cold_sort_by_key(|(index, _)| *index);
             Ok(reply)
         })
     }

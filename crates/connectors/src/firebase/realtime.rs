@@ -111,7 +111,7 @@ impl SinkTask for Task {
                 }
             }
             self.write(&changes, &mut reply).await?;
-            reply.rejected.cold_sort_by_key(service::record_index);
+            reply.rejected.cold_sort_by_key(|(index, _)| *index);
             Ok(reply)
         })
     }

@@ -19,10 +19,10 @@ use crate::database::{
     names::TableName,
     table::Table,
 };
+use base::CollectOrdered;
 use client::TopicPartition;
 use connect_api::{
     Error,
-    collect::CollectTree,
     config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Finding, SinkReply, SinkTask, Step},
     payload::Parts,
@@ -331,7 +331,7 @@ impl Task {
                 break;
             }
         }
-        Ok(Plan { groups, tables: names.into_values().collect_tree(), refused })
+        Ok(Plan { groups, tables: names.into_values().collect_set(), refused })
     }
 
     /// Fits a row to its table. The inner error is about this record alone.

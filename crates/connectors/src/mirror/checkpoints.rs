@@ -9,6 +9,7 @@ use super::{
     translation::Runs,
 };
 use crate::kafka::{self, failure};
+use base::CollectOrdered;
 use client::{
     Admin, ByteCount, Replay, TopicPartition,
     admin::{CommittedOffset, GroupFilter, GroupState, GroupType, IsolationLevel, OffsetSpec, OffsetsOf},
@@ -16,7 +17,6 @@ use client::{
 };
 use connect_api::{
     Result,
-    collect::CollectTree,
     config_def::Config,
     connector::{SourceTask, Step},
     record::SourceRecord,
@@ -153,7 +153,7 @@ impl Task {
         }
         // A partition whose records have all expired has no offset syncs. Its groups must not miss the first ones in the target.
         let unused =
-            never_written(&clients.target, untranslated.iter().map(|(_, at, _)| at.clone()).collect_tree())
+            never_written(&clients.target, untranslated.iter().map(|(_, at, _)| at.clone()).collect_set())
                 .await?;
         changed.extend(untranslated.into_iter().filter(|(_, at, _)| unused.contains(at)));
         Ok(changed)
@@ -164,7 +164,7 @@ impl Task {
         let listed = target.list_groups(&GroupFilter::default()).await.and_then(|listed| listed.all());
         let mut active = listed.map_err(|error| failure("list the groups of the target", error))?;
         active.retain(|group| !matches!(group.state, Some(GroupState::Empty | GroupState::Dead) | None));
-        let active: BTreeSet<_> = active.into_iter().map(|group| group.group_id).collect_tree();
+        let active: BTreeSet<_> = active.into_iter().map(|group| group.group_id).collect_set();
         for (group, checkpoints) in &self.checkpoints {
             if !active.contains(group)
                 && self.groups.allows(group)
@@ -208,9 +208,9 @@ async fn never_written(
         let counts = partition_counts(admin, "list the topics of the target").await?;
         partitions.retain(|at| counts.get(&*at.topic).is_some_and(|count| at.partition < *count));
     }
-    let wanted = partitions.into_iter().map(|at| (at, OffsetSpec::Latest)).collect_tree();
+    let wanted = partitions.into_iter().map(|at| (at, OffsetSpec::Latest)).collect_map();
     let ends = admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await.into_iter();
-    Ok(ends.filter_map(|(at, end)| (end.ok()?.offset == Some(0)).then_some(at)).collect_tree())
+    Ok(ends.filter_map(|(at, end)| (end.ok()?.offset == Some(0)).then_some(at)).collect_set())
 }
 
 async fn commit_group(
@@ -226,7 +226,7 @@ async fn commit_group(
         leader_epoch: -1,
         metadata: it.metadata.clone(),
     };
-    let ahead: BTreeMap<_, _> = ahead.map(|(at, checkpoint)| (at.clone(), offset(checkpoint))).collect_tree();
+    let ahead: BTreeMap<_, _> = ahead.map(|(at, checkpoint)| (at.clone(), offset(checkpoint))).collect_map();
     if ahead.is_empty() {
         Ok(())
     } else {

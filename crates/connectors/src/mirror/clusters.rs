@@ -5,7 +5,7 @@ use crate::{
     kafka,
     service::{choice, refusal},
 };
-use base::ColdSort;
+use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, ErrorCode,
     admin::{CreateOptions, NewTopic},
@@ -13,7 +13,6 @@ use client::{
 };
 use connect_api::{
     Result,
-    collect::CollectTree,
     config_def::{Config, Notice, Policy, Settings, Verdict},
 };
 use std::time::Duration;
@@ -100,11 +99,11 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
     });
     own.cold_sort_by_key(|((of, kind, _), _)| (kind.is_some(), of.is_some()));
     let own: Settings =
-        own.into_iter().map(|((.., name), value)| (name.to_owned(), value.clone())).collect_tree();
+        own.into_iter().map(|((.., name), value)| (name.to_owned(), value.clone())).collect_map();
     match (own.contains_key("bootstrap.servers"), side, config.clients()) {
         (true, ..) => Ok(own),
         (_, Side::Target, Some(worker)) => {
-            Ok(connection(&worker.producer).into_iter().chain(own).collect_tree())
+            Ok(connection(&worker.producer).into_iter().chain(own).collect_map())
         }
         (_, Side::Target, None) => Err(refusal("target.cluster.bootstrap.servers", "is missing")),
         (_, Side::Source, _) => Err(refusal("source.cluster.bootstrap.servers", "is missing")),
@@ -113,7 +112,7 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
 
 /// Returns those settings of a client that say how it connects.
 fn connection(settings: &Settings) -> Settings {
-    settings.clone().into_iter().filter(|(key, _)| admin_policy().knows(key)).collect_tree()
+    settings.clone().into_iter().filter(|(key, _)| admin_policy().knows(key)).collect_map()
 }
 
 pub(super) async fn admin(config: &Config, side: Side) -> Result<Admin> {

@@ -7,9 +7,9 @@ use super::{
     topics::{PartitionCounts, Topics},
 };
 use crate::kafka;
+use base::CollectOrdered;
 use connect_api::{
     Error, Result,
-    collect::CollectTree,
     config_def::{Config, Settings},
     connector::{Connector, Finding, Step},
     record::Document,
@@ -117,7 +117,7 @@ impl Connector for SourceConnector {
                     .clone()
                     .into_iter()
                     .chain([(ASSIGNED.to_owned(), own.join(","))])
-                    .collect_tree()
+                    .collect_map()
             };
             Ok((0..max_tasks.min(partitions.len())).map(task).collect())
         })

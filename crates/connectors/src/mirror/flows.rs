@@ -1,10 +1,10 @@
 //! Pure: turns the settings of MirrorMaker's dedicated mode, `mm2.properties`, into workers and their connectors.
 
 use super::plugins;
+use base::CollectOrdered;
 use client::properties::admin_policy;
 use connect_api::{
     Error, Result,
-    collect::CollectTree,
     config_def::{ConfigDef, Settings, with_prefix},
 };
 
@@ -91,10 +91,10 @@ fn flow(settings: &Settings, common: &Settings, source: &str, target: &str) -> R
     let name = format!("{source}->{target}");
     let mut own = common.clone();
     own.extend(with_prefix(settings, &format!("{name}.")));
-    let connection: Settings = own.extract_if(.., |key, _| admin_policy().knows(key)).collect_tree();
+    let connection: Settings = own.extract_if(.., |key, _| admin_policy().knows(key)).collect_map();
     let cluster = |alias: &str| {
         let all: Settings =
-            connection.clone().into_iter().chain(with_prefix(settings, &format!("{alias}."))).collect_tree();
+            connection.clone().into_iter().chain(with_prefix(settings, &format!("{alias}."))).collect_map();
         let has_address = all.contains_key("bootstrap.servers");
         if has_address { Ok(all) } else { Err(Error::new(format!("{alias}.bootstrap.servers is missing"))) }
     };
@@ -112,8 +112,7 @@ fn flow(settings: &Settings, common: &Settings, source: &str, target: &str) -> R
         // No other worker of the group is waited for.
         ("scheduled.rebalance.max.delay.ms", "0".to_owned()),
     ];
-    let mut worker: Settings =
-        defaults.into_iter().map(|(key, value)| (key.to_owned(), value)).collect_tree();
+    let mut worker: Settings = defaults.into_iter().map(|(key, value)| (key.to_owned(), value)).collect_map();
     worker.extend(own.extract_if(.., |key, _| is_of_worker(key)));
     worker.extend(
         own.extract_if(.., |key, _| key.starts_with("producer.") && !key.starts_with("producer.override.")),

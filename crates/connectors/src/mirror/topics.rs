@@ -8,6 +8,7 @@ use crate::{
     kafka::failure,
     service::{choice, refusal},
 };
+use base::CollectOrdered;
 use client::{
     Admin, ErrorCode,
     admin::{
@@ -15,7 +16,7 @@ use client::{
         CreateOptions, DescribeConfigsOptions, NewPartitions, NewTopic, PatternType, Resource,
     },
 };
-use connect_api::{Error, Result, collect::CollectTree, config_def::Config};
+use connect_api::{Error, Result, config_def::Config};
 use std::collections::BTreeMap;
 
 /// The number of partitions of each topic.
@@ -201,5 +202,5 @@ pub(super) async fn partition_counts(admin: &Admin, what: &str) -> Result<Partit
     Ok(topics
         .iter()
         .map(|it| (it.name.to_string(), i32::try_from(it.partitions.len()).unwrap_or(i32::MAX)))
-        .collect_tree())
+        .collect_map())
 }

@@ -11,10 +11,10 @@ use super::{
     row::{self, RowFormat},
 };
 use crate::service::refusal;
+use base::CollectOrdered;
 use client::TopicPartition;
 use connect_api::{
     Error, Result,
-    collect::CollectTree,
     config_def::{Config, Settings, tolerates_errors},
     connector::{Connector, Durable, Finding, SinkReply, SinkTask, Step},
     record::SinkRecord,
@@ -182,7 +182,7 @@ impl Task {
             .channels
             .iter_mut()
             .filter_map(|(at, channel)| Some((at.clone(), channel.take_rewind()?)))
-            .collect_tree();
+            .collect_map();
         Ok(reply)
     }
 
@@ -252,7 +252,7 @@ impl SinkTask for Task {
                 self.channels
                     .iter()
                     .map(|(at, channel)| (at.clone(), channel.durable_offset()))
-                    .collect_tree(),
+                    .collect_map(),
             ))
         })
     }

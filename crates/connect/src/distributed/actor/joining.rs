@@ -18,13 +18,13 @@ use crate::{
     runtime::context::WorkerContext,
     settings::exactly_once::SourceSupport,
 };
+use base::CollectOrdered;
 use bytes::Bytes;
 use client::{
     Cluster, Producer, Replay,
     group::{JoinedMember, Member, Round},
     protocol::ApiKey,
 };
-use connect_api::collect::CollectTree;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -68,8 +68,8 @@ impl client::group::Protocol for Workers {
                 None
             }
         };
-        let members: BTreeMap<_, _> = members.iter().filter_map(read).collect_tree();
-        self.present = members.values().map(|member| worker_id(&member.url).to_owned()).collect_tree();
+        let members: BTreeMap<_, _> = members.iter().filter_map(read).collect_map();
+        self.present = members.values().map(|member| worker_id(&member.url).to_owned()).collect_set();
         let joined = JoinResult {
             generation: round.generation,
             last_completed: self.last_completed,

@@ -14,7 +14,7 @@ use crate::{
     },
     runtime::messages::Problem,
 };
-use connect_api::collect::CollectTree;
+use base::CollectOrdered;
 use std::time::Instant;
 
 impl Actor {
@@ -148,7 +148,7 @@ impl Actor {
                 let mut connector =
                     Connector::shared(new, now, configs.target(name), tasks, has_task_configs);
                 connector.status = status(self.known.connector(name));
-                connector.topics = self.known.topics(name).map(|known| known.topic.clone()).collect_tree();
+                connector.topics = self.known.topics(name).map(|known| known.topic.clone()).collect_set();
                 (name.to_owned(), connector)
             };
             self.view = configs.connectors().map(shown).collect();

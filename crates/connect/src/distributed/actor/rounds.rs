@@ -14,8 +14,8 @@ use crate::{
         part::Part,
     },
 };
+use base::CollectOrdered;
 use client::group::Event;
-use connect_api::collect::CollectTree;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Instant,
@@ -89,7 +89,7 @@ impl Actor {
     }
 
     async fn give_up(&mut self, parts: &[Part]) {
-        let parts: BTreeSet<_> = parts.iter().collect_tree();
+        let parts: BTreeSet<_> = parts.iter().collect_set();
         let actions = self.assigned.give_up(|part| parts.contains(part), &self.member.protocol().configs);
         self.carry_out(actions).await;
         // Others start the tasks once this worker joins, and theirs must be the last status.
@@ -148,7 +148,7 @@ impl Actor {
             problem: None,
             is_leader: self.is_leader,
             leader_url: last.map(|last| last.leader_url.clone()).unwrap_or_default(),
-            parts: workers.membership.parts().iter().cloned().collect_tree(),
+            parts: workers.membership.parts().iter().cloned().collect_set(),
             owners,
             key: workers.configs.session_key().cloned(),
             is_sessioned: self.protocol == Protocol::Sessioned,

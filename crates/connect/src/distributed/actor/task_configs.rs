@@ -37,7 +37,7 @@ impl Actor {
             }
             Report::Started { id, run, is_paused } => self.assigned.started(&id, run, is_paused),
             Report::Failed { id, run, trace } => {
-                self.assigned.failed(Instant::now(), &id, run, Error::new(trace).into())
+                self.assigned.failed(Instant::now(), &id, run, Error::new(trace).into());
             }
             Report::Topic { connector, topic } => {
                 let is_known = self.known.topics(&connector).any(|known| known.topic == topic);

@@ -13,8 +13,7 @@
 //! Connectors and tasks are balanced apart from each other.
 
 use crate::distributed::part::Part;
-use base::ColdSort;
-use connect_api::collect::CollectTree;
+use base::{ColdSort, CollectOrdered};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -176,8 +175,8 @@ impl Assignor {
         let is_over = |part: &&Part| deleted.contains(*part) || repeated.contains(*part);
         let mut revocations: Revocations = members
             .iter()
-            .map(|(member, parts)| (member.clone(), parts.iter().filter(is_over).cloned().collect_tree()))
-            .collect_tree();
+            .map(|(member, parts)| (member.clone(), parts.iter().filter(is_over).cloned().collect_set()))
+            .collect_map();
         let mut loads: Vec<_> = members
             .iter()
             .map(|(member, parts)| Load::new(member, parts.iter().filter(|part| !is_over(part)).cloned()))
@@ -194,21 +193,21 @@ impl Assignor {
             distribute(&mut loads, kind, to_assign.iter().filter(|part| Kind::of(part) == kind));
         }
 
-        self.revoked = revocations.values().flatten().cloned().collect_tree();
-        let runs: BTreeSet<_> = loads.iter().flat_map(Load::all).cloned().collect_tree();
+        self.revoked = revocations.values().flatten().cloned().collect_set();
+        let runs: BTreeSet<_> = loads.iter().flat_map(Load::all).cloned().collect_set();
         self.previous = &runs - &self.revoked;
         self.previous.extend(lost);
         self.generation = Some(round.generation);
-        self.members = members.keys().cloned().collect_tree();
+        self.members = members.keys().cloned().collect_set();
 
         let share = |load: Load| {
-            let before: BTreeSet<_> = members[&load.member].iter().collect_tree();
+            let before: BTreeSet<_> = members[&load.member].iter().collect_set();
             let starts = load.all().filter(|part| !before.contains(part)).cloned().collect();
             let stops = revocations.remove(&load.member).unwrap_or_default().into_iter().collect();
             let runs = load.all().cloned().collect();
             (load.member, Share { starts, stops, runs })
         };
-        Decision { members: loads.into_iter().map(share).collect_tree(), delay: self.delay }
+        Decision { members: loads.into_iter().map(share).collect_map(), delay: self.delay }
     }
 
     /// Decides about work whose worker is gone. Returns what is treated like new work.

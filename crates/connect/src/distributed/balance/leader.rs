@@ -10,7 +10,7 @@ use crate::{
     distributed::{part::Part, state::configs::Configs},
     herder::TaskId,
 };
-use connect_api::collect::CollectTree;
+use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
@@ -73,23 +73,23 @@ impl Leader {
             delay: Duration::ZERO,
         };
         if blank.is_mismatch {
-            return members.into_keys().map(|member| (member, blank.clone())).collect_tree();
+            return members.into_keys().map(|member| (member, blank.clone())).collect_map();
         }
         let configured = configured(configs);
         let url = |member: &str| members[member].url.clone();
         if protocol == Protocol::Eager {
-            let given = eager::assign(&configured, &members.keys().cloned().collect_tree());
+            let given = eager::assign(&configured, &members.keys().cloned().collect_set());
             for (member, parts) in &given {
                 self.owners.extend(parts.iter().map(|part| (part.clone(), url(member))));
             }
             return given
                 .into_iter()
                 .map(|(member, assigned)| (member, Assignment { assigned, ..blank.clone() }))
-                .collect_tree();
+                .collect_map();
         }
         let runs =
             |member: &Metadata| member.runs.as_ref().map(|runs| runs.assigned.clone()).unwrap_or_default();
-        let runs = members.iter().map(|(member, metadata)| (member.clone(), runs(metadata))).collect_tree();
+        let runs = members.iter().map(|(member, metadata)| (member.clone(), runs(metadata))).collect_map();
         let round = Round { generation, last_completed, configured, members: runs };
         let decision = self.assignor.assign(now, &round);
         let mut told = BTreeMap::new();

@@ -2,8 +2,8 @@
 
 use super::messages::{Assignment, Metadata, Protocol};
 use crate::distributed::part::Part;
+use base::CollectOrdered;
 use bytes::Bytes;
-use connect_api::collect::CollectTree;
 use std::{collections::BTreeSet, time::Instant};
 
 /// The part that a worker has in its group.
@@ -67,8 +67,7 @@ impl Membership {
     /// Notes the result of a round. Returns what must stop.
     pub fn receive(&mut self, now: Instant, protocol: Protocol, mut assignment: Assignment) -> Vec<Part> {
         let before = self.last.take().map(|last| last.assigned).unwrap_or_default();
-        let known: BTreeSet<_> =
-            assignment.revoked.iter().chain(&assignment.assigned).cloned().collect_tree();
+        let known: BTreeSet<_> = assignment.revoked.iter().chain(&assignment.assigned).cloned().collect_set();
         let rest = before.into_iter().filter(|part| !known.contains(part));
         let mut stops = assignment.revoked.clone();
         if protocol > Protocol::Eager {

@@ -2,10 +2,8 @@
 
 use super::super::flavor::Flavor;
 use crate::database::{address::Dialect, parameters};
-use connect_api::{
-    collect::CollectTree,
-    config_def::{ConfigDef, Notice, Policy, Refusal, Settings, Verdict},
-};
+use base::CollectOrdered;
+use connect_api::config_def::{ConfigDef, Notice, Policy, Refusal, Settings, Verdict};
 use std::collections::BTreeMap;
 
 const CHANNELS: &str = "signal.enabled.channels";
@@ -155,9 +153,7 @@ pub(super) fn driver_settings(settings: &Settings) -> BTreeMap<String, String> {
         .iter()
         .filter(|(_, value)| !value.trim().is_empty())
         .filter(|(key, _)| *key != "database.password");
-    given
-        .filter_map(|(key, value)| Some((parameter(key)?.to_owned(), value.trim().to_owned())))
-        .collect_tree()
+    given.filter_map(|(key, value)| Some((parameter(key)?.to_owned(), value.trim().to_owned()))).collect_map()
 }
 
 fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
