@@ -148,11 +148,12 @@ impl Storage {
 
     /// Opens the first folder of the service that no other server has.
     fn open_in(&self, directory: &Path) -> Result<State, String> {
+        let is_busy = |error: &io::Error| error.kind() == io::ErrorKind::ResourceBusy;
         for number in 0..MAX_SERVERS {
             let folder = directory.join(&self.service).join(number.to_string());
-            match State::on_disk(&folder, self.memory_bytes).map_err(|error| explain(&error)) {
-                Err(reason) if reason.contains("is in use") => {}
-                Err(reason) => return Err(reason),
+            match State::on_disk(&folder, self.memory_bytes) {
+                Err(streams::Error::State(cause)) if cause.downcast_ref().is_some_and(is_busy) => {}
+                Err(error) => return Err(explain(&error)),
                 Ok(state) => {
                     tracing::info!("the state of queries is in {}", folder.display());
                     return Ok(state);
