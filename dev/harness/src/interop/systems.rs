@@ -79,9 +79,31 @@ fn five_minutes(wine: &Wine) -> Result<()> {
         let only_reads = command.contains("SELECT") || command.contains("consume");
         if only_reads { eventually(&check) } else { check() }?;
     }
+    spool_folder(wine, &variables)?;
     let data = field("data_dir")?;
     contains("the data folder", data, r"\AppData\Local\mainstem\dev")?;
     wine.kill(&wine.path(&data.trim_start_matches(r"C:\").replace('\\', "/")), dev)
+}
+
+/// A connector reads and moves a file, with a path in each form.
+fn spool_folder(wine: &Wine, variables: &str) -> Result<()> {
+    let settings = [
+        "name=spool",
+        "connector.class=com.github.jcustenborder.kafka.connect.spooldir.SpoolDirLineDelimitedSourceConnector",
+        "topic=spool",
+        "input.file.pattern=.*txt",
+        r"input.path=C:\kafka\new",
+        "finished.path=C:/kafka/finished",
+        r"error.path=C:\\kafka\\failed",
+    ];
+    fs::write(wine.path("kafka/spool.properties"), settings.join("\r\n"))?;
+    fs::create_dir_all(wine.path("kafka/new"))?;
+    fs::write(wine.path("kafka/new/a.txt"), "spooled\r\n")?;
+    wine.run(&format!("{variables}mainstem connect create spool.properties"))?;
+    eventually(&|| {
+        ensure!(wine.path("kafka/finished/a.txt").exists(), "the file was not moved");
+        contains("the record", &wine.run(&format!("{variables}mainstem consume spool -n 1"))?, "spooled")
+    })
 }
 
 /// Repeats a check until it passes, or returns its last failure.
