@@ -24,6 +24,8 @@ use std::{
 use wine::Wine;
 
 const START: &str = r"bin\windows\kafka-server-start etc\kafka\server.properties";
+const FREE_PORTS: &str =
+    "--kafka-port 0 --admin-port 0 --connect-port 0 --sql-port 0 --registry-port 0 --console-port 0";
 const DATA: &str = "kafka/temp/new logs";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
@@ -58,9 +60,7 @@ fn five_minutes(wine: &Wine) -> Result<()> {
     steps::quiet(
         Command::new("cp").arg("-r").arg(workspace::root().join("examples")).arg(wine.path("kafka")),
     )?;
-    let ports =
-        ["kafka", "admin", "connect", "sql", "registry", "console"].map(|part| format!("--{part}-port 0"));
-    let dev = wine.start("dev", &format!("mainstem dev --json {}", ports.join(" ")), "}\n")?;
+    let dev = wine.start("dev", &format!("mainstem dev --json {FREE_PORTS}"), "}\n")?;
     let started: Value = serde_json::from_str(&dev.output())?;
     let field = |name: &str| started[name].as_str().with_context(|| format!("no {name} in {started}"));
     let mut variables = String::new();
@@ -190,8 +190,12 @@ impl<'a> Server<'a> {
     }
 
     fn lock(&self) -> Result<()> {
-        let refusal = self.wine.run(START).err().context("it has started")?;
-        contains("the refusal", &refusal.to_string(), "another server uses")
+        let same_data = format!("mainstem dev {FREE_PORTS} --data-dir \"C:/{DATA}\"");
+        for (line, reason) in [(START, "another program listens"), (&same_data, "another server uses")] {
+            let refusal = self.wine.run(line).err().context("it has started")?;
+            contains("the refusal", &refusal.to_string(), reason)?;
+        }
+        Ok(())
     }
 
     fn retention(&self) -> Result<()> {
