@@ -29,8 +29,11 @@ const PLATFORM_ADDRESSES: &str = "127.0.0.1,:19092";
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut variables = Variables::new(roles::environment());
-    // The image sets these two for `mainstem server`. They say nothing about the role.
-    variables.take_default("KAFKA_LOG_DIRS", storage::OWN_FOLDER);
+    // The image sets these two for `mainstem server`, so they say nothing about the role. But on a broker's volume the first
+    // one stays: that container keeps its data, and opens no ports of other roles.
+    if !storage::is_of_broker_alone(Path::new(storage::OWN_FOLDER)) {
+        variables.take_default("KAFKA_LOG_DIRS", storage::OWN_FOLDER);
+    }
     variables.take_default("KAFKA_MAINSTEM_ADMIN_LISTENER", ADMIN_LISTENER);
     let file = image::broker::mounted_file(&variables);
     let role = Role::of(&variables, file.is_some())?;

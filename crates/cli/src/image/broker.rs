@@ -87,15 +87,16 @@ pub(crate) fn add_variables(variables: &mut Variables, settings: &mut Properties
 
 fn add_variables_except(variables: &mut Variables, settings: &mut Properties, exceptions: &[&str]) {
     let of_bitnami = variables.take_settings("KAFKA_CFG_");
-    let of_apache = variables.take_settings_except("KAFKA_", exceptions);
-    for (key, value) in &of_bitnami {
-        if of_apache.get(key).is_some_and(|other| other != value) {
+    settings.extend(variables.take_settings_except("KAFKA_", exceptions));
+    // As in Bitnami's image, a file and the shorter names win.
+    for (key, value) in of_bitnami {
+        set_default(settings, &key, &value);
+        if settings[&key] != value {
             variables.warn(format!(
-                "two variables set `{key}`; the one that begins with KAFKA_CFG_ has no effect"
+                "`{key}` is set twice; the variable that begins with KAFKA_CFG_ has no effect"
             ));
         }
     }
-    settings.extend(of_bitnami.into_iter().chain(of_apache));
     read_secret_files(variables, settings);
 }
 

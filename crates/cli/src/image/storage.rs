@@ -38,6 +38,11 @@ pub(super) fn folder_in_volume(mut volumes: Vec<String>) -> &'static str {
     OTHER_FOLDERS.into_iter().find(is_in_volume).unwrap_or(OWN_FOLDER)
 }
 
+/// Whether a broker has used this folder by itself. The whole platform also leaves the address of its registry there.
+pub(crate) fn is_of_broker_alone(folder: &Path) -> bool {
+    is_formatted(folder) && !folder.join("registry.url").exists()
+}
+
 pub(super) fn is_formatted(folder: &Path) -> bool {
     folder.join("meta.properties").exists()
 }

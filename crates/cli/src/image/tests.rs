@@ -133,7 +133,7 @@ fn no_variable_is_dropped_silently() {
         assert!(warnings.ends_with(&format!("variables without effect here: {name}")), "{warnings}");
     }
     let (_, warnings) = translate("KAFKA_NUM_PARTITIONS=2 KAFKA_CFG_NUM_PARTITIONS=3").unwrap();
-    assert!(warnings.contains("two variables set `num.partitions`"));
+    assert!(warnings.contains("`num.partitions` is set twice"));
 }
 
 #[test]
@@ -158,4 +158,22 @@ fn data_goes_into_the_volume() {
     ] {
         assert_eq!(storage::folder_in_volume(vec!["/".to_owned(), volume.to_owned()]), expected);
     }
+}
+
+#[test]
+fn a_file_and_kafkas_variables_win_over_bitnamis() {
+    let mut settings = pairs("a=file").collect();
+    let mut variables = Variables::new(pairs("KAFKA_CFG_A=1 KAFKA_CFG_B=1 KAFKA_CFG_C=1 KAFKA_B=2"));
+    broker::add_variables(&mut variables, &mut settings);
+    assert_eq!(settings, pairs("a=file b=2 c=1").collect());
+}
+
+#[test]
+fn the_volume_of_a_broker_is_told_from_that_of_the_platform() {
+    let folder = tempfile::tempdir().unwrap();
+    assert!(!storage::is_of_broker_alone(folder.path()));
+    fs::write(folder.path().join("meta.properties"), "").unwrap();
+    assert!(storage::is_of_broker_alone(folder.path()));
+    crate::schema_registry::announce(folder.path(), ([127, 0, 0, 1], 1).into()).unwrap();
+    assert!(!storage::is_of_broker_alone(folder.path()));
 }
