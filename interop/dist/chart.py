@@ -30,7 +30,7 @@ WRONG_VALUES = {
     "'toleration'": {"sql": {"toleration": []}},
     "set both": {"security": {"tlsSecret": "tls"}},
     "the cluster without a login": {"external": PRODUCTION["external"]},
-    "outside without a login": {"console": {"service": {"type": "NodePort"}}},
+    "outside without a login": {"sql": {"service": {"type": "NodePort"}}},
     "must keep User:node": SECURITY | {"settings": {"super.users": "User:admin"}},
     "needs {id}": SECURITY | {"external": {"type": "LoadBalancer", "host": "kafka.example.com"}},
 }
@@ -58,6 +58,8 @@ def manifests(_packages: Path) -> None:
                 same({key: template["spec"][key] for key in PODS}, PODS)
     # `helm upgrade --reuse-values` has none of the values that the installed chart lacked.
     render(dict.fromkeys(["security", "external", "console", "registry", "updateStrategy", *PODS, *extras]))
+    for values in ({}, SECURITY | {"console": {"replicas": 0}}):
+        assert all(manifest["metadata"]["name"] != "shop-console" for manifest in render(values))
     for reason, values in WRONG_VALUES.items():
         refused(reason, render, values)
 
@@ -164,5 +166,5 @@ def single(packages: Path) -> None:
 
 
 def plain(packages: Path) -> None:
-    containers = Kubelet(Engine(packages), render({"brokers": 1})).start()
+    containers = Kubelet(Engine(packages), render({"brokers": 1, "console": {"replicas": 1}})).start()
     check_pipeline(containers, Http(), f"http://{CONSOLE}", replicas=3)

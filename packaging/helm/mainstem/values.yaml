@@ -91,8 +91,8 @@ sql:
   settings: {}
 
 console:
-  # Sessions are in memory, so several consoles behind an ingress need sticky sessions.
-  replicas: 1
+  # Default: 1 with `security`, and 0 without. Sessions are in memory, so several consoles need sticky sessions.
+  # replicas: 1
   resources:
     requests: {cpu: 50m, memory: 128Mi}
   settings: {}

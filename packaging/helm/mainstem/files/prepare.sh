@@ -31,9 +31,12 @@ write_settings() {
     } >"private/$1.properties"
 }
 
-# The first one waits for the cluster.
+# The first one waits for the cluster. It gives up after a while, so that Kubernetes shows a failure and tries again.
 allow() {
-    until mainstem acl allow "$component" "$@"; do sleep 1; done
+    until mainstem acl allow "$component" "$@"; do
+        [ $SECONDS -lt 120 ] || exit 1
+        sleep 1
+    done
 }
 
 rm -rf "$XDG_CONFIG_HOME"

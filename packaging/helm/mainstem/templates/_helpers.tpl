@@ -42,14 +42,16 @@ true
 {{- end }}
 {{- end }}
 
-{{/* JSON: the port and the URL of each part that is installed. */}}
+{{/* JSON: the replicas, the port and the URL of each part that is installed. */}}
 {{- define "mainstem.parts" -}}
 {{- $scheme := include "mainstem.secured" . | empty | ternary "http" "https" }}
 {{- $parts := dict }}
 {{- range $name, $port := dict "registry" 8081 "connect" 8083 "sql" 8088 "console" 8080 }}
-{{- if gt (int (get $.Values $name | default dict).replicas) 0 }}
+{{- $default := and (eq $name "console") (eq $scheme "https") | ternary 1 0 }}
+{{- $replicas := get $.Values $name | default dict | dig "replicas" $default | int }}
+{{- if gt $replicas 0 }}
 {{- $url := printf "%s://%s-%s.%s.svc:%d" $scheme $.Release.Name $name $.Release.Namespace $port }}
-{{- $_ := set $parts $name (dict "port" $port "scheme" $scheme "url" $url) }}
+{{- $_ := set $parts $name (dict "replicas" $replicas "port" $port "scheme" $scheme "url" $url) }}
 {{- end }}
 {{- end }}
 {{- toJson $parts }}

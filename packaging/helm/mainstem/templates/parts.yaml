@@ -13,7 +13,7 @@ spec:
     mainstem/role: part
 {{- end }}
 {{- range $name, $part := include "mainstem.parts" . | fromJson }}
-{{- $values := get $.Values $name }}
+{{- $values := get $.Values $name | default dict }}
 {{- $pod := dict "root" $ "values" $values "component" $name }}
 {{- $hasPodNames := and $isSecured (ne $name "console") }}
 {{- $host := ternary (printf "$(POD_NAME).%s" (include "mainstem.partsDomain" $)) "$(POD_IP)" $hasPodNames }}
@@ -62,7 +62,7 @@ kind: {{ ternary "StatefulSet" "Deployment" $hasPodNames }}
 metadata:
   name: {{ $.Release.Name }}-{{ $name }}
 spec:
-  replicas: {{ $values.replicas }}
+  replicas: {{ $part.replicas }}
   {{- if $hasPodNames }}
   serviceName: {{ $.Release.Name }}-parts
   podManagementPolicy: Parallel
@@ -112,6 +112,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           {{- end }}
+          {{- /* A registry serves known schemas while the cluster is away, when its /readyz fails. */}}
           {{- $path := get (dict "registry" "/livez" "connect" "/health" "sql" "/chc/ready" "console" "/login") $name }}
           readinessProbe:
             httpGet: {scheme: {{ upper $part.scheme }}, port: {{ $part.port }}, path: {{ $path }}}
