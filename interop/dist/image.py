@@ -60,6 +60,7 @@ def readme(packages: Path) -> None:
     same(sorted({Path(link).stem for link in links}), (ROOT / "packaging/tools.txt").read_text().split())
 
     container.stop()
+    Container(engine, host, ["dump", "var/lib/mainstem/orders-0/00000000000000000000.log"], mounts=container.mounts).start().wait()
     container.start()
     neighbour = Container(engine, engine.add_host("client"), ["sleep", "600"]).start()
     contains(container.until(neighbour.run, "mainstem", "consume", "orders", "-n", "1", "-b", "platform:19092"), "Bern")
