@@ -38,6 +38,7 @@ for package in ca-certificates $({ dpkg-query --search "${owned[@]}" 2>/dev/null
     dpkg-query --status "$package" >"var/lib/dpkg/status.d/${package%:*}"
     install -D --mode=644 {/,}"usr/share/doc/${package%:*}/copyright"
 done
+echo 'The sources of the packages in /var/lib/dpkg/status.d are at https://snapshot.debian.org.' >usr/share/doc/SOURCES
 cp -r /usr/share/common-licenses usr/share
 cp -L /etc/os-release /etc/debian_version etc
 

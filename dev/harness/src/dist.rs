@@ -57,12 +57,18 @@ pub fn run(arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Compiles for a target, and installs the licence that goes with a static binary.
+/// Compiles for a target, with all that its packages need.
 pub(crate) fn build(target: cross::Target, profile: &str) -> Result<PathBuf> {
+    provision(target)?;
+    cross::build(target, profile)
+}
+
+/// Installs the tools for a target, and the licence that goes with a static binary.
+fn provision(target: cross::Target) -> Result<()> {
     if Platform::named(target.triple())?.is_static() {
         debian_packages(&[(licences::MUSL, "musl")])?;
     }
-    cross::build(target, profile)
+    cross::provision(target)
 }
 
 /// Packs each target that can be linked here. This machine always gets its packages, if need be from its own compiler.
@@ -75,7 +81,11 @@ fn pack_all_targets(output: &Path) -> Result<()> {
                 pack_all_formats(&binary, platform, output)?;
                 has_host |= platform.runs_here();
             }
-            Err(error) => println!("dist: skipped {}: {error:#}", target.triple()),
+            // Linking for macOS can need Apple's frameworks, which no registry has.
+            Err(error) if target == cross::Target::MacOs || provision(target).is_err() => {
+                println!("dist: skipped {}: {error:#}", target.triple());
+            }
+            Err(error) => return Err(error),
         }
     }
     if !has_host {

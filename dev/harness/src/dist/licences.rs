@@ -35,15 +35,8 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
             continue;
         }
         notices += &format!("{name}: {}\n", field("license"));
-        for entry in fs::read_dir(Path::new(field("manifest_path")).with_file_name(""))? {
-            let entry = entry?;
-            let file = entry.file_name().to_string_lossy().to_uppercase();
-            if ["LICEN", "COPYING", "NOTICE"].iter().any(|start| file.starts_with(start))
-                && entry.path().is_file()
-            {
-                let text = String::from_utf8_lossy(&fs::read(entry.path())?).trim().to_owned();
-                users_of_text.entry(text).or_default().push(name.clone());
-            }
+        for text in texts(&Path::new(field("manifest_path")).with_file_name(""))? {
+            users_of_text.entry(text).or_default().push(name.clone());
         }
     }
     notices += "\nIt also contains Rust's standard library: MIT OR Apache-2.0\n";
@@ -56,4 +49,19 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
         notices += &format!("\n==== {}\n\n{text}\n", users.join(", "));
     }
     Ok(notices)
+}
+
+/// Returns the licences in a folder and below it, where a crate keeps those of the C library that it bundles.
+fn texts(folder: &Path) -> Result<BTreeSet<String>> {
+    let mut found = BTreeSet::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let file = entry.file_name().to_string_lossy().to_uppercase();
+        if entry.file_type()?.is_dir() {
+            found.extend(texts(&entry.path())?);
+        } else if ["LICEN", "COPYING", "NOTICE"].iter().any(|start| file.starts_with(start)) {
+            found.insert(String::from_utf8_lossy(&fs::read(entry.path())?).trim().to_owned());
+        }
+    }
+    Ok(found)
 }
