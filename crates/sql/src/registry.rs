@@ -118,7 +118,8 @@ fn columns(
     }
     let Some(fields) = schema.fields() else {
         return Err(Error::new(
-            "The registered schema is no record. Add WRAP_SINGLE_VALUE=false to read it as one column.",
+            "Schema returned from schema registry is anonymous type. To use this schema with ksqlDB, set \
+             'WRAP_SINGLE_VALUE=false' in the WITH clause properties.",
         ));
     };
     // Columns of a type that SQL does not have are left out.
@@ -128,7 +129,8 @@ fn columns(
     let found: Vec<Column> = found.collect();
     if found.is_empty() {
         return Err(Error::new(format!(
-            "Schema for message {part}s on topic '{name}' cannot be used: none of its fields has a type of SQL."
+            "Schema for message {part}s on topic '{name}' cannot be used: Schema does not include any columns with types \
+             that ksqlDB supports."
         )));
     }
     Ok(found)

@@ -55,7 +55,7 @@ impl Engine {
         Ok(Outcome::Response(match description {
             Description::Source { name, extended } => {
                 let Some(source) = self.catalogue.source(name) else {
-                    let message = format!("Could not find STREAM/TABLE '{name}'.");
+                    let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore");
                     return Err(StatementError::NotFound(
                         Error::new(message).hint(self.catalogue.near(name)),
                     ));
@@ -103,7 +103,7 @@ impl Engine {
                     at: Position::default(),
                 };
                 let Some(query) = planner.plan(&parsed, 0)?.and_then(|plan| plan.query_plan) else {
-                    return Err(Error::new("EXPLAIN needs a statement with a query.").into());
+                    return Err(Error::new("The provided statement does not run a ksql query").into());
                 };
                 let topology = topology(&query.physical_plan, functions, inert_host())?;
                 (Schema::default(), query.sources, Some(query.sink), query.physical_plan, topology)

@@ -1,4 +1,4 @@
-//! Why the engine rejects a statement.
+//! Why the engine rejects a statement. Test files of users compare these messages, so their words must stay.
 use crate::{catalogue::Format, text::Error};
 
 /// Why the engine rejects a statement.
@@ -19,12 +19,14 @@ pub enum StatementError {
     Setting(Error),
     /// `ksql.insert.into.values.enabled` is false.
     #[error(
-        "The server has disabled INSERT INTO ... VALUES. Set ksql.insert.into.values.enabled=true in its file."
+        "The server has disabled INSERT INTO ... VALUES functionality. To enable it, restart your ksqlDB server with \
+         'ksql.insert.into.values.enabled'=true"
     )]
     InsertsDisabled,
     /// The statement would start more persistent queries than this limit.
     #[error(
-        "The persistent queries have reached their limit of {0}. TERMINATE one, or increase 'ksql.query.persistent.active.limit' in the server's file."
+        "Not executing the statement as it would cause the number of active, persistent queries to exceed the configured \
+         limit of {0}. TERMINATE a query, or increase 'ksql.query.persistent.active.limit' in the server's file."
     )]
     TooManyQueries(usize),
     /// A running query has this id.

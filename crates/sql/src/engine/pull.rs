@@ -43,7 +43,8 @@ pub(super) fn check(engine: &Engine, query: &Query, session: &Session) -> Result
     let Some(source) = engine.catalogue().source(&query.from.name) else { return Ok(()) };
     if source.kind == SourceKind::Stream && !is_enabled("ksql.query.pull.stream.enabled") {
         return Err(Error::new(
-            "Pull queries on streams are disabled. Add EMIT CHANGES for a push query, or set ksql.query.pull.stream.enabled=true.",
+            "Pull queries on streams are disabled. To create a push query on the stream, add EMIT CHANGES to the end. To \
+             enable pull queries on streams, set the ksql.query.pull.stream.enabled config to 'true'.",
         ));
     }
     let selected = query.select.iter().filter_map(|item| match item {

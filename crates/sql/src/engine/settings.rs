@@ -427,7 +427,8 @@ pub(crate) fn review_overrides(
     let denied: Vec<&str> = overrides.keys().map(String::as_str).filter(is_denied).collect();
     if !denied.is_empty() {
         return Err(Error::new(format!(
-            "The server's ksql.properties.overrides.denylist forbids these settings: [{}]. Remove them with UNSET.",
+            "One or more properties overrides set locally are prohibited by the KSQL server denylist (use UNSET to \
+             reset their default value): [{}]",
             denied.join(", ")
         )));
     }

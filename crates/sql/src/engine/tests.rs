@@ -165,7 +165,7 @@ fn topics_are_made_where_they_are_missing() {
     let missing = "CREATE STREAM a (b INT) WITH (kafka_topic='none', value_format='JSON');";
     server.fails(missing, "Topic 'none' does not exist.");
     let wrong = "CREATE STREAM a (b INT) WITH (kafka_topic='users', partitions=2, value_format='JSON');";
-    server.fails(wrong, "with 4 partitions and 1 replicas, but the statement needs 2");
+    server.fails(wrong, "KSQL expects 2 partitions (topic has 4)");
     let statement = parse("CREATE TABLE n AS SELECT city, COUNT(*) AS n FROM orders GROUP BY city;").unwrap();
     let reply = server.engine.ask(&statement[0], &mut Session::default(), &topics(), 0).unwrap();
     let Reply::Write(write) = reply else { panic!("{reply:?}") };
@@ -346,7 +346,7 @@ fn the_servers_limits_hold() {
 
     let mut server = server_with("ksql.query.persistent.active.limit", "1");
     server.ok("CREATE STREAM a AS SELECT * FROM orders; CREATE OR REPLACE STREAM a AS SELECT * FROM orders;");
-    server.fails("CREATE STREAM b AS SELECT * FROM orders;", "reached their limit of 1");
+    server.fails("CREATE STREAM b AS SELECT * FROM orders;", "exceed the configured limit of 1");
     server.ok("DROP STREAM a; CREATE STREAM b AS SELECT * FROM orders;");
 
     let mut server = server_with("ksql.properties.overrides.denylist", "ksql.streams.num.stream.threads");

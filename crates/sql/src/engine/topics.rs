@@ -37,19 +37,25 @@ pub(super) fn needed(
         };
         if wanted != *found {
             return Err(Error::new(format!(
-                "The topic '{name}' already exists with {} partitions and {} replicas, but the statement needs {} and {}. \
-                 Set PARTITIONS and REPLICAS to those of the topic.",
-                found.partitions, found.replicas, wanted.partitions, wanted.replicas
+                "A Kafka topic with the name '{name}' already exists, with different partition/replica configuration than \
+                 required. KSQL expects {} partitions (topic has {}), and {} replication factor (topic has {}).",
+                wanted.partitions, found.partitions, wanted.replicas, found.replicas
             )));
         }
         return Ok(None);
     }
-    let missing = || Error::new(format!("Topic '{name}' does not exist."));
+    let missing = || {
+        let (keyword, source) = (kind.to_string(), &create.source_name);
+        Error::new(format!(
+            "Topic '{name}' does not exist. If you want to create a new topic for the stream/table please re-run the \
+             statement providing the required 'PARTITIONS' configuration in the WITH clause (and optionally 'REPLICAS'). \
+             For example: CREATE {keyword} {source} (...) WITH (KAFKA_TOPIC='{name}', PARTITIONS=1, ...);"
+        ))
+    };
     if create.is_source {
         return Err(missing());
     }
-    let partitions =
-        partitions.ok_or_else(|| missing().advise("Add PARTITIONS to the WITH clause to create it."))?;
+    let partitions = partitions.ok_or_else(missing)?;
     if partitions < 1 {
         return Err(Error::new(format!("Invalid number of partitions for topic '{name}': {partitions}")));
     }

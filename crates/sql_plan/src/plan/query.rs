@@ -323,7 +323,7 @@ fn filtered(stage: Stage, context: &str, filter_expression: Expression) -> Stage
 
 fn kind_of(expression: &Expression, columns: &[Field], functions: &Functions) -> Result<SqlType> {
     let kind = Scope::new(columns, functions).kind_of(expression)?;
-    kind.ok_or_else(|| Error::new("NULL alone has no type. Write it as CAST(NULL AS type)."))
+    kind.ok_or_else(|| Error::new("Can't infer a type of null. Please explicitly cast it to a required type, e.g. CAST(null AS VARCHAR)."))
 }
 
 /// The name that an expression has as a key, before the projection names it. Its columns have their names inside the

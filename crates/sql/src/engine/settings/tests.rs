@@ -150,7 +150,10 @@ fn the_denylist_covers_every_spelling() {
     let review = |line| review_overrides(Origin::Session, &settings(line), denylist);
     for line in ["num.stream.threads=2", "ksql.streams.statestore.cache.max.bytes=0", "producer.linger.ms=1"]
     {
-        assert!(review(line).unwrap_err().message.contains("denylist forbids"), "{line}");
+        assert!(
+            review(line).unwrap_err().message.contains("prohibited by the KSQL server denylist"),
+            "{line}"
+        );
     }
     assert_eq!(review("commit.interval.ms=1"), Ok(Vec::new()));
 }

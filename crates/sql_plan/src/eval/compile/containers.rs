@@ -84,9 +84,9 @@ fn elements(programs: Vec<Program>, what: &'static str) -> (bool, Vec<Run>) {
     (constant, programs.into_iter().map(lenient).collect())
 }
 
-fn all_null(container: &str, parts: &str) -> Error {
+fn all_null(container: &str, parts: &str, part: &str) -> Error {
     Error::new(format!(
-        "Cannot construct {container} with all NULL {parts}. Write one as CAST(NULL AS type)."
+        "Cannot construct {container} with all NULL {parts}. As a workaround, you may cast a NULL {part} to the desired type."
     ))
 }
 
@@ -95,7 +95,7 @@ pub(super) fn array(items: &[Expression], scope: &Scope<'_>) -> Result<Program> 
         return Err(Error::new("Array constructor cannot be empty. Please supply at least one element."));
     }
     let Some((kind, items)) = alike(items.iter(), scope)? else {
-        return Err(all_null("an array", "elements"));
+        return Err(all_null("an array", "elements", "value"));
     };
     let (constant, items) = elements(items, "Error processing array item");
     let array = move |row: &[Value], scratch: &mut Scratch| {
@@ -112,9 +112,9 @@ pub(super) fn map(entries: &[(Expression, Expression)], scope: &Scope<'_>) -> Re
         ));
     }
     let (key_kind, keys) =
-        alike(entries.iter().map(|(key, _)| key), scope)?.ok_or_else(|| all_null("a map", "keys"))?;
-    let (value_kind, values) =
-        alike(entries.iter().map(|(_, value)| value), scope)?.ok_or_else(|| all_null("a map", "values"))?;
+        alike(entries.iter().map(|(key, _)| key), scope)?.ok_or_else(|| all_null("a map", "keys", "key"))?;
+    let (value_kind, values) = alike(entries.iter().map(|(_, value)| value), scope)?
+        .ok_or_else(|| all_null("a map", "values", "value"))?;
     let ((constant_keys, keys), (constant_values, values)) =
         (runs(keys), elements(values, "Error processing map value"));
     let map = move |row: &[Value], scratch: &mut Scratch| {

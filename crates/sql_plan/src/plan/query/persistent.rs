@@ -23,7 +23,8 @@ pub(in crate::plan) fn create_as(
     if outcome.stage.kind != kind {
         let produced = outcome.stage.kind;
         return Err(Error::new(format!(
-            "Invalid result type. The query makes a {produced}, so write CREATE {produced} ... AS SELECT."
+            "Invalid result type. Your SELECT query produces a {produced}. Please use CREATE {produced} AS SELECT \
+             statement instead."
         )));
     }
     let Outcome { stage, schema, .. } = outcome;

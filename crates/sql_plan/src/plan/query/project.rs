@@ -51,7 +51,8 @@ pub(super) fn projected(
             continue;
         };
         if found.len() > 1 {
-            let advice = "Select it once, and use AS_VALUE(column) for a copy in the value.";
+            let advice = "Each key column must only be in the projection once. If you intended to copy the key into the \
+                          value, then consider using the AS_VALUE function to indicate which key reference should be copied.";
             let mut aliases: Vec<String> = found.iter().map(|index| selected[*index].name.clone()).collect();
             return Err(Error::new(if key.origin == KeyOrigin::GroupBy {
                 let aliases: Vec<String> = aliases.iter().map(|alias| quoted(alias)).collect();
@@ -236,7 +237,7 @@ pub(super) fn missing_key(
         String::new()
     };
     Error::new(format!(
-        "Key{keys} missing from projection (ie, SELECT).\nThe query used to build {} must include the \
+        "Key{keys} missing from projection (ie, SELECT). \nThe query used to build {} must include the \
          {what}{plural} {all} in its projection (eg, SELECT {example}...).{synthetic}",
         quoted(sink)
     ))

@@ -170,7 +170,14 @@ fn check_within(clause: &Clause<'_>, kinds: (SourceKind, SourceKind)) -> Result<
             }
             "The window and the grace period of WITHIN must not be negative."
         }
-        (_, Some(_)) => "A join with a table has no window. Remove the WITHIN clause.",
+        ((SourceKind::Stream, _), Some(_)) => {
+            "A window definition was provided for a Stream-Table join. These joins are not windowed. Please drop the window \
+             definition (ie. the WITHIN clause) and try to execute your join again."
+        }
+        (_, Some(_)) => {
+            "A window definition was provided for a Table-Table join. These joins are not windowed. Please drop the window \
+             definition (i.e. the WITHIN clause) and try to execute your Table-Table join again."
+        }
         ((SourceKind::Stream, _), None) if clause.join.kind == JoinKind::Right => {
             "Invalid join type encountered: RIGHT [OUTER] JOIN. Right outer joins between streams and tables are not supported."
         }
