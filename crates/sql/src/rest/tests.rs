@@ -209,7 +209,7 @@ async fn a_statement_just_below_the_limit_is_planned() {
 async fn a_huge_statement_is_refused() {
     let address = start().await.to_string();
     let statement =
-        format!("EXPLAIN SELECT * FROM orders WHERE id IN (0{}) EMIT CHANGES;", ",1".repeat(2 << 20));
+        format!("EXPLAIN SELECT * FROM orders WHERE id IN (0{}) EMIT CHANGES;", ",1".repeat(60_000));
     let request = json!({ "ksql": statement }).to_string();
     let response = crate::http::send(&address, "POST", "/ksql", Some(&request)).await.unwrap();
     assert_eq!(response.status, 400);

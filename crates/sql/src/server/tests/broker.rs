@@ -19,6 +19,7 @@ pub(super) fn quick_broker() -> TestBroker {
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.min.session.timeout.ms", "100"),
         ("log.retention.ms", "-1"),
+        ("offsets.topic.num.partitions", "2"),
         ("transaction.state.log.num.partitions", "2"),
     ])
 }

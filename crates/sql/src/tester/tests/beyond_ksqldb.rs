@@ -42,8 +42,8 @@ fn the_keys_of_a_map_have_any_type() {
                 "CREATE STREAM a (k INT KEY, m MAP<{kind}, STRING>) WITH (kafka_topic='a', value_format='{format}');
                  CREATE TABLE t AS SELECT k, EARLIEST_BY_OFFSET(m)[{key}] AS found FROM a GROUP BY k;
                  INSERT INTO a VALUES (1, MAP({key} := 'x')), (1, MAP({key} := 'y'));
-                 ASSERT VALUES t (found) VALUES ('x');
-                 ASSERT VALUES t (found) VALUES ('x');"
+                 ASSERT VALUES t (k, found) VALUES (1, 'x');
+                 ASSERT VALUES t (k, found) VALUES (1, 'x');"
             ));
         }
     }

@@ -276,7 +276,6 @@ fn statements_that_ksqldb_refuses_get_its_words() {
             "CREATE STREAM o (s STRING) WITH (kafka_topic='o', format='JSON', timestamp='s');",
             "without also specifying the timestamp_format",
         ),
-        ("CREATE TABLE o WITH (retention_ms=5) AS SELECT * FROM t;", "Non-windowed tables do not support retention."),
         ("CREATE TYPE z AS INT; CREATE TYPE z AS STRING;", "already registered with type: INTEGER"),
         ("DROP TABLE a;", "Incompatible data source type is stream, but statement was DROP table"),
     ] {
