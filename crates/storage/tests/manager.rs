@@ -4,7 +4,7 @@ use base::{BrokerEpoch, NodeId, Offset, TopicId};
 use mainstem_storage::{
     CreateLog, Error, Log, LogConfig, LogManager, StorageOptions, TopicPartition, fs::MemoryFileSystem,
 };
-use std::{fs, path::Path, sync::Arc, thread, time::Duration};
+use std::{path::Path, sync::Arc, thread, time::Duration};
 
 fn real(directory: &Path) -> StorageOptions {
     StorageOptions::new([directory])
@@ -80,7 +80,7 @@ fn a_deleted_log_goes_in_two_steps() {
     assert!(matches!(append(&log, Batch::default()), Err(Error::Closed(_))));
     assert!(matches!(log.flush(), Err(Error::Closed(_))));
     assert!(matches!(manager.delete(&partition(), NOW), Err(Error::NoLog(_))));
-    let left = || fs.files().iter().filter(|(path, _)| path.to_string_lossy().contains("-delete/")).count();
+    let left = || fs.files().iter().filter(|(path, _)| path.to_string_lossy().contains("-delete")).count();
     assert!(left() > 3);
     // At once again, empty.
     let again = create(&manager, config);
@@ -97,7 +97,7 @@ fn a_deleted_log_goes_in_two_steps() {
     let manager = open(&after, config);
     assert!(manager.logs().is_empty());
     manager.maintain(NOW);
-    assert!(!after.files().iter().any(|(path, _)| path.to_string_lossy().contains("-delete/")));
+    assert!(!after.files().iter().any(|(path, _)| path.to_string_lossy().contains("-delete")));
 }
 
 #[test]
@@ -278,8 +278,9 @@ fn a_broken_index_is_not_believed() {
 
 #[cfg(target_os = "linux")]
 fn open_descriptors(directory: &Path) -> usize {
-    let links =
-        fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| fs::read_link(entry.unwrap().path()).ok());
+    let links = std::fs::read_dir("/proc/self/fd")
+        .unwrap()
+        .filter_map(|entry| std::fs::read_link(entry.unwrap().path()).ok());
     links.filter(|path| path.starts_with(directory) && !path.ends_with(".lock")).count()
 }
 

@@ -247,7 +247,7 @@ fn a_log_with_the_longest_name_goes_on_moving_after_a_restart() {
     assert_eq!(manager.continue_move(&long, 10, NOW), MoveProgress::Copied(10));
     manager.shutdown(BrokerEpoch(1)).unwrap();
     // Kafka would take a part of a batch for whole.
-    assert!(!fs.files().iter().any(|(path, _)| path.to_string_lossy().contains("-future/")));
+    assert!(!fs.files().iter().any(|(path, _)| path.to_string_lossy().contains("-future")));
     let manager = open_all(&fs);
     assert!(matches!(manager.continue_move(&long, 1 << 20, NOW), MoveProgress::Finished(_)));
     assert_eq!(manager.get(&long).unwrap().directory_id(), ids[2]);
