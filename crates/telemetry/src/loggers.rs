@@ -258,7 +258,8 @@ mod tests {
             // No server has simulations in it.
             let is_apart = ["telemetry", "simulation"].contains(&name.as_str());
             if manifest.contains("\ntracing.workspace") && !is_apart {
-                let target = format!("mainstem_{name}");
+                // `sql_topology` writes its lines as a module of `sql`.
+                let target = format!("mainstem_{}", if name == "sql_topology" { "sql" } else { &name });
                 assert!(LOGGERS.contains(&target.as_str()), "{target}");
             }
         }
