@@ -27,7 +27,7 @@ use connect_api::{
 };
 use java::{regex::AnchoredPattern, time::DateTimeFormatter};
 use schema::data::Schema;
-use std::{cmp::Ordering, path::Path, sync::Arc};
+use std::{cmp::Ordering, sync::Arc};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Class {
@@ -174,7 +174,7 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
         Ok(location)
     };
     let input = folder("input.path")?;
-    if !Path::new(&input.path).is_dir() {
+    if !host::fs::from_uri_path(&input.path).is_dir() {
         return Err(refusal("input.path", format!("is {}, which is no folder on this worker", input.path)));
     }
     let moved = |key: &str, has_date_folders| match folder(key)? {
