@@ -19,11 +19,6 @@ pub fn mount_points() -> Vec<String> {
     mounts.lines().filter_map(|line| line.split(' ').nth(1)).map(str::to_owned).collect()
 }
 
-/// Returns Linux's table of mounts, in the format of `fstab`. It is empty on other systems.
-pub fn mounts() -> String {
-    std::fs::read_to_string("/proc/self/mounts").unwrap_or_default()
-}
-
 /// Returns the folder that a shell means by `~`. Windows' `cmd` has none.
 pub fn tilde_folder() -> Option<PathBuf> {
     if cfg!(windows) { None } else { env::home_dir() }
