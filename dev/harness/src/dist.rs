@@ -74,6 +74,7 @@ fn provision(target: cross::Target) -> Result<()> {
 /// Packs each target that can be linked here. This machine always gets its packages, if need be from its own compiler.
 fn pack_all_targets(output: &Path) -> Result<()> {
     let mut has_host = false;
+    let mut result = Ok(());
     for target in cross::Target::ALL {
         let platform = Platform::named(target.triple())?;
         match build(target, PROFILE) {
@@ -85,7 +86,8 @@ fn pack_all_targets(output: &Path) -> Result<()> {
             Err(error) if target == cross::Target::MacOs || provision(target).is_err() => {
                 println!("dist: skipped {}: {error:#}", target.triple());
             }
-            Err(error) => return Err(error),
+            // The other targets still get their packages.
+            Err(error) => result = Err(error),
         }
     }
     if !has_host {
@@ -94,7 +96,7 @@ fn pack_all_targets(output: &Path) -> Result<()> {
         );
         pack_all_formats(&workspace::build_binary(PROFILE)?, Platform::host()?, output)?;
     }
-    Ok(())
+    result
 }
 
 fn pack_all_formats(binary: &Path, platform: Platform, output: &Path) -> Result<()> {
