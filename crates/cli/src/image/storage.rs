@@ -79,7 +79,7 @@ impl NewCluster {
         let has_others = voters > 1 || self.controllers.is_some();
         let id = self.id.or_else(|| has_others.then(|| SHARED_CLUSTER_ID.to_owned()));
         // A server that will refuse its settings or its folders says so itself, and nothing is written for it.
-        let is_refused = config.missing_feature().is_some()
+        let is_refused = broker::missing_feature(config).is_some()
             || broker::check_empty_folders(config).is_err()
             || (!has_others && config.other_controllers(broker::is_this_machine).is_some());
         if is_refused || (self.controllers.is_none() && self.credentials.is_empty()) {
