@@ -4,19 +4,19 @@
 use client::{Sasl, sasl::TokenProvider};
 use std::{
     fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, PoisonError},
     thread,
+    time::{Duration, Instant},
 };
 use web::Credentials;
+
+/// After a failure, requests do not wait for the provider for so long.
+const BACKOFF: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Tokens {
     provider: Arc<dyn TokenProvider>,
-    /// After a failure, further requests do not wait for the provider again.
-    has_failed: AtomicBool,
+    failed_at: Mutex<Option<Instant>>,
 }
 
 impl Tokens {
@@ -28,12 +28,13 @@ impl Tokens {
         let mut config = client::Config::new(Vec::new());
         client::Properties::from_iter(login).apply(&mut config).map_err(|error| warn(&error)).ok()?;
         let Sasl::OauthBearer(provider) = config.sasl? else { return None };
-        Some(Self { provider, has_failed: false.into() })
+        Some(Self { provider, failed_at: Mutex::default() })
     }
 
     /// Blocks while it fetches a token. That runs on its own thread, so the caller may be inside a runtime.
     pub(super) fn current(&self) -> Option<Credentials> {
-        if self.has_failed.load(Ordering::Relaxed) {
+        let mut failed_at = self.failed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if failed_at.is_some_and(|at| at.elapsed() < BACKOFF) {
             return None;
         }
         let fetch = || {
@@ -44,7 +45,7 @@ impl Tokens {
         };
         let token =
             thread::scope(|scope| scope.spawn(fetch).join()).expect("fetching a token does not panic");
-        self.has_failed.store(token.is_err(), Ordering::Relaxed);
+        *failed_at = token.is_err().then(Instant::now);
         Some(Credentials::BearerToken(token.map_err(|error| warn(&error)).ok()?.value.reveal().to_owned()))
     }
 }
