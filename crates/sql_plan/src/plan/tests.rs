@@ -78,7 +78,7 @@ fn mistakes_are_told_with_advice() {
         "DROP STREAM `orders`;",
         "Did you mean ORDERS? Hint: try removing double quotes from the source name.",
     );
-    wrong("CREATE TABLE x AS SELECT * FROM orders;", "so write CREATE STREAM ... AS SELECT.");
+    wrong("CREATE TABLE x AS SELECT * FROM orders;", "Please use CREATE STREAM AS SELECT statement instead.");
     wrong("CREATE STREAM y (a INT) WITH (kafka_topc='t', value_format='JSON');", "Did you mean KAFKA_TOPIC?");
     wrong("CREATE STREAM y (a INTEGR) WITH (kafka_topic='t', value_format='JSON');", "Did you mean INTEGER?");
 }
