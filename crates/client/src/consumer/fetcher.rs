@@ -208,13 +208,14 @@ impl Fetcher {
         state.map(|state| state.move_to(number, Some(position))).is_some()
     }
 
-    /// Removes the position of a partition, until [`Fetcher::seek`]. The consumed position stays.
+    /// Removes the position of a partition, until [`Fetcher::seek`]. The consumed position stays, with the id of its
+    /// topic: it must not be committed for another topic of that name.
     pub(super) fn unplace(&mut self, at: &TopicPartition) {
         let number = self.take_number();
         if let Some(state) = self.partitions.get_mut(at) {
-            let consumed = state.consumed;
+            let (consumed, topic_id) = (state.consumed, state.topic_id);
             state.move_to(number, None);
-            state.consumed = consumed;
+            (state.consumed, state.topic_id) = (consumed, topic_id);
         }
     }
 

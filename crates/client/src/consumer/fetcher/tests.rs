@@ -571,6 +571,8 @@ fn a_position_in_a_topic_that_was_made_again_is_lost() {
     assert!(lost(&mut play).is_empty());
     play.fetcher.consume(&at(0), 10.into());
     assert_eq!(lost(&mut play), ["t-0: cut below 10"]);
+    play.fetcher.unplace(&at(0));
+    assert!(play.fetcher.is_of_former_topic(&at(0), &play.metadata), "it would be committed");
     play.fetcher.seek(&at(0), 0.into());
     play.sends(0, &["2: 0@0"]);
 }
