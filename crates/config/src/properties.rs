@@ -40,7 +40,8 @@ pub fn parse_properties(text: &str) -> Result<Properties, Error> {
         if let (key, path) = split(first)
             && windows_path::is_literal(path)
         {
-            properties.insert(key.to_owned(), path.to_owned());
+            let later_lines = lines.by_ref().map(|(_, line)| line);
+            properties.insert(key.to_owned(), windows_path::whole_list(path, later_lines));
             continue;
         }
         let mut line = first.to_owned();
