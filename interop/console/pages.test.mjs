@@ -58,6 +58,21 @@ test("one click starts the demo, and the flow shows it", async () => {
   await seen('"city"', page.locator(".tree"));
 });
 
+test("the catalogue queries a topic, and is never above the editor", async () => {
+  await section("SQL");
+  const catalogue = page.locator("#catalogue");
+  await catalogue.getByText("demo_orders", { exact: true }).first().click();
+  await press("Query this topic");
+  await seen(/^[1-9]\d* rows?/);
+  const usual = page.viewportSize();
+  for (const width of [1360, 360]) {
+    await page.setViewportSize({ width, height: 800 });
+    assert.ok((await page.locator(".work").boundingBox()).y <= (await catalogue.boundingBox()).y);
+    await ui.assertUsable();
+  }
+  await page.setViewportSize(usual);
+});
+
 test("SQL runs through the console", async () => {
   await section("SQL");
   await page.getByRole("textbox", { name: "SQL statements" }).fill("PRINT demo_totals FROM BEGINNING LIMIT 1;");
@@ -123,7 +138,7 @@ test("records are filtered and exported", async () => {
   await seen("1 record · 3 searched");
   await press("Export");
   await dialog.getByLabel("Records").selectOption("all");
-  assert.match(await downloaded(() => confirm("Export")), new RegExp(`^\\{.*"value":\\{"id":${BIG},.*\\}\\n$`));
+  assert.equal(JSON.parse(await downloaded(() => confirm("Export"))).value, `{"id": ${BIG}, "note": "${SCRIPT}"}`);
 });
 
 test("a record of 1 MiB opens whole", async () => {
@@ -371,11 +386,11 @@ const VIEWS = [
   ["security?tab=quotas", "No quotas"],
 ];
 const SCREENS = [
-  [1440, "light"],
+  [1360, "light"],
   [360, "dark"],
   ...(process.env.LONG
     ? [
-        [1440, "dark"],
+        [1360, "dark"],
         [360, "light"],
       ]
     : []),

@@ -34,6 +34,7 @@ before(async () => {
     listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=${module}.scram.ScramLoginModule required;
     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     super.users=User:admin
+    mainstem.audit.topic.enable=true
     offsets.topic.num.partitions=1
     offsets.topic.replication.factor=1`,
   );
@@ -72,6 +73,21 @@ async function signIn(user, password) {
 after(async () => {
   await Promise.all([ui?.close(), server?.stop(), broker?.stop()]);
   worker.close();
+});
+
+test("each cluster of a console has its own login", async (context) => {
+  const settings = [`bootstrap.servers=${cluster[1]}`, ...cluster.filter((word) => word.includes("="))];
+  const second = settings.flatMap((setting) => ["-X", `mainstem.console.cluster.b.${setting}`]);
+  const both = await startConsole([...cluster, ...second]);
+  context.after(() => both.stop());
+  const roots = [both.console, `${both.console}/clusters/b`];
+  for (const root of roots) {
+    const { headers } = await new Client(root, "admin:secret").fetch("POST", "login");
+    const [cookie] = headers.get("set-cookie").split(";");
+    for (const other of roots) {
+      assert.equal((await fetch(`${other}/api/topics`, { headers: { cookie } })).status, other === root ? 200 : 401);
+    }
+  }
 });
 
 test("a password begins a session, and signing out ends it with its live tail", async () => {
@@ -125,6 +141,11 @@ test("an administrator creates a user, ACLs and a quota", async () => {
   await confirm("Save");
   await seen("Produce 1 MiB/s");
   assert.match(await mainstem(["quota", "list", ...cluster]), /alice.*producer_byte_rate.*1048576/);
+  await follow("Audit");
+  await page.getByLabel("Contains").fill("CreateAcls");
+  await press("Search");
+  await page.getByRole("cell", { name: /TOPIC:PREFIXED:shop-; ALLOW User:alice/ }).first().waitFor();
+  await ui.assertUsable();
   ui.assertQuiet();
 });
 

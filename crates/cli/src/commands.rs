@@ -1,4 +1,5 @@
 pub(crate) mod acl;
+pub(crate) mod audit;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
@@ -14,6 +15,7 @@ pub(crate) mod link;
 pub(crate) mod log_dirs;
 pub(crate) mod mirror;
 pub(crate) mod perf;
+mod platform;
 pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod quota;

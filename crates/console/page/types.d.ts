@@ -1,18 +1,22 @@
 /** The responses of `/api/`, and of the parts of the other APIs that the pages read. Offsets are strings. */
 
-export type Setup = {
+/** The name of this cluster, and those of all. The first is at the root of the console. */
+export type Clusters = { cluster: string; clusters: string[] };
+
+export type Setup = Clusters & {
   version: string;
   bootstrap: string;
   user: string | null;
   hasSession: boolean;
   isReadOnly: boolean;
+  refusesUnmasked: boolean;
   offersDemo: boolean;
   hasRegistry: boolean;
   hasSql: boolean;
   connect: string[];
 };
 
-export type LoginMethods = { hasPasswords: boolean; singleSignOn: string | null };
+export type LoginMethods = Clusters & { hasPasswords: boolean; singleSignOn: string | null };
 
 /** What a view is drawn from. `signal` aborts when the view is left. */
 export type Visit = { names: string[]; query: URLSearchParams; signal: AbortSignal };
@@ -31,12 +35,23 @@ export type Overview = {
   underReplicated: number;
   offline: number;
   hasDemo: boolean;
-  busiest: { name: string; rate: Maybe; records: Maybe }[];
+  busiest: { name: string; rate: Maybe; records: Maybe; isEstimate: boolean }[];
   slowest: { id: string; pace: Pace }[];
   chart: Chart;
   sampling: Sampling;
 };
-export type Finding = { severity: "broken" | "warning" | "note"; subject: string; what: string; next_step: string };
+export type Status = "broken" | "unknown" | "warning" | "healthy";
+export type Finding = {
+  severity: "broken" | "warning" | "note";
+  subject: string;
+  what: string;
+  next_step: string;
+  part: string;
+  status: Status;
+  server: string | null;
+  is_stale: boolean;
+};
+export type Health = { parts: Record<string, Status>; findings: Finding[]; counts: Record<string, number | undefined> };
 
 export type TopicRow = {
   name: string;
@@ -46,6 +61,7 @@ export type TopicRow = {
   underReplicated: number;
   offline: number;
   records: Maybe;
+  isEstimate: boolean;
   size: Maybe;
   rate: Maybe;
   groups: number;
@@ -60,6 +76,7 @@ export type Partition = {
   start: string | null;
   end: string | null;
   records: Maybe;
+  isEstimate: boolean;
 };
 export type Topic = {
   name: string;
@@ -86,6 +103,9 @@ export type Field = {
   text: string;
   isJson: boolean;
   isCut: boolean;
+  /** The bytes, unless they are the text, or the field is cut or masked. */
+  base64?: string;
+  isMasked?: boolean;
   size: number;
   schemaId: number | string | null;
   problem: string | null;
@@ -99,6 +119,14 @@ export type KafkaRecord = {
   value: Field | null;
   headers: { key: string; value: Field | null }[];
   hasMoreHeaders: boolean;
+};
+export type Input = { format: string; text: string };
+export type NewRecord = {
+  partition: Maybe;
+  timestamp: string | null;
+  key: Input | null;
+  value: Input | null;
+  headers: [string, Input | null][];
 };
 export type Progress = { scanned: number; done: Maybe; omitted: number; notes: string[] };
 export type RecordEvent = {
@@ -187,9 +215,16 @@ export type TaskStatus = {
   trace?: string;
   health?: string;
   waits_for?: string;
+  progress?: Record<string, number | undefined>;
   warnings?: string[];
 };
-export type ConnectorStatus = { name: string; type: string; connector: Omit<TaskStatus, "id">; tasks: TaskStatus[] };
+export type ConnectorStatus = {
+  name: string;
+  type: string;
+  owner?: string;
+  connector: Omit<TaskStatus, "id">;
+  tasks: TaskStatus[];
+};
 export type Connector = { cluster: string; name: string; status: ConnectorStatus; config: Record<string, string> };
 export type Plugin = { class: string; type: string };
 export type Definition = {

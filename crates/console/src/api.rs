@@ -2,10 +2,12 @@
 //!
 //! Offsets travel as strings, because JavaScript rounds integers above 2^53. The id of a group is a parameter and not a
 //! part of the path, because it may be `..`.
+mod audit;
 mod brokers;
 mod charts;
 mod configs;
 mod groups;
+mod health;
 mod overview;
 mod reset;
 mod security;
@@ -44,7 +46,7 @@ pub(crate) fn routes() -> Routes<Shared> {
     Routes::new()
         .get("/api/console", Need::Login, overview::console)
         .get("/api/overview", Need::Login, overview::overview)
-        .get("/api/findings", Need::Login, overview::findings)
+        .get("/api/findings", Need::Login, health::findings)
         .get("/api/brokers", Need::Login, brokers::list)
         .get("/api/brokers/{id}/configs", Need::Login, configs::of_broker)
         .get("/api/topics", Need::Login, topics::list)
@@ -53,7 +55,9 @@ pub(crate) fn routes() -> Routes<Shared> {
         .delete("/api/topics/{topic}", Need::Login, topics::delete)
         .post("/api/topics/{topic}/partitions", Need::Login, topics::add_partitions)
         .post("/api/topics/{topic}/empty", Need::Login, topics::empty)
-        .post("/api/topics/{topic}/replay", Need::Login, topics::replay)
+        .post("/api/topics/{topic}/replay", Need::Login, records::replay)
+        .post("/api/topics/{topic}/import", Need::Login, records::import)
+        .get("/api/topics/{topic}/formats", Need::Login, records::formats)
         .get("/api/topics/{topic}/configs", Need::Login, configs::of_topic)
         .post("/api/topics/{topic}/configs", Need::Login, configs::change_topic)
         .get("/api/topics/{topic}/records", Need::Login, records::read)
@@ -70,9 +74,11 @@ pub(crate) fn routes() -> Routes<Shared> {
         .post("/api/acls", Need::Login, security::create_acls)
         .delete("/api/acls", Need::Login, security::delete_acl)
         .get("/api/acls/check", Need::Login, security::check)
+        .get("/api/audit", Need::Login, audit::search)
         .get("/api/quotas", Need::Login, security::quotas)
         .post("/api/quotas", Need::Login, security::set_quotas)
-        .get("/metrics", Need::Cluster(Operation::Describe), groups::metrics)
+        .get("/metrics", Need::Cluster(Operation::Describe), health::metrics)
+        .map(|router| router.layer(axum::middleware::from_fn(audit::describe_change)))
 }
 
 pub(crate) async fn as_private_data(mut response: Response) -> Response {

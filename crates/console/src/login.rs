@@ -48,6 +48,8 @@ async fn methods(State(console): State<Shared>) -> Reply {
     let mechanism = settings.client.sasl.as_ref().map(client::Sasl::mechanism);
     let provider = settings.provider.as_ref();
     Ok(Json(json!({
+        "cluster": settings.name,
+        "clusters": console.cluster_names,
         "hasPasswords": provider.is_none() || mechanism != Some(Mechanism::OauthBearer),
         "singleSignOn": provider.map(|provider| format!("{}/oidc-start", provider.console_url())),
     })))
@@ -62,9 +64,12 @@ async fn log_in(State(console): State<Shared>, caller: Caller, headers: HeaderMa
 }
 
 /// Ends the session, and says where the browser ends the one at the provider.
-async fn log_out(State(console): State<Shared>, headers: HeaderMap) -> Response {
+async fn log_out(State(console): State<Shared>, caller: Caller, headers: HeaderMap) -> Response {
     let location = match console.end_session(&headers) {
-        Some(session) => session.logout_url().await,
+        Some(session) => {
+            caller.audit_logout(&session.principal());
+            session.logout_url().await
+        }
         None => None,
     };
     let cookie =
@@ -188,7 +193,7 @@ impl Console {
 }
 
 /// Returns 32 random bytes in base64url.
-fn random_id() -> String {
+pub(crate) fn random_id() -> String {
     let bytes = ring::rand::generate::<[u8; 32]>(&ring::rand::SystemRandom::new());
     tokens::base64url(&bytes.expect("the operating system has random numbers").expose())
 }

@@ -2,21 +2,28 @@
 //!
 //! A request chooses the path, never the server. It carries the caller's credentials, so that the server judges it. A server
 //! that cannot do so, because it has no login or its URL has credentials, is open only to administrators of the cluster.
+mod query_stream;
+
 use crate::{
     Shared,
     error::{Error, Result},
     read_only,
+    settings::ALLOW_UNMASKED,
 };
 use axum::{
     body::{Body, Bytes},
     extract::State,
-    http::{Method, StatusCode, Uri, header},
+    http::{HeaderMap, Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
 use client::Tls;
-use futures_util::{StreamExt, stream};
+use futures_util::StreamExt;
 use parking_lot::Mutex;
-use std::time::{Duration, Instant};
+use query_stream::TokenRenewal;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use web::{Caller, Need, Operation, Routes, Url};
 
 /// How long it is remembered whether a server has a login.
@@ -25,22 +32,45 @@ const PROBE_LIFETIME: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A server that requests are passed on to.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Upstream {
     url: Url,
     tls: Tls,
     /// A path that needs a login if the server has one.
     probe: &'static str,
-    has_login: Mutex<Option<(Instant, bool)>>,
+    has_login: Arc<Mutex<Option<(Instant, bool)>>>,
 }
 
 impl Upstream {
     pub(crate) fn new(url: Url, tls: Tls, probe: &'static str) -> Self {
-        Self { url, tls, probe, has_login: Mutex::default() }
+        Self { url, tls, probe, has_login: Arc::default() }
     }
 
     pub(crate) fn url(&self) -> &Url {
         &self.url
+    }
+
+    /// Prepares a request that changes nothing, and that the console sends for a caller.
+    pub(crate) async fn reading_request(
+        &self,
+        caller: &Caller,
+        method: Method,
+        path: &str,
+    ) -> Result<web::Request> {
+        let mut client = web::Client::new();
+        client.tls = self.tls.clone();
+        let request = client.request(method, &self.url, path);
+        let Some(credentials) = caller.credentials() else { return Ok(request) };
+        if self.judges_callers(&client).await? {
+            return Ok(request.header("Authorization", &credentials.to_header()));
+        }
+        match caller.has(&[Operation::Alter.on_cluster()]).await? == [true] {
+            true => Ok(request),
+            false => Err(Error::new(
+                StatusCode::FORBIDDEN,
+                "the server does not check rights, so it needs Alter on the cluster",
+            )),
+        }
     }
 
     async fn judges_callers(&self, client: &web::Client) -> Result<bool> {
@@ -84,15 +114,25 @@ fn first_segment(path: &str) -> (&str, &str) {
     path.split_at(path.find('/').unwrap_or(path.len()))
 }
 
+/// A reverse proxy may decode the `%2F` in the name of a subject or a connector, so the page repeats such a path in a header.
+fn original_path<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> &'a str {
+    let decoded = |path: &str| web::percent_decode(path).replace("//", "/");
+    let repeated = headers.get("mainstem-path").and_then(|path| path.to_str().ok());
+    repeated
+        .filter(|path| !path.contains(['?', '#']) && decoded(path) == decoded(uri.path()))
+        .unwrap_or(uri.path())
+}
+
 async fn forward(
     State(console): State<Shared>,
     caller: Caller,
     method: Method,
     uri: Uri,
+    headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response> {
     let settings = &console.settings;
-    let (kind, path) = first_segment(uri.path());
+    let (kind, path) = first_segment(original_path(&uri, &headers));
     let (upstream, path) = match (kind, first_segment(path)) {
         ("registry", _) => (settings.registry.as_ref(), path),
         ("sql", _) => (settings.sql.as_ref(), path),
@@ -108,6 +148,19 @@ async fn forward(
     if settings.is_read_only && !changes_nothing() {
         return Err(read_only::refusal());
     }
+    let may_show_records = || match kind {
+        "sql" => !method.is_safe() && !read_only::sql_post_reads_no_records(path, &body),
+        _ => web::percent_decode(path).contains("/config/preview"),
+    };
+    if settings.refuses_unmasked() && may_show_records() {
+        let message = format!(
+            "this console masks fields, which SQL and previews would show; `{ALLOW_UNMASKED}=true` allows them"
+        );
+        return Err(Error::new(StatusCode::FORBIDDEN, message));
+    }
+    if !changes_nothing() && !path.ends_with("/config/validate") {
+        caller.describe_change(uri.query().unwrap_or_default().to_owned());
+    }
     let mut client = web::Client::new();
     (client.timeout, client.tls) = (Some(TIMEOUT), upstream.tls.clone());
     let (mut authorization, administrator) = (None, [Operation::Alter.on_cluster()]);
@@ -121,25 +174,27 @@ async fn forward(
     }
     let target = uri.query().map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
     let mut request = client.request(method, &upstream.url, &target);
+    if let Some(address) = caller.address() {
+        request = request.header(web::FORWARDED_FOR, &address.to_string());
+    }
     if !body.is_empty() {
         request = request.json(body);
     }
-    if let Some(authorization) = authorization {
-        request = request.header("Authorization", &authorization);
+    if let Some(authorization) = &authorization {
+        request = request.header("Authorization", authorization);
     }
     if (kind, path) != ("sql", "/query-stream") {
         let response = request.header("Accept", "application/json").send().await?;
         return Ok(as_data(response.status, response.body.into()));
     }
-    let response = request.stream().await?;
+    let stream_id = crate::login::random_id();
+    let response = request.header(web::STREAM_ID_HEADER, &stream_id).stream().await?;
     let status = response.status();
-    let lines = stream::unfold(Some(response), |response| async move {
-        let mut response = response?;
-        match response.line().await {
-            Ok(line) => Some((Ok(line? + "\n"), Some(response))),
-            Err(error) => Some((Err(error), None)),
-        }
-    });
+    let session =
+        console.session(&caller, &headers).filter(|session| session.has_tokens() && authorization.is_some());
+    let renewal =
+        session.map(|session| TokenRenewal { session, client, url: upstream.url.clone(), stream_id });
+    let lines = query_stream::lines(response).take_until(Box::pin(TokenRenewal::run(renewal)));
     Ok(as_data(status, Body::from_stream(lines.take_until(console.stopped()))))
 }
 

@@ -4,12 +4,17 @@ mod settings;
 
 pub use settings::{Dialect, SecuritySettings};
 
-use crate::{Authenticator, Login, ServerTls, UserFile};
+use crate::{
+    AuditWriter,
+    audit_writer::{ClusterAccess, RemoteTopic},
+    server::TrustedProxies,
+};
+use crate::{Authenticator, ClusterUsers, Login, ServerTls, UserFile};
 use config::policy::Refusal;
-use settings::{AUTHENTICATION, JAAS_FILE, Users};
-use std::{net::SocketAddr, path::PathBuf};
+use settings::{AUDIT_TOPIC, AUTHENTICATION, JAAS_FILE, Users};
+use std::{io, net::SocketAddr, path::PathBuf};
 use telemetry::{Encoder, Kind};
-use transport::{Chain, Tls, sasl::JavaOptions};
+use transport::{Address, Chain, Sasl, Tls, sasl::JavaOptions};
 
 /// How a port is protected. The default has neither TLS nor a login.
 #[derive(Clone, Debug, Default)]
@@ -23,9 +28,27 @@ pub struct Security {
     pub allows_plain_text: bool,
     /// Whether the cluster has users. A port without a login is then a way around them, which is worth a warning.
     has_cluster_users: bool,
+    pub(crate) trusted_proxies: TrustedProxies,
+    writes_audit_topic: bool,
+    cluster: Option<ClusterAccess>,
 }
 
 impl Security {
+    /// Starts to write the audit log to its topic, if the settings ask for that.
+    pub(crate) fn start_audit_writer(
+        &self,
+        port: &str,
+        address: SocketAddr,
+    ) -> io::Result<Option<AuditWriter>> {
+        if !self.writes_audit_topic {
+            return Ok(None);
+        }
+        let no_cluster = || io::Error::other(Refusal::new(AUDIT_TOPIC, "true", "this server has no cluster"));
+        let topic = RemoteTopic::new(self.cluster.clone().ok_or_else(no_cluster)?);
+        let server = format!("{port} {}:{}", host::Host::default().network.own_name(), address.port());
+        Ok(Some(AuditWriter::start(server, Box::new(topic))))
+    }
+
     /// Returns `http` or `https`.
     pub fn scheme(&self) -> &'static str {
         if self.tls.is_some() { "https" } else { "http" }
@@ -73,6 +96,22 @@ fn is_on_network(address: SocketAddr) -> bool {
 }
 
 impl SecuritySettings {
+    /// Like [`Self::open`], for a server that reaches its cluster in this way.
+    pub fn open_with_cluster(
+        &self,
+        bootstrap: &[Address],
+        tls: Option<&Tls>,
+        sasl: Option<&Sasl>,
+    ) -> Result<Security, Refusal> {
+        let users = || {
+            Box::new(ClusterUsers::of_listener(bootstrap.to_vec(), tls.cloned(), sasl))
+                as Box<dyn Authenticator>
+        };
+        let security = self.open((sasl.is_some() || self.has_certificate_users()).then(users))?;
+        let cluster = ClusterAccess { bootstrap: bootstrap.to_vec(), tls: tls.cloned(), sasl: sasl.cloned() };
+        Ok(Security { cluster: Some(cluster), ..security })
+    }
+
     /// Reads the files that the settings name. `cluster` has the users of the cluster, or is `None` if it asks for no login.
     pub fn open(&self, cluster: Option<Box<dyn Authenticator>>) -> Result<Security, Refusal> {
         let tls = self.tls.clone().map(|tls| {
@@ -86,7 +125,7 @@ impl SecuritySettings {
             Users::Everybody => None,
             Users::Cluster => Some(cluster.ok_or_else(|| {
                 let reason = "this server does not reach its cluster through a listener with SASL, so there are no users; use \
-                              SASL_SSL or SASL_PLAINTEXT";
+                              SASL_SSL or SASL_PLAINTEXT, or the value `certificate`";
                 Refusal::new(AUTHENTICATION, "cluster", reason)
             })?),
             Users::Jaas { key, file, entry, roles } => {
@@ -103,12 +142,16 @@ impl SecuritySettings {
         let mut login = authenticator.map(Login::new);
         if let Some(login) = &mut login {
             login.open_paths.clone_from(&self.open_paths);
+            login.certificates.clone_from(&self.certificates);
         }
         Ok(Security {
             tls: tls.transpose()?,
             login,
             allows_plain_text: self.allows_plain_text,
             has_cluster_users,
+            trusted_proxies: self.trusted_proxies.clone(),
+            writes_audit_topic: self.writes_audit_topic,
+            cluster: None,
         })
     }
 }

@@ -9,6 +9,7 @@ use crate::{
 };
 use api::{Api, connector_path};
 use clap::{Args, Subcommand};
+use inspect::health::{connector_state, trace_summary};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
@@ -48,6 +49,10 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem connect accept-loss orders")]
     AcceptLoss(Names),
+    /// Give connectors to another owner. It needs Alter on the cluster.
+    #[command(before_help = "Examples:
+  mainstem connect hand-over shop-orders --to Group:shop")]
+    HandOver(HandOver),
     /// Pause a connector. Its tasks stay, but move nothing.
     #[command(before_help = "Examples:
   mainstem connect pause file-source")]
@@ -132,6 +137,15 @@ pub(crate) struct Names {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct HandOver {
+    /// The new owner: `User:NAME` or `Group:NAME`.
+    #[arg(long, value_name = "PRINCIPAL")]
+    to: String,
+    #[command(flatten)]
+    connectors: Names,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Restart {
     /// Names of connectors.
     #[arg(required = true, value_name = "CONNECTOR")]
@@ -192,6 +206,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
             let query = format!("restart?includeTasks=true&onlyFailed={failed}");
             each(worker, &names, &Method::POST, &query, "restarted")
         }
+        Command::HandOver(arguments) => hand_over(arguments),
         Command::AcceptLoss(arguments) => accept_loss(arguments),
         Command::Pause(Names { names, worker }) => each(worker, &names, &Method::PUT, "pause", "paused"),
         Command::Resume(Names { names, worker }) => each(worker, &names, &Method::PUT, "resume", "resumed"),
@@ -217,6 +232,15 @@ fn each(
         let path = format!("{}/{what}", connector_path(name));
         api.send(method.clone(), path.trim_end_matches('/'), None)?;
         output::say(&format!("{done} {name}"))?;
+    }
+    Ok(())
+}
+
+fn hand_over(HandOver { to, connectors: Names { names, worker } }: HandOver) -> Result<(), Failure> {
+    let api = Api::new(worker)?;
+    for name in names {
+        api.send(Method::PUT, &format!("{}/owner", connector_path(&name)), Some(&json!({ "owner": to })))?;
+        output::say(&format!("{name} belongs to {to}"))?;
     }
     Ok(())
 }
@@ -251,6 +275,8 @@ struct ConnectorRow {
     state: String,
     trace: Option<String>,
     tasks: Vec<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    owner: Option<String>,
 }
 
 impl ConnectorRow {
@@ -262,6 +288,7 @@ impl ConnectorRow {
         };
         Self {
             name: text(&status["name"]),
+            owner: status["owner"].as_str().map(str::to_owned),
             connector_type: text(&status["type"]),
             state: text(&status["connector"]["state"]),
             trace: status["connector"]["trace"].as_str().map(str::to_owned),
@@ -274,11 +301,12 @@ impl Row for ConnectorRow {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::text("CONNECTOR", |c| c.name.clone()),
         Column::text("TYPE", |c| c.connector_type.clone()),
-        Column::text("STATE", |c| c.state.clone()),
+        Column::text("STATE", |c| connector_state(&c.state, &c.tasks).to_owned()),
         Column::text("TASKS", |c| {
             let running = c.tasks.iter().filter(|task| task["state"] == "RUNNING").count();
             format!("{running}/{}", c.tasks.len())
         }),
+        Column::text("OWNER", |c| or_dash(c.owner.as_ref())),
     ];
 
     fn name(&self) -> String {
@@ -335,7 +363,7 @@ impl Row for TaskRow {
             let first = t
                 .trace
                 .as_deref()
-                .map(reason)
+                .map(trace_summary)
                 .or_else(|| Some(format!("waits for {}", t.waits_for.as_ref()?)));
             first.into_iter().chain(t.warnings.iter().cloned()).collect::<Vec<_>>().join("; ")
         }),
@@ -343,16 +371,6 @@ impl Row for TaskRow {
 
     fn name(&self) -> String {
         self.task.map_or_else(|| self.connector.clone(), |task| format!("{}-{task}", self.connector))
-    }
-}
-
-/// Returns the messages of a trace without Java's stack frames: that of the error, those of its causes, and when the next start is.
-fn reason(trace: &str) -> String {
-    let causes = trace.lines().skip(1).filter_map(|line| line.trim_start().strip_prefix("Caused by: "));
-    let reason = trace.lines().take(1).chain(causes).collect::<Vec<_>>().join(": ");
-    match trace.lines().skip(1).find_map(|line| line.strip_prefix("Starts again ")) {
-        Some(when) => format!("{reason}; starts again {when}"),
-        None => reason,
     }
 }
 
@@ -494,18 +512,18 @@ mod tests {
     #[test]
     fn a_reason_has_all_causes() {
         let ours = "Tolerance exceeded\nCaused by: no JSON\nCaused by: a comma is missing";
-        assert_eq!(reason(ours), "Tolerance exceeded: no JSON: a comma is missing");
+        assert_eq!(trace_summary(ours), "Tolerance exceeded: no JSON: a comma is missing");
         let java = "org.apache.kafka.connect.errors.ConnectException: Tolerance exceeded\n\tat org.apache.A.b(A.java:1)\n\
                     Caused by: org.apache.kafka.connect.errors.DataException: no JSON\n\t... 13 more";
         assert_eq!(
-            reason(java),
+            trace_summary(java),
             "org.apache.kafka.connect.errors.ConnectException: Tolerance exceeded: \
              org.apache.kafka.connect.errors.DataException: no JSON"
         );
         assert_eq!(
-            reason("away\nCaused by: no route\nStarts again after 10s"),
+            trace_summary("away\nCaused by: no route\nStarts again after 10s"),
             "away: no route; starts again after 10s"
         );
-        assert_eq!(reason(""), "");
+        assert_eq!(trace_summary(""), "");
     }
 }

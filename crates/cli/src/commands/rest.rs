@@ -17,7 +17,7 @@ use web::{Client, Credentials, ErrorKind, Method, Request, Url};
 const PASSWORD_VARIABLE: &str = "MAINSTEM_HTTP_PASSWORD";
 const TOKEN_VARIABLE: &str = "MAINSTEM_HTTP_TOKEN";
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct LoginArguments {
     /// User to log in as, with the password in `$MAINSTEM_HTTP_PASSWORD`. Default: the bearer token in `$MAINSTEM_HTTP_TOKEN`.
     #[arg(long, value_name = "NAME[:PASSWORD]")]
@@ -95,8 +95,39 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn new(url: Url, login: LoginArguments) -> Result<Self, Failure> {
+        Self::with_defaults(url, login, config::Properties::new())
+    }
+
+    /// Like [`Self::new`], with the trust store and the login of the profile for a server whose issuer the operating system does not
+    /// know. So the profile's password goes only to a server that the profile's own issuers vouch for.
+    pub(super) fn with_profile(url: Url, login: LoginArguments) -> Result<Self, Failure> {
+        let is_undecided = url.is_https() && login.ca_file.is_none() && login.client_config.is_none();
+        let profile = is_undecided.then(|| crate::cluster::ClusterArguments::default().merged().ok());
+        let mut profile = profile.flatten().unwrap_or_default();
+        let is_private = || {
+            let mut client = Client::new();
+            client.timeout = Some(std::time::Duration::from_secs(3));
+            client
+                .request(Method::GET, &url, "/")
+                .send_blocking()
+                .is_err_and(|error| error.kind() == ErrorKind::Tls)
+        };
+        let applies =
+            profile.keys().any(|key| key.starts_with("ssl.truststore.") || key.starts_with("ssl.ca."))
+                && is_private();
+        profile
+            .retain(|key, _| applies && (key.starts_with("ssl.") || env::var_os(TOKEN_VARIABLE).is_none()));
+        Self::with_defaults(url, login, profile)
+    }
+
+    /// `file` has the settings that `--client-config` adds to.
+    pub(super) fn with_defaults(
+        url: Url,
+        login: LoginArguments,
+        mut file: config::Properties,
+    ) -> Result<Self, Failure> {
         let usage = |message: String| Failure::new(Exit::Usage, message);
-        let file = login.file()?;
+        file.extend(login.file()?);
         let mut client = Client::new();
         let tls = Tls::from_settings(file.iter().filter(|(key, _)| key.starts_with("ssl.")));
         (client.tls, _) = tls.map_err(|error| usage(error.to_string()))?;
@@ -107,6 +138,10 @@ impl Server {
         let has_login = credentials.is_some() || url.credentials().is_some();
         let tokens = if has_login { None } else { Tokens::of(&file) };
         Ok(Self { client, url, credentials, tokens })
+    }
+
+    pub(super) fn without_login(self) -> Self {
+        Self { credentials: None, tokens: None, ..self }
     }
 
     pub(super) fn request(&self, method: Method, path: &str) -> Request {

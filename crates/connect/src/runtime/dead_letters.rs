@@ -42,7 +42,7 @@ pub(crate) const SOURCE_OFFSET: &str = "mainstem.errors.source.offset";
 pub(crate) const LEFT_OUT: &str = "mainstem.errors.left.out";
 
 pub(crate) struct DeadLetters {
-    topic: String,
+    pub(crate) topic: String,
     producer: Producer,
     has_context: bool,
     /// Whether a dead letter could not be written whose record counts as done. Then no more offsets are committed, so that it comes again.
@@ -235,8 +235,10 @@ async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) 
     };
     let advice =
         "set `errors.deadletterqueue.topic.replication.factor` to the number of brokers if it is smaller";
-    let failed =
-        |error| Error::new(format!("cannot create the dead letter queue {topic}; {advice}")).because(error);
+    let failed = |error: client::Error| {
+        let advice = super::topics::creation_advice(&error, advice);
+        Error::new(format!("cannot create the dead letter queue {topic}; {advice}")).because(error)
+    };
     create_unless_exists(admin, &new).await.map(drop).map_err(failed)
 }
 

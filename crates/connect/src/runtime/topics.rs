@@ -1,7 +1,10 @@
 //! Creates the topics of a source connector with the settings that it has for them (KIP-158).
 //!
 //! Without such settings, the broker creates topics by itself, if it may.
-use super::context::WorkerContext;
+use super::{
+    context::WorkerContext,
+    guard::{Guard, of_record},
+};
 use crate::{Error, Result, config_def::Settings, settings::connector};
 use client::{
     Admin, TopicPattern,
@@ -70,8 +73,8 @@ impl TopicRules {
 }
 
 /// The topics that a task writes to.
-#[derive(Debug)]
 pub(crate) struct Topics {
+    guard: Guard,
     rules: TopicRules,
     admin: Option<Admin>,
     known: BTreeSet<Arc<str>>,
@@ -79,15 +82,21 @@ pub(crate) struct Topics {
 }
 
 impl Topics {
-    /// Connects only if the connector has rules for its topics.
-    pub(crate) async fn open(shared: &WorkerContext, connector: &Settings) -> Result<Self> {
+    /// Connects only if the connector has an owner, or rules for its topics.
+    pub(crate) async fn open(shared: &WorkerContext, connector: &Settings, guard: &Guard) -> Result<Self> {
         let rules = if shared.defaults.is_topic_creation_disabled {
             TopicRules::default()
         } else {
             TopicRules::new(connector)?
         };
-        let admin = if rules.0.is_empty() { None } else { Some(shared.clients.admin(connector).await?) };
-        Ok(Self { rules, admin, known: BTreeSet::new(), last: None })
+        let admin = if !rules.0.is_empty() {
+            Some(shared.clients.admin(connector).await?)
+        } else if guard.has_owner() {
+            Some(Admin::new(&shared.clients.producer_cluster(connector).await?))
+        } else {
+            None
+        };
+        Ok(Self { guard: guard.clone(), rules, admin, known: BTreeSet::new(), last: None })
     }
 
     /// Creates a topic before its first record, if there is a rule for it. Returns whether the topic is new to this task.
@@ -99,8 +108,12 @@ impl Topics {
         if self.known.contains(topic) {
             return Ok(false);
         }
-        if let (Some(admin), Some(rule)) = (&self.admin, self.rules.rule(topic)?) {
-            create(admin, topic, rule).await?;
+        self.guard.require(web::Operation::Write.on_topic(&**topic))?;
+        if let Some(admin) = &self.admin {
+            self.guard.require_topic(admin, topic).await.map_err(of_record)?;
+            if let Some(rule) = self.rules.rule(topic)? {
+                create(admin, topic, rule).await?;
+            }
         }
         self.known.insert(topic.clone());
         Ok(true)
@@ -120,6 +133,16 @@ async fn create(admin: &Admin, topic: &str, rule: &Rule) -> Result<()> {
     };
     let created = create_unless_exists(admin, &new).await;
     created.map(drop).map_err(|error| Error::new(format!("cannot create the topic {topic}")).because(error))
+}
+
+/// Returns the next step after a failure to create a topic, which is `otherwise` unless a right is missing.
+pub(crate) fn creation_advice<'a>(error: &client::Error, otherwise: &'a str) -> &'a str {
+    match error.code() {
+        Some(client::ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+            "allow the worker's user `create,read,write,describe-configs` on it"
+        }
+        _ => otherwise,
+    }
 }
 
 /// Creates a topic. Returns `false` if it exists, for example because another task was faster.

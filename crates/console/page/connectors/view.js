@@ -5,7 +5,7 @@ import { setup, url } from "../api.js";
 import { address, go } from "../router.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
-import { field, select, textArea } from "../ui/form.js";
+import { field, input, select, textArea } from "../ui/form.js";
 import { count, words } from "../ui/format.js";
 import { action, callout, card, emptyState, figures, link, notConnected, page, stateBadge } from "../ui/layout.js";
 import { live } from "../ui/live.js";
@@ -14,6 +14,7 @@ import { allConnectors, pluginName, stateOf } from "./connect.js";
 import { connectorView } from "./connector.js";
 import { connectorForm } from "./form.js";
 import { settingsOf } from "./pasted.js";
+import { describePlugin } from "./plugins.js";
 
 /** @type {Column<Connector>[]} */
 const COLUMNS = [
@@ -21,6 +22,7 @@ const COLUMNS = [
   { title: "State", value: ({ status }) => stateOf(status), cell: ({ status }) => stateBadge(stateOf(status)) },
   { title: "Type", value: ({ status }) => words(status.type), kind: "minor" },
   { title: "Plugin", value: ({ config }) => pluginName(config["connector.class"]), kind: "minor" },
+  { title: "Owner", value: ({ status }) => status.owner ?? "", kind: "minor" },
   {
     title: "Running tasks",
     cell: ({ status: { tasks } }) => `${tasks.filter(({ state }) => state === "RUNNING").length} of ${tasks.length}`,
@@ -35,8 +37,9 @@ export function view(visit) {
   if (visit.names.length === 2) return connectorView(visit);
   if (visit.names.length === 1) return newConnectorView(visit);
   /** @type {Column<Connector>[]} */
-  const columns =
-    setup.connect.length > 1 ? [...COLUMNS, { title: "Cluster", value: ({ cluster }) => cluster }] : COLUMNS;
+  const columns = [...COLUMNS];
+  if (setup.user !== null) columns.push({ title: "Owner", value: ({ status }) => status.owner ?? null, kind: "minor" });
+  if (setup.connect.length > 1) columns.push({ title: "Cluster", value: ({ cluster }) => cluster });
   const empty = emptyState(
     "connector",
     "No connectors yet",
@@ -47,11 +50,12 @@ export function view(visit) {
   const draw = (/** @type {{ connectors: Connector[], problems: string[] }} */ { connectors, problems }) => {
     const within = (/** @type {string[]} */ ...states) =>
       connectors.filter(({ status }) => states.includes(stateOf(status))).length;
+    const stuck = connectors.length - within("RUNNING", "PAUSED", "STOPPED");
     numbers.update([
       ["Connectors", count(connectors.length)],
       ["Running", count(within("RUNNING"))],
       ["Paused or stopped", count(within("PAUSED", "STOPPED"))],
-      ["Failed", count(within("FAILED")), within("FAILED") > 0 && "bad"],
+      ["Failed or stuck", count(stuck), stuck > 0 && "bad"],
     ]);
     fill(
       notices,
@@ -100,6 +104,7 @@ function newConnectorView({ names: [cluster], query, signal }) {
     return page(
       [`New ${pluginName(chosen)} connector`, ["Connectors", "connectors"]],
       back,
+      h("p", { class: "quiet" }, describePlugin(chosen)),
       connectorForm(cluster, config, true, signal),
     );
   }
@@ -109,10 +114,18 @@ function newConnectorView({ names: [cluster], query, signal }) {
       "a",
       { class: "plugin", href: address(["connectors", cluster], { plugin: plugin.class }) },
       h("strong", {}, pluginName(plugin.class)),
+      h("span", {}, describePlugin(plugin.class)),
       h("small", {}, plugin.class.replace(/\.?[^.]*$/, "")),
     );
+  /** @type {Plugin[]} */
+  let known = [];
+  /** @type {HTMLInputElement} */
+  const filter = input({ type: "search", placeholder: "PostgreSQL, S3, CSV", oninput: () => draw(known) });
   const draw = (/** @type {Plugin[]} */ plugins) => {
-    const sorted = plugins.toSorted((a, b) => pluginName(a.class).localeCompare(pluginName(b.class)));
+    known = plugins;
+    const sorted = plugins
+      .filter((it) => `${it.class} ${describePlugin(it.class)}`.toLowerCase().includes(filter.value.toLowerCase()))
+      .sort((a, b) => pluginName(a.class).localeCompare(pluginName(b.class)));
     fill(sources, sorted.filter(({ type }) => type === "source").map(tile));
     fill(sinks, sorted.filter(({ type }) => type === "sink").map(tile));
   };
@@ -132,6 +145,7 @@ function newConnectorView({ names: [cluster], query, signal }) {
       url`connect/${cluster}/connector-plugins`,
       draw,
       [
+        field("Find a plugin", filter),
         card("Sources write to topics", [], h("div", { class: "card-body" }, sources)),
         card("Sinks read from topics", [], h("div", { class: "card-body" }, sinks)),
       ],

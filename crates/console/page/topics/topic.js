@@ -1,17 +1,18 @@
 /** One topic: its records, partitions, groups and settings. */
 /** @import { KafkaRecord, Partition, Topic, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
-import { url } from "../api.js";
+import { setup, url } from "../api.js";
 import { groupColumns } from "../groups/columns.js";
 import { recordBrowser } from "../records/browser.js";
+import { importRecords } from "../records/import.js";
 import { produceRecord } from "../records/produce.js";
 import { address } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
 import { h } from "../ui/dom.js";
-import { bytes, count, rate } from "../ui/format.js";
+import { bytes, count, rate, recordCount } from "../ui/format.js";
 import { action, badge, card, emptyState, figures, link, page, tabs } from "../ui/layout.js";
 import { live } from "../ui/live.js";
-import { Table, numberColumn } from "../ui/table.js";
+import { Table } from "../ui/table.js";
 import { addPartitions, deleteTopic, emptyTopic } from "./actions.js";
 import { configsView } from "./configs.js";
 
@@ -36,7 +37,7 @@ const partitionColumns = (topic) => [
   },
   { title: "Log start offset", value: ({ start }) => start, kind: "number minor" },
   { title: "Log end offset", value: ({ end }) => end, kind: "number minor" },
-  numberColumn("Records", ({ records }) => records),
+  { title: "Records", kind: "number", value: (row) => row.records, cell: (row) => recordCount(row.records, [row]) },
 ];
 
 /** @param {Visit} visit */
@@ -56,9 +57,10 @@ export function topicView(visit) {
   const draw = (/** @type {Topic} */ topic) => {
     latest = topic;
     const { partitions, groups } = topic;
+    const total = partitions.reduce((sum, { records }) => sum + (records ?? 0), 0);
     const isKnown = partitions.every(({ records }) => records !== null);
     numbers.update([
-      ["Records", count(isKnown ? partitions.reduce((sum, { records }) => sum + (records ?? 0), 0) : null)],
+      ["Records", recordCount(isKnown ? total : null, partitions)],
       ["Written", rate(topic.rate)],
       ["Size on disk", bytes(topic.size)],
       ["Partitions", count(partitions.length)],
@@ -69,6 +71,10 @@ export function topicView(visit) {
   };
   const actions = [
     h("a", { class: "button", href: address(["flow"], { q: name }) }, "Show in flow"),
+    setup.hasSql &&
+      !setup.refusesUnmasked &&
+      h("a", { class: "button", href: address(["sql"], { topic: name }) }, "Query"),
+    action("Import", () => latest && importRecords(latest)),
     action("Empty", () => emptyTopic(name), { class: "danger" }),
     action("Delete", () => latest && deleteTopic(latest), { class: "danger" }),
     action("Produce record", () => produceRecord(name, undefined, tab.firstRecord?.()), {

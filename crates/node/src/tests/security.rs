@@ -2,9 +2,12 @@
 //!
 //! With `MAINSTEM_TEST_BOOTSTRAP`, the cluster is the one at that address, such as Apache Kafka. It must have the settings of
 //! [`BROKER`], and no data.
+mod audit;
 mod connect;
+mod groups;
 mod registry;
 mod sql;
+mod teams;
 
 use crate::{Node, broker};
 use base64::{
@@ -35,7 +38,8 @@ sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256
 sasl.mechanism.inter.broker.protocol=PLAIN
 security.inter.broker.protocol=SASL_PLAINTEXT
 listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
-  username="admin" password="secret" user_admin="secret" user_nobody="secret" user_reader="secret";
+  username="admin" password="secret" user_admin="secret" user_nobody="secret" user_reader="secret" \
+  user_north="secret" user_south="secret" user_viewer="secret";
 listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:admin;User:ANONYMOUS
@@ -64,6 +68,10 @@ fn key(number: u8) -> Ed25519KeyPair {
 fn jwt(subject: &str, signer: u8, lifetime_seconds: i64) -> String {
     let expiry = testkit::now_ms() / 1000 + lifetime_seconds;
     let claims = json!({"iss": "issuer", "aud": "kafka", "sub": subject, "exp": expiry});
+    signed_jwt(claims, signer)
+}
+
+fn signed_jwt(claims: Value, signer: u8) -> String {
     let signed = [json!({"alg": "EdDSA", "kid": "1"}), claims]
         .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
         .join(".");
@@ -101,6 +109,7 @@ impl Fixture {
                 let own = format!(
                     "listeners=SASL_PLAINTEXT://127.0.0.1:0\nlog.dirs={path}/data\nmainstem.admin.listener=127.0.0.1:0\n\
                      mainstem.http.authentication=cluster\nmainstem.http.ssl.keystore.location={path}/key.pem\n\
+                     mainstem.audit.topic.enable=true\nmainstem.audit.topic.writers=User:admin\n\
                      sasl.oauthbearer.jwks.endpoint.url=file://{path}/keys.json\n{BROKER}{OAUTHBEARER}"
                 );
                 let config = ServerConfig::from_properties(config::parse_properties(&own).unwrap()).unwrap();
@@ -216,7 +225,7 @@ impl Fixture {
         let wrong = format!("Bearer {}:wrong", token.id);
         let jwts = [
             (jwt("scram", 1, 3600), 200),
-            (jwt("nobody", 1, 3600), 403),
+            (jwt("bearer", 1, 3600), 403),
             (jwt("scram", 2, 3600), 401),
             (jwt("scram", 1, -3600), 401),
         ];
@@ -255,9 +264,13 @@ fn client_settings(bootstrap: &str, user: &str) -> String {
 }
 
 async fn admin_of(bootstrap: &str, user: &str) -> Admin {
+    Admin::new(&cluster_of(bootstrap, user).await)
+}
+
+async fn cluster_of(bootstrap: &str, user: &str) -> Cluster {
     let mut config = client::Config::new(Vec::new());
     client::Properties::parse(&client_settings(bootstrap, user)).unwrap().apply(&mut config).unwrap();
-    Admin::new(&Cluster::connect(config).await.unwrap())
+    Cluster::connect(config).await.unwrap()
 }
 
 async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
@@ -274,6 +287,7 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
     let connect = Box::pin(connect::check(&mut fixture)).await;
     let mut servers = vec![connect, Box::pin(sql::check(&mut fixture, connect)).await];
     servers.push(Box::pin(registry::check(&mut fixture)).await);
+    Box::pin(teams::check(&mut fixture, servers[2], servers[1])).await;
     if let Some(port) = fixture.admin_port {
         for (call, expected) in [("GET /livez", 200), ("GET /unknown", 401)] {
             assert_eq!(fixture.status(port, "", call).await, expected, "{call}");
@@ -281,9 +295,18 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
         assert_ne!(fixture.status(port, "", "GET /readyz").await, 401);
         servers.push(port);
     }
+    let denials = |fixture: &Fixture| {
+        fixture
+            .audit_lines("event=denial principal=\"User:bearer\"")
+            .iter()
+            .filter(|line| line.contains("/metrics"))
+            .count()
+    };
     fixture.check_logins(&servers).await;
     if fixture.admin_port.is_some() {
-        assert_eq!(fixture.audit_lines("event=denial principal=\"Subject:nobody\"").len(), servers.len());
+        Box::pin(audit::check(&mut fixture, servers[2])).await;
+        assert_eq!(denials(&fixture), servers.len());
+        Box::pin(groups::check(&mut fixture)).await;
     }
     fixture.node.stop().await.unwrap();
 }

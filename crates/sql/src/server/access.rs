@@ -2,21 +2,21 @@
 //!
 //! Statements run with the server's own Kafka user. So each is checked after it is planned, when its topics are known, and before
 //! anything is read or changed.
-use super::{Failure, FailureKind, Server, rights};
+use super::{Failure, FailureKind, Server, owner::STOPPED, rights};
 use crate::{
-    engine::{Response, client_config, find_setting},
-    text::SourceNames,
+    engine::{Outcome, Response, client_config, find_setting},
+    text::{SourceNames, Statement},
 };
 use axum::{extract::FromRequestParts, http::request::Parts};
 use config::policy::Refusals;
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
-use web::{Authenticator, ClusterUsers, Denial, Dialect, Operation, Right, Security, SecuritySettings};
+use web::{Denial, Dialect, Operation, Right, Security, SecuritySettings};
 
 /// Returns the TLS and the login of the REST API, from the settings of a server's file. It reads the files that they name.
 pub fn open_security(settings: &BTreeMap<String, String>) -> Result<Security, Refusals> {
     let client::Config { bootstrap, tls, sasl, .. } = client_config(settings)?;
-    let users = sasl.map(|sasl| Box::new(ClusterUsers::new(bootstrap, tls, &sasl)) as Box<dyn Authenticator>);
-    let opened = SecuritySettings::read(Dialect::Ksql, settings).and_then(|read| read.open(users));
+    let read = SecuritySettings::read(Dialect::Ksql, settings);
+    let opened = read.and_then(|read| read.open_with_cluster(&bootstrap, tls.as_ref(), sasl.as_ref()));
     opened.map_err(|refusal| Refusals(vec![refusal]))
 }
 
@@ -65,6 +65,21 @@ impl Server {
         Ok(self.1.require(&rights).await?)
     }
 
+    pub(super) async fn require_outcome(
+        &self,
+        statement: &Statement,
+        outcome: &Outcome,
+    ) -> Result<(), Failure> {
+        let engine = self.engine();
+        let mut needed = rights::of_outcome(&engine, statement, outcome);
+        needed.extend(rights::of_protection(&engine, statement, outcome, self.1.principal().as_deref()));
+        self.require(needed).await
+    }
+
+    pub(super) async fn is_administrator(&self) -> Result<bool, Failure> {
+        Ok(self.1.has(&[Operation::Alter.on_cluster()]).await? == [true])
+    }
+
     /// Checks that the caller may insert rows into a stream or table.
     pub(crate) async fn require_insert(&self, target: &str) -> Result<(), Failure> {
         self.require(Vec::from_iter(rights::on_source(&self.engine(), Operation::Write, target))).await
@@ -104,6 +119,16 @@ impl Server {
         let mut visible =
             items.iter().map(|rights| granted.by_ref().take(rights.len()).filter(|has| !has).count() == 0);
         rights::retain_items(response, || visible.next() == Some(true));
+        Ok(())
+    }
+
+    /// The error of a query can quote a record, so only those see it who may read its sources.
+    pub(super) async fn hide_errors(&self, response: &mut Response) -> Result<(), Failure> {
+        for (id, error) in response.query_errors() {
+            if !error.starts_with(STOPPED) && !self.may_read_stores(id).await? {
+                "[hidden]; the reason needs Read on the sources of the query".clone_into(error);
+            }
+        }
         Ok(())
     }
 

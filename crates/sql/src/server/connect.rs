@@ -162,6 +162,24 @@ impl Worker {
     }
 }
 
+/// Hides the errors and warnings in the status of a connector, which can quote records.
+pub(super) fn hide_traces(status: &mut Value) {
+    const HIDDEN: &str = "[hidden]; ask Connect for the reason";
+    match status {
+        Value::Array(tasks) => tasks.iter_mut().for_each(hide_traces),
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                match name.as_str() {
+                    "trace" | "waits_for" if value.is_string() => *value = HIDDEN.into(),
+                    "warnings" => value.as_array_mut().into_iter().for_each(|all| all.fill(HIDDEN.into())),
+                    _ => hide_traces(value),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
 fn class_of(info: &Value) -> Option<String> {
     info["config"]["connector.class"].as_str().map(str::to_owned)
 }
@@ -213,6 +231,13 @@ mod tests {
         assert!(uses_port(&[of_http]));
         assert!(!uses_port(&[of_http, "ksql.connect.ssl.truststore.location"]));
         assert!(!uses_port(&["ssl.truststore.location"]));
+    }
+
+    #[test]
+    fn a_status_loses_all_that_can_quote_a_record() {
+        let mut status = json!({ "tasks": [{ "state": "FAILED", "trace": "pay", "waits_for": "pay", "warnings": ["pay"] }] });
+        hide_traces(&mut status);
+        assert!(status["tasks"][0]["state"] == "FAILED" && !status.to_string().contains("pay"), "{status}");
     }
 
     #[tokio::test]

@@ -1,13 +1,22 @@
 //! The sender of a request, as its handler sees it.
 
-use super::{Credentials, Login, LoginError, Operation, Origin, Right, Session, excerpt};
+use super::{
+    Account, Credentials, Login, LoginError, Operation, Origin, Owner, Right, Session, excerpt,
+    login::TIMEOUT, renewals::SharedCredentials,
+};
 use axum::{
     extract::FromRequestParts,
     http::{StatusCode, request::Parts},
 };
 use base::CollectOrdered;
 use parking_lot::Mutex;
-use std::{collections::BTreeSet, convert::Infallible, fmt, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    convert::Infallible,
+    fmt,
+    net::IpAddr,
+    sync::{Arc, OnceLock},
+};
 use telemetry::audit::{self, Actor};
 
 /// How many checks of an open stream in a row may find the authenticator unavailable.
@@ -23,6 +32,7 @@ struct Request {
     credentials: Option<Credentials>,
     /// The session that has given the credentials, and renews them.
     session: Option<Arc<dyn Session>>,
+    proof: Proof,
     origin: Origin,
     /// The method and the path.
     call: String,
@@ -32,6 +42,14 @@ struct Request {
     changes: Mutex<Changes>,
 }
 
+/// What is known once the credentials have been checked.
+#[derive(Default)]
+struct Proof {
+    account: OnceLock<Arc<dyn Account>>,
+    /// The newest credentials of a stream with an id.
+    renewed: OnceLock<SharedCredentials>,
+}
+
 /// What the audit log needs to know of a request.
 #[derive(Default)]
 struct Changes {
@@ -39,6 +57,8 @@ struct Changes {
     latest: BTreeSet<Right>,
     /// Whether the handler has written a line.
     are_audited: bool,
+    /// What the whole request changes, if the handler has said so.
+    detail: Option<String>,
 }
 
 /// Why a caller is refused.
@@ -99,7 +119,17 @@ impl Caller {
 
     pub(crate) fn new(login: Login, credentials: Option<Credentials>, origin: Origin, call: String) -> Self {
         let (session, required, denial, changes) = Default::default();
-        Self(Some(Arc::new(Request { login, credentials, session, origin, call, required, denial, changes })))
+        Self(Some(Arc::new(Request {
+            login,
+            credentials,
+            session,
+            proof: Proof::default(),
+            origin,
+            call,
+            required,
+            denial,
+            changes,
+        })))
     }
 
     /// Returns the caller with the present credentials of a session.
@@ -111,7 +141,17 @@ impl Caller {
     ) -> Result<Self, Denial> {
         let credentials = Some(session.credentials().await.map_err(Denial::of_session)?);
         let (session, (required, denial, changes)) = (Some(session), Default::default());
-        let request = Request { login, credentials, session, origin, call, required, denial, changes };
+        let request = Request {
+            login,
+            credentials,
+            session,
+            proof: Proof::default(),
+            origin,
+            call,
+            required,
+            denial,
+            changes,
+        };
         Ok(Self(Some(Arc::new(request))))
     }
 
@@ -123,6 +163,33 @@ impl Caller {
     /// Returns the credentials, for a request that is passed on to another server.
     pub fn credentials(&self) -> Option<&Credentials> {
         self.0.as_ref()?.credentials.as_ref()
+    }
+
+    /// Returns the principal, such as `User:alice`, once the login has been checked.
+    pub fn principal(&self) -> Option<String> {
+        self.0
+            .as_ref()
+            .filter(|request| request.proof.account.get().is_some())
+            .map(|request| request.audit_name())
+    }
+
+    /// Returns the owner for work that outlives this request. `None` if no ACLs limit the caller: without a login, or with users from a file.
+    pub async fn owner(&self) -> Result<Option<Owner>, Denial> {
+        let Some(request) = &self.0 else { return Ok(None) };
+        self.has(&[]).await?;
+        let account = request.proof.account.get().expect("the login has just been checked");
+        let late = |_| Err(LoginError::Unavailable(format!("the ACLs were not read within {TIMEOUT:?}")));
+        let owner = tokio::time::timeout(TIMEOUT, account.owner()).await.unwrap_or_else(late);
+        request.note(owner.map_err(Denial::from))
+    }
+
+    /// Shares the credentials with this user's other requests of the same stream, if the login has been checked.
+    pub(crate) fn join_stream(&self, id: &str) {
+        if let (Some(request), Some(principal), Some(credentials)) =
+            (&self.0, self.principal(), self.credentials())
+        {
+            request.proof.renewed.get_or_init(|| request.login.renew(principal, id, credentials));
+        }
     }
 
     /// Checks that the caller has logged in and has all these rights.
@@ -144,7 +211,30 @@ impl Caller {
     pub fn audit_step(&self, is_change: bool, detail: impl FnOnce() -> String) {
         let Some(request) = &self.0 else { return };
         let mut changes = request.changes.lock();
-        changes.are_audited |= request.audit_change(&std::mem::take(&mut changes.latest), is_change, detail);
+        let resource = changed_resource(&std::mem::take(&mut changes.latest), is_change);
+        if let Some(resource) = resource {
+            changes.are_audited = true;
+            request.audit_change(&resource, &detail(), true);
+        }
+    }
+
+    /// Gives the request a line in the audit log unless it fails, whatever rights it requires. `detail` must have no secret.
+    pub fn describe_change(&self, detail: String) {
+        if let Some(request) = &self.0 {
+            request.changes.lock().detail = Some(detail);
+        }
+    }
+
+    /// Tells the audit log that this request has ended a session of `principal`.
+    pub fn audit_logout(&self, principal: &str) {
+        if let Some(request) = &self.0 {
+            audit::logout(request.actor(principal));
+        }
+    }
+
+    /// Returns the address of the client, also behind trusted proxies. `None` on a port without a login.
+    pub fn address(&self) -> Option<IpAddr> {
+        self.0.as_ref().map(|request| request.origin.address)
     }
 
     /// Returns for each right whether the caller has it, so that a list can leave out what the caller may not see.
@@ -168,16 +258,23 @@ impl Caller {
         self.0.as_ref()?.denial.lock().clone()
     }
 
-    /// Tells the audit log that the request has succeeded.
-    pub(crate) fn audit_success(&self) {
-        if let Some(request) = self.0.as_ref().filter(|request| !request.changes.lock().are_audited) {
-            request.audit_change(&request.required.lock(), false, String::new);
+    /// Tells the audit log that the request has succeeded, or may have.
+    pub(crate) fn audit_end(&self, is_certain: bool) {
+        let Some(request) = &self.0 else { return };
+        let Changes { latest, are_audited, detail } = std::mem::take(&mut *request.changes.lock());
+        let resource = match (are_audited, is_certain) {
+            (false, _) => changed_resource(&request.required.lock(), false),
+            (true, false) => changed_resource(&latest, false),
+            (true, true) => None,
+        };
+        if resource.is_some() || detail.is_some() {
+            request.audit_change(&resource.unwrap_or_default(), &detail.unwrap_or_default(), is_certain);
         }
     }
 
-    pub(crate) fn audit_denial(&self, denial: &Denial) {
+    pub(crate) fn audit_denial(&self, resource: &str) {
         if let Some(request) = &self.0 {
-            audit::denial(request.actor(&request.audit_name()), &excerpt(&request.call), denial.cause());
+            audit::denial(request.actor(&request.audit_name()), &excerpt(&request.call), resource);
         }
     }
 
@@ -205,39 +302,25 @@ impl Request {
         };
         let renewed = match &self.session {
             Some(session) => Some(session.credentials().await.map_err(Denial::of_session)?),
-            None => None,
+            None => self.proof.renewed.get().map(|newest| newest.lock().clone()),
         };
         let credentials = renewed.as_ref().unwrap_or(credentials);
         let resources = rights.iter().map(|right| right.resource.clone()).collect_set();
-        let found = Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
+        let (account, found) = Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
+        self.proof.account.get_or_init(|| account);
         let has = |right: &Right| found.get(&right.resource).is_some_and(|all| all.contains(right.operation));
         Ok(rights.iter().map(has).collect())
     }
 
-    /// Writes a line if this `is_change` or one of the rights allows a change, and returns whether it has.
-    fn audit_change(
-        &self,
-        rights: &BTreeSet<Right>,
-        is_change: bool,
-        detail: impl FnOnce() -> String,
-    ) -> bool {
-        let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
-        let changing = rights.iter().filter(|right| is_change || !reads.contains(&right.operation));
-        let changing: Vec<_> = changing.map(Right::to_string).collect();
-        if !changing.is_empty() {
-            audit::detailed_change(
-                self.actor(&self.audit_name()),
-                &self.call,
-                &changing.join(", "),
-                &detail(),
-                true,
-            );
-        }
-        !changing.is_empty()
+    fn audit_change(&self, resource: &str, detail: &str, is_certain: bool) {
+        audit::detailed_change(self.actor(&self.audit_name()), &self.call, resource, detail, is_certain);
     }
 
     fn audit_name(&self) -> String {
-        self.credentials.as_ref().map(Credentials::audit_names).unwrap_or_default().0
+        match self.proof.account.get().and_then(|account| account.principal()) {
+            Some(principal) => principal.to_owned(),
+            None => self.credentials.as_ref().map(Credentials::audit_names).unwrap_or_default().0,
+        }
     }
 
     fn actor<'a>(&self, principal: &'a str) -> Actor<'a> {
@@ -247,6 +330,14 @@ impl Request {
     fn note<T>(&self, result: Result<T, Denial>) -> Result<T, Denial> {
         result.inspect_err(|denial| *self.denial.lock() = Some(denial.clone()))
     }
+}
+
+/// Lists the rights that allow a change, or all of them if the step `is_change`.
+fn changed_resource(rights: &BTreeSet<Right>, is_change: bool) -> Option<String> {
+    let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
+    let changing = rights.iter().filter(|right| is_change || !reads.contains(&right.operation));
+    let changing: Vec<_> = changing.map(Right::to_string).collect();
+    (!changing.is_empty()).then(|| changing.join(", "))
 }
 
 impl fmt::Display for Caller {
