@@ -1,9 +1,11 @@
-//! Makes a release for Linux smaller, if the linker can merge identical functions. Generic code has many of them.
+//! Makes a release for Linux smaller, with those options of the linker that work on this machine.
 
 use std::{env, fs, io, path::PathBuf, process::Command};
 
-/// LLD, which rustup's Rust uses on x86-64, has this option. GNU's linker refuses it.
+/// Generic code has many identical functions. LLD, which rustup's Rust uses on x86-64, merges them. GNU's linker refuses the option.
 const FOLD_IDENTICAL_CODE: &str = "-Wl,--icf=all";
+/// A relocation takes a few bits instead of 24 bytes. The program then starts only with glibc 2.36 or later.
+const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -11,12 +13,14 @@ fn main() {
     if variable("PROFILE") != "release" || target != variable("HOST") || !target.ends_with("linux-gnu") {
         return;
     }
-    if is_supported(FOLD_IDENTICAL_CODE).unwrap_or(false) {
-        println!("cargo::rustc-link-arg-bins={FOLD_IDENTICAL_CODE}");
+    for option in [FOLD_IDENTICAL_CODE, PACK_RELOCATIONS] {
+        if is_supported(option).unwrap_or(false) {
+            println!("cargo::rustc-link-arg-bins={option}");
+        }
     }
 }
 
-/// Links an empty program with the option and the user's own flags.
+/// Links an empty program with the option and the user's own flags, and runs it.
 fn is_supported(option: &str) -> io::Result<bool> {
     let program = PathBuf::from(variable("OUT_DIR")).join("probe");
     let source = program.with_extension("rs");
@@ -25,7 +29,7 @@ fn is_supported(option: &str) -> io::Result<bool> {
     rustc.arg(source).arg("-o").arg(&program).arg(format!("-Clink-arg={option}"));
     rustc.args(variable("CARGO_ENCODED_RUSTFLAGS").split_terminator('\x1f'));
     rustc.args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")));
-    Ok(rustc.output()?.status.success())
+    Ok(rustc.output()?.status.success() && Command::new(program).output()?.status.success())
 }
 
 fn variable(name: &str) -> String {
