@@ -38,9 +38,30 @@ pub(crate) struct OutputArguments {
     pub(crate) format: Format,
 }
 
+// The output of a command whose table has further columns for people. A script may count the columns of a piped table.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct WideArguments {
+    /// Also in a pipe, show the further columns that a terminal gets: sizes, counts, lags or owners. JSON and YAML always have them.
+    #[arg(long)]
+    wide: bool,
+}
+
+impl WideArguments {
+    /// Whether the values of wide columns are shown.
+    pub(crate) fn is_wide(self, format: Format) -> bool {
+        match format {
+            Format::Table => self.wide || io::stdout().is_terminal(),
+            Format::Name => false,
+            Format::Json | Format::Yaml | Format::Ndjson => true,
+        }
+    }
+}
+
 /// One item of a list.
 pub(crate) trait Row: Serialize + 'static {
     const COLUMNS: &'static [Column<Self>];
+    /// The columns behind those in a wide table.
+    const WIDE_COLUMNS: &'static [Column<Self>] = &[];
 
     /// What `-o name` prints.
     fn name(&self) -> String;
@@ -87,9 +108,18 @@ pub(crate) struct Grid {
 
 impl Grid {
     pub(crate) fn of<'a, T: Row>(rows: impl IntoIterator<Item = &'a T>) -> Self {
-        let cells = |row: &T| T::COLUMNS.iter().map(|column| (column.cell)(row)).collect();
+        Self::with_columns(rows, &[])
+    }
+
+    pub(crate) fn wide<T: Row>(rows: &[T]) -> Self {
+        Self::with_columns(rows, T::WIDE_COLUMNS)
+    }
+
+    fn with_columns<'a, T: Row>(rows: impl IntoIterator<Item = &'a T>, more: &[Column<T>]) -> Self {
+        let columns = T::COLUMNS.iter().chain(more);
+        let cells = |row: &T| columns.clone().map(|column| (column.cell)(row)).collect();
         Self {
-            headings: T::COLUMNS.iter().map(|column| (column.heading, column.alignment)).collect(),
+            headings: columns.clone().map(|column| (column.heading, column.alignment)).collect(),
             rows: rows.into_iter().map(cells).collect(),
         }
     }
@@ -123,6 +153,13 @@ fn bold(text: &str) -> String {
 
 pub(crate) fn list<T: Row>(format: Format, rows: &[T]) -> Result<(), Failure> {
     print(&render_list(format, rows, is_colourful(&io::stdout()))?)
+}
+
+pub(crate) fn wide_list<T: Row>(format: Format, rows: &[T], wide: WideArguments) -> Result<(), Failure> {
+    if format == Format::Table && wide.is_wide(format) {
+        return print(&(Grid::wide(rows).draw(is_colourful(&io::stdout())) + "\n"));
+    }
+    list(format, rows)
 }
 
 fn render_list<T: Row>(format: Format, rows: &[T], colour: bool) -> Result<String, Failure> {

@@ -102,6 +102,8 @@ pub(crate) struct WorkerArguments {
 #[derive(Debug, Args)]
 pub(crate) struct List {
     #[command(flatten)]
+    wide: output::WideArguments,
+    #[command(flatten)]
     output: OutputArguments,
     #[command(flatten)]
     worker: WorkerArguments,
@@ -191,7 +193,9 @@ pub(crate) struct Preview {
 pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Run(arguments) => run::run(arguments),
-        Command::List(List { output, worker }) => output::list(output.format, &all(&Api::new(worker)?)?),
+        Command::List(List { wide, output, worker }) => {
+            output::wide_list(output.format, &all(&Api::new(worker)?)?, wide)
+        }
         Command::Create(arguments) => create(arguments),
         Command::Status(Status { names, output, worker }) => {
             let api = Api::new(worker)?;
@@ -306,8 +310,8 @@ impl Row for ConnectorRow {
             let running = c.tasks.iter().filter(|task| task["state"] == "RUNNING").count();
             format!("{running}/{}", c.tasks.len())
         }),
-        Column::text("OWNER", |c| or_dash(c.owner.as_ref())),
     ];
+    const WIDE_COLUMNS: &'static [Column<Self>] = &[Column::text("OWNER", |c| or_dash(c.owner.as_ref()))];
 
     fn name(&self) -> String {
         self.name.clone()

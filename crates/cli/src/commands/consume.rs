@@ -53,7 +53,7 @@ use terminal::{ForPeople, Interrupt};
 /// Keys and values with a schema in a schema registry are shown as JSON. With --raw, -D or --format they keep their bytes.
 /// `--output json` has both, so `mainstem produce --json` makes an exact copy.
 ///
-/// Of Connect's JSON with a schema, a terminal and a table show the payload. A pipe or a file gets it with --payload.
+/// Of Connect's JSON with a schema, a terminal shows the payload. A pipe or a file gets it with --payload.
 #[derive(Debug, Args)]
 #[command(
     before_help = "Examples:
@@ -251,8 +251,9 @@ impl Arguments {
             is_redirected.then_some("records with a schema are written as JSON; --raw writes their bytes");
         let settings = Settings::new(self.registry.as_deref(), &self.cluster)?;
         let mut decoder = Decoder::new(settings, cluster.config().clone(), wanted, hint);
-        // Programs behind a pipe, such as `jq` or `produce`, expect the envelope.
-        decoder.unwraps = self.payload || !is_plain || io::stdout().is_terminal();
+        // Programs behind a pipe, such as `jq` or `produce`, expect the envelope. JSON has both.
+        decoder.unwraps =
+            self.payload || matches!(self.renderer(), Renderer::Json) || io::stdout().is_terminal();
         Ok(Some(decoder))
     }
 

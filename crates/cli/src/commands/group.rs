@@ -7,7 +7,7 @@ use crate::{
     cluster::{self, ClusterArguments},
     completion,
     failure::{Exit, Failure},
-    output::{self, Column, Document, Format, Grid, OutputArguments, Row, Section, or_dash},
+    output::{self, Column, Document, Grid, OutputArguments, Row, Section, WideArguments, or_dash},
 };
 use base::CollectOrdered;
 use clap::{Args, Subcommand};
@@ -34,6 +34,7 @@ use terminal::counted;
 
 /// After this time, a list is shown without lags.
 const LAGS_TIMEOUT: Duration = Duration::from_secs(10);
+const GROUPS_AT_ONCE: usize = 64;
 /// Maximum time to fetch the records whose age is the time lag.
 const TIME_LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -97,6 +98,8 @@ pub(crate) struct List {
     /// Only groups in this state, such as stable or empty. Repeatable.
     #[arg(long = "state", value_name = "STATE", value_parser = |text: &str| GroupState::from_str(text))]
     states: Vec<GroupState>,
+    #[command(flatten)]
+    wide: WideArguments,
     #[command(flatten)]
     output: OutputArguments,
     #[command(flatten)]
@@ -173,10 +176,10 @@ impl Row for GroupRow {
         Column::text("TYPE", |g| or_dash(g.group_type)),
         Column::text("PROTOCOL", |g| or_dash(Some(&g.protocol).filter(|name| !name.is_empty()))),
         Column::text("STATE", |g| or_dash(g.state)),
-        Column::number("LAG", |g| {
-            or_dash(g.lag.map(|records| Count { records, is_exact: !g.lag_estimated }))
-        }),
     ];
+    const WIDE_COLUMNS: &'static [Column<Self>] = &[Column::number("LAG", |g| {
+        or_dash(g.lag.map(|records| Count { records, is_exact: !g.lag_estimated }))
+    })];
 
     fn name(&self) -> String {
         self.group.clone()
@@ -325,10 +328,11 @@ fn total_lag(partitions: &[Partition]) -> String {
     let known = if lags.is_empty() {
         "unknown".to_owned()
     } else {
-        lags.iter().map(|lag| lag.max(&0)).sum::<i64>().to_string()
+        lags.into_iter().fold(0, groups::add_lags).to_string()
     };
-    let known =
-        if partitions.iter().any(|partition| partition.lag_estimated) { format!("~{known}") } else { known };
+    // A script expects a number.
+    let is_marked = partitions.iter().any(|partition| partition.lag_estimated) && output::width().is_some();
+    let known = if is_marked { format!("~{known}") } else { known };
     match partitions.iter().filter(|partition| partition.current_offset.is_none()).count() {
         all if all == partitions.len() => format!("{known} (no committed offset)"),
         0 => known,
@@ -397,12 +401,12 @@ async fn list(arguments: List) -> Result<(), Failure> {
                 || group.state.is_some_and(|state| arguments.states.contains(&state)))
     };
     let groups: Vec<_> = listed.into_iter().filter(is_wanted).collect();
-    let mut lags = match arguments.output.format {
-        Format::Name => Vec::new(),
-        _ => tokio::time::timeout(LAGS_TIMEOUT, Box::pin(total_lags(&admin, &groups)))
+    let mut lags = Vec::new();
+    if arguments.wide.is_wide(arguments.output.format) {
+        lags = tokio::time::timeout(LAGS_TIMEOUT, Box::pin(total_lags(&admin, &groups)))
             .await
-            .unwrap_or_default(),
-    };
+            .unwrap_or_default();
+    }
     lags.resize(groups.len(), None);
     let rows: Vec<GroupRow> = groups
         .into_iter()
@@ -416,21 +420,31 @@ async fn list(arguments: List) -> Result<(), Failure> {
             lag_estimated: lag.is_some_and(|lag| !lag.is_exact),
         })
         .collect();
-    output::list(arguments.output.format, &rows)
+    output::wide_list(arguments.output.format, &rows, arguments.wide)
 }
 
 /// Returns the lag of each group. It is unknown if that of one partition is.
 async fn total_lags(admin: &Admin, listed: &[GroupListing]) -> Vec<Option<Count>> {
     let mut positions = Vec::new();
-    for group in listed {
-        positions.push(groups::positions(admin, &group.group_id, group.group_type).await.unwrap_or_default());
+    for some in listed.chunks(GROUPS_AT_ONCE) {
+        let mut requests = Vec::new();
+        for group in some {
+            let (admin, id, kind) = (Admin::new(admin.cluster()), group.group_id.clone(), group.group_type);
+            requests
+                .push(tokio::spawn(Box::pin(async move { groups::positions(&admin, &id, kind).await.ok() })));
+        }
+        for request in requests {
+            positions.push(request.await.ok().flatten().unwrap_or_default());
+        }
     }
     let ends = log_ends(admin, positions.iter().flat_map(BTreeMap::keys)).await.unwrap_or_default();
     let lags = Counter::default().lags_of_groups(admin.cluster(), &positions, &ends).await;
     let mut totals = Vec::new();
     for ((group, positions), lags) in listed.iter().zip(&positions).zip(lags) {
         warn_beyond_end(&group.group_id, &lags);
-        totals.push(Count::total(lags.values().copied()).filter(|_| lags.len() == positions.len()));
+        let records = lags.values().map(|lag| lag.records).reduce(groups::add_lags);
+        let total = records.map(|records| Count { records, is_exact: lags.values().all(|lag| lag.is_exact) });
+        totals.push(total.filter(|_| lags.len() == positions.len()));
     }
     totals
 }

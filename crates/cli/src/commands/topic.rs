@@ -10,7 +10,9 @@ use crate::{
     completion,
     confirm::{is_confirmed, is_typed},
     failure::Failure,
-    output::{self, Column, Document, Format, Grid, OutputArguments, Row, Section, joined, or_dash},
+    output::{
+        self, Column, Document, Format, Grid, OutputArguments, Row, Section, WideArguments, joined, or_dash,
+    },
     resource::ResourceType,
     text::key_value,
 };
@@ -96,9 +98,11 @@ pub(crate) struct Create {
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Include the internal topics of the cluster. Without this, the table also hides those of SQL, Connect and the registry.
+    /// Include the internal topics of the cluster. Without this, a wide table also hides those of SQL, Connect and the registry.
     #[arg(long)]
     internal: bool,
+    #[command(flatten)]
+    wide: WideArguments,
     #[command(flatten)]
     output: OutputArguments,
     #[command(flatten)]
@@ -110,6 +114,8 @@ pub(crate) struct Describe {
     /// Topics to describe.
     #[arg(required = true, value_name = "TOPIC", add = ArgValueCompleter::new(completion::topics))]
     names: Vec<String>,
+    #[command(flatten)]
+    wide: WideArguments,
     #[command(flatten)]
     output: OutputArguments,
     #[command(flatten)]
@@ -162,8 +168,9 @@ impl Row for TopicRow {
         Column::text("TOPIC", |t| t.name.clone()),
         Column::number("PARTITIONS", |t| t.partitions.to_string()),
         Column::number("REPLICAS", |t| t.replication_factor.to_string()),
-        Column::number("SIZE", |t| or_dash(t.size_bytes.map(byte_size))),
     ];
+    const WIDE_COLUMNS: &'static [Column<Self>] =
+        &[Column::number("SIZE", |t| or_dash(t.size_bytes.map(byte_size)))];
 
     fn name(&self) -> String {
         self.name.clone()
@@ -178,6 +185,8 @@ struct TopicDocument {
     replication_factor: usize,
     partitions: Vec<PartitionRow>,
     configs: Vec<Setting>,
+    #[serde(skip)]
+    is_wide: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -217,6 +226,8 @@ impl Row for PartitionRow {
         Column::text("ISR", |p| joined(&p.isr)),
         Column::number("START", |p| or_dash(p.start_offset)),
         Column::number("END", |p| or_dash(p.end_offset)),
+    ];
+    const WIDE_COLUMNS: &'static [Column<Self>] = &[
         Column::number("RECORDS", |p| or_dash(p.count())),
         Column::number("SIZE", |p| or_dash(p.size_bytes.map(byte_size))),
     ];
@@ -239,15 +250,18 @@ impl Document for TopicDocument {
             ("id", self.id.clone()),
             ("partitions", self.partitions.len().to_string()),
             ("replicas", self.replication_factor.to_string()),
-            ("records", or_dash(counts.and_then(Count::total))),
-            ("size", or_dash(size.map(byte_size))),
         ];
+        if self.is_wide {
+            fields.push(("records", or_dash(counts.and_then(Count::total))));
+            fields.push(("size", or_dash(size.map(byte_size))));
+        }
         // Only settings of this topic itself. `mainstem config describe --all` shows the others.
         for config in self.configs.iter().filter(|config| config.source == "topic") {
             let value = config.value.as_deref().unwrap_or("(hidden)");
             fields.push(("config", format!("{}={value}", config.name)));
         }
-        vec![Section::Fields(fields), Section::Grid(Grid::of(&self.partitions))]
+        let grid = if self.is_wide { Grid::wide(&self.partitions) } else { Grid::of(&self.partitions) };
+        vec![Section::Fields(fields), Section::Grid(grid)]
     }
 }
 
@@ -292,11 +306,11 @@ async fn create(arguments: Create) -> Result<(), Failure> {
 async fn list(arguments: List) -> Result<(), Failure> {
     let (cluster, format) = (arguments.cluster.connect().await?, arguments.output.format);
     let topics = cluster.all_topics().await?;
-    let sizes =
-        if matches!(format, Format::Name) { Sizes::new() } else { sizes(&Admin::new(&cluster)).await };
+    let is_wide = arguments.wide.is_wide(format);
+    let sizes = if is_wide { sizes(&Admin::new(&cluster)).await } else { Sizes::new() };
     // A script that copies all topics must also get those with schemas and statements.
     let is_hidden = |topic: &Topic| {
-        inspect::is_internal(topic) || (matches!(format, Format::Table) && is_platform_topic(&topic.name))
+        inspect::is_internal(topic) || (is_wide && format == Format::Table && is_platform_topic(&topic.name))
     };
     let shown = topics.iter().filter(|topic| arguments.internal || !is_hidden(topic));
     let rows: Vec<TopicRow> = shown
@@ -313,7 +327,7 @@ async fn list(arguments: List) -> Result<(), Failure> {
                 .sum(),
         })
         .collect();
-    output::list(format, &rows)
+    output::wide_list(format, &rows, arguments.wide)
 }
 
 type Sizes = BTreeMap<TopicPartition, u64>;
@@ -330,14 +344,17 @@ async fn describe(arguments: Describe) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect().await?;
     crate::cluster::reach_brokers(&cluster).await?;
     let admin = Admin::new(&cluster);
-    let (mut results, sizes) = (Descriptions::default(), sizes(&admin).await);
+    let sizes =
+        if arguments.wide.is_wide(arguments.output.format) { Some(sizes(&admin).await) } else { None };
+    let mut results = Descriptions::default();
     for name in &arguments.names {
-        results.add(describe_one(&admin, name, &sizes).await);
+        results.add(describe_one(&admin, name, sizes.as_ref()).await);
     }
     results.show(arguments.output.format)
 }
 
-async fn describe_one(admin: &Admin, name: &str, sizes: &Sizes) -> Result<TopicDocument, Failure> {
+/// Records are counted only for a wide description, which has sizes.
+async fn describe_one(admin: &Admin, name: &str, sizes: Option<&Sizes>) -> Result<TopicDocument, Failure> {
     let topic = admin.describe_topic(name).await?;
     let resource = Resource::Topic(name.to_owned());
     let configs = admin.describe_configs(&[resource], &DescribeConfigsOptions::default()).await.only()?;
@@ -346,6 +363,7 @@ async fn describe_one(admin: &Admin, name: &str, sizes: &Sizes) -> Result<TopicD
     let at = |index: i32| TopicPartition::new(topic.name.clone(), index);
     let logs = latest
         .iter()
+        .filter(|_| sizes.is_some())
         .filter_map(|(index, end)| Some((at(*index), *earliest.get(index)?..*end)))
         .collect_map();
     let counts = Counter::default().count_each(admin.cluster(), &logs).await;
@@ -361,7 +379,7 @@ async fn describe_one(admin: &Admin, name: &str, sizes: &Sizes) -> Result<TopicD
             end_offset: latest.get(&partition.index).copied(),
             records: count.map(|count| count.records),
             records_estimated: count.is_some_and(|count| !count.is_exact),
-            size_bytes: sizes.get(&at(partition.index)).copied(),
+            size_bytes: sizes.and_then(|sizes| sizes.get(&at(partition.index))).copied(),
         }
     };
     let configs = configs.into_iter().map(|config| Setting {
@@ -378,6 +396,7 @@ async fn describe_one(admin: &Admin, name: &str, sizes: &Sizes) -> Result<TopicD
         replication_factor: replication_factor(&topic),
         partitions: topic.partitions.iter().map(row).collect(),
         configs: configs.collect(),
+        is_wide: sizes.is_some(),
     })
 }
 

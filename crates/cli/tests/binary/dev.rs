@@ -15,7 +15,7 @@ fn is_ready_when_it_says_so() {
     assert_eq!(dev.get("/readyz").0, 200);
     let (status, metrics) = dev.get("/metrics");
     assert!(status == 200 && metrics.contains("# TYPE "), "{metrics}");
-    assert_eq!(dev.run("topic list").text().trim(), "TOPIC  PARTITIONS  REPLICAS  SIZE");
+    assert_eq!(dev.run("topic list").text().trim(), "TOPIC  PARTITIONS  REPLICAS");
 }
 
 #[test]

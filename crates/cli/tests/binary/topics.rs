@@ -60,13 +60,16 @@ fn a_list_comes_at_once() {
     const AT_ONCE: Duration = Duration::from_millis(50);
     let dev = Dev::ephemeral();
     dev.run("topic create a b c --partitions 3").ok();
-    let took = |_| {
+    let took = |line| {
         let begun = Instant::now();
-        dev.run("topic list").ok();
+        dev.run(line).ok();
         begun.elapsed()
     };
-    let best = (0..200).map(took).find(|took| *took < AT_ONCE);
-    assert!(best.is_some(), "`topic list` never took less than {AT_ONCE:?}");
+    // Loading a debug build takes most of that time by itself.
+    let start = (0..10).map(|_| took("topic list --help")).min().unwrap();
+    for line in ["topic list", "topic list --wide"] {
+        assert!((0..200).any(|_| took(line) < start + AT_ONCE), "`{line}` never took less than {AT_ONCE:?}");
+    }
 }
 
 #[test]
@@ -83,7 +86,7 @@ fn thousands_of_topics_with_long_names_are_listed_and_looked_at() {
     assert!(dev.run("doctor").text().contains("checked 1 broker, 1000 topics and 0 groups: "));
     assert!(dev.run("top").text().contains("1000 topics"));
     assert_eq!(dev.run(&format!("topic delete {}", names.join(" "))).text().lines().count(), 1000);
-    assert_eq!(dev.run("topic list").text(), "TOPIC  PARTITIONS  REPLICAS  SIZE\n");
+    assert_eq!(dev.run("topic list").text(), "TOPIC  PARTITIONS  REPLICAS\n");
 }
 
 #[test]
@@ -123,7 +126,12 @@ fn a_topic_is_measured_and_emptied() {
     let dev = Dev::ephemeral();
     dev.run("topic create t _confluent-ksql-x -p 1").ok();
     dev.run("produce t a b c").ok();
-    assert!(!dev.run("topic list").text().contains("_confluent"));
+    let (piped, wide) = (dev.run("topic list").text(), dev.run("topic list --wide").text());
+    assert!(piped.contains("REPLICAS\n_confluent") && wide.contains("SIZE\nt "), "{piped}{wide}");
+    for (line, last, more) in [("topic describe t", "END", "  RECORDS"), ("group list", "STATE", "  LAG")] {
+        assert!(dev.run(line).text().contains(&format!("{last}\n")), "{line}");
+        assert!(dev.run(&format!("{line} --wide")).text().contains(&format!("{last}{more}")), "{line}");
+    }
     let on_disk = std::fs::metadata(format!("{}/t-0/00000000000000000000.log", dev.data_dir)).unwrap().len();
     assert_eq!(dev.run("topic list -o json").json()[1]["size_bytes"], on_disk);
     assert_eq!(dev.run("topic empty t --dry-run").text(), "would delete 3 records of topic `t`\n");

@@ -101,7 +101,9 @@ fn listed(items: &Value, columns: &[(&str, &str)], width: Option<usize>) -> Stri
     let items: Vec<&Value> = items.as_array().into_iter().flatten().collect();
     // A column that nobody fills takes no room, as that with reasons when all is well.
     let is_filled = |field: &str| items.is_empty() || items.iter().any(|item| !item[field].is_null());
-    let columns: Vec<_> = columns.iter().filter(|(_, field)| is_filled(field)).collect();
+    // A script may count the columns of a piped table.
+    let is_shown = |field: &str| is_filled(field) && (field != "owner" || width.is_some());
+    let columns: Vec<_> = columns.iter().filter(|(_, field)| is_shown(field)).collect();
     let headings: Vec<&str> = columns.iter().map(|(heading, _)| *heading).collect();
     let row = |item: &&Value| columns.iter().map(|(_, field)| cell(&item[*field])).collect();
     drawn(&headings, &items.iter().map(row).collect::<Vec<_>>(), width)
