@@ -9,7 +9,11 @@ const MIN_COLUMN_WIDTH: usize = 8;
 
 /// The widths of columns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Table(Vec<usize>);
+pub(super) struct Table {
+    widths: Vec<usize>,
+    /// In a pipe, a cell that is wider than its column stays whole.
+    wraps: bool,
+}
 
 impl Table {
     /// Gives each column the room that its cells need, as far as there is enough. Wide columns give way first.
@@ -31,26 +35,32 @@ impl Table {
             };
             *widest -= 1;
         }
-        Self(widths)
+        Self { widths, wraps: terminal.is_some() }
     }
 
     /// Equal columns over the whole terminal, for rows that nobody has seen yet.
     pub(super) fn even(headings: &[String], terminal: usize) -> Self {
         let columns = headings.len().max(1);
         let width = terminal.saturating_sub(COLUMN_GAP * (columns - 1)) / columns;
-        Self(vec![width.max(MIN_COLUMN_WIDTH); columns])
+        Self { widths: vec![width.max(MIN_COLUMN_WIDTH); columns], wraps: true }
     }
 
     /// A row, with a line break at its end.
     pub(super) fn row(&self, cells: &[String]) -> String {
-        let wrapped: Vec<Vec<String>> =
-            self.0.iter().zip(cells).map(|(width, cell)| wrap(cell, *width)).collect();
+        let wrapped: Vec<Vec<String>> = self
+            .widths
+            .iter()
+            .zip(cells)
+            .map(|(width, cell)| {
+                wrap(cell, if self.wraps { (*width).max(MIN_COLUMN_WIDTH) } else { usize::MAX })
+            })
+            .collect();
         // A row of empty strings is a row, too.
         let height = wrapped.iter().map(Vec::len).fold(1, usize::max);
         let mut text = String::new();
         for index in 0..height {
             let mut line = String::new();
-            for (width, lines) in self.0.iter().zip(&wrapped) {
+            for (width, lines) in self.widths.iter().zip(&wrapped) {
                 let part = lines.get(index).map_or("", String::as_str);
                 line.push_str(part);
                 line.push_str(&" ".repeat(width.saturating_sub(part.width()) + COLUMN_GAP));
@@ -106,9 +116,17 @@ mod tests {
     }
 
     #[test]
+    fn a_later_and_longer_cell_is_not_split() {
+        for (terminal, cell) in [(None, "1234567890123"), (Some(80), "null")] {
+            let table = Table::new(&texts(&["N"]), &[texts(&["1"])], terminal);
+            assert_eq!(table.row(&texts(&[cell])), format!("{cell}\n"));
+        }
+    }
+
+    #[test]
     fn rows_to_come_share_the_terminal() {
         let headings = texts(&["A", "B", "C"]);
-        assert_eq!(Table::even(&headings, 64), Table(vec![20; 3]));
-        assert_eq!(Table::even(&headings, 10), Table(vec![MIN_COLUMN_WIDTH; 3]));
+        assert_eq!(Table::even(&headings, 64).widths, [20; 3]);
+        assert_eq!(Table::even(&headings, 10).widths, [MIN_COLUMN_WIDTH; 3]);
     }
 }
