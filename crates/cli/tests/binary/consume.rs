@@ -229,6 +229,14 @@ fn stops_where_it_is_told() {
 }
 
 #[test]
+fn json_keeps_a_header_name_that_is_no_text() {
+    let dev = Dev::ephemeral();
+    dev.run_with("produce a -f %H:%h{%k=%v,}%v;", b"1:\xff=b,c;").ok();
+    dev.run_with("produce b --json", &dev.run("consume a -e -o json").ok()).ok();
+    assert_eq!(dev.run("consume b -e -f %h{%k{hex}}").text(), "ff");
+}
+
+#[test]
 fn json_goes_round() {
     let dev = Dev::ephemeral();
     for topic in ["a", "b"] {

@@ -122,6 +122,9 @@ fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
     for (nth, header) in record.headers.enumerate() {
         out.extend_from_slice(if nth == 0 { b"{\"key\":" } else { b",{\"key\":" });
         json_text(out, &header.key_text());
+        if str::from_utf8(header.key).is_err() {
+            json_bytes(out, b",\"key", Some(header.key));
+        }
         json_bytes(out, b",\"value", header.value);
         out.push(b'}');
     }

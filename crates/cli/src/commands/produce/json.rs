@@ -81,6 +81,8 @@ fn present<'de: 'a, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
 struct OneHeader<'a> {
     key: String,
     #[serde(borrow)]
+    key_base64: Option<&'a RawValue>,
+    #[serde(borrow)]
     value: Option<&'a RawValue>,
     #[serde(borrow)]
     value_base64: Option<&'a RawValue>,
@@ -215,7 +217,9 @@ fn headers<'a>(raw: &'a str) -> Result<Vec<ParsedHeader<'a>>, String> {
     if items.first().is_some_and(|item| item.get().starts_with('{')) {
         let header = |item: &&'a RawValue| {
             let header: OneHeader<'_> = serde_json::from_str(item.get()).map_err(wrong)?;
-            Ok((header.key.into_bytes().into(), bytes("value", header.value, header.value_base64)?))
+            let key =
+                bytes("key", None, header.key_base64)?.unwrap_or_else(|| header.key.into_bytes().into());
+            Ok((key, bytes("value", header.value, header.value_base64)?))
         };
         return items.iter().map(header).collect();
     }
