@@ -220,8 +220,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         config.buffer_memory = buffer_memory;
     }
     let encoders = arguments.schemas.encoders(&arguments.topic, &arguments.cluster)?;
-    let unused_schemas =
-        arguments.schemas.unused(&arguments.topic, &arguments.cluster, cluster.config()).await?;
+    let unused_schemas = arguments.schemas.unused(&arguments.topic, &arguments.cluster, &cluster).await?;
     let delivery_timeout = config.delivery_timeout;
     let limits = Limits::new(&cluster, &config);
     let producer = Producer::new(&cluster, config);

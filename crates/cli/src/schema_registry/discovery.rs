@@ -62,7 +62,7 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
 }
 
 /// Asks all brokers, because asking for the coordinator would make a cluster without groups create its offsets topic.
-async fn members(cluster: &Cluster) -> Option<String> {
+pub(crate) async fn members(cluster: &Cluster) -> Option<String> {
     loop {
         let mut responses = JoinSet::new();
         for id in cluster.metadata().brokers.keys().copied() {

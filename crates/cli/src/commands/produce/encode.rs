@@ -52,14 +52,14 @@ impl SchemaArguments {
     pub(super) async fn unused(
         &self,
         topic: &str,
-        cluster: &ClusterArguments,
-        config: &client::Config,
+        arguments: &ClusterArguments,
+        cluster: &client::Cluster,
     ) -> Result<UnusedSchemas, Failure> {
         if self.raw || (self.schema.is_some() && self.key_schema.is_some()) {
             return Ok(UnusedSchemas::default());
         }
-        let settings = Settings::new(self.registry.as_deref(), cluster)?;
-        Ok(UnusedSchemas::look_up(settings, config.clone(), topic.to_owned()).await)
+        let settings = Settings::new(self.registry.as_deref(), arguments)?;
+        Ok(UnusedSchemas::look_up(settings, cluster, topic).await)
     }
 
     /// Fetches the schemas, or registers those that are files.

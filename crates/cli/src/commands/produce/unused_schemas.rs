@@ -2,15 +2,15 @@
 use crate::{
     confirm::{is_confirmed, is_typed},
     failure::{Exit, Failure},
-    schema_registry::{Settings, discover, subject_path},
+    schema_registry::{Settings, members, subject_path},
 };
-use client::producer::Record;
-use schema::{KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
+use client::{Cluster, producer::Record};
+use schema::{Error, KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
 use std::{thread, time::Duration};
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::timeout};
 
-/// How long a registry that does not respond delays the records.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a broker or a registry that does not respond delays the records.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The formats of the topic's key schema and value schema, until the warning for each has been given.
 #[derive(Debug, Default)]
@@ -18,21 +18,31 @@ pub(super) struct UnusedSchemas([Option<String>; 2]);
 
 impl UnusedSchemas {
     /// Asks the registry, if there is one. Producing does not depend on it, so a failure is no error.
-    pub(super) async fn look_up(settings: Settings, cluster: client::Config, topic: String) -> Self {
+    pub(super) async fn look_up(settings: Settings, cluster: &Cluster, topic: &str) -> Self {
+        let url = match settings.url() {
+            Some(url) => Some(url.to_owned()),
+            None => timeout(TIMEOUT, Box::pin(members(cluster))).await.ok().flatten(),
+        };
+        let Some(url) = url else { return Self::default() };
+        let [key, value] =
+            ["key", "value"].map(|part| subject_path(&format!("{topic}-{part}")) + "/versions/latest");
         let look_up = move || {
-            let url = settings.url().map(str::to_owned).or_else(|| discover(cluster, None).ok()?)?;
             let api = settings.open(&url).ok()?;
-            Some(Self(["key", "value"].map(|part| {
-                let latest = api
-                    .get(&format!("{}/versions/latest", subject_path(&format!("{topic}-{part}"))))
-                    .ok()??;
-                Some(latest["schemaType"].as_str().unwrap_or("AVRO").to_owned())
-            })))
+            let format = |path: &str| match api.get(path) {
+                Ok(Some(latest)) => Some(Some(latest["schemaType"].as_str().unwrap_or("AVRO").to_owned())),
+                Err(Error::Unreachable { .. }) => None,
+                // Who writes plain records needs no rights in the registry.
+                _ => Some(None),
+            };
+            Some(Self([format(&key)?, format(&value)?]))
         };
         // The runtime would wait for a blocking task at its end.
         let (sender, receiver) = oneshot::channel();
         let _ = thread::Builder::new().spawn(move || sender.send(look_up()));
-        tokio::time::timeout(TIMEOUT, receiver).await.ok().and_then(Result::ok).flatten().unwrap_or_default()
+        timeout(TIMEOUT, receiver).await.ok().and_then(Result::ok).flatten().unwrap_or_else(|| {
+            note!("warning: the registry did not tell whether `{topic}` has a schema; --raw sends records without asking it");
+            Self::default()
+        })
     }
 
     /// Warns at the first key and the first value that name no schema. With `may_ask`, a person can stop the command there.
