@@ -9,6 +9,9 @@ use inspect::search::{Condition, Field, Side, Subject};
 
 pub(super) struct Search {
     key: Option<String>,
+    has_found_key: bool,
+    /// Shows how keys are written, if the wanted one is not found.
+    other_key: Option<String>,
     condition: Option<Condition>,
     /// Its own, because the output may want other parts, or their bytes.
     decoder: Decoder,
@@ -27,7 +30,7 @@ impl Search {
         let wanted = [key.is_some() || reads(Side::Key), reads(Side::Value)];
         let mut decoder = Decoder::new(registry, cluster, wanted, None);
         decoder.has_dates = true;
-        Ok(Self { key, condition, decoder })
+        Ok(Self { key, has_found_key: false, other_key: None, condition, decoder })
     }
 
     /// Fails only if the schema registry does.
@@ -41,8 +44,12 @@ impl Search {
             && record.key != Some(wanted.as_bytes())
             && !key.as_ref().is_some_and(|key| key.is_key(wanted))
         {
+            if self.other_key.is_none() {
+                self.other_key = key.map(|key| format!("{:.80}", key.text));
+            }
             return Ok(false);
         }
+        self.has_found_key = true;
         let value = self.field(&at.topic, record, Part::Value)?;
         let subject = Subject { partition: at.partition, record, key: key.as_ref(), value: value.as_ref() };
         Ok(self.condition.as_mut().is_none_or(|condition| condition.matches(&subject)))
@@ -62,8 +69,11 @@ impl Search {
         }))
     }
 
-    /// Says which names no record had, and how many records the condition could not judge.
+    /// Says which key and names no record had, and how many records the condition could not judge.
     pub(super) fn warn(&self) {
+        if let Some(other) = self.other_key.as_ref().filter(|_| !self.has_found_key) {
+            note!("no record has that key; the first key was {}", terminal::visible(other));
+        }
         for problem in self.condition.iter().flat_map(Condition::notes) {
             note!("warning: {}", terminal::visible(&problem));
         }
