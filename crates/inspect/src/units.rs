@@ -15,8 +15,12 @@ pub fn expand(key: &str, value: &str) -> String {
 }
 
 fn milliseconds(text: &str) -> Option<i64> {
-    // Whoever writes `3M` may mean months, and minutes would delete their records.
-    if text.ends_with('M') {
+    // Whoever writes `3M` may mean months, and minutes would delete their records. So would `86,400s` as a fraction.
+    let has_thousands = text
+        .split('.')
+        .nth(1)
+        .is_some_and(|rest| rest.find(|letter: char| !letter.is_ascii_digit()) == Some(3));
+    if text.ends_with('M') || text.contains(',') || has_thousands {
         return None;
     }
     let duration = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
@@ -45,12 +49,15 @@ mod tests {
         for (key, value, expected) in [
             ("retention.ms", "7d", "604800000"),
             ("retention.ms", "1h30m", "5400000"),
+            ("retention.ms", "1.5h", "5400000"),
             ("retention.bytes", "2GiB", "2147483648"),
             ("max.message.bytes", "5 MB", "5000000"),
         ] {
             assert_eq!(expand(key, value), expected);
         }
-        for value in ["-1", "1000", "-1ms", "1mo", "3M", "1us", "1G", "99999999999TiB", ""] {
+        for value in
+            ["-1", "1000", "-1ms", "1mo", "3M", "86,400s", "1.000ms", "1us", "1G", "99999999999TiB", ""]
+        {
             assert_eq!([expand("retention.ms", value), expand("retention.bytes", value)], [value; 2]);
         }
     }
