@@ -81,6 +81,7 @@ async fn run(console: Weak<Console>, wake: Arc<Notify>) {
     let mut is_first = true;
     while let Some(console) = console.upgrade().filter(|console| !console.sampler.stop_if_unused()) {
         let started = Instant::now();
+        counters.reads = !console.settings.samples_offsets_only;
         let sampled = async {
             sample::fetch(&console.cluster(None).await?, &mut time_lags, &mut counters, now_ms()).await
         };

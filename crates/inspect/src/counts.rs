@@ -26,6 +26,11 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(20);
 /// Compaction changes a range, so it is read again after this time, and a second later for each [`BYTES_PER_SECOND`].
 const MIN_LIFETIME: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: usize = 4 << 10;
+/// A partition is dense if so many bytes of it had a record at every offset. Reading more of it would most likely teach nothing.
+const DENSE_BYTES: usize = 64 << 10;
+const DENSE_LIFETIME: Duration = Duration::from_secs(600);
+/// A range of so few offsets is read even in a dense partition.
+const SHORT_RANGE: i64 = 20;
 
 /// A number of records. An estimate is displayed with `~` before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +64,8 @@ impl fmt::Display for Count {
 pub struct Counter {
     /// By partition, first offset and end.
     tallies: BTreeMap<(TopicPartition, i64, i64), Tally>,
+    /// When each partition was last found to be dense.
+    dense: BTreeMap<TopicPartition, Instant>,
 }
 
 /// The part of a range that has been read.
@@ -75,7 +82,8 @@ struct Tally {
     stable: i64,
     /// Tells a topic from an earlier one with its name.
     topic_id: Option<String>,
-    has_failed: bool,
+    /// Whether the rest cannot be read, or is not worth it.
+    is_abandoned: bool,
     began: Instant,
 }
 
@@ -135,21 +143,51 @@ impl Counter {
         ranges: &[(TopicPartition, Range<i64>)],
         timeout: Duration,
     ) -> Vec<Count> {
-        let key = |(at, range): &(TopicPartition, Range<i64>)| (at.clone(), range.start, range.end);
-        let (earlier, now, metadata) =
-            (std::mem::take(&mut self.tallies), Instant::now(), cluster.metadata());
-        for wanted @ (at, range) in ranges.iter().filter(|(_, range)| !range.is_empty()) {
-            let topic_id = metadata.topics.get(&at.topic).map(|topic| topic.id.to_string());
-            let prefix = earlier.range((at.clone(), range.start, range.start)..=key(wanted)).next_back();
-            let tally = match prefix.filter(|(_, tally)| tally.topic_id == topic_id && tally.is_fresh(now)) {
-                Some((_, tally)) => Tally { range: range.clone(), stable: i64::MAX, ..tally.clone() },
-                None => Tally::new(range.clone(), topic_id, now),
-            };
-            self.tallies.insert(key(wanted), tally);
-        }
+        let metadata = cluster.metadata();
+        self.plan(
+            ranges,
+            &|at| metadata.topics.get(&at.topic).map(|topic| topic.id.to_string()),
+            Instant::now(),
+        );
         let _ = tokio::time::timeout(timeout, Box::pin(self.read(cluster))).await;
         let empty = Count { records: 0, is_exact: true };
-        ranges.iter().map(|wanted| self.tallies.get(&key(wanted)).map_or(empty, Tally::count)).collect()
+        let tallies =
+            ranges.iter().map(|(at, range)| self.tallies.get(&(at.clone(), range.start, range.end)));
+        tallies.map(|tally| tally.map_or(empty, Tally::count)).collect()
+    }
+
+    /// Makes a tally for each range, from an earlier one if it can.
+    fn plan(
+        &mut self,
+        ranges: &[(TopicPartition, Range<i64>)],
+        topic_id: &dyn Fn(&TopicPartition) -> Option<String>,
+        now: Instant,
+    ) {
+        let earlier = std::mem::take(&mut self.tallies);
+        for ((at, ..), tally) in &earlier {
+            let has_gaps = tally.records < tally.next - tally.range.start;
+            if has_gaps || tally.topic_id != topic_id(at) {
+                self.dense.remove(at);
+            } else if tally.bytes >= DENSE_BYTES {
+                self.dense.insert(at.clone(), tally.began);
+            }
+        }
+        self.dense.retain(|_, found| now < *found + DENSE_LIFETIME);
+        for (at, range) in ranges.iter().filter(|(_, range)| !range.is_empty()) {
+            let (topic_id, key) = (topic_id(at), (at.clone(), range.start, range.end));
+            let tally = match earlier.range((at.clone(), range.start, range.start)..=key.clone()).next_back()
+            {
+                Some((_, prefix)) if prefix.topic_id == topic_id && prefix.is_fresh(now) => {
+                    Tally { range: range.clone(), stable: i64::MAX, ..prefix.clone() }
+                }
+                // The ranges of rates and lags move. Reading them all would copy the traffic of the cluster.
+                None if range.end - range.start > SHORT_RANGE && self.dense.contains_key(at) => {
+                    Tally { is_abandoned: true, ..Tally::new(range.clone(), topic_id, now) }
+                }
+                _ => Tally::new(range.clone(), topic_id, now),
+            };
+            self.tallies.insert(key, tally);
+        }
     }
 
     /// Reads in rounds, because a consumer has one position in each partition.
@@ -224,7 +262,7 @@ async fn read_round(
         let is_over = consumer.is_finished() || failures > starts.len();
         open.retain(|at, tally| {
             tally.advance(consumer.position(at).map_or(tally.next, |position| position.offset));
-            tally.has_failed |= is_over && tally.wants_more();
+            tally.is_abandoned |= is_over && tally.wants_more();
             if !tally.wants_more() {
                 consumer.unassign(at);
             }
@@ -244,26 +282,26 @@ impl Tally {
             bytes: 0,
             stable: i64::MAX,
             topic_id,
-            has_failed: false,
+            is_abandoned: false,
             began,
         }
     }
 
     fn is_fresh(&self, now: Instant) -> bool {
         // A refused fetch is a line in the audit log, so it is repeated rarely.
-        let bytes = if self.has_failed { MAX_RANGE_BYTES } else { self.bytes };
+        let bytes = if self.is_abandoned { MAX_RANGE_BYTES } else { self.bytes };
         now < self.began + MIN_LIFETIME + Duration::from_secs((bytes / BYTES_PER_SECOND) as u64)
     }
 
     fn wants_more(&self) -> bool {
-        !self.has_failed && self.next < self.range.end.min(self.stable) && self.bytes < MAX_RANGE_BYTES
+        !self.is_abandoned && self.next < self.range.end.min(self.stable) && self.bytes < MAX_RANGE_BYTES
     }
 
     fn add(&mut self, batch: &FetchedBatch) {
         let mut records = 0;
         for record in batch.records() {
             let Ok(record) = record else {
-                self.has_failed = true;
+                self.is_abandoned = true;
                 return;
             };
             records += i64::from((self.next..self.range.end).contains(&record.offset.0));
@@ -294,6 +332,24 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_traffic_of_a_dense_partition_is_not_read() {
+        let (at, start) = (TopicPartition::new("t", 0), Instant::now());
+        for (records, next_range, seconds, is_read) in [
+            (100, 100..200, 5, false),
+            (100, 100..101, 5, true),
+            (100, 0..200, 5, true),
+            (100, 100..200, 600, true),
+            (99, 100..200, 5, true),
+        ] {
+            let mut counter = Counter::default();
+            let tally = Tally { next: 100, records, bytes: DENSE_BYTES, ..Tally::new(0..100, None, start) };
+            counter.tallies.insert((at.clone(), 0, 100), tally);
+            counter.plan(&[(at.clone(), next_range)], &|_| None, start + Duration::from_secs(seconds));
+            assert_eq!(counter.tallies.values().any(Tally::wants_more), is_read, "{counter:?}");
+        }
+    }
 
     #[test]
     fn the_rest_of_a_range_is_estimated() {

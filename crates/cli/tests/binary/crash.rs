@@ -211,4 +211,8 @@ fn compaction_survives_kills() {
     eventually("the log is short", || {
         (dev.run("consume t -e -f %o\\n").text().lines().count() <= 2 * KEYS + 30).then_some(())
     });
+    eventually("the count leaves out what compaction has removed", || {
+        let counted = dev.run("topic describe t -o json").json()["partitions"][0]["records"].take();
+        (counted == dev.run("consume t -e -f %o\\n").text().lines().count()).then_some(())
+    });
 }

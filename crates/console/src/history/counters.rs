@@ -32,6 +32,8 @@ impl PageCounters {
 
 #[derive(Default)]
 pub(super) struct Counters {
+    /// Without it, each offset counts as a record.
+    pub(super) reads: bool,
     /// Whole logs have their own limits, so that they do not hold up rates and lags.
     logs: Counter,
     recent: Counter,
@@ -41,13 +43,9 @@ pub(super) struct Counters {
 
 impl Counters {
     pub(super) async fn fill(&mut self, cluster: &Cluster, sample: &mut Sample) {
-        let logs =
-            sample.ends.iter().filter_map(|(at, end)| Some((at.clone(), *sample.starts.get(at)?..*end)));
-        let (logs, recent): (Vec<_>, _) = (logs.collect(), self.recent_ranges(sample));
-        let mut counts = self.recent.count(cluster, &recent, TIMEOUT).await;
-        counts.extend(self.logs.count(cluster, &logs, TIMEOUT).await);
-        let keys = recent.into_iter().chain(logs).map(|(at, range)| (at, range.start, range.end));
-        sample.counts.0 = keys.zip(counts).collect_map();
+        if self.reads {
+            self.count(cluster, sample).await;
+        }
         for (at, position) in sample.groups.values_mut().flat_map(|group| &mut group.positions).flatten() {
             let counted = sample.ends.get(at).map(|end| match end - position.offset {
                 lag @ ..0 => lag,
@@ -55,6 +53,16 @@ impl Counters {
             });
             position.lag = position.lag.or(counted);
         }
+    }
+
+    async fn count(&mut self, cluster: &Cluster, sample: &mut Sample) {
+        let logs =
+            sample.ends.iter().filter_map(|(at, end)| Some((at.clone(), *sample.starts.get(at)?..*end)));
+        let (logs, recent): (Vec<_>, _) = (logs.collect(), self.recent_ranges(sample));
+        let mut counts = self.recent.count(cluster, &recent, TIMEOUT).await;
+        counts.extend(self.logs.count(cluster, &logs, TIMEOUT).await);
+        let keys = recent.into_iter().chain(logs).map(|(at, range)| (at, range.start, range.end));
+        sample.counts.0 = keys.zip(counts).collect_map();
     }
 
     /// Returns what was written and what was read since the previous sample, and what groups have not read.
