@@ -5,6 +5,8 @@ import { createServer } from "node:http";
 import { after, before, test } from "node:test";
 import { SOON, Server, axe, browser } from "./server.mjs";
 
+/** A folder for pictures of the page. */
+const { SCREENSHOTS } = process.env;
 const server = new Server();
 let chromium;
 let page;
@@ -163,8 +165,9 @@ for (const signal of ["SIGKILL", "SIGTERM"]) {
 }
 
 for (const [width, colorScheme] of [
-  [1280, "light"],
+  [1360, "light"],
   [1280, "dark"],
+  [360, "dark"],
   [320, "light"],
 ]) {
   test(`everybody can use it at ${width} pixels in ${colorScheme}`, async () => {
@@ -172,11 +175,34 @@ for (const [width, colorScheme] of [
     page = await open({ viewport: { width, height: 800 }, colorScheme, bypassCSP: true });
     await run("SELECT * FROM orders;");
     await seen("Complete.");
+    if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/sql-${width}.png`, fullPage: true });
+    assert.ok((await editor().boundingBox()).y < 200, "the editor comes first");
     await page.evaluate(axe);
     const { violations } = await page.evaluate(() => globalThis.axe.run());
     assert.deepEqual(violations.map(({ help, nodes }) => [help, nodes[0].html]), []);
     const [needed, given] = await page.evaluate(() => [document.documentElement.scrollWidth, innerWidth]);
     assert.ok(needed <= given, `the page is ${needed} pixels wide`);
+    await page.context().close();
+    page = shown;
+  });
+}
+
+for (const width of [1360, 360]) {
+  test(`a topic is queried with one click, and summed as it grows, at ${width} pixels`, async () => {
+    const [shown, topic] = [page, `till-${width}`];
+    await server.produce(topic, ['{"item":"tea","price":1.25}', '{"item":"tea","price":2}']);
+    page = await open({ viewport: { width, height: 800 } });
+    if (width === 360) await catalogue().getByText("Catalogue", { exact: true }).click();
+    await catalogue().getByText(topic, { exact: true }).click();
+    await catalogue().getByRole("button", { name: "Query this topic" }).click();
+    await seen("1.25");
+    if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/topic-${width}.png` });
+    const { y } = await answers().boundingBox();
+    assert.ok(y > 0 && y < 700, `the rows begin at ${y}, out of sight`);
+    await run(`SELECT item, SUM(price) FROM \`${topic}\` GROUP BY item EMIT CHANGES;`);
+    await seen("3.25");
+    await server.produce(topic, ['{"item":"tea","price":0.5}']);
+    await seen("3.75");
     await page.context().close();
     page = shown;
   });
