@@ -10,6 +10,7 @@ mod registered;
 mod resolution;
 mod sampled;
 
+pub use envelopes::may_mean_payload;
 pub use examples::parse_exactly;
 pub use registered::{Topic, for_shared_topic, format_of, schema_codec};
 pub use sampled::SAMPLED;
@@ -37,8 +38,8 @@ pub struct Codec {
     /// Whether the only column is written without a record around it.
     bare: bool,
     delimiter: char,
-    /// Whether the columns may mean the payload of Connect's envelope.
-    unwraps: bool,
+    /// The type of all columns together, if they may mean the payload of Connect's envelope.
+    payload: Option<SqlType>,
     /// Whether the columns of JSON were inferred from a sample.
     is_sampled: bool,
     /// For formats of the registry.
@@ -74,14 +75,15 @@ impl Codec {
         let registered =
             if columns.is_empty() { None } else { RegistryCodec::new(info, topic, &columns, bare)? };
         let registered = registered.map(Arc::new);
-        let unwraps = format == Format::Json && envelopes::payload_fields(&columns, bare).is_some();
+        let whole = if bare { columns[0].kind.clone() } else { SqlType::Struct(columns.clone().into()) };
+        let payload = Some(whole).filter(|whole| format == Format::Json && may_mean_payload(whole));
         let is_sampled = format == Format::Json && info.properties.contains_key(SAMPLED);
         Ok(Self {
             format,
             columns,
             bare,
             delimiter,
-            unwraps,
+            payload,
             is_sampled,
             registered,
             objects: None,
@@ -126,7 +128,7 @@ impl Codec {
             columns,
             bare: false,
             delimiter: ',',
-            unwraps: false,
+            payload: None,
             is_sampled: false,
             registered: None,
             objects: None,
@@ -187,7 +189,7 @@ impl Codec {
             return fields.read(registered, bytes, &self.columns, row);
         }
         let Some(objects) = &self.objects else { return false };
-        if self.is_sampled || (self.unwraps && Envelope::may_be(bytes)) {
+        if self.is_sampled || (self.payload.is_some() && Envelope::may_be(bytes)) {
             return false;
         }
         let json =
@@ -200,7 +202,7 @@ impl Codec {
         match (&self.registered, self.format) {
             (Some(registered), _) if registered.is_plain_json => {
                 let text = std::str::from_utf8(registered::without_id(bytes)?);
-                return self.read_json(&first_json(text.map_err(|_| "this is not UTF-8")?)?);
+                return self.read_json(first_json(text.map_err(|_| "this is not UTF-8")?)?);
             }
             (Some(registered), _) => return registered.read(bytes, &self.columns, self.bare),
             (None, _) => {}
@@ -212,24 +214,30 @@ impl Codec {
             Format::Delimited => {
                 delimited::read(&String::from_utf8_lossy(bytes), &self.columns, self.delimiter).map(Some)
             }
+            // The blank lines of a file do not end a query.
+            Format::Json if self.is_sampled && bytes.trim_ascii().is_empty() => Ok(None),
             Format::Json => {
-                match self.unwraps.then(|| envelopes::to_unwrap(bytes, &self.columns, self.bare)).flatten() {
-                    Some(envelope) => self.read_json(&Json::parse(&envelope.payload(Dates::Numbers)?)?),
-                    None => self.read_json(&first_json(text()?)?),
+                match self.payload.as_ref().and_then(|kind| Some((envelopes::to_unwrap(bytes, kind)?, kind)))
+                {
+                    Some((envelope, kind)) => self.read_json(Json::parse(&envelope.payload_as(kind)?)?),
+                    None => self.read_json(first_json(text()?)?),
                 }
             }
             _ => Ok(Some(Vec::new())),
         }
     }
 
-    fn read_json(&self, json: &Json<'_>) -> Result<Option<Vec<Value>>, RowError> {
+    fn read_json(&self, mut json: Json<'_>) -> Result<Option<Vec<Value>>, RowError> {
         if self.bare {
-            return Ok(Some(vec![from_json(json, &self.columns[0].kind)?]));
+            if self.is_sampled {
+                sampled::fit(&mut json, &self.columns[0].kind)?;
+            }
+            return Ok(Some(vec![from_json(&json, &self.columns[0].kind)?]));
         }
         if self.is_sampled {
-            sampled::check_fields(json, &self.columns)?;
+            sampled::fit_fields(&mut json, &self.columns)?;
         }
-        match json {
+        match &json {
             Json::Null => Ok(None),
             Json::Object(fields) => fields_from_json(fields, &self.columns).map(Some),
             other => Err(format!("{other} is not an object").into()),

@@ -140,11 +140,18 @@ fn a_topic_is_queried_without_a_stream() {
     let sql = Sql::start(&dev);
     dev.run("topic create pairs shop.notes late empty -p 1").ok();
     dev.run(r#"produce pairs {"x":1} {"a":5} {"x":2.25}"#).ok();
+    dev.run_with("produce pairs", b" \n\n").ok();
     assert_eq!(sql.run("SELECT a FROM pairs;").text(), "A\nnull\n5\nnull\n");
     assert_eq!(sql.run("SELECT SUM(x) AS total FROM pairs;").text(), "TOTAL\n3.25\n");
     dev.run_with("produce shop.notes -J", b"{\"value\":\"\"}\n{\"value\":\"tea\"}\n").ok();
     assert_eq!(sql.run("SELECT * FROM `shop.notes`;").text(), "ROWVAL\n\ntea\n");
+    for name in ["shop.notes", "shop-notes", "'shop.notes'"] {
+        sql.run(&format!("SELECT * FROM {name};")).failed(2, &["backticks"]);
+    }
     sql.run("SELECT * FROM `empty`;").failed(2, &["neither records nor a schema"]);
+
+    dev.run(r#"produce twins -p 0 {"id":1} {"ID":2}"#).ok();
+    assert_eq!(sql.run("SELECT * FROM twins;").text(), "id    ID\n1     null\nnull  2\n");
 
     let refused = sql.run("CREATE STREAM copy AS SELECT a FROM pairs;").errors;
     sql.run(&refused[refused.find("CREATE STREAM PAIRS").unwrap()..=refused.rfind(");").unwrap() + 1]).ok();
@@ -154,6 +161,9 @@ fn a_topic_is_queried_without_a_stream() {
     dev.run_with("produce late", format!("{whole}{{\"n\":0.5}}\n{whole}").as_bytes()).ok();
     let outside_of_sample = sql.run("SELECT SUM(n) FROM late;");
     assert!(outside_of_sample.errors.contains("0.5 is no BIGINT"), "{outside_of_sample:?}");
+    let advice = &outside_of_sample.errors[outside_of_sample.errors.find("SET").unwrap()..];
+    let skipping = format!("{}; SELECT SUM(n) FROM late;", advice.trim_end().trim_end_matches('.'));
+    assert!(sql.run(&skipping).text().ends_with("\n2200\n"));
 }
 
 #[test]
@@ -169,9 +179,12 @@ fn the_default_json_of_connect_is_understood() {
     assert_eq!(dev.run("consume people -e --payload").text(), "{\"name\":\"Ada\",\"price\":12.34}\n");
     assert_eq!(dev.run("consume people -e --where price>12").text().trim(), RECORD);
     assert_eq!(dev.run("consume people -e -o json").json()["value_decoded"]["name"], "Ada");
-    for (name, columns) in
-        [("flat", "name STRING, price DECIMAL(6, 2)"), ("whole", "payload STRUCT<name STRING>")]
-    {
+    assert!(dev.run("consume people -e -o table").text().contains(RECORD), "a pipe gets the envelope");
+    for (name, columns) in [
+        ("flat", "name STRING, price DECIMAL(6, 2)"),
+        ("whole", "payload STRUCT<name STRING>"),
+        ("mixed", "`schema` STRING, payload STRUCT<name STRING>, price STRING"),
+    ] {
         sql.run(&format!(
             "CREATE STREAM {name} ({columns}) WITH (KAFKA_TOPIC='people', VALUE_FORMAT='JSON');"
         ))
@@ -180,5 +193,12 @@ fn the_default_json_of_connect_is_understood() {
     for source in ["people", "flat"] {
         assert_eq!(sql.run(&format!("SELECT * FROM {source};")).text(), "NAME  PRICE\nAda   12.34\n");
     }
-    assert_eq!(sql.run("SELECT payload->name AS name FROM whole;").text(), "NAME\nAda\n");
+    dev.run(r#"produce outbox {"schema":null,"payload":{"id":1,"payload":"sent"}}"#).ok();
+    sql.run("CREATE STREAM nested (id INT, payload STRUCT<payload STRING>) WITH (KAFKA_TOPIC='outbox', VALUE_FORMAT='JSON');").ok();
+    for query in ["SELECT payload AS p FROM outbox;", "SELECT payload->payload AS p FROM nested;"] {
+        assert_eq!(sql.run(query).text(), "P\nsent\n");
+    }
+    for source in ["whole", "mixed"] {
+        assert_eq!(sql.run(&format!("SELECT payload->name AS name FROM {source};")).text(), "NAME\nAda\n");
+    }
 }

@@ -2,10 +2,7 @@
 use schema::{KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
-use sql_plan::{
-    envelope::Envelope,
-    json::{Dates, Json},
-};
+use sql_plan::{envelope::Envelope, json::Json};
 use std::borrow::Cow;
 
 /// The format that a person has chosen.
@@ -69,7 +66,7 @@ impl<'a> Field<'a> {
 
     /// Reads what Connect's `JsonConverter` writes with schemas. The text is the payload, with readable decimals and dates.
     pub fn connect_json(bytes: &[u8]) -> Option<Self> {
-        let payload = Envelope::parse(bytes)?.payload(Dates::Text).ok()?;
+        let payload = Envelope::parse(bytes)?.payload().ok()?;
         Some(Self { is_json: true, ..Self::new("connect-json", payload, bytes) })
     }
 

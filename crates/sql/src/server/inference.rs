@@ -12,6 +12,7 @@ use super::{
     statements::read,
 };
 use crate::{
+    catalogue::Format,
     engine::{Engine, Outcome, Session, Topics},
     format::SAMPLED,
     plan::DdlCommand,
@@ -25,10 +26,14 @@ use tokio::time::timeout;
 /// The limits for each end of a topic.
 const SAMPLE_RECORDS: usize = 1000;
 const SAMPLE_BYTES: usize = 2 << 20;
-const SAMPLE_TIMEOUT: Duration = Duration::from_secs(10);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most topics that one request samples.
 const MAX_TOPICS: usize = 16;
 const FAILS_ON_BAD_RECORD: &str = "ksql.fail.on.deserialization.error";
+
+/// What to do when a record ends a query over inferred columns.
+pub(super) const HOW_TO_SKIP: &str =
+    "To skip records that cannot be read, SET 'ksql.fail.on.deserialization.error'='false'.";
 
 /// The CREATE STREAM for each name that means a topic, or why there is none.
 #[derive(Debug, Default)]
@@ -50,7 +55,10 @@ impl Declarations {
                 let Outcome::Write(mut write) = outcome else { continue };
                 let ddl = write.command.plan.as_mut().and_then(|plan| plan.ddl_command.as_mut());
                 if let Some(DdlCommand::CreateStream(create)) = ddl {
-                    create.formats.value_format.properties.insert(SAMPLED.to_owned(), "true".to_owned());
+                    let formats = [&mut create.formats.key_format, &mut create.formats.value_format];
+                    for info in formats.into_iter().filter(|info| info.format == Format::Json) {
+                        info.properties.insert(SAMPLED.to_owned(), "true".to_owned());
+                    }
                 }
                 copy.apply_next(&write);
             }

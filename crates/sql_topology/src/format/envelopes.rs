@@ -1,23 +1,31 @@
 //! Decides whether the columns of the format JSON mean the payload of Connect's envelope, or the envelope itself.
 use crate::text::{Field, SqlType};
-use sql_plan::envelope::Envelope;
+use sql_plan::{envelope::Envelope, json::Json};
 
-/// Returns the envelope in the bytes, unless the columns read it as it is.
-pub(super) fn to_unwrap<'a>(bytes: &'a [u8], columns: &[Field], is_bare: bool) -> Option<Envelope<'a>> {
-    let mut outer = payload_fields(columns, is_bare)?.iter().filter(|field| is_of_envelope(field));
-    // A table may have a column `payload` of its own.
-    Envelope::parse(bytes).filter(|envelope| outer.all(|field| envelope.has_field(&field.name)))
+/// Whether a key or a value of this type can mean a payload. Otherwise it reads an envelope as it is.
+pub fn may_mean_payload(kind: &SqlType) -> bool {
+    match kind {
+        SqlType::Struct(fields) => !fields.iter().all(is_of_envelope),
+        SqlType::String | SqlType::Map(..) => false,
+        _ => true,
+    }
 }
 
-/// Returns the fields that a payload would fill, or `None` if the columns never mean a payload.
-pub(super) fn payload_fields(columns: &[Field], is_bare: bool) -> Option<&[Field]> {
-    let fields = match (is_bare, &columns.first()?.kind) {
-        (false, _) => columns,
-        (true, SqlType::Struct(fields)) => &fields[..],
-        (true, SqlType::String | SqlType::Map(..)) => return None,
-        (true, _) => return Some(&[]),
+/// Returns the envelope in the bytes, unless the columns read it as it is.
+pub(super) fn to_unwrap<'a>(bytes: &'a [u8], kind: &SqlType) -> Option<Envelope<'a>> {
+    let envelope = Envelope::parse(bytes)?;
+    let SqlType::Struct(columns) = kind else { return Some(envelope) };
+    // A table, such as an outbox, may have a column `payload` of its own beside others.
+    let is_in_payload = |column: &Field| match (envelope.field(&column.name), &column.kind) {
+        (None, _) | (Some(Json::String(_)), SqlType::Struct(_) | SqlType::Map(..)) => false,
+        (_, SqlType::Struct(fields)) => !fields.iter().any(is_of_envelope),
+        _ => true,
     };
-    (!fields.iter().all(is_of_envelope)).then_some(fields)
+    let is_table = || {
+        columns.iter().filter(|column| is_of_envelope(column)).all(is_in_payload)
+            && columns.iter().filter(|column| !is_of_envelope(column)).any(is_in_payload)
+    };
+    (!columns.iter().any(is_of_envelope) || is_table()).then_some(envelope)
 }
 
 fn is_of_envelope(field: &Field) -> bool {

@@ -3,10 +3,10 @@
 //! The type holds every sampled value. Where values disagree, it is STRING, which holds any JSON.
 use crate::{
     catalogue::Format,
-    format::json::{Dates, Json},
+    format::{json::Json, may_mean_payload},
     text::{Field, SqlType},
 };
-use sql_plan::envelope::Envelope;
+use sql_plan::envelope::{ANY_DECIMAL, Envelope};
 
 /// An object with more names is most likely a map.
 const MAX_FIELDS: usize = 500;
@@ -21,10 +21,13 @@ const RESERVED: [&str; 6] = ["ROWKEY", "ROWTIME", "ROWPARTITION", "ROWOFFSET", "
 pub(super) fn infer(sample: &[&[u8]]) -> (Format, SqlType) {
     let shape =
         sample.iter().try_fold(Shape::Null, |shape, bytes| Some(shape.merge(Shape::of_record(bytes)?)));
-    if let Some(kind) = shape.map(|shape| shape.sql_type(0))
-        && !matches!(kind, SqlType::String | SqlType::Map(..))
-    {
-        return (Format::Json, kind);
+    if let Some(kind) = shape.filter(|_| !sample.is_empty()).map(|shape| shape.sql_type(0)) {
+        if !may_mean_payload(&kind) && sample.iter().all(|bytes| Envelope::parse(bytes).is_some()) {
+            return (Format::Json, SqlType::Struct(vec![Field { name: "PAYLOAD".to_owned(), kind }].into()));
+        }
+        if !matches!(kind, SqlType::String | SqlType::Map(..)) {
+            return (Format::Json, kind);
+        }
     }
     let is_text = |bytes: &&[u8]| str::from_utf8(bytes).is_ok_and(|text| !text.contains('\0'));
     let are_integers = |size| sample.iter().all(|bytes| bytes.len() == size && matches!(bytes[0], 0 | 0xff));
@@ -51,25 +54,41 @@ enum Shape {
 }
 
 impl Shape {
-    /// Returns `None` unless the bytes are a JSON object.
+    /// Returns `None` unless the bytes are a JSON object, null or blank.
     fn of_record(bytes: &[u8]) -> Option<Self> {
+        if bytes.trim_ascii().is_empty() {
+            return Some(Self::Null);
+        }
         let Some(envelope) = Envelope::parse(bytes) else {
-            let json = Json::parse(str::from_utf8(bytes).ok()?).ok()?;
-            return matches!(json, Json::Object(_)).then(|| Self::of_json(&json));
+            let json = Json::parse(str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}')).ok()?;
+            return matches!(json, Json::Object(_) | Json::Null).then(|| Self::of_json(&json));
         };
-        Some(match envelope.sql_type() {
-            Some(kind) => Self::of_type(&kind),
-            None => Self::of_json(&Json::parse(&envelope.payload(Dates::Numbers).ok()?).ok()?),
-        })
+        let payload = envelope.payload().ok()?;
+        let payload = Json::parse(&payload).ok()?;
+        Some(
+            envelope
+                .sql_type()
+                .map_or_else(|| Self::of_json(&payload), |kind| Self::of_type(&kind, &payload)),
+        )
     }
 
-    fn of_type(kind: &SqlType) -> Self {
+    /// The value only tells what its type leaves open.
+    fn of_type(kind: &SqlType, value: &Json<'_>) -> Self {
         match kind {
-            SqlType::Array(item) => Self::Array(Box::new(Self::of_type(item))),
-            SqlType::Struct(fields) => Self::object(
-                Vec::new(),
-                fields.iter().map(|it| (it.name.clone(), Self::of_type(&it.kind))).collect(),
-            ),
+            SqlType::Array(kind) => {
+                let items = if let Json::Array(items) = value { &items[..] } else { &[] };
+                let shapes = items.iter().map(|item| Self::of_type(kind, item));
+                Self::Array(Box::new(shapes.fold(Self::of_type(kind, &Json::Null), Self::merge)))
+            }
+            SqlType::Struct(fields) => {
+                let shape =
+                    |field: &Field| Self::of_type(&field.kind, value.get(&field.name).unwrap_or(&Json::Null));
+                Self::object(
+                    Vec::new(),
+                    fields.iter().map(|field| (field.name.clone(), shape(field))).collect(),
+                )
+            }
+            _ if *kind == ANY_DECIMAL => Self::of_json(value),
             other => Self::Scalar(other.clone()),
         }
     }
@@ -129,14 +148,16 @@ impl Shape {
     }
 }
 
-/// Returns a name in upper case, so that it needs no quotes, unless that would be the name of another column.
+/// Returns a name in upper case, so that it needs no quotes, unless it needs them anyway or would be the name of another column.
 fn column_name(name: &str, fields: &[(String, Shape)]) -> String {
     let upper = name.to_ascii_uppercase();
     if RESERVED.contains(&&*upper) {
         return name.to_ascii_lowercase();
     }
     let has_twin = fields.iter().any(|(other, _)| other != name && other.eq_ignore_ascii_case(name));
-    if has_twin { name.to_owned() } else { upper }
+    let needs_quotes =
+        name.contains(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '_' | '@'));
+    if has_twin || needs_quotes { name.to_owned() } else { upper }
 }
 
 fn number_type(digits: &str) -> SqlType {
@@ -185,6 +206,15 @@ mod tests {
             (&[r#"{"a":0.30000000000000004}"#], "JSON STRUCT<`A` DOUBLE>"),
             (&[r#"{"a":1,"A":2,"ROWTIME":3}"#], "JSON STRUCT<`a` BIGINT, `A` BIGINT, `rowtime` BIGINT>"),
             (&[r#"{"schema":{"type":"int32"},"payload":1}"#], "JSON INTEGER"),
+            (&[r#"{"schema":{"type":"string"},"payload":"a line"}"#], "JSON STRUCT<`PAYLOAD` STRING>"),
+            (
+                &[
+                    r#"{"schema":{"type":"struct","name":"io.debezium.data.VariableScaleDecimal"},"payload":{"scale":3,"value":"BNI="}}"#,
+                ],
+                "JSON DECIMAL(39, 3)",
+            ),
+            (&["\u{feff}{\"a\":1}\r"], "JSON STRUCT<`A` BIGINT>"),
+            (&[r#"{"first name":1}"#, "null"], "JSON STRUCT<`first name` BIGINT>"),
             (&[r#"{"a":1}"#, "tea"], "KAFKA STRING"),
             (&["\0\0\0\x07"], "KAFKA INTEGER"),
             (&["\0\x07"], "KAFKA BYTES"),
