@@ -88,6 +88,16 @@ impl Avro {
         read::read(&self.root, &RecordBuffer::shared(buffer), start)
     }
 
+    /// Like [`Avro::read`], and moves `at` behind the value. Also returns how many values it consists of, and fails beyond `max_values`.
+    pub fn read_next(
+        &self,
+        buffer: &Arc<Bytes>,
+        at: &mut usize,
+        max_values: usize,
+    ) -> Result<(Value, usize), Error> {
+        read::next(&self.root, &RecordBuffer::shared(buffer), at, max_values)
+    }
+
     /// Appends a value of [`Avro::schema`].
     pub fn write(&self, value: &Value, bytes: &mut Vec<u8>) -> Result<(), Error> {
         write::write(&self.root, value, Defaults::Always, bytes)

@@ -101,6 +101,13 @@ pub(crate) fn has_place_for(to: &Schema, from: &Schema) -> bool {
     }
 }
 
+/// Rounds a double to a float. Returns `None` if that would make it infinite.
+pub(crate) fn to_float32(number: f64) -> Option<Value> {
+    #[expect(clippy::cast_possible_truncation, reason = "the schema has the smaller type")]
+    let float = number as f32;
+    (float.is_finite() == number.is_finite()).then_some(Value::Float32(float))
+}
+
 /// Fields find each other [by name](source_of). Numbers become wider, and decimals get the other scale.
 pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults) -> Result<Value, Error> {
     if value.is_null() {
@@ -179,8 +186,7 @@ pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults)
                 Kind::Int32 => Value::Int32(number.and_then(|it| it.try_into().ok()).ok_or_else(wrong)?),
                 Kind::Int64 => Value::Int64(number.ok_or_else(wrong)?),
                 Kind::Float64 => Value::Float64(value.as_f64().ok_or_else(wrong)?),
-                #[expect(clippy::cast_possible_truncation, reason = "the schema has the smaller type")]
-                Kind::Float32 => Value::Float32(value.as_f64().ok_or_else(wrong)? as f32),
+                Kind::Float32 => value.as_f64().and_then(to_float32).ok_or_else(wrong)?,
                 _ => return Err(wrong()),
             }
         }

@@ -23,6 +23,7 @@
 #![warn(missing_docs)]
 
 pub mod avro;
+mod budget;
 mod cache;
 mod codec;
 pub mod data;

@@ -180,3 +180,67 @@ fn records_are_resolved_against_a_reader() {
     let error = with(&reader.replace(r#","default":"x""#, "")).decode(&record).unwrap_err();
     assert_eq!(error, Error::data("the record lacks the field `new`, which has no default"));
 }
+
+#[test]
+fn a_reader_with_another_scale_or_unit_gets_the_same_value() {
+    let decimal =
+        |kind: &str, scale: u8| format!(r#"{kind},"logicalType":"decimal","precision":4,"scale":{scale}"#);
+    let bytes = |scale| decimal(r#""bytes""#, scale);
+    let fixed = |scale| decimal(r#""fixed","name":"F","size":2"#, scale);
+    let time = |unit: &str| format!(r#""long","logicalType":"timestamp-{unit}""#);
+    let record = |type_: &str| {
+        format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":{{"type":{type_}}}}}]}}"#)
+    };
+    for (writer, payload, reader, expected) in [
+        (bytes(1), &[2, 15][..], bytes(3), Some(Value::from(Decimal::new(1500, 3)))),
+        (bytes(2), &[2, 50], bytes(1), Some(Decimal::new(5, 1).into())),
+        (bytes(2), &[2, 51], bytes(1), None),
+        (fixed(1), &[0xff, 0xff], fixed(2), Some(Decimal::new(-10, 2).into())),
+        (fixed(1), &[0x20, 0], fixed(2), None),
+        (time("millis"), &[6], time("micros"), Some(Value::Int64(3000))),
+        (time("micros"), &[0xd0, 0x0f], time("millis"), Some(Value::Timestamp(1))),
+        (time("micros"), &[6], time("millis"), None),
+    ] {
+        let avro = Avro::parse(&record(&reader), [], Style::default()).unwrap();
+        let read = codec(Format::Avro, &record(&writer)).1.with_reader(avro).decode(&framed(payload));
+        assert_eq!(
+            read.ok().map(|data| data.value),
+            expected.map(|value| row([value])),
+            "{writer} as {reader}"
+        );
+    }
+}
+
+#[test]
+fn malformed_protobuf_is_no_message() {
+    let text = r#"syntax = "proto3"; message M { map<string, int32> m = 1; confluent.type.Decimal d = 2; }"#;
+    for (payload, expected) in [
+        (&[0, 0, 0][..], "no valid number"),
+        (&[0, 8, 0], "does not have the type"),
+        (&[0, 18, 6, 24, 0xff, 0xff, 0xff, 0xff, 7], "the scale 2147483647"),
+    ] {
+        let error = codec(Format::Protobuf, text).1.decode(&framed(payload)).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_number_goes_to_the_member_of_a_union_that_holds_it() {
+    for (first, second, json, expected) in [
+        (r#""integer","connect.type":"int32""#, "integer", "5000000000", Value::Int64(5_000_000_000)),
+        (r#""number","connect.type":"float32""#, "number", "1e300", Value::Float64(1e300)),
+        (r#""string","connect.type":"bytes""#, "integer", "1", Value::Int64(1)),
+    ] {
+        let text = format!(r#"{{"oneOf":[{{"type":{first}}},{{"type":"{second}"}}]}}"#);
+        let data = codec(Format::Json, &text).1.decode(&framed(json.as_bytes())).unwrap();
+        assert_eq!(data.value, row([Value::Null, expected]));
+    }
+}
+
+#[test]
+fn a_double_does_not_become_an_infinite_float() {
+    let (codec, double) = (codec(Format::Avro, r#""float""#).1, Arc::new(crate::data::Schema::float64()));
+    for (number, is_written) in [(0.1, true), (f64::INFINITY, true), (1e300, false)] {
+        assert_eq!(codec.encode("t", &double, &Value::Float64(number)).is_ok(), is_written, "{number}");
+    }
+}

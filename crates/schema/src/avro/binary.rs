@@ -3,26 +3,20 @@
 //! A length in the bytes is believed only as far as there are bytes. What takes no bytes, such as a record without fields,
 //! can be repeated without end; so the values of one record are counted.
 
-use crate::Error;
+use crate::{Error, budget::ValueBudget};
 
 type Result<T> = std::result::Result<T, Error>;
-
-/// How many values a record may have: this many, and some for each of its bytes.
-const MAX_VALUES: usize = 1 << 20;
-const MAX_VALUES_PER_BYTE: usize = 16;
 
 /// A position in the bytes of one record.
 pub(super) struct Input<'a> {
     bytes: &'a [u8],
     pub(super) at: usize,
-    /// How many more values may come.
-    remaining: usize,
+    pub(super) budget: ValueBudget,
 }
 
 impl<'a> Input<'a> {
     pub(super) fn new(bytes: &'a [u8], at: usize) -> Self {
-        let remaining = bytes.len().saturating_mul(MAX_VALUES_PER_BYTE).saturating_add(MAX_VALUES);
-        Self { bytes, at, remaining }
+        Self { bytes, at, budget: ValueBudget::of(bytes) }
     }
 
     /// Returns how many bytes are left.
@@ -32,9 +26,7 @@ impl<'a> Input<'a> {
 
     #[inline]
     pub(super) fn count(&mut self, values: usize) -> Result<()> {
-        let remaining = self.remaining.checked_sub(values);
-        self.remaining = remaining.ok_or_else(|| Error::data("the record has too many values"))?;
-        Ok(())
+        self.budget.spend(values)
     }
 
     #[inline]

@@ -16,6 +16,19 @@ pub(super) fn read(node: &Node, buffer: &RecordBuffer<'_>, start: usize) -> Resu
     Reader::new(buffer, start).value(node)
 }
 
+pub(super) fn next(
+    node: &Node,
+    buffer: &RecordBuffer<'_>,
+    at: &mut usize,
+    max_values: usize,
+) -> Result<(Value, usize)> {
+    let mut reader = Reader::new(buffer, *at);
+    reader.input.budget.0 = max_values;
+    let value = reader.value(node)?;
+    *at = reader.input.at;
+    Ok((value, max_values - reader.input.budget.0))
+}
+
 /// Reads the fields of a record, each into its column if it has one.
 pub(super) fn fields<'a>(
     fields: impl Iterator<Item = (&'a Node, &'a Option<usize>)>,

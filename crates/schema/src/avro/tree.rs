@@ -7,6 +7,7 @@ mod compatibility;
 mod from_json;
 mod parse;
 mod print;
+mod rescaling;
 mod resolution;
 #[cfg(test)]
 mod tests;

@@ -93,3 +93,12 @@ fn no_json_value_is_replaced_or_dropped() {
             .contains("b=1")
     );
 }
+
+#[test]
+fn fields_of_avro_get_their_defaults_as_a_struct_does() {
+    let mut codec =
+        codec(Format::Avro, &[], Mapping { null_defaults: NullDefaults::Always, ..Mapping::default() });
+    codec.options.avro.connect_meta_data = false;
+    let schema = with_id(Schema::int32().optional().with_default(5).unwrap());
+    assert_eq!(codec.encode_fields("t", &schema, &[Value::Null]).unwrap()[5..], [0, 10]);
+}

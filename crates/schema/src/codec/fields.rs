@@ -89,8 +89,9 @@ impl Codec {
         let mut bytes = Vec::with_capacity(expected_size(fields));
         SchemaId::Id(writer.id).write(&mut bytes);
         let written = match &*writer.parsed {
-            Form::Avro(avro) if writer.fits => avro.write_fields(fields, self.mapping.defaults(), &mut bytes),
-            Form::Protobuf(message) if writer.fits && writer.filler.is_none() => {
+            _ if !writer.fits || writer.filler.is_some() => None,
+            Form::Avro(avro) => avro.write_fields(fields, self.mapping.defaults(), &mut bytes),
+            Form::Protobuf(message) => {
                 protobuf::write_indexes(message.path(), &mut bytes);
                 Some(message.write_fields(fields, &mut bytes))
             }

@@ -2,24 +2,19 @@
 use super::{ONE_OF, from_connect::is_string_key, write::copy};
 use crate::{
     Error,
+    budget::ValueBudget,
     data::{Decimal, Field, Fields, Kind, Logical, Schema, Value},
+    fit::to_float32,
     json::{Dialect, Reader, Token, Writer},
 };
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 
 type Result<T> = std::result::Result<T, Error>;
 
-/// A record may have this many values, and some more for each of its bytes. Without a limit, each object of two bytes could
-/// stand for a struct with a thousand fields.
-const MAX_VALUES: usize = 1 << 20;
-const MAX_VALUES_PER_BYTE: usize = 16;
-
 pub(super) fn read(schema: &Schema, json: &[u8]) -> Result<Value> {
     let text = std::str::from_utf8(json).map_err(|_| Error::data("the record is not UTF-8"))?;
-    let mut decoder = Decoder {
-        reader: Reader::from_text(text, &Dialect::STANDARD),
-        remaining_values: json.len().saturating_mul(MAX_VALUES_PER_BYTE).saturating_add(MAX_VALUES),
-    };
+    let mut decoder =
+        Decoder { reader: Reader::from_text(text, &Dialect::STANDARD), budget: ValueBudget::of(json) };
     let value = decoder.value(schema)?;
     decoder.reader.finish()?;
     Ok(value)
@@ -27,12 +22,12 @@ pub(super) fn read(schema: &Schema, json: &[u8]) -> Result<Value> {
 
 struct Decoder<'a> {
     reader: Reader<'a>,
-    remaining_values: usize,
+    budget: ValueBudget,
 }
 
 impl Decoder<'_> {
     fn value(&mut self, schema: &Schema) -> Result<Value> {
-        self.count(1)?;
+        self.budget.spend(1)?;
         if schema.name() == Some(ONE_OF) && self.reader.clone().token()? != Token::Null {
             return self.union(schema.fields().map_or(&[][..], |fields| fields));
         }
@@ -63,12 +58,6 @@ impl Decoder<'_> {
             };
             Error::data(format!("the JSON has {found} at byte {position}, which is not a value of {schema}"))
         })
-    }
-
-    fn count(&mut self, values: usize) -> Result<()> {
-        let remaining = self.remaining_values.checked_sub(values);
-        self.remaining_values = remaining.ok_or_else(|| Error::data("the record has too many values"))?;
-        Ok(())
     }
 
     fn array(&mut self, items: &Schema) -> Result<Value> {
@@ -108,7 +97,7 @@ impl Decoder<'_> {
     }
 
     fn structure(&mut self, fields: &Fields) -> Result<Value> {
-        self.count(fields.len())?;
+        self.budget.spend(fields.len())?;
         let default = |field: &Field| field.schema.default().cloned().unwrap_or_default();
         let (mut row, mut first): (Box<[Value]>, _) = (fields.iter().map(default).collect(), true);
         while let Some(name) = self.reader.key(&mut first)? {
@@ -171,9 +160,10 @@ fn count_common_fields(
 fn has_type(schema: &Schema, token: &Token<'_>) -> bool {
     match (schema.kind(), token) {
         (Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64, Token::Number(number)) => {
-            !number.contains(['.', 'e', 'E'])
+            !number.contains(['.', 'e', 'E']) && from_number(schema, number).is_some()
         }
-        (Kind::Float32 | Kind::Float64 | Kind::Bytes, Token::Number(_))
+        (Kind::Float32 | Kind::Bytes, Token::Number(number)) => from_number(schema, number).is_some(),
+        (Kind::Float64, Token::Number(_))
         | (Kind::Boolean, Token::Boolean(_))
         | (Kind::String | Kind::Bytes, Token::String(_))
         | (Kind::Array(_), Token::Array) => true,
@@ -224,8 +214,7 @@ fn integer<T: TryFrom<i64>>(number: &str) -> Option<T> {
 
 fn float(kind: &Kind, number: f64) -> Option<Value> {
     match kind {
-        #[expect(clippy::cast_possible_truncation, reason = "the schema asks for it")]
-        Kind::Float32 => Some(Value::Float32(number as f32)),
+        Kind::Float32 => to_float32(number),
         Kind::Float64 => Some(Value::Float64(number)),
         _ => None,
     }

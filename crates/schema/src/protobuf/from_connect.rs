@@ -2,7 +2,7 @@
 //!
 //! Names and numbers are those that Confluent's converter chooses, so that both can write to one subject.
 use super::{
-    DEFAULT_NAME, ENUM, INTEGER_TYPE, Nulls, PRECISION, TAG, UNION, WRAPPER,
+    DEFAULT_NAME, ENUM, INTEGER_TYPE, Nulls, PRECISION, TAG, WRAPPER,
     descriptor::has_value_first,
     printer,
     syntax::{
@@ -14,7 +14,7 @@ use super::{
 use crate::{
     Error, Mapping,
     data::{Fields, Kind, Logical, Schema},
-    fit::oneof_name,
+    fit::{is_oneof, oneof_name},
 };
 use base::{ColdSort, CollectOrdered};
 use std::{
@@ -276,7 +276,7 @@ fn symbols(schema: &Schema) -> impl Iterator<Item = (&str, i32)> {
 }
 
 fn union_members(schema: &Schema) -> Option<&Fields> {
-    schema.fields().filter(|_| schema.name().is_some_and(|name| name.starts_with(UNION)))
+    schema.fields().filter(|_| is_oneof(schema))
 }
 
 fn scalar(schema: &Schema) -> Option<Scalar> {

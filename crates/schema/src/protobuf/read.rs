@@ -1,23 +1,19 @@
 //! From bytes to values.
 use super::{
     Field, JsonMessage, Message, Shape, Type, json,
-    wire::{Input, early, from_zigzag, prefixed},
+    wire::{Input, early, from_zigzag, prefixed, split_tag},
 };
 use crate::{
     Error,
+    budget::ValueBudget,
     data::{Decimal, RecordBuffer, Value},
 };
 use std::collections::BTreeMap;
 
 type Result<T> = std::result::Result<T, Error>;
 
-/// How many values a record may have: this many, and some for each of its bytes. An empty message can stand for a struct
-/// with a thousand fields.
-const MAX_VALUES: usize = 1 << 20;
-const MAX_VALUES_PER_BYTE: usize = 16;
-
 pub(super) fn read(message: &Message, buffer: &RecordBuffer<'_>, start: usize) -> Result<Value> {
-    Reader::new(buffer, start, &mut max_values(buffer)).message(message)
+    Reader::new(buffer, start, &mut ValueBudget::of(buffer.bytes)).message(message)
 }
 
 /// Reads the fields of a message, each into its column if it has one.
@@ -27,8 +23,8 @@ pub(super) fn fields(
     start: usize,
     row: &mut [Value],
 ) -> Result<()> {
-    let mut remaining = max_values(buffer);
-    let mut reader = Reader::new(buffer, start, &mut remaining);
+    let mut budget = ValueBudget::of(buffer.bytes);
+    let mut reader = Reader::new(buffer, start, &mut budget);
     reader.count(message.empty.len() + 1)?;
     for (empty, column) in message.empty.iter().zip(columns) {
         if let Some(column) = column {
@@ -38,17 +34,12 @@ pub(super) fn fields(
     reader.fields(message, row, |index| columns[index])
 }
 
-fn max_values(buffer: &RecordBuffer<'_>) -> usize {
-    buffer.bytes.len().saturating_mul(MAX_VALUES_PER_BYTE).saturating_add(MAX_VALUES)
-}
-
 /// Reads one message, which may be a part of another.
 struct Reader<'a, 'b> {
     buffer: &'a RecordBuffer<'a>,
     at: usize,
     end: usize,
-    /// How many more values may come.
-    remaining: &'b mut usize,
+    budget: &'b mut ValueBudget,
     /// If not, values are checked like any other, but returned incomplete.
     builds: bool,
 }
@@ -60,8 +51,8 @@ enum RepeatedValues {
 }
 
 impl<'a, 'b> Reader<'a, 'b> {
-    fn new(buffer: &'a RecordBuffer<'a>, start: usize, remaining: &'b mut usize) -> Self {
-        Self { buffer, at: start, end: buffer.bytes.len(), remaining, builds: true }
+    fn new(buffer: &'a RecordBuffer<'a>, start: usize, budget: &'b mut ValueBudget) -> Self {
+        Self { buffer, at: start, end: buffer.bytes.len(), budget, builds: true }
     }
 
     fn message(&mut self, message: &Message) -> Result<Value> {
@@ -83,9 +74,7 @@ impl<'a, 'b> Reader<'a, 'b> {
         // A bit for each field with a message that has come. Fields can share a bit.
         let (start, mut seen, mut may_be_split) = (self.at, 0_u64, false);
         while self.at < self.end {
-            let tag =
-                u32::try_from(self.varint()?).map_err(|_| Error::data("a field has no valid number"))?;
-            let (number, wire) = (tag >> 3, tag & 7);
+            let (number, wire) = split_tag(self.varint()?)?;
             let found = message.fields.binary_search_by_key(&number, |field| field.number);
             let Ok(found) = found else {
                 self.skip(wire)?;
@@ -123,6 +112,7 @@ impl<'a, 'b> Reader<'a, 'b> {
                         items.extend(column.and(Some(self.typed(type_, wire)?)));
                     }
                 }
+                Shape::Map(..) if wire != 2 => return Err(wrong_type()),
                 Shape::Map(key, value) => {
                     let RepeatedValues::Entries(entries) =
                         entry(&mut many, field.index, || RepeatedValues::Entries(Vec::new()))
@@ -179,7 +169,7 @@ impl<'a, 'b> Reader<'a, 'b> {
             prefixed(&parts.concat(), &mut bytes);
             // Parts within parts are read again at each level.
             self.count(bytes.len())?;
-            let value = Reader::new(&RecordBuffer::borrowed(&bytes), 0, self.remaining).value(type_)?;
+            let value = Reader::new(&RecordBuffer::borrowed(&bytes), 0, self.budget).value(type_)?;
             if let Some(column) = column_of(field.index) {
                 row[column] = in_field(field, value);
             }
@@ -202,17 +192,12 @@ impl<'a, 'b> Reader<'a, 'b> {
     }
 
     fn count(&mut self, values: usize) -> Result<()> {
-        let remaining = self
-            .remaining
-            .checked_sub(values)
-            .ok_or_else(|| Error::data("the record has too many values"))?;
-        *self.remaining = remaining;
-        Ok(())
+        self.budget.spend(values)
     }
 
     fn typed(&mut self, type_: &Type, wire: u32) -> Result<Value> {
         if type_.wire() != wire {
-            return Err(Error::data("a field does not have the type of the schema"));
+            return Err(wrong_type());
         }
         self.value(type_)
     }
@@ -298,6 +283,7 @@ impl<'a, 'b> Reader<'a, 'b> {
                     }
                     Ok(true)
                 })?;
+                self.budget.spend_on_scale(own, *scale)?;
                 let decimal = Decimal::from_signed_bytes(&self.buffer.bytes[digits], own);
                 decimal.with_scale(*scale).unwrap_or(decimal).into()
             }
@@ -339,7 +325,7 @@ impl<'a, 'b> Reader<'a, 'b> {
         let start = self.at;
         self.take(length)?;
         let (buffer, builds) = (self.buffer, self.builds);
-        Ok(Reader { buffer, at: start, end: start + length, remaining: &mut *self.remaining, builds })
+        Ok(Reader { buffer, at: start, end: start + length, budget: &mut *self.budget, builds })
     }
 
     fn take(&mut self, length: usize) -> Result<&[u8]> {
@@ -371,6 +357,10 @@ impl<'a, 'b> Reader<'a, 'b> {
         self.at = self.end - input.0.len();
         Ok(())
     }
+}
+
+fn wrong_type() -> Error {
+    Error::data("a field does not have the type of the schema")
 }
 
 fn is_message(type_: &Type) -> bool {

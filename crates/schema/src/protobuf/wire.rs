@@ -29,8 +29,7 @@ impl<'a> Input<'a> {
     }
 
     fn tag(&mut self) -> Result<(u32, u32)> {
-        let tag = u32::try_from(self.varint()?).ok().filter(|tag| tag >> 3 != 0);
-        tag.map(|tag| (tag >> 3, tag & 7)).ok_or_else(|| Error::data("a field has no valid number"))
+        split_tag(self.varint()?)
     }
 
     pub(super) fn value(&mut self, wire: u32) -> Result<Encoded<'a>> {
@@ -134,6 +133,13 @@ pub(super) fn to_zigzag(number: i64) -> u64 {
 
 pub(super) fn from_zigzag(number: u64) -> i64 {
     (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
+}
+
+/// Returns the number and the wire type of a field.
+#[inline]
+pub(super) fn split_tag(tag: u64) -> Result<(u32, u32)> {
+    let tag = u32::try_from(tag).ok().filter(|tag| tag >> 3 != 0);
+    tag.map(|tag| (tag >> 3, tag & 7)).ok_or_else(|| Error::data("a field has no valid number"))
 }
 
 /// Splits what follows the id of a schema into the message indexes and the message.

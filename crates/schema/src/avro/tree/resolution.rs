@@ -3,7 +3,7 @@
 //! The two schemas are compared once, which gives a [`Step`] for each pair of types. As in Java, a pair that does not
 //! match is an error only for the records that have such a value.
 
-use super::{Field, Kind, MAX_VALUE_DEPTH, NodeId, Tree, to_json::too_deep};
+use super::{Field, Kind, MAX_VALUE_DEPTH, NodeId, Tree, rescaling::Rescaling, to_json::too_deep};
 use crate::{
     Error,
     avro::binary::{Input, count, long, prefixed, with_length},
@@ -27,6 +27,7 @@ pub(crate) struct Resolver {
 enum Step {
     /// Keeps a value of this type of the writer as it is.
     Copy(NodeId),
+    Rescale(Rescaling),
     IntegerToFloat,
     IntegerToDouble,
     FloatToDouble,
@@ -103,6 +104,7 @@ impl Resolver {
                 let length = std::mem::replace(&mut input.at, start) - start;
                 out.extend(input.take(length)?);
             }
+            Step::Rescale(rescaling) => rescaling.translate(input, out)?,
             Step::IntegerToFloat => out.extend((input.long()? as f32).to_le_bytes()),
             Step::IntegerToDouble => out.extend((input.long()? as f64).to_le_bytes()),
             Step::FloatToDouble => out.extend(f64::from(f32::from_le_bytes(input.array()?)).to_le_bytes()),
@@ -225,6 +227,7 @@ impl Planner<'_> {
                 "the record has a value of the type {written}, which cannot be read as {wanted}"
             ))
         };
+        let same_value = || Rescaling::between(wanted, written).map_or(Step::Copy(writer), Step::Rescale);
         match (&wanted.kind, &written.kind) {
             (_, Kind::Union(branches)) => {
                 Step::FromUnion(branches.iter().map(|it| self.step_for(reader, *it)).collect())
@@ -254,13 +257,13 @@ impl Planner<'_> {
                 Step::Enum(known.iter().map(|symbol| index(symbol)).collect())
             }
             (Kind::Fixed(size), Kind::Fixed(known)) if size == known && wanted.reads_name_of(written) => {
-                Step::Copy(writer)
+                same_value()
             }
             (Kind::Fixed(_) | Kind::Enum { .. }, _) => mismatch(),
             (Kind::Float, Kind::Int | Kind::Long) => Step::IntegerToFloat,
             (Kind::Double, Kind::Int | Kind::Long) => Step::IntegerToDouble,
             (Kind::Double, Kind::Float) => Step::FloatToDouble,
-            (kind, known) if kind.keyword() == known.keyword() || kind.promotes(known) => Step::Copy(writer),
+            (kind, known) if kind.keyword() == known.keyword() || kind.promotes(known) => same_value(),
             _ => mismatch(),
         }
     }

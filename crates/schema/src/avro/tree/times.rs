@@ -7,7 +7,7 @@ const SECOND: i128 = 1_000_000_000;
 
 /// A logical type for time. Its text is that of a timestamp in UTC, without a prefix and a suffix.
 pub(super) struct TimeType {
-    unit_nanos: i128,
+    pub(super) unit_nanos: i128,
     prefix: &'static str,
     suffix: &'static str,
 }

@@ -2,6 +2,7 @@
 
 use crate::document::{Content, Json};
 use std::{collections::HashMap, rc::Rc};
+use web::percent_decode;
 
 /// Maximum length of an id. Each schema inside one carries a copy of it.
 const MAX_URI_BYTES: usize = 2_000;
@@ -177,15 +178,4 @@ fn join(base: &str, relative: &str) -> String {
     let (before, after) =
         (if origin.is_empty() { "" } else { "/" }, if relative.ends_with('/') { "/" } else { "" });
     format!("{origin}{before}{}{after}", segments.join("/"))
-}
-
-fn percent_decode(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let byte = part.get(..2).and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend(&part.as_bytes()[if byte.is_some() { 2 } else { 0 }..]);
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
