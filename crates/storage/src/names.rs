@@ -184,6 +184,11 @@ pub(crate) fn parse_stray_folder(name: &str) -> Option<i32> {
     partition.rsplit_once('-')?.1.parse().ok().filter(|partition| *partition >= 0)
 }
 
+/// Whether a server has named this folder so that it is not opened: as deleted, as a stray, or as the copy for a move.
+pub(crate) fn is_out_of_use(name: &str) -> bool {
+    ["-delete", "-stray", "-future"].iter().any(|end| name.ends_with(end))
+}
+
 pub(crate) fn is_deleted_folder(name: &str) -> bool {
     name.strip_suffix("-delete")
         .and_then(|rest| rest.rsplit_once('.'))

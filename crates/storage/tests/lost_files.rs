@@ -273,6 +273,10 @@ fn lost_segments_and_folders_are_gaps() {
                 assert!(sample.check(&format!("{segment} without a manifest"), as_kafka_leaves_it).is_some());
             }
         }
+        let rename = |fs: &MemoryFileSystem| {
+            fs.rename(Path::new("/data/orders-0"), Path::new("/data/orders-0.old")).unwrap()
+        };
+        assert!(sample.check("the folder under another name", rename).is_some());
         assert!(sample.check("all segments", |fs| remove(fs, "0000")).is_some());
         assert!(
             sample.check("the folder", |fs| fs.remove_folder(Path::new("/data/orders-0")).unwrap()).is_some()

@@ -74,9 +74,12 @@ impl Log {
             if header.last_offset() < from || !header.has_producer_id() {
                 continue;
             }
-            let body = || self.read_body(base, position, &header).unwrap_or_default();
-            // A marker that cannot be read ends nothing.
-            let marker = super::append::read_marker(&header, body).unwrap_or_default();
+            // A damaged marker ends nothing. One that cannot be read just now must not count as damaged.
+            let body = match header.is_control().then(|| self.read_body(base, position, &header)) {
+                None | Some(Err(Error::Corrupt { .. })) => bytes::Bytes::new(),
+                Some(body) => body?,
+            };
+            let marker = super::append::read_marker(&header, || body).unwrap_or_default();
             let (completed, _) = producers.apply(&header, marker.as_ref());
             if let Some(completed) = completed.filter(|completed| !completed.committed)
                 && reindex_from.is_some_and(|from| header.base_offset >= from)

@@ -87,8 +87,7 @@ impl LogManager {
         if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
             slot.scrubber.load(directory);
         }
-        let others =
-            entries.iter().filter(|entry| entry.is_folder && names::parse_log_folder(&entry.name).is_none());
+        let others = entries.iter().filter(|entry| entry.is_folder && names::is_out_of_use(&entry.name));
         let (renamed, mut lost): (Vec<_>, _) = (others.map(|entry| entry.name.clone()).collect(), Vec::new());
         let folders = self.sort_folders(directory, entries, now_ms);
         for partition in self.former_names.insert_missing(checkpoints.all(), &folders) {

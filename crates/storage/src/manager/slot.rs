@@ -59,9 +59,7 @@ impl DirectorySlot {
             fs.lock(&path.join(names::LOCK)).map_err(failed)?.ok_or_else(|| Error::Locked(path.clone()))?;
         *self.lock.lock() = Some(lock);
         let file = path.join(names::META_PROPERTIES);
-        let Some(content) =
-            fs::read_if_exists(&**fs, &file).map_err(|error| self.directory.failed(&file, &error))?
-        else {
+        let Some(content) = self.directory.read_if_exists(&file)? else {
             return Ok(());
         };
         let text = String::from_utf8_lossy(&content);

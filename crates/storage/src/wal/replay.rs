@@ -11,7 +11,7 @@ use super::{
 use crate::{
     Error,
     checkpoint::Offsets,
-    damaged_places::{report, whole_batch},
+    damaged_places::{header_at, report, whole_batch},
     directory::Directory,
     fs::{self, Access, LogFile},
     log::is_folder_of,
@@ -20,7 +20,7 @@ use crate::{
 };
 use base::{ColdSort, Offset, TopicId};
 use parking_lot::Mutex;
-use records::{BatchHeader, HEADER_LEN};
+use records::BatchHeader;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, IoSlice},
@@ -262,7 +262,7 @@ impl CopiedRange {
                 let is_unwritten = found.iter().zip(batch).all(|(found, byte)| *found == 0 || found == byte);
                 let is_lost = is_unwritten
                     || whole_batch(file, position, u32::MAX)?.is_none_or(|other| other.crc == header.crc)
-                        && (at > 0 || walk_to(file, position)?.0 == u64::from(position));
+                        && (at > 0 || walk_to(file, position)?.0 == position);
                 // Compaction moves later batches to the front of a closed segment.
                 let is_passed =
                     at == 0 && next_base < Offset::MAX && walk_to(file, position)?.1 > header.base_offset;
@@ -278,13 +278,12 @@ impl CopiedRange {
 }
 
 /// Follows the batches of a segment until one ends at or beyond a position. Returns the position and the offset that they lead to.
-fn walk_to(file: &dyn LogFile, position: u32) -> io::Result<(u64, Offset)> {
-    let (mut at, mut next, mut bytes) = (0, Offset::ZERO, Vec::with_capacity(HEADER_LEN));
-    while at < u64::from(position) {
-        bytes.clear();
-        file.read_at(&mut bytes, HEADER_LEN, at)?;
-        let Ok(header) = BatchHeader::read(&bytes) else { break };
-        (at, next) = (at + header.size_in_bytes() as u64, header.next_offset());
+fn walk_to(file: &dyn LogFile, position: u32) -> io::Result<(u32, Offset)> {
+    let (mut at, mut next) = (0, Offset::ZERO);
+    while at < position
+        && let Some(header) = header_at(file, at)?
+    {
+        (at, next) = (at.saturating_add(header.size_in_file()), header.next_offset());
     }
     Ok((at, next))
 }
