@@ -33,6 +33,7 @@
 
 pub mod bootstrap;
 mod checkpoints;
+mod config;
 mod controller;
 mod disk;
 mod empty_log;
@@ -40,6 +41,7 @@ mod entry;
 mod error;
 mod feed;
 mod flushed_offset;
+mod identity;
 mod import;
 mod introduction;
 mod kraft_version;
@@ -71,11 +73,12 @@ mod voters;
 mod watchdog;
 mod writer;
 
+pub use config::{Adopt, QuorumConfig};
 pub use controller::CommittedDecision;
 pub use error::Error;
 pub use feed::{ControllerAt, ImageChanges, ImageUpdate, MetadataFeed, VoterSet};
 pub use network::{ControllerNetwork, MessagePurpose, NoNetwork};
-pub use node::{Adopt, Quorum, QuorumConfig, QuorumDescription, ReplicaState};
+pub use node::{Quorum, QuorumDescription, ReplicaState};
 pub use observer::{ControllerAddresses, Observer, ObserverConfig, find_cluster_id, find_cluster_id_with};
 pub use raft_types::{VoterEndpoint, VoterKey};
 pub use reading::{LogPart, LogPosition, LogRead, QuorumLeader, SnapshotBytes};

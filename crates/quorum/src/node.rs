@@ -1,16 +1,20 @@
 //! One member of the metadata quorum: what the rest of the server sees.
+mod description;
+
+pub use description::{QuorumDescription, ReplicaState};
+
 use crate::{
-    CommittedDecision, ControllerAddresses, Error, VoterEndpoint, VoterKey,
+    CommittedDecision, Error, QuorumConfig, VoterEndpoint, VoterKey,
     controller::{Controller, proposal},
     empty_log::LastEntries,
     feed::{MetadataFeed, VoterSet},
-    import, introduction,
+    identity, import, introduction,
     log_store::{LogStore, is_sole_voter, now_ms},
     messages::Recipient,
-    network::{Addresses, ControllerNetwork, IncomingSnapshot, Network, NoNetwork, UnreachableVoters},
+    network::{Addresses, IncomingSnapshot, Network, UnreachableVoters},
     other_quorum,
     raft_types::{Metadata, StoredMembership, Voter},
-    readers::{Reader, Readers},
+    readers::Readers,
     reading::{self, LeaderView},
     scrubbing::LogDamage,
     snapshots::{SnapshotTimer, Snapshots},
@@ -20,21 +24,15 @@ use crate::{
     voters,
     watchdog::{LeaderContact, Watchdog},
 };
-use base::{CollectOrdered, LeaderEpoch, NodeId, Offset};
+use base::{LeaderEpoch, NodeId, Offset};
 use futures_util::future::BoxFuture;
-use host::Host;
 use metadata::{
     MetadataImage, Record,
-    controller::{
-        Decision, ElectionDefaults, ElectionIntervals, ElectionTimer, MAX_RECORDS_PER_REQUEST, Sessions,
-    },
+    controller::{Decision, ElectionTimer, MAX_RECORDS_PER_REQUEST, Sessions},
 };
-use openraft::{
-    Instant as _, Raft, RaftMetrics, ReadPolicy, async_runtime::watch::WatchReceiver as _, metrics::WaitError,
-};
+use openraft::{Raft, RaftMetrics, ReadPolicy, async_runtime::watch::WatchReceiver as _, metrics::WaitError};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -58,111 +56,6 @@ const REPORT_EVERY: Duration = Duration::from_secs(10);
 const MAX_WARNINGS: usize = 100;
 /// How often a start looks who leads, while the first records are missing.
 const LEADER_POLL: Duration = Duration::from_millis(200);
-
-/// What this server makes of records that Apache Kafka or who formatted the folder left there; the second are those of
-/// [`QuorumConfig::bootstrap`].
-pub type Adopt = fn(Vec<Record>, Vec<Record>) -> Result<Vec<Record>, metadata::Error>;
-
-/// The settings of a voter.
-#[derive(Clone)]
-pub struct QuorumConfig {
-    /// Where the log's folder lies (`metadata.log.dir`).
-    pub dir: PathBuf,
-    /// The `node.id` of this node.
-    pub node_id: NodeId,
-    /// The id of that directory, from `meta.properties`.
-    pub directory_id: Uuid,
-    /// The id of the cluster.
-    pub cluster_id: String,
-    /// Where this controller listens.
-    pub endpoints: Vec<VoterEndpoint>,
-    /// Whether this controller waits until others let it vote, and founds no quorum.
-    pub joins: bool,
-    /// Other controllers that one that joins can ask for the log.
-    pub known_controllers: Option<ControllerAddresses>,
-    /// The first voters of a new quorum, if the settings name several. Otherwise they are those that the folder was formatted for, or this
-    /// one alone.
-    pub voters: BTreeMap<VoterKey, VoterEndpoint>,
-    /// The first records of a new cluster, if nothing in the folder says others.
-    pub bootstrap: Vec<Record>,
-    /// Adjusts the metadata that Kafka, or a tool that formats, has left in the folder.
-    pub adopt: Adopt,
-    /// `metadata.log.segment.bytes`
-    pub segment_bytes: u64,
-    /// `metadata.log.segment.ms`
-    pub segment_age: Duration,
-    /// `controller.quorum.election.timeout.ms`
-    pub election_timeout: Duration,
-    /// `controller.quorum.election.backoff.max.ms`
-    pub election_backoff_max: Duration,
-    /// `metadata.log.max.record.bytes.between.snapshots`
-    pub snapshot_after_bytes: u64,
-    /// `metadata.log.max.snapshot.interval.ms`; zero for no snapshots by time.
-    pub snapshot_after: Duration,
-    /// How long to wait for a leader at the start.
-    pub start_timeout: Duration,
-    /// `broker.session.timeout.ms`
-    pub broker_session_timeout: Duration,
-    /// Elections that the controller holds by itself.
-    pub election_intervals: ElectionIntervals,
-    /// What this node's file says about elections.
-    pub election_defaults: ElectionDefaults,
-    /// Whether this process is the broker with the same id, too.
-    pub is_broker: bool,
-    /// The way to the other controllers.
-    pub network: Arc<dyn ControllerNetwork>,
-    /// Whose files and threads are used.
-    pub host: Host,
-}
-
-impl std::fmt::Debug for QuorumConfig {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { dir, node_id, directory_id, cluster_id, endpoints, .. } = self;
-        f.debug_struct("QuorumConfig")
-            .field("dir", dir)
-            .field("node_id", node_id)
-            .field("directory_id", directory_id)
-            .field("cluster_id", cluster_id)
-            .field("endpoints", endpoints)
-            .finish_non_exhaustive()
-    }
-}
-
-impl QuorumConfig {
-    /// Kafka's defaults.
-    pub fn new(
-        dir: impl Into<PathBuf>,
-        node_id: NodeId,
-        directory_id: Uuid,
-        cluster_id: impl Into<String>,
-    ) -> Self {
-        Self {
-            dir: dir.into(),
-            node_id,
-            directory_id,
-            cluster_id: cluster_id.into(),
-            endpoints: Vec::new(),
-            joins: false,
-            known_controllers: None,
-            voters: BTreeMap::new(),
-            bootstrap: Vec::new(),
-            adopt: |found, _| Ok(found),
-            segment_bytes: 1 << 30,
-            segment_age: Duration::from_secs(7 * 24 * 3600),
-            election_timeout: Duration::from_secs(1),
-            election_backoff_max: Duration::from_secs(1),
-            snapshot_after_bytes: 20 << 20,
-            snapshot_after: Duration::from_secs(3600),
-            start_timeout: Duration::from_secs(30),
-            broker_session_timeout: Duration::from_secs(9),
-            election_intervals: ElectionIntervals::default(),
-            election_defaults: ElectionDefaults::default(),
-            is_broker: true,
-            network: Arc::new(NoNetwork),
-            host: Host::default(),
-        }
-    }
-}
 
 /// A handle. Clones are the same member, which stops when [`Quorum::shutdown`] is called or all of them are gone.
 #[derive(Clone)]
@@ -264,6 +157,7 @@ impl Quorum {
         let (folder, former_voters) = crate::refetch::open(&mut config, key)?;
         let OpenedFolder { key, snapshot, log, first, voters, has_kraft_version } = folder;
         config.directory_id = key.directory;
+        identity::record(&config, &log)?;
         let dir = log.dir().to_owned();
         // Else nobody would be elected, for want of a place to write it down.
         log.make_room(START_BYTES, true).await.map_err(|source| Error::Io { path: dir.clone(), source })?;
@@ -297,9 +191,7 @@ impl Quorum {
         } else if is_new && !config.joins {
             let alone = || BTreeMap::from([(key, Voter { endpoints: config.endpoints.clone() })]);
             let several = voters.filter(|voters| voters.len() > 1);
-            let named = config.voters.iter();
-            let named = named.map(|(key, endpoint)| (*key, Voter { endpoints: vec![endpoint.clone()] }));
-            let named = Some(named.collect_map()).filter(|named| !named.is_empty());
+            let named = Some(config.static_voters()).filter(|named| !named.is_empty());
             let initialized = raft.initialize(several.or(named).unwrap_or_else(alone)).await;
             initialized.map_err(|error| Error::Raft(error.to_string()))?;
         }
@@ -735,56 +627,6 @@ impl Quorum {
         let end = self.0.images.borrow().next_offset();
         self.0.readers.lock().note(key, offset, end, now_ms());
     }
-
-    /// For DescribeQuorum.
-    pub fn describe(&self) -> QuorumDescription {
-        let Node { key, raft, log, images, .. } = &*self.0;
-        let metrics = raft.metrics().borrow_watched().clone();
-        let leader = self.leader_in(&metrics);
-        let now_ms = now_ms();
-        let heard = |voter: &VoterKey| {
-            let heard = metrics.heartbeat.as_ref()?.get(voter)?.as_ref()?;
-            Some(now_ms - i64::try_from(heard.elapsed().as_millis()).unwrap_or(i64::MAX))
-        };
-        let replica = |voter: &VoterKey, node: &Voter| {
-            let is_leader = leader == Some(*voter);
-            let acknowledged = metrics.replication.as_ref().and_then(|replication| replication.get(voter));
-            let log_end_offset = match acknowledged {
-                _ if voter == key => Some(log.log_end_offset()),
-                Some(Some(id)) => log.end_offset_of(id.index),
-                _ => None,
-            };
-            let last_heard = if is_leader { Some(now_ms) } else { heard(voter) };
-            let has_everything = log_end_offset == Some(log.log_end_offset());
-            ReplicaState {
-                key: *voter,
-                endpoints: self.addresses().of(voter, node).to_vec(),
-                log_end_offset: log_end_offset.unwrap_or(Offset::NONE),
-                last_fetch_timestamp_ms: last_heard.unwrap_or(-1),
-                last_caught_up_timestamp_ms: last_heard.filter(|_| has_everything).unwrap_or(-1),
-            }
-        };
-        let membership = metrics.membership_config.membership();
-        let voters: BTreeSet<VoterKey> = membership.voter_ids().collect_set();
-        let (voters, learners): (Vec<_>, Vec<_>) =
-            membership.nodes().partition(|(key, _)| voters.contains(key));
-        let observer = |(key, reader): (VoterKey, Reader)| ReplicaState {
-            key,
-            endpoints: Vec::new(),
-            log_end_offset: reader.offset,
-            last_fetch_timestamp_ms: reader.read_at_ms,
-            last_caught_up_timestamp_ms: reader.caught_up_at_ms,
-        };
-        let readers = if raft.is_leader() { self.0.readers.lock().list(now_ms) } else { Vec::new() };
-        let learners = learners.into_iter().map(|(voter, node)| replica(voter, node));
-        QuorumDescription {
-            observers: learners.chain(readers.into_iter().map(observer)).collect(),
-            leader: leader.map(|key| key.id),
-            leader_epoch: epoch_of(metrics.current_term),
-            high_watermark: images.borrow().next_offset(),
-            voters: voters.into_iter().map(|(voter, node)| replica(voter, node)).collect(),
-        }
-    }
 }
 
 /// Changing.
@@ -856,36 +698,6 @@ impl Quorum {
         }
         self.0.log.close().await;
     }
-}
-
-/// The state of the quorum, for DescribeQuorum.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QuorumDescription {
-    /// The leading controller, if it is known.
-    pub leader: Option<NodeId>,
-    /// The epoch of the quorum's leader.
-    pub leader_epoch: LeaderEpoch,
-    /// The offset below which all records are committed.
-    pub high_watermark: Offset,
-    /// The controllers that vote.
-    pub voters: Vec<ReplicaState>,
-    /// Those who have the log without a vote. Only the leader knows them.
-    pub observers: Vec<ReplicaState>,
-}
-
-/// How far one replica of the metadata log is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReplicaState {
-    /// Its node and directory.
-    pub key: VoterKey,
-    /// Where the node listens.
-    pub endpoints: Vec<VoterEndpoint>,
-    /// [`Offset::NONE`] where it is not known.
-    pub log_end_offset: Offset,
-    /// `-1` where it is not known.
-    pub last_fetch_timestamp_ms: i64,
-    /// When it last had the leader's whole log, in milliseconds since 1970.
-    pub last_caught_up_timestamp_ms: i64,
 }
 
 pub(crate) fn epoch_of(term: u64) -> LeaderEpoch {

@@ -5,6 +5,7 @@
 use crate::{
     Error, QuorumConfig, VoterKey, checkpoints, disk, entry,
     flushed_offset::FlushedOffset,
+    identity,
     node::LOG_DIR,
     quorum_state,
     raft_types::{EntryPayload, Membership, Vote, Voter},
@@ -49,10 +50,15 @@ pub(crate) fn open(
         "this controller waits for the metadata log from the others; if none of them has it, restore all nodes from a backup"
     );
     config.joins = true;
-    let voters = aside.map(|aside| former_voters(config, &aside));
+    let voters = aside.as_ref().map(|aside| former_voters(config, aside));
     // A voter that began in `controller.quorum.voters` has no directory in the log.
-    let is_former = |key: &VoterKey| voters.as_ref().is_some_and(|voters| voters.contains_key(key));
-    let key = Some(key.without_directory()).filter(is_former).unwrap_or(key);
+    let was_static = match aside.zip(voters.as_ref()) {
+        Some((aside, voters)) => {
+            voters.contains_key(&key.without_directory()) && identity::may_be_static(&*fs, &aside)?
+        }
+        None => false,
+    };
+    let key = if was_static { key.without_directory() } else { key };
     Ok((start::open_empty(config, key)?, voters))
 }
 
@@ -110,11 +116,7 @@ fn set_aside(config: &QuorumConfig, dir: &Path, to: &Path) -> io::Result<()> {
 
 fn former_voters(config: &QuorumConfig, dir: &Path) -> FormerVoters {
     let Some(membership) = last_membership(&*config.host.files, dir) else {
-        return config
-            .voters
-            .iter()
-            .map(|(key, endpoint)| (*key, Voter { endpoints: vec![endpoint.clone()] }))
-            .collect_map();
+        return config.static_voters();
     };
     membership.voter_ids().filter_map(|key| Some((key, membership.get_node(&key)?.clone()))).collect_map()
 }

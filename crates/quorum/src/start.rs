@@ -110,7 +110,10 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
     let (mut loaded, mut recovered) = examine(fs, &dir, is_clean).map_err(failed)?;
     let of_snapshot = loaded.newest.as_ref().map(|(snapshot, _)| &snapshot.meta.last_membership);
     let membership = recovered.membership.as_ref().or(of_snapshot);
-    let key = membership.and_then(|stored| key.in_membership(stored.membership())).unwrap_or(key);
+    let key = match membership.and_then(|stored| key.in_membership(stored.membership())) {
+        Some(member) if crate::identity::may_be_static(fs, &dir)? => member,
+        _ => key,
+    };
     check_owner(config, key, membership, &recovered)?;
     if !recovered.has_entries() && first.is_none() {
         first = Some(self::first(config, aside.as_deref(), false)?);

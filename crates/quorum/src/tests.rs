@@ -11,6 +11,7 @@ mod repair;
 mod restarts;
 mod shortage;
 mod snapshots;
+mod static_voters;
 
 use crate::{
     log_state::RollAt,

@@ -58,9 +58,8 @@ impl Quorum {
         }
         self.settle().await?;
         self.record_static_voter().await?;
-        // A former static voter that still runs has not got a new disk.
-        let key =
-            Some(self.member_key(key)).filter(|member| self.lost().since(member).is_none()).unwrap_or(key);
+        let voter = Voter { endpoints };
+        let key = self.running_key(key, &voter).await;
         let raft = self.raft();
         // A controller that lost its disk was removed before, and still got the log under its old directory.
         let membership = self.stored_membership();
@@ -70,7 +69,7 @@ impl Quorum {
         if !earlier.is_empty() {
             raft.change_membership(ChangeMembers::RemoveNodes(earlier), true).await.map_err(failed)?;
         }
-        raft.add_learner(key, Voter { endpoints }, true).await.map_err(failed)?;
+        raft.add_learner(key, voter, true).await.map_err(failed)?;
         self.settle().await?;
         let voters = ChangeMembers::AddVoterIds(BTreeSet::from([key]));
         raft.change_membership(voters, true).await.map(drop).map_err(failed)
@@ -214,6 +213,19 @@ impl Quorum {
 
     pub(crate) async fn tell(&self, other: VoterKey, voter: &Voter, message: &Message) -> io::Result<Answer> {
         self.network().tell(other, voter, message).await
+    }
+
+    /// Returns the key without a directory if the controller responds to that: it is a former static voter with the same disk.
+    async fn running_key(&self, key: VoterKey, voter: &Voter) -> VoterKey {
+        let former = self.member_key(key);
+        if former == key {
+            return key;
+        }
+        let asked = self.tell(former, voter, &Message::LastEntry);
+        match tokio::time::timeout(self.timers().request, asked).await {
+            Ok(Ok(_)) => former,
+            _ => key,
+        }
     }
 
     /// Returns the key under which the quorum knows a controller. Tools name the directory also of one that has none in the log.
