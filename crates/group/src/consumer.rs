@@ -46,7 +46,8 @@ pub use re2::check_pattern;
 
 use crate::{
     Commit, Error, Failure, FetchOffsets, Generation, GroupId, GroupSummary, GroupType, InstanceId, MemberId,
-    epochs::{Counts, INITIAL_EPOCH, Target},
+    counts::Counts,
+    epochs::{INITIAL_EPOCH, Target},
     kind::Members,
     sessions::Timeout,
     turn::Turn,
@@ -88,9 +89,9 @@ pub(crate) struct ConsumerGroup {
 struct Index {
     instances: BTreeMap<InstanceId, MemberId>,
     /// How many members hold a partition. It can be two while a log is loaded that is being compacted (KAFKA-19862).
-    holders: BTreeMap<TopicPartition, usize>,
+    holders: Counts<TopicPartition>,
     /// How many members are stable in each epoch.
-    stable: BTreeMap<i32, usize>,
+    stable: Counts<i32>,
     topics: Counts,
     patterns: Counts,
     assignors: Counts,
@@ -119,7 +120,7 @@ impl ConsumerGroup {
             State::Empty
         } else if self.epoch > self.target.epoch {
             State::Assigning
-        } else if self.index.stable.get(&self.target.epoch) == Some(&self.members.len()) {
+        } else if self.index.stable.get(&self.target.epoch) == self.members.len() {
             State::Stable
         } else {
             State::Reconciling
@@ -163,7 +164,7 @@ impl Members for ConsumerGroup {
     fn is_subscribed_to(&self, topic: &str) -> bool {
         let matches =
             |pattern| self.matches.get(pattern).is_some_and(|matches| matches.topics.contains(topic));
-        self.index.topics.get(topic) > 0 || self.index.patterns.names().any(matches)
+        self.index.topics.get(topic) > 0 || self.index.patterns.keys().any(matches)
     }
 
     fn start(&mut self, turn: &mut Turn<'_>) {
@@ -184,8 +185,7 @@ impl Members for ConsumerGroup {
     /// that the member has held ever since (KIP-1251).
     fn accept_commit(&self, commit: &Commit) -> Result<(), Failure> {
         let Generation(sent) = commit.generation;
-        let is_anonymous = sent == -1 && commit.member_id.is_none() && commit.instance_id.is_none();
-        if (sent < 0 && self.members.is_empty()) || (is_anonymous && commit.producer.is_some()) {
+        if commit.needs_no_member(self) {
             return Ok(());
         }
         let member = self.member(&commit.member_id.clone().unwrap_or_default())?;
@@ -256,28 +256,20 @@ impl Index {
 
     fn add_progress(&mut self, progress: &member::Progress) {
         for partition in progress.held() {
-            *self.holders.entry(partition).or_default() += 1;
+            self.holders.insert(partition);
         }
         if progress.state == MemberState::Stable {
-            *self.stable.entry(progress.epoch).or_default() += 1;
+            self.stable.insert(progress.epoch);
         }
     }
 
     fn remove_progress(&mut self, progress: &member::Progress) {
         for partition in progress.held() {
-            count_down(&mut self.holders, &partition);
+            self.holders.remove(&partition);
         }
         if progress.state == MemberState::Stable {
-            count_down(&mut self.stable, &progress.epoch);
+            self.stable.remove(&progress.epoch);
         }
-    }
-}
-
-fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
-    let count = counts.get_mut(key).expect("what is removed from the index was added to it");
-    *count -= 1;
-    if *count == 0 {
-        counts.remove(key);
     }
 }
 

@@ -9,7 +9,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
-use wire::Text;
 
 /// The member epoch of a heartbeat that joins.
 pub(crate) const JOIN_EPOCH: i32 = 0;
@@ -62,35 +61,5 @@ impl<A> Target<A> {
         let age = u128::try_from(now_ms.saturating_sub(self.computed_ms));
         let is_recent = self.computed_ms != 0 && age.is_ok_and(|age| age < interval.as_millis());
         group_epoch > self.epoch && !is_recent
-    }
-}
-
-/// How many members have each name, such as that of a topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts(BTreeMap<Text, usize>);
-
-impl Counts {
-    pub(crate) fn add(&mut self, name: &Text) {
-        match self.0.get_mut(name) {
-            Some(count) => *count += 1,
-            None => drop(self.0.insert(name.detached(), 1)),
-        }
-    }
-
-    pub(crate) fn remove(&mut self, name: &Text) {
-        match self.0.get_mut(name) {
-            Some(1) => drop(self.0.remove(name)),
-            Some(count) => *count -= 1,
-            None => {}
-        }
-    }
-
-    pub(crate) fn get(&self, name: &str) -> usize {
-        self.0.get(name).copied().unwrap_or(0)
-    }
-
-    /// Returns the names that at least one member has, sorted.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &Text> {
-        self.0.keys()
     }
 }

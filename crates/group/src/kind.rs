@@ -115,6 +115,15 @@ pub(crate) trait Members: Any + fmt::Debug + Send + Sync {
     }
 }
 
+impl Commit {
+    /// Whether the group takes it from anybody: from a consumer outside an empty group, or from a producer before KIP-447.
+    pub(crate) fn needs_no_member(&self, group: &dyn Members) -> bool {
+        let epoch = self.generation.0;
+        let is_anonymous = epoch == -1 && self.member_id.is_none() && self.instance_id.is_none();
+        (epoch < 0 && group.is_empty()) || (is_anonymous && self.producer.is_some())
+    }
+}
+
 /// The records of one kind of group.
 pub(crate) trait Kind: Members + Sized {
     const TYPE: GroupType;

@@ -52,6 +52,7 @@ mod classic;
 mod cluster;
 mod config;
 pub mod consumer;
+mod counts;
 mod epochs;
 mod error;
 mod expiry;

@@ -263,9 +263,7 @@ impl Members for StreamsGroup {
 
     fn accept_commit(&self, commit: &Commit) -> Result<(), Failure> {
         let sent = commit.generation.0;
-        // A producer before KIP-447 knows nothing of the group.
-        let is_anonymous = sent == -1 && commit.member_id.is_none() && commit.instance_id.is_none();
-        if (sent < 0 && self.is_empty()) || (is_anonymous && commit.producer.is_some()) {
+        if commit.needs_no_member(self) {
             return Ok(());
         }
         let member = self.member(commit.member_id.as_ref())?;

@@ -4,7 +4,10 @@
 //! new entry when there is time left. So a heartbeat only moves a deadline, and costs no change here.
 
 use super::{GroupId, MemberId};
-use std::{collections::BTreeSet, time::Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
@@ -48,4 +51,9 @@ impl Timers {
         }
         self.due.pop_first()
     }
+}
+
+/// Returns a timeout that a member has sent. A negative one is zero.
+pub(crate) fn millis(ms: i32) -> Duration {
+    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

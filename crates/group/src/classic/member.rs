@@ -1,4 +1,9 @@
-use crate::{InstanceId, Join, Protocol, records::MemberMetadata, timers::Timer, turn::Turn};
+use crate::{
+    InstanceId, Join, Protocol,
+    records::MemberMetadata,
+    timers::{Timer, millis},
+    turn::Turn,
+};
 use bytes::Bytes;
 use coordinator::Token;
 use std::{
@@ -111,11 +116,11 @@ impl Member {
     }
 
     pub(super) fn session_timeout(&self) -> Duration {
-        duration(self.session_timeout_ms)
+        millis(self.session_timeout_ms)
     }
 
     pub(super) fn rebalance_timeout(&self) -> Duration {
-        duration(self.rebalance_timeout_ms)
+        millis(self.rebalance_timeout_ms)
     }
 
     /// A request of the member waits, so the client is there; but a first join says that only once.
@@ -160,8 +165,4 @@ fn distinct_copies(protocols: &[Protocol]) -> Vec<Protocol> {
         metadata: Bytes::copy_from_slice(&protocol.metadata),
     };
     distinct.map(copy).collect()
-}
-
-fn duration(ms: i32) -> Duration {
-    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

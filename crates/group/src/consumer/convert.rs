@@ -90,12 +90,12 @@ impl ConsumerGroup {
         let mut taken = Assignment::new();
         claims.iter_mut().for_each(|(_, assigned, _)| assigned.retain(|partition| taken.insert(*partition)));
         // If the leader has left partitions out, the hash stays 0, and the first heartbeat computes a target.
-        let topics = group.index.topics.names().filter_map(|name| cluster.topic_named(name));
+        let topics = group.index.topics.keys().filter_map(|name| cluster.topic_named(name));
         if topics
             .flat_map(|topic| (0..topic.partition_count).map(|index| (topic.id, index)))
             .all(|it| taken.contains(&it))
         {
-            group.metadata_hash = cluster.metadata_hash(group.index.topics.names());
+            group.metadata_hash = cluster.metadata_hash(group.index.topics.keys());
         }
         for (member_id, mut assigned, owned) in claims {
             // During a cooperative rebalance a member can still own a partition that is assigned to nobody.

@@ -1,7 +1,7 @@
 //! What is kept of one member. Each half is one record in the log.
 
 use super::{Assignment, TopicPartition};
-use crate::{Error, Failure, Generation, InstanceId, Protocol};
+use crate::{Error, Failure, Generation, InstanceId, Protocol, timers::millis};
 use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -122,8 +122,4 @@ impl Progress {
     pub(super) fn assignment(&self) -> Assignment {
         self.assigned.keys().copied().collect_set()
     }
-}
-
-fn millis(ms: i32) -> Duration {
-    Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

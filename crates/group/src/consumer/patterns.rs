@@ -137,7 +137,7 @@ impl ConsumerGroup {
     }
 
     fn search(&mut self, turn: &mut Turn<'_>, own: Option<&Text>, filter: Option<&TopicFilter>) {
-        let own = own.filter(|pattern| self.index.patterns.get(pattern) == 0).map(Text::detached);
+        let own = own.filter(|pattern| self.index.patterns.get(*pattern) == 0).map(Text::detached);
         let result = PatternsMatched {
             group_id: self.id.clone(),
             names_version: turn.cluster.names_version(),
@@ -145,7 +145,7 @@ impl ConsumerGroup {
             matches: Vec::new(),
             filter: filter.cloned(),
         };
-        let patterns = self.index.patterns.names().cloned().chain(own).collect();
+        let patterns = self.index.patterns.keys().cloned().chain(own).collect();
         let search = PatternSearch { cluster: turn.cluster.clone(), patterns, position: None, result };
         turn.out.effects.push(Effect::SearchPatterns(Box::new(search)));
         self.searches.running_since = Some(turn.now.instant);
@@ -172,7 +172,7 @@ impl ConsumerGroup {
         let confirmed_at = Some(result.names_version).filter(|_| !has_changed);
         self.searches = Searches { running_since: None, finished_at: Some(turn.now.instant), confirmed_at };
         let searched: BTreeSet<&Text> = result.matches.iter().map(|(pattern, _)| pattern).collect_set();
-        if self.index.patterns.names().any(|pattern| !searched.contains(pattern)) {
+        if self.index.patterns.keys().any(|pattern| !searched.contains(pattern)) {
             self.search(turn, None, result.filter.as_ref());
         }
     }

@@ -131,7 +131,7 @@ impl ConsumerGroup {
 
     /// Whether no other member holds the partition.
     pub(super) fn is_free_for(&self, member: &Progress, partition: TopicPartition) -> bool {
-        member.held_since(partition).is_some() || !self.index.holders.contains_key(&partition)
+        member.held_since(partition).is_some() || self.index.holders.get(&partition) == 0
     }
 
     /// A pattern matches nothing until the topics have been searched.

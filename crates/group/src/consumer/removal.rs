@@ -1,7 +1,7 @@
 //! Members that leave or time out.
 
 use super::{ConsumerGroup, Event, member::MemberState};
-use crate::{MemberId, epochs::Counts, sessions::Timeout, turn::Turn};
+use crate::{MemberId, counts::Counts, sessions::Timeout, turn::Turn};
 use std::collections::BTreeSet;
 
 impl ConsumerGroup {
@@ -24,7 +24,7 @@ impl ConsumerGroup {
         if self.downgrade_without(turn, member_ids) {
             return;
         }
-        let mut patterns = Counts::default();
+        let mut patterns: Counts = Counts::default();
         for member_id in member_ids {
             turn.out.records.extend(self.member_tombstones(member_id));
             self.members[*member_id]
@@ -35,7 +35,7 @@ impl ConsumerGroup {
                 .for_each(|pattern| patterns.add(pattern));
         }
         let unused =
-            patterns.names().filter(|pattern| patterns.get(pattern) == self.index.patterns.get(pattern));
+            patterns.keys().filter(|pattern| patterns.get(*pattern) == self.index.patterns.get(*pattern));
         let unused = unused.filter(|pattern| self.matches.contains_key(*pattern));
         turn.out.records.extend(unused.map(|pattern| self.matches_tombstone(pattern)));
         turn.out.records.push(self.group_record(self.next_epoch(), self.metadata_hash));

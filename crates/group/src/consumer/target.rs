@@ -51,8 +51,8 @@ impl ConsumerGroup {
     /// Notes that a change of the cluster's topics does not concern this group, so that the next heartbeats need not look.
     pub(super) fn check_metadata_hash(&mut self, turn: &Turn<'_>) {
         if self.may_have_changed_topics(turn.cluster) {
-            let subscriptions = self.index.patterns.names().flat_map(|pattern| self.topics_matching(pattern));
-            let names: BTreeSet<&Text> = self.index.topics.names().chain(subscriptions).collect_set();
+            let subscriptions = self.index.patterns.keys().flat_map(|pattern| self.topics_matching(pattern));
+            let names: BTreeSet<&Text> = self.index.topics.keys().chain(subscriptions).collect_set();
             if turn.cluster.metadata_hash(names) == self.metadata_hash {
                 self.hash_checked_at = Some(turn.cluster.topics_version());
             }

@@ -11,7 +11,8 @@ use self::{records::Record, topics::StateTopics};
 use super::{Description, MemberDescription, TopicPartitions};
 use crate::{
     Cluster, Commit, Error, Failure, FetchOffsets, GroupId, GroupSummary, GroupType, MemberId,
-    epochs::{Counts, INITIAL_EPOCH, Partitions, Target},
+    counts::Counts,
+    epochs::{INITIAL_EPOCH, Partitions, Target},
     kind::{Kind, Members},
     sessions::Timeout,
     turn::Turn,
@@ -105,7 +106,7 @@ impl ShareGroup {
         let Some(member) = self.members.get(member_id) else { return };
         let is_last =
             |name: &Text| self.subscribed.get(name) == 1 && member.subscription.topics.contains(name);
-        let hash = turn.cluster.metadata_hash(self.subscribed.names().filter(|name| !is_last(name)));
+        let hash = turn.cluster.metadata_hash(self.subscribed.keys().filter(|name| !is_last(name)));
         let epoch = self.epoch.saturating_add(1);
         turn.out.records.extend(records::member_tombstones(&self.id, member_id));
         turn.out.records.push(records::epoch(&self.id, epoch, hash));

@@ -114,7 +114,7 @@ fn count(setting: i32) -> usize {
 }
 
 pub(super) fn rebalance_timeout(metadata: &MemberMetadata) -> Duration {
-    Duration::from_millis(u64::try_from(metadata.rebalance_timeout_ms).unwrap_or(0))
+    crate::timers::millis(metadata.rebalance_timeout_ms)
 }
 
 impl<'a> Sender<'a> {

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     InstanceId, MemberId,
+    counts::Counts,
     epochs::{INITIAL_EPOCH, Target},
 };
 use std::{
@@ -24,7 +25,7 @@ pub(super) struct Stored {
     holders: BTreeMap<TaskId, BTreeSet<MemberId>>,
     instances: BTreeSet<(InstanceId, MemberId)>,
     /// The number of stable members in each epoch.
-    stable: BTreeMap<i32, usize>,
+    stable: Counts<i32>,
 }
 
 impl Stored {
@@ -55,7 +56,7 @@ impl Stored {
             "NotReady"
         } else if self.metadata.epoch > self.target.epoch {
             "Assigning"
-        } else if self.stable.get(&self.target.epoch) != Some(&self.members.len()) {
+        } else if self.stable.get(&self.target.epoch) != self.members.len() {
             "Reconciling"
         } else {
             "Stable"
@@ -91,7 +92,7 @@ impl Stored {
             self.instances.insert((instance_id.clone(), id.clone()));
         }
         if member.current.state == MemberState::Stable {
-            *self.stable.entry(member.current.epoch).or_default() += 1;
+            self.stable.insert(member.current.epoch);
         }
         self.members.insert(id, member);
     }
@@ -107,10 +108,7 @@ impl Stored {
             self.instances.remove(&(instance_id.clone(), id.clone()));
         }
         if member.current.state == MemberState::Stable {
-            match self.stable.get_mut(&member.current.epoch) {
-                Some(count @ 2..) => *count -= 1,
-                _ => drop(self.stable.remove(&member.current.epoch)),
-            }
+            self.stable.remove(&member.current.epoch);
         }
         Some(member)
     }

@@ -205,5 +205,5 @@ fn ten_thousand_members_settle_with_a_few_records_each_and_then_write_nothing() 
     assert_eq!(world.summary(), "consumer Stable 10000");
     assert!(world.log.entries.len() < 6 * MEMBERS, "{} records", world.log.entries.len());
     assert_eq!(world.written(round), NO_RECORDS);
-    assert_eq!(consumer_group(world.driver.core()).unwrap().index.holders.len(), 1000);
+    assert_eq!(consumer_group(world.driver.core()).unwrap().index.holders.keys().count(), 1000);
 }

@@ -207,13 +207,9 @@ fn play(steps: &[Step], interval_ms: u64, policy: &str) {
         let new = &world.log.entries[replayed_to..];
         for entry in new {
             replay(&mut follower, entry);
-            assert!(
-                consumer_group(&follower).is_none_or(|group| group
-                    .index
-                    .holders
-                    .values()
-                    .all(|count| *count == 1))
-            );
+            assert!(consumer_group(&follower).is_none_or(|group| {
+                group.index.holders.keys().all(|partition| group.index.holders.get(partition) == 1)
+            }));
         }
         if !new.is_empty() || world.log.refuse.is_some() {
             assert_same(&follower, world.driver.core());

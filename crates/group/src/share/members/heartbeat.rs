@@ -128,7 +128,7 @@ impl ShareGroup {
     /// Returns the topics of the group once a member has changed its own from `old` to `new`.
     fn subscribed_with<'a>(&'a self, old: &BTreeSet<Text>, new: &'a BTreeSet<Text>) -> BTreeSet<&'a Text> {
         let others =
-            self.subscribed.names().filter(|name| self.subscribed.get(name) > 1 || !old.contains(*name));
+            self.subscribed.keys().filter(|name| self.subscribed.get(*name) > 1 || !old.contains(*name));
         others.chain(new).collect_set()
     }
 
