@@ -12,6 +12,7 @@ mod single;
 pub use single::{Edit, RecordError};
 
 use crate::cluster::committed_offsets;
+use base::CollectOrdered;
 use client::{
     Admin, Cluster, Consumer, Producer, TopicPartition,
     consumer::{self, ConsumedRecord, End, OnOutOfRange, Start},
@@ -124,6 +125,23 @@ pub struct Report {
     pub sent: BTreeMap<String, u64>,
     /// Number of records that were skipped because of an [`Obstacle`].
     pub skipped: u64,
+}
+
+/// Which records of all queues have been replayed or skipped.
+#[derive(Debug)]
+pub struct History(BTreeMap<TopicPartition, Progress>);
+
+impl History {
+    /// Reads the committed offsets of [`GROUP`].
+    pub async fn fetch(admin: &Admin) -> Result<Self, client::Error> {
+        let committed = committed_offsets(admin, GROUP).await?;
+        Ok(Self(committed.into_iter().map(|(at, it)| (at, Progress::read(Some(&it)))).collect_map()))
+    }
+
+    /// Whether later replays leave out this record of a connector.
+    pub fn contains(&self, at: &TopicPartition, offset: i64, connector: Option<&str>) -> bool {
+        self.0.get(at).is_some_and(|progress| progress.contains(offset, connector))
+    }
 }
 
 /// A replay of one dead letter queue.
@@ -248,9 +266,9 @@ impl Replay {
             }
             batch.retain(|record| {
                 let wanted = self.connector.as_deref();
-                let connector = connector_of(record).or(wanted);
+                let connector = connector_of(record);
                 let is_new = !progress.contains(record.offset, connector);
-                let is_wanted = wanted.is_none() || wanted == connector;
+                let is_wanted = wanted.zip(connector).is_none_or(|(wanted, own)| wanted == own);
                 if is_new && !is_wanted {
                     first_left = first_left.min(record.offset);
                 }

@@ -60,9 +60,10 @@ impl Progress {
         self.offset
     }
 
+    /// A record that names no connector is part of the replay of each.
     pub(super) fn contains(&self, offset: i64, connector: Option<&str>) -> bool {
-        let end = connector.and_then(|name| self.connectors.get(name)).unwrap_or(&self.offset);
-        offset < *end || self.records.contains(&offset)
+        let end = connector.map_or_else(|| self.connectors.values().max(), |name| self.connectors.get(name));
+        offset < *end.unwrap_or(&self.offset) || self.records.contains(&offset)
     }
 
     pub(super) fn has_room_for(&self, offset: i64) -> bool {
@@ -151,6 +152,7 @@ mod tests {
             progress = Progress::read(Some(&progress.to_committed()));
             let left = |name| Vec::from_iter((0..10).filter(|it| !progress.contains(*it, Some(name))));
             assert_eq!([left("a"), left("b")], [left_of_a, left_of_b]);
+            assert!((0..10).all(|it| progress.contains(it, None) == progress.contains(it, Some("a"))));
         }
         assert_eq!((progress.offset(), progress.to_committed().metadata.as_str()), (9, ""));
     }
