@@ -13,7 +13,7 @@ use client::consumer::Record;
 use reference::{Documents, Reference, Typed};
 use schema::data::Value;
 use sql_plan::{
-    eval::{Program, Scope, Scratch, compile},
+    eval::{OVER_BUDGET, Program, RowError, Scope, Scratch, compile},
     functions::Functions,
     text::{self, Expression, SqlType, Statement},
 };
@@ -77,8 +77,31 @@ struct Part {
     programs: Vec<(Signature, Result<Program, String>)>,
 }
 
+/// What a part says about a record.
+struct Outcome {
+    /// `None` is SQL's unknown. An error says why the part does not fit.
+    result: Result<Option<bool>, String>,
+    missing_fields: usize,
+}
+
+impl Outcome {
+    /// Less is better.
+    fn defects(&self) -> (usize, bool) {
+        (self.missing_fields, self.result.is_err())
+    }
+}
+
 /// What a filter may build for one record. It is less than in a query, because many searches run at the same time.
 const BUDGET_BYTES: usize = 32 << 20;
+
+/// The SQL server's setting does not apply to a filter.
+fn explain(error: RowError) -> String {
+    let text = error.0.into_owned();
+    if text == OVER_BUDGET {
+        return "the filter builds more than its memory budget for a record; use a SELECT".to_owned();
+    }
+    text
+}
 
 /// The type of each reference in a record.
 type Signature = Vec<Option<SqlType>>;
@@ -105,11 +128,29 @@ impl Condition {
 
     /// Whether the condition is true for a record.
     pub fn matches(&mut self, subject: &Subject<'_>) -> bool {
-        let (documents, mut misfit) = (Documents::new(subject), None);
+        self.matches_either(subject, &mut || None)
+    }
+
+    /// Like [`Self::matches`], for a record whose key and value can be decoded in a second form, such as with dates as
+    /// numbers. A comparison uses that form if its names and types fit there better.
+    pub fn matches_either<'a>(
+        &mut self,
+        subject: &Subject<'_>,
+        decode_other: &mut dyn FnMut() -> Option<[Option<Field<'a>>; 2]>,
+    ) -> bool {
+        let (documents, mut misfit, mut other) = (Documents::new(subject), None, None);
         let result = self.root.evaluate(&mut |index| {
-            let result = self.parts[index].evaluate(&documents, &mut self.scratch);
+            let part = &mut self.parts[index];
+            let mut outcome = part.evaluate(&documents, &mut self.scratch);
+            if outcome.defects() != (0, false)
+                && let Some([key, value]) = other.get_or_insert_with(&mut *decode_other)
+            {
+                let subject = Subject { key: key.as_ref(), value: value.as_ref(), ..*subject };
+                let second = part.evaluate(&Documents::new(&subject), &mut self.scratch);
+                outcome = std::cmp::min_by_key(outcome, second, Outcome::defects);
+            }
             self.scratch.log.clear();
-            result.unwrap_or_else(|reason| {
+            outcome.result.unwrap_or_else(|reason| {
                 misfit = Some(reason);
                 None
             })
@@ -166,7 +207,8 @@ fn parse_expression(text: &str) -> Result<Expression> {
             message.strip_prefix("line ").and_then(|it| it.split_once(": ")).map_or(message, |it| it.1);
         let message = message.split(" expecting").next().unwrap_or(message).replace("';'", "the end");
         InvalidCondition(format!(
-            "the filter is not a SQL condition such as `amount > 100 AND city = 'Paris'`: {message}"
+            "the filter is not a SQL condition such as `amount > 100 AND city = 'Paris'`: {message}; write a \
+             field that is named like a word of SQL as `value.size`"
         ))
     })?;
     let query = match &statements[..] {
@@ -228,7 +270,7 @@ impl Part {
         }
     }
 
-    fn evaluate(&mut self, documents: &Documents<'_>, scratch: &mut Scratch) -> Result<Option<bool>, String> {
+    fn evaluate(&mut self, documents: &Documents<'_>, scratch: &mut Scratch) -> Outcome {
         let is_pattern = matches!(self.expression, Expression::Like { .. });
         let read = |reference: &Reference| {
             let (kind, value) = reference.read(documents, is_pattern);
@@ -245,13 +287,14 @@ impl Part {
             row = row.into_iter().map(reference::as_number).collect();
             index = self.program(&row);
         }
-        let is_missing = row.iter().any(|(kind, _)| kind.is_none());
+        let missing_fields = row.iter().filter(|(kind, _)| kind.is_none()).count();
         let values: Vec<Value> = row.into_iter().map(|(_, value)| value).collect();
-        match &self.programs[index].1 {
-            Ok(program) => Ok(program.run(&values, scratch).map_err(|error| error.to_string())?.as_bool()),
-            Err(_) if is_missing => Ok(None),
+        let result = match &self.programs[index].1 {
+            Ok(program) => program.run(&values, scratch).map(|it| it.as_bool()).map_err(explain),
+            Err(_) if missing_fields > 0 => Ok(None),
             Err(reason) => Err(reason.clone()),
-        }
+        };
+        Outcome { result, missing_fields }
     }
 
     /// Returns the index of the program for the types of a row.

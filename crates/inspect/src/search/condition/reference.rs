@@ -199,13 +199,25 @@ pub(super) fn as_number(typed: Typed) -> Typed {
     typed.1.as_str().and_then(number).unwrap_or(typed)
 }
 
-/// Writes `a.b` as `a->b`. In SQL a dot follows only the name of a source, but people use it for fields.
+/// Writes `a.b` as ``a->`B` ``. In SQL a dot follows only the name of a source, but people use it for fields, whose names
+/// may be reserved words.
 pub(super) fn with_arrows(text: &str) -> String {
     let (mut written, mut quote, mut word) = (String::new(), None, None);
-    for character in text.chars() {
+    let mut characters = text.chars().peekable();
+    while let Some(character) = characters.next() {
         let is_after_name = word.is_some_and(|first: char| !first.is_ascii_digit());
         match (quote, character) {
-            (None, '.') if is_after_name => written.push_str("->"),
+            (None, '.') if is_after_name => {
+                written.push_str("->");
+                let name = std::iter::from_fn(|| {
+                    characters.next_if(|it| it.is_alphanumeric() || "_@".contains(*it))
+                });
+                let name = name.collect::<String>().to_ascii_uppercase();
+                if !name.is_empty() {
+                    written.extend(["`", &name, "`"]);
+                    continue;
+                }
+            }
             _ => written.push(character),
         }
         match (quote, character) {

@@ -68,7 +68,7 @@ fn times_compare_by_their_instant() {
     let value = r#"{"at": "2024-02-29T10:00:00.500Z", "due": "2024-03-01"}"#;
     for filter in [
         "value.`at` > '2024-02-29T10:00:00Z' AND value.`at` = '2024-02-29T11:00:00.5+01:00'",
-        "value.`at` BETWEEN '2024-02-29' AND '2024-02-29 10:01'",
+        "value.at BETWEEN '2024-02-29' AND '2024-02-29 10:01'",
         "due = '2024-03-01' AND due >= '2024-03-01T00:00:00' AND due LIKE '%-01'",
     ] {
         assert_eq!(judge(filter, value), (true, Vec::new()), "{filter}");
