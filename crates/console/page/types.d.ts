@@ -119,6 +119,8 @@ export type KafkaRecord = {
   value: Field | null;
   headers: { key: string; value: Field | null }[];
   hasMoreHeaders: boolean;
+  /** Known only among the dead letters of a connector. */
+  isReplayed: boolean | null;
 };
 export type Input = { format: string; text: string };
 export type NewRecord = {

@@ -3,6 +3,7 @@
 //! A request chooses the path, never the server. It carries the caller's credentials, so that the server judges it. A server
 //! that cannot do so, because it has no login or its URL has credentials, is open only to administrators of the cluster.
 mod query_stream;
+mod redaction;
 
 use crate::{
     Shared,
@@ -185,7 +186,9 @@ async fn forward(
     }
     if (kind, path) != ("sql", "/query-stream") {
         let response = request.header("Accept", "application/json").send().await?;
-        return Ok(as_data(response.status, response.body.into()));
+        let may_quote = settings.refuses_unmasked() && kind != "registry";
+        let body = if may_quote { redaction::redacted(path, response.body) } else { response.body };
+        return Ok(as_data(response.status, body.into()));
     }
     let stream_id = crate::login::random_id();
     let response = request.header(web::STREAM_ID_HEADER, &stream_id).stream().await?;

@@ -48,9 +48,10 @@ use client::{
     consumer::{self, End, OnOutOfRange, Start},
 };
 use cursor::{Cursor, Direction};
-use decode::Format;
+use decode::{Form, Format};
 use filter::Filter;
 use futures_util::stream;
+use inspect::dead_letters::History;
 use scanner::Scanner;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -87,11 +88,12 @@ pub(crate) struct Search {
     text: Option<String>,
     #[serde(rename = "where")]
     condition: Option<String>,
-    /// Leaves out the dead letters of other connectors.
+    /// Leaves out the dead letters of other connectors, and marks those that were replayed.
     connector: Option<String>,
     key_format: Format,
     value_format: Format,
     header_format: Format,
+    form: Form,
     /// Includes records of open and aborted transactions.
     uncommitted: bool,
     /// Does not cut long keys, values and headers.
@@ -109,7 +111,11 @@ pub(crate) async fn read(
     if !(1..=MAX_LIMIT).contains(&limit) {
         return Err(Error::bad_request(format!("the limit must be from 1 to {MAX_LIMIT}, but is {limit}")));
     }
-    let scanner = Scanner::new(View::new(&access, &topic, &search)?, Filter::new(&search)?, search.whole);
+    let mut scanner = Scanner::new(View::new(&access, &topic, &search)?, Filter::new(&search)?, search.whole);
+    if search.connector.is_some() && search.from != Origin::Live {
+        // Reading a queue needs no right on the group of replays.
+        scanner.replays = Box::pin(History::fetch(&access.admin)).await.ok();
+    }
     let topic = access.cluster.fresh_topic(&topic, OnUnknownTopic::Fail).await?;
     let isolation =
         if search.uncommitted { IsolationLevel::ReadUncommitted } else { IsolationLevel::ReadCommitted };

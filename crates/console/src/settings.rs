@@ -28,8 +28,10 @@ const AUTHENTICATION: &str = "mainstem.http.authentication";
 const BOOTSTRAP: &str = "bootstrap.servers";
 /// What the list of clusters calls the first one.
 const NAME: &str = "mainstem.console.name";
-/// Lets SQL and the previews of connectors run although there are masks, which they do not apply.
+/// Shows the results, errors and internal topics of SQL and Connect although there are masks, which those do not apply.
 pub(crate) const ALLOW_UNMASKED: &str = "mainstem.console.allow.unmasked.queries";
+/// Keeps the sampler from reading records in order to count them.
+const SAMPLES_OFFSETS_ONLY: &str = "mainstem.console.sample.offsets.only";
 const READ_ONLY: &str = "mainstem.console.read.only";
 const REGISTRY: &str = "schema.registry.url";
 /// The console's own `USER:PASSWORD` for the registry, and where serializers look for it.
@@ -60,6 +62,7 @@ pub struct Settings {
     pub(crate) connect: BTreeMap<String, Upstream>,
     pub(crate) sql: Option<Upstream>,
     pub(crate) is_read_only: bool,
+    pub(crate) samples_offsets_only: bool,
     pub(crate) offers_demo: bool,
     pub(crate) security: Security,
     pub(crate) provider: Option<Arc<Provider>>,
@@ -87,7 +90,9 @@ impl Settings {
         let (mut own, of_client): (Properties, Properties) =
             properties.clone().into_iter().partition(|(key, _)| is_own(key));
         let policy = Policy::new().strict().include("", &Dialect::Mainstem.policy());
-        let policy = policy.obey([REGISTRY, SQL, READ_ONLY]).obey([format!("{CONNECT_PREFIX}*")]);
+        let policy = policy
+            .obey([REGISTRY, SQL, READ_ONLY, SAMPLES_OFFSETS_ONLY])
+            .obey([format!("{CONNECT_PREFIX}*")]);
         let sections = [clusters::PREFIX, mask::PREFIX, protobuf::PREFIX].map(|prefix| format!("{prefix}*"));
         let policy = policy.obey([NAME, ALLOW_UNMASKED]).obey(sections);
         let login = Policy::new().obey([REGISTRY_LOGIN[0]]);
@@ -129,6 +134,7 @@ impl Settings {
                 connect: connect_clusters(&own, &tls)?,
                 sql: own.get(SQL).map(|url| upstream(SQL, url, &tls, "/info")).transpose()?,
                 is_read_only: is_set(&own, READ_ONLY)?,
+                samples_offsets_only: is_set(&own, SAMPLES_OFFSETS_ONLY)?,
                 name: own.get(NAME).map_or("default", |name| name.trim()).to_owned(),
                 masks: mask::rules(&own)?,
                 allows_unmasked: is_set(&own, ALLOW_UNMASKED)?,
@@ -141,6 +147,9 @@ impl Settings {
             })
         };
         let mut first = read().map_err(|refusal: Refusal| Refusals(vec![refusal]))?;
+        if first.refuses_unmasked() {
+            mask::hide_quoting_topics(&mut first.masks);
+        }
         clusters::add_others(&mut first, properties)?;
         Ok(first)
     }

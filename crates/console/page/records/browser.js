@@ -142,6 +142,7 @@ export function recordBrowser(topic, { query, signal }, connector) {
   changes.addEventListener("change", () => search.state === "idle" && canFollow() && !hasFilter(search) && begin(), {
     signal,
   });
+  if (connector) changes.addEventListener("replay", begin, { signal });
   signal.addEventListener("abort", () => search.stop());
   setColumns(columnsOf(query.get("columns") ?? ""));
   begin();

@@ -50,6 +50,7 @@ export function searchControls(query, onsearch) {
   const keyFormat = select(FORMATS, query.get("keyFormat"));
   const valueFormat = select(FORMATS, query.get("valueFormat"));
   const uncommitted = checkbox("Include open and aborted transactions", { checked: query.has("uncommitted") });
+  const stored = checkbox("Show dates and envelopes as stored", { checked: query.get("form") === "stored" });
 
   /** Defaults are empty. */
   const state = () => ({
@@ -59,6 +60,7 @@ export function searchControls(query, onsearch) {
     ...{ text: "", key: "", where: "", [mode.value]: filter.value },
     keyFormat: keyFormat.value === "auto" ? "" : keyFormat.value,
     valueFormat: valueFormat.value === "auto" ? "" : valueFormat.value,
+    form: stored.control.checked ? "stored" : "",
     uncommitted: uncommitted.control.checked ? "true" : "",
   });
   const adapt = () => {
@@ -79,12 +81,13 @@ export function searchControls(query, onsearch) {
   // The cross in the field empties it.
   filter.addEventListener("input", () => filter.value === "" && element.requestSubmit());
 
-  const hasOptions = ["keyFormat", "valueFormat", "uncommitted"].some((name) => query.has(name));
+  const hasOptions = ["keyFormat", "valueFormat", "form", "uncommitted"].some((name) => query.has(name));
   const options = h(
     "div",
     { class: "controls", id: "record-options", hidden: !hasOptions },
     field("Key format", keyFormat),
     field("Value format", valueFormat),
+    stored.element,
     uncommitted.element,
   );
   const toggle = () => (toggler.ariaExpanded = String(!options.toggleAttribute("hidden")));

@@ -1,4 +1,4 @@
-/** Records as lines: JSON as `mainstem consume -o json` writes it, in both directions, and CSV. Numbers keep all their digits. */
+/** Records as lines: JSON as `mainstem consume -o json` writes it, in both directions, decoded JSON, and CSV. No number is rounded. */
 /** @import { Field, Input, KafkaRecord, NewRecord } from "../types.js" */
 /** @import { Tree } from "../ui/json.js" */
 import { csvLine } from "../ui/format.js";
@@ -64,6 +64,7 @@ export function fromJson(line) {
   const object = members(parse(line));
   if (!object) throw new Error("it is not a JSON object");
   if (object.has("masked")) throw new Error("it has masked fields, so it is not the original record");
+  if (object.has("value_format")) throw new Error("it is decoded JSON; export the records with their exact bytes");
   const unknown = [...object.keys()].find((name) => !KNOWN.test(name));
   if (unknown !== undefined) throw new Error(`\`${unknown}\` is no part of a record; put the content into \`value\``);
   if (!object.has("value") && !object.has("value_base64"))
@@ -84,6 +85,24 @@ export function fromJson(line) {
   };
 }
 
+/** @param {KafkaRecord} record */
+function headersOf({ headers }) {
+  return JSON.stringify(
+    headers.map(({ key, value }) => ({ key, value: value?.text ?? null, format: value?.format ?? null })),
+  );
+}
+
+/** Key and value as the list shows them, for tools such as jq. It cannot be imported. @param {KafkaRecord} record */
+export function asDecodedJson(record) {
+  const [key, value] = [record.key, record.value].map((field) => {
+    const tree = field?.isJson ? parse(field.text) : null;
+    return { json: print(tree ?? JSON.stringify(field?.text ?? null)), format: JSON.stringify(field?.format ?? null) };
+  });
+  const position = `"partition":${record.partition},"offset":${record.offset},"timestamp":${record.timestamp}`;
+  const formats = `"key_format":${key.format},"value_format":${value.format}`;
+  return `{${position},"key":${key.json},"value":${value.json},"headers":${headersOf(record)},${formats}}\n`;
+}
+
 /** @param {string[]} columns Paths of fields, which follow the parts of the record. */
 export function csvHead(columns) {
   const parts = ["partition", "offset", "timestamp", "key", "value", "headers", "key format", "value format"];
@@ -93,9 +112,6 @@ export function csvHead(columns) {
 /** @param {KafkaRecord} record @param {string[]} columns */
 export function asCsv(record, columns) {
   const { partition, offset, timestamp, key, value } = record;
-  const headers = JSON.stringify(
-    record.headers.map(({ key, value }) => ({ key, value: value?.text ?? null, format: value?.format ?? null })),
-  );
-  const parts = [partition, offset, timestamp, key?.text, value?.text, headers, key?.format, value?.format];
+  const parts = [partition, offset, timestamp, key?.text, value?.text, headersOf(record), key?.format, value?.format];
   return csvLine([...parts, ...columns.map((path) => fieldText(record, path))]);
 }

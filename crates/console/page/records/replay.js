@@ -1,6 +1,6 @@
 /** The dialogs that send dead letters back to their topics. */
 /** @import { KafkaRecord, ReplayReport } from "../types.js" */
-import { explain, send, url } from "../api.js";
+import { changes, explain, send, url } from "../api.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { checkbox, field, select, showField } from "../ui/form.js";
@@ -57,6 +57,7 @@ function rehearsal(queue, option, selection) {
     element: h("div", { class: "stack", oninput: rehearse }, preview, option, question),
     async run() {
       const report = await request(false);
+      changes.dispatchEvent(new Event("replay"));
       if (report.problem) throw new Error(`the replay sent ${inWords(report)}, and stopped: ${report.problem}`);
       return `Sent ${inWords(report)}.`;
     },

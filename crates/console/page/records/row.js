@@ -57,7 +57,7 @@ export class RecordRow {
       h("td", { class: "number minor" }, record.partition),
       h("td", { class: "number position" }, record.offset),
       h("td", { class: "key" }, preview(record.key)),
-      columns.map((path) => cell(record, path)),
+      columns.map((path, index) => cell(record, path, index === 0)),
     );
   }
 
@@ -78,12 +78,13 @@ export class RecordRow {
   }
 }
 
-/** @param {KafkaRecord} record @param {string} path */
-function cell(record, path) {
-  if (path === "value") return h("td", { class: "value" }, preview(record.value));
+/** @param {KafkaRecord} record @param {string} path @param {boolean} isFirst */
+function cell(record, path, isFirst) {
+  const mark = isFirst && record.isReplayed && badge("Replayed", "good");
+  if (path === "value") return h("td", { class: "value" }, mark, preview(record.value));
   const text = fieldText(record, path)?.slice(0, PREVIEW_LENGTH);
   const attributes = { class: "value", "data-column": columnTitle(path), title: text };
-  return h("td", attributes, text ?? h("span", { class: "null" }, "missing"));
+  return h("td", attributes, mark, text ?? h("span", { class: "null" }, "missing"));
 }
 
 /** @param {Field | null} field */
@@ -97,7 +98,7 @@ function preview(field) {
 /** @param {Search} search @param {KafkaRecord} record */
 function detailsView({ topic, parameters }, record) {
   const [origin, error] = ["topic", "exception.message"].map((name) => headerText(record, ERROR_CONTEXT + name));
-  const options = Object.fromEntries(Object.entries(parameters).filter(([name]) => /Format$|^uncommitted$/.test(name)));
+  const options = Object.fromEntries(Object.entries(parameters).filter(([name]) => /form|uncommitted/i.test(name)));
   const { partition, offset, timestamp, compression, headers } = record;
   const own = address(["topics", topic], { from: "offset", at: offset, partition, open: "true", ...options });
   const facts = [`Partition ${partition}`, `Offset ${offset}`, `Timestamp ${timestamp}`, `Compression ${compression}`];
@@ -121,7 +122,7 @@ function detailsView({ topic, parameters }, record) {
       !isMasked(record) && action("Produce a copy", () => produceRecord(topic, record)),
       origin && action("Replay this record", () => replayRecord(topic, record, origin)),
     ),
-    error && callout("warning", h("strong", {}, "Error: "), error),
+    error && callout("warning", h("strong", {}, "Error: "), withCode(error)),
     fieldView("Key", record.key),
     fieldView("Value", record.value),
     headers.length > 0 &&

@@ -9,7 +9,8 @@ const RETRY_MS = 2000;
 
 /** @param {string} topic @param {Record<string, string>} parameters @param {AbortSignal} signal @returns {AsyncGenerator<RecordEvent>} */
 export async function* events(topic, parameters, signal) {
-  for await (const event of lines(`${url`api/topics/${topic}/records`}?${new URLSearchParams(parameters)}`, signal)) {
+  const query = new URLSearchParams({ form: "readable", ...parameters });
+  for await (const event of lines(`${url`api/topics/${topic}/records`}?${query}`, signal)) {
     if (event.error) throw new Failure(503, event.error);
     yield event;
     if (event.end) return;
@@ -109,11 +110,11 @@ export class Search {
   /** Returns a record with all its bytes. @param {KafkaRecord} record @param {AbortSignal} signal */
   async whole(record, signal) {
     if (!isCut(record)) return record;
-    const { keyFormat = "auto", valueFormat = "auto" } = this.parameters;
+    const { keyFormat = "auto", valueFormat = "auto", form = "readable" } = this.parameters;
     const position = { from: "offset", at: record.offset, partition: String(record.partition), limit: "1" };
     for await (const event of events(
       this.topic,
-      { ...position, keyFormat, valueFormat, uncommitted: "true", whole: "true" },
+      { ...position, keyFormat, valueFormat, form, uncommitted: "true", whole: "true" },
       signal,
     )) {
       if (event.record?.offset === record.offset) return event.record;

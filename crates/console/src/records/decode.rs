@@ -3,13 +3,25 @@
 //! Calls block while a schema is requested from the registry.
 pub(super) use inspect::search::{Field, Format, Side};
 use schema::{RecordDecoder, SchemaId, registry::Registry};
+use serde::Deserialize;
 use std::{collections::HashMap, sync::Arc};
 
 /// Bytes that only look like a schema id can have a new one in each record. No more ids are tried after this many failures.
 const MAX_FAILED_IDS: usize = 20;
 
+/// How much of a recognised format is interpreted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Form {
+    /// Dates are numbers, Connect's JSON has its envelope, and the records of coordinators are bytes.
+    #[default]
+    Stored,
+    Readable,
+}
+
 pub(super) struct Decoder {
-    registry: Option<(Arc<dyn Registry>, RecordDecoder)>,
+    /// With a decoder for each [`Form`].
+    registry: Option<(Arc<dyn Registry>, [RecordDecoder; 2])>,
     key_format: Format,
     value_format: Format,
     /// Whether the registry has the schema with this id, or why not. An outage then costs one request, not one for each record.
@@ -19,8 +31,11 @@ pub(super) struct Decoder {
 
 impl Decoder {
     pub(super) fn new(registry: Option<Arc<dyn Registry>>, key_format: Format, value_format: Format) -> Self {
-        let registry =
-            registry.map(|registry| (Arc::clone(&registry), RecordDecoder::new(registry).with_dates()));
+        let registry = registry.map(|registry| {
+            let decoder = || RecordDecoder::new(Arc::clone(&registry));
+            let decoders = [decoder(), decoder().with_dates()];
+            (registry, decoders)
+        });
         Self { registry, key_format, value_format, ids: HashMap::new(), failed_ids: 0 }
     }
 
@@ -30,12 +45,18 @@ impl Decoder {
         self.failed_ids = 0;
     }
 
-    pub(super) fn decode<'a>(&mut self, side: Side, bytes: &'a [u8], id_header: Option<&[u8]>) -> Field<'a> {
+    pub(super) fn decode<'a>(
+        &mut self,
+        side: Side,
+        form: Form,
+        bytes: &'a [u8],
+        id_header: Option<&[u8]>,
+    ) -> Field<'a> {
         match if side == Side::Key { self.key_format } else { self.value_format } {
-            Format::Auto => match self.with_schema(bytes, id_header) {
-                Ok(field) => {
-                    field.or_else(|| Field::connect_json(bytes)).unwrap_or_else(|| Field::plain(bytes))
-                }
+            Format::Auto => match self.with_schema(form, bytes, id_header) {
+                Ok(Some(field)) => field,
+                Ok(None) if form == Form::Stored => Field::plain(bytes),
+                Ok(None) => Field::connect_json(bytes).unwrap_or_else(|| Field::plain(bytes)),
                 // A 64-bit integer begins like a schema id.
                 Err(_) if bytes.len() == 8 && id_header.is_none() => Field::plain(bytes),
                 Err(problem) => Field { problem: Some(problem), ..Field::hex(bytes) },
@@ -47,12 +68,13 @@ impl Decoder {
     /// Returns `None` if the bytes name no schema.
     fn with_schema(
         &mut self,
+        form: Form,
         bytes: &[u8],
         id_header: Option<&[u8]>,
     ) -> Result<Option<Field<'static>>, String> {
         let id = SchemaId::split(id_header.unwrap_or(bytes)).map(|(id, _)| id);
         let Some(id) = id.filter(|id| id.number().is_none_or(|number| number > 0)) else { return Ok(None) };
-        let Some((registry, decoder)) = &mut self.registry else {
+        let Some((registry, decoders)) = &mut self.registry else {
             return Err("the record seems to have a schema; start the console with --registry".to_owned());
         };
         match self.ids.get(&id) {
@@ -71,7 +93,7 @@ impl Decoder {
             }
         }
         let mut text = String::new();
-        let decoded = decoder.to_json(bytes, id_header, &mut text).map_err(|error| {
+        let decoded = decoders[form as usize].to_json(bytes, id_header, &mut text).map_err(|error| {
             if error.is_retriable() {
                 self.ids.insert(id, Err(error.to_string()));
             }
@@ -113,7 +135,7 @@ mod tests {
             (&avro, "avro", "9007199254740993", false),
             (&[0, 0, 0, 0, 99, 2], "binary", "000000006302", true),
         ] {
-            let field = decoder.decode(Side::Value, bytes, None).to_json(100);
+            let field = decoder.decode(Side::Value, Form::Stored, bytes, None).to_json(100);
             assert_eq!((&field["format"], &field["text"]), (&json!(format), &json!(text)));
             assert_eq!(!field["problem"].is_null(), has_problem, "{field}");
         }

@@ -1,15 +1,13 @@
 //! Decides whether a record matches a key, a text and a SQL condition. It decodes only what these need.
 use super::{
     Search,
-    decode::{Format, Side},
+    decode::{Form, Format, Side},
     view::{Part, View},
 };
 use crate::error::{Error, Result};
 use client::consumer::Record;
 use inspect::search::{Condition, Subject};
 use sql_plan::json::Json;
-
-const CONNECTOR_HEADER: &[u8] = b"__connect.errors.connector.name";
 
 pub(super) struct Filter {
     connector: Option<String>,
@@ -24,6 +22,15 @@ pub(super) struct Filter {
 
 fn last_header<'a>(record: &Record<'a>, name: &[u8]) -> Option<&'a [u8]> {
     record.headers.filter(|header| header.key == name).last()?.value
+}
+
+/// Returns the connector that has written a dead letter.
+pub(super) fn connector_of<'a>(record: &Record<'a>) -> Option<&'a str> {
+    str::from_utf8(last_header(record, b"__connect.errors.connector.name")?).ok()
+}
+
+fn decode<'a>(view: &mut View, side: Side, form: Form, record: &Record<'a>) -> Option<Part<'a>> {
+    view.side(side, form, [record.key, record.value], last_header(record, side.id_header()))
 }
 
 impl Filter {
@@ -41,21 +48,29 @@ impl Filter {
 
     pub(super) fn matches(&mut self, view: &mut View, partition: i32, record: &Record<'_>) -> bool {
         if let Some(wanted) = &self.connector
-            && last_header(record, CONNECTOR_HEADER).is_some_and(|name| name != wanted.as_bytes())
+            && connector_of(record).is_some_and(|name| name != wanted)
         {
             return false;
         }
+        view.begin_record(&mut record.headers.map(|header| (header.key, header.value)));
+        let form = view.form;
         let mut part = |side: Side, is_compared: bool| {
             let is_needed = is_compared
                 || self.text.is_some()
                 || self.condition.as_ref().is_some_and(|it| it.reads(side));
-            is_needed
-                .then(|| view.side(side, [record.key, record.value], last_header(record, side.id_header())))
-                .flatten()
+            is_needed.then(|| decode(view, side, form, record)).flatten()
         };
         let parts = [part(Side::Key, self.key.is_some()), part(Side::Value, false)];
         let [key, value] = parts.each_ref().map(|part| part.as_ref().map(|part| &part.field));
-        let matches = self.key.as_ref().is_none_or(|wanted| key.is_some_and(|key| key.is_key(wanted)))
+        let has_key = |wanted: &String| {
+            let Some(key) = key else { return false };
+            key.is_key(wanted)
+                || view
+                    .other_form(key)
+                    .and_then(|form| decode(view, Side::Key, form, record))
+                    .is_some_and(|other| other.field.is_key(wanted))
+        };
+        let matches = self.key.as_ref().is_none_or(has_key)
             && self.has_text(view, &parts, record)
             && self.meets_condition(view, &Subject { partition, record, key, value });
         let problem = key.iter().chain(&value).find_map(|field| field.problem.as_ref());
@@ -66,7 +81,7 @@ impl Filter {
     }
 
     /// A condition reads headers from the record, so it cannot judge one whose header is masked.
-    fn meets_condition(&mut self, view: &View, subject: &Subject<'_>) -> bool {
+    fn meets_condition(&mut self, view: &mut View, subject: &Subject<'_>) -> bool {
         let Some(condition) = &mut self.condition else { return true };
         let mut needed = subject.record.headers.filter(|header| condition.reads_header(header.key));
         if view.has_mask()
@@ -75,7 +90,10 @@ impl Filter {
             self.undecoded.get_or_insert_with(|| (0, "the filter reads a masked header".to_owned())).0 += 1;
             return false;
         }
-        condition.matches(subject)
+        condition.matches_either(subject, &mut || {
+            let form = [subject.key, subject.value].into_iter().find_map(|field| view.other_form(field?))?;
+            Some([Side::Key, Side::Value].map(|side| Some(decode(view, side, form, subject.record)?.field)))
+        })
     }
 
     fn has_text(&mut self, view: &View, parts: &[Option<Part<'_>>], record: &Record<'_>) -> bool {

@@ -4,7 +4,7 @@
 //! their order, so envelopes and the wrappers of unions do not get around it.
 //!
 //! Invariant: what may have fields, but cannot be read as fields, is hidden whole.
-use super::decode::Field;
+use super::decode::{Field, Format};
 use crate::settings::rules::TopicRules;
 use config::{Properties, policy::Refusal};
 use sql_plan::json::Json;
@@ -14,7 +14,21 @@ const HIDDEN: &str = "****";
 /// Whatever is nested more deeply is hidden.
 const MAX_DEPTH: usize = 100;
 /// The error of a dead letter may quote its record.
-const ERROR_HEADERS: [&str; 2] = ["headers.exception.message", "headers.exception.stacktrace"];
+const ERROR_HEADERS: [&str; 4] = [
+    "headers.errors.message",
+    "headers.*exceptionmessage",
+    "headers.*stacktrace",
+    "headers.errors.source.offset",
+];
+/// Where SQL and Connect keep state, errors and offsets, which have parts of any record without their names.
+const QUOTING_TOPICS: [&str; 6] = [
+    "_confluent-ksql-*",
+    "*ksql_processing_log",
+    "*connect-status*",
+    "*connect_status*",
+    "*connect-offsets",
+    "*connect_offsets",
+];
 
 /// The hidden paths, as [`names`] splits them.
 #[derive(Debug)]
@@ -34,25 +48,30 @@ pub(crate) fn rules(settings: &Properties) -> Result<TopicRules<Mask>, Refusal> 
     })
 }
 
+/// Adds a rule that hides the internal topics of SQL and Connect whole.
+pub(crate) fn hide_quoting_topics(rules: &mut TopicRules<Mask>) {
+    rules.add(&QUOTING_TOPICS, Mask(vec![vec!["*".to_owned()]]));
+}
+
 /// `card_number` is `cardNumber` in Protobuf's JSON, and `CARD_NUMBER` after a query.
 fn names(path: &str) -> impl Iterator<Item = String> {
     path.split('.').map(|name| name.to_lowercase().replace(['_', '-'], ""))
 }
 
 impl Mask {
-    /// Joins all rules for the topic. Returns `None` if there are none.
-    pub(super) fn of(rules: &TopicRules<Self>, topic: &str) -> Option<Self> {
-        let mut paths: Vec<_> = rules.of(topic).flat_map(|rule| &rule.0).cloned().collect();
+    /// Joins all rules for the topics. Returns `None` if there are none.
+    pub(super) fn of(rules: &TopicRules<Self>, topics: &[&str]) -> Option<Self> {
+        let mut paths: Vec<_> = rules.of_any(topics).flat_map(|rule| &rule.0).cloned().collect();
         paths.first()?;
         paths.extend(ERROR_HEADERS.map(|path| names(path).collect::<Vec<_>>()));
         Some(Self(paths))
     }
 
     /// `root` is `key`, `value` or `headers.NAME`. Returns `None` if nothing is hidden.
-    pub(super) fn apply(&self, root: &str, field: &Field<'_>) -> Option<Field<'static>> {
+    pub(super) fn apply(&self, root: &str, field: &Field<'_>, chosen: Format) -> Option<Field<'static>> {
         let mut path: Vec<_> = names(root).collect();
         let whole = || Field::new("masked", HIDDEN, &[]);
-        if self.covers(&path) || field.format == "binary" {
+        if self.covers(&path) || field.format == "binary" || chosen != Format::Auto {
             // The decoder's own reason may quote the record.
             let problem =
                 field.problem.as_ref().map(|_| "its schema is not available, or does not fit".to_owned());
@@ -88,6 +107,13 @@ impl Mask {
                 items.iter_mut().for_each(|item| is_changed |= self.hide(item, path, depth + 1));
             }
             Json::Object(members) => {
+                // A Protobuf `Any` of an unknown type has its fields in base64.
+                if let [(first, Json::String(url)), (second, Json::String(packed))] = &mut members[..]
+                    && (&**first, &**second) == ("@type", "value")
+                    && !url.contains("/google.protobuf.")
+                {
+                    (*packed, is_changed) = (HIDDEN.into(), true);
+                }
                 for (name, value) in members {
                     path.extend(names(name).take(MAX_DEPTH + 1));
                     let depth = depth + path.len() - length;
@@ -126,8 +152,8 @@ mod tests {
         let rules =
             rules(&settings.map(|(key, value)| (format!("{PREFIX}a.{key}"), value.to_owned())).into())
                 .unwrap();
-        assert!(Mask::of(&rules, "other").is_none());
-        let mask = Mask::of(&rules, "shop-users").unwrap();
+        assert!(Mask::of(&rules, &["other"]).is_none());
+        let mask = Mask::of(&rules, &["shop-users"]).unwrap();
         for (root, text, expected) in [
             ("value", r#"{"number":1.10}"#, None),
             (
@@ -149,9 +175,12 @@ mod tests {
             ("key", "\x01ab", Some(HIDDEN)),
             ("headers.X-Access-Token", "a", Some(HIDDEN)),
             ("headers.__connect.errors.exception.message", "a", Some(HIDDEN)),
+            ("headers.__streams.errors.message", "a", Some(HIDDEN)),
+            ("headers.kafka_dlt-exception-stacktrace", "a", Some(HIDDEN)),
+            ("value", r#"{"@type":"a/B","value":"CgFh"}"#, Some(r#"{"@type":"a/B","value":"****"}"#)),
             ("headers.trace", "a", None),
         ] {
-            let masked = mask.apply(root, &Field::plain(text.as_bytes()));
+            let masked = mask.apply(root, &Field::plain(text.as_bytes()), Format::Auto);
             assert_eq!(masked.as_ref().map(|it| &*it.text), expected, "{root} {text}");
         }
     }

@@ -29,7 +29,7 @@ pub(crate) fn rules(settings: &Properties) -> Result<TopicRules<MessageTypes>, R
 
 /// For each side, the first rule that has a type counts.
 pub(crate) fn types_of(rules: &TopicRules<MessageTypes>, topic: &str) -> MessageTypes {
-    [Side::Key, Side::Value].map(|side| rules.of(topic).find_map(|types| types[side as usize].clone()))
+    [Side::Key, Side::Value].map(|side| rules.of_any(&[topic]).find_map(|types| types[side as usize].clone()))
 }
 
 impl MessageType {

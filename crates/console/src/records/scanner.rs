@@ -3,7 +3,7 @@
 //! Both can wait for the schema registry and keep a core busy, so they run on a thread for blocking work.
 use super::{
     decode::Side,
-    filter::Filter,
+    filter::{Filter, connector_of},
     line,
     page::{Entry, Page},
     view::View,
@@ -13,6 +13,7 @@ use client::{
     Consumer,
     consumer::{FetchedBatch, Record},
 };
+use inspect::dead_letters::History;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ pub(super) struct MatchedRecord {
     offset: i64,
     timestamp: i64,
     compression: &'static str,
+    is_replayed: bool,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
@@ -35,6 +37,7 @@ pub(super) struct MatchedRecord {
 
 pub(super) struct Scanner {
     pub(super) view: View,
+    pub(super) replays: Option<History>,
     filter: Filter,
     is_whole: bool,
     pub(super) scanned: u64,
@@ -60,7 +63,7 @@ fn compression(batch: &FetchedBatch) -> &'static str {
 
 impl Scanner {
     pub(super) fn new(view: View, filter: Filter, is_whole: bool) -> Box<Self> {
-        Box::new(Self { view, filter, is_whole, scanned: 0, matched: 0 })
+        Box::new(Self { view, replays: None, filter, is_whole, scanned: 0, matched: 0 })
     }
 
     /// Adds the records that match to the page.
@@ -86,7 +89,10 @@ impl Scanner {
             self.scanned += 1;
             if self.filter.matches(&mut self.view, partition, &record) {
                 self.matched += 1;
-                let found = MatchedRecord::new(batch, &record);
+                let mut found = MatchedRecord::new(batch, &record);
+                if let Some(replays) = &self.replays {
+                    found.is_replayed = replays.contains(&batch.at, found.offset, connector_of(&record));
+                }
                 let bytes = found.size();
                 page.add(
                     partition,
@@ -113,11 +119,14 @@ impl Scanner {
     fn describe(&mut self, found: &MatchedRecord) -> Value {
         let (max_length, max_headers) =
             if self.is_whole { (usize::MAX, usize::MAX) } else { (MAX_TEXT_BYTES, MAX_HEADERS) };
+        self.view.begin_record(&mut found.headers.iter().map(|(key, value)| (&key[..], value.as_deref())));
         let content = [found.key.as_deref(), found.value.as_deref()];
         let [key, value] = [Side::Key, Side::Value].map(|side| {
             let id_header = found.headers.iter().rfind(|(key, _)| key == side.id_header());
             let id_header = id_header.and_then(|(_, value)| value.as_deref());
-            self.view.side(side, content, id_header).map(|part| self.view.describe(&part, max_length))
+            self.view
+                .side(side, self.view.form, content, id_header)
+                .map(|part| self.view.describe(&part, max_length))
         });
         let headers = found.headers.iter().take(max_headers).map(|(key, value)| {
             let value =
@@ -129,6 +138,7 @@ impl Scanner {
             "offset": found.offset.to_string(),
             "timestamp": found.timestamp.to_string(),
             "compression": found.compression,
+            "isReplayed": self.replays.as_ref().map(|_| found.is_replayed),
             "key": key,
             "value": value,
             "headers": headers.collect::<Value>(),
@@ -152,6 +162,7 @@ impl MatchedRecord {
             offset: record.offset.0,
             timestamp: record.timestamp,
             compression: compression(batch),
+            is_replayed: false,
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
             headers: record.headers.map(|it| (it.key.to_vec(), it.value.map(<[u8]>::to_vec))).collect(),

@@ -3,22 +3,35 @@
 //! Invariant: searches and responses get their content only from here, so neither shows what a mask hides.
 use super::{
     Search,
-    decode::{Decoder, Field, Format, Side},
+    decode::{Decoder, Field, Form, Format, Side},
     mask::Mask,
     protobuf::{self, MessageTypes},
 };
 use crate::{
-    InternalDecoder,
+    InternalDecoder, Shared,
     access::Access,
     error::{Error, Result},
 };
 use axum::http::StatusCode;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::Value;
+use sql_plan::envelope::Envelope;
+
+/// The headers in which Connect, Streams, share groups and Spring name the topic that a dead letter came from.
+const ORIGIN_HEADERS: [&[u8]; 4] = [
+    b"__connect.errors.topic",
+    b"__streams.errors.topic",
+    b"__dlq.errors.topic",
+    b"kafka_dlt-original-topic",
+];
 
 pub(super) struct View {
     pub(super) decoder: Decoder,
+    console: Shared,
     topic: String,
+    /// The topics that the present record came from, if it is a dead letter.
+    origins: Vec<String>,
+    pub(super) form: Form,
     /// By [`Side`].
     formats: [Format; 2],
     header_format: Format,
@@ -40,20 +53,47 @@ impl View {
     pub(super) fn new(access: &Access, topic: &str, search: &Search) -> Result<Self> {
         let settings = &access.console.settings;
         let Search { key_format, value_format, header_format, .. } = *search;
-        let mask = Mask::of(&settings.masks, topic);
+        let mask = Mask::of(&settings.masks, &[topic]);
         if mask.is_some() && [key_format, value_format, header_format] != [Format::Auto; 3] {
             let message = format!("the topic {topic} has masked fields, so its formats cannot be chosen");
             return Err(Error::new(StatusCode::FORBIDDEN, message));
         }
         Ok(Self {
             decoder: Decoder::new(access.registry()?, key_format, value_format),
+            console: Shared::clone(&access.console),
             topic: topic.to_owned(),
+            origins: Vec::new(),
+            form: search.form,
             formats: [key_format, value_format],
             header_format,
             message_types: protobuf::types_of(&settings.protobuf, topic),
             internal: settings.internal_decoder.filter(|_| topic.starts_with("__")),
             mask,
         })
+    }
+
+    /// Must be called before the parts of each record. A dead letter keeps the masks and `.proto` files of its origin.
+    pub(super) fn begin_record(&mut self, headers: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>) {
+        let settings = &self.console.settings;
+        if settings.masks.is_empty() && settings.protobuf.is_empty() {
+            return;
+        }
+        let named = headers.filter(|(name, _)| ORIGIN_HEADERS.contains(name));
+        let mut topics: Vec<&str> = named.filter_map(|(_, value)| str::from_utf8(value?).ok()).collect();
+        if self.origins == topics {
+            return;
+        }
+        self.origins = topics.iter().map(|topic| (*topic).to_owned()).collect();
+        topics.push(&self.topic);
+        self.mask = Mask::of(&settings.masks, &topics);
+        let mut types = topics.iter().map(|topic| protobuf::types_of(&settings.protobuf, topic));
+        self.message_types = types.rfind(|types| types.iter().any(Option::is_some)).unwrap_or_default();
+    }
+
+    /// Returns the form that is not shown, if the field may differ in it.
+    pub(super) fn other_form(&self, field: &Field<'_>) -> Option<Form> {
+        (matches!(field.format, "avro" | "connect-json") || Envelope::may_be(field.text.as_bytes()))
+            .then_some(if self.form == Form::Stored { Form::Readable } else { Form::Stored })
     }
 
     pub(super) fn has_mask(&self) -> bool {
@@ -64,28 +104,39 @@ impl View {
     pub(super) fn side<'a>(
         &mut self,
         side: Side,
+        form: Form,
         content: [Option<&'a [u8]>; 2],
         id_header: Option<&[u8]>,
     ) -> Option<Part<'a>> {
         let (bytes, format) = (content[side as usize]?, self.formats[side as usize]);
-        let by_topic =
-            (format == Format::Auto && id_header.is_none()).then(|| self.decode_by_topic(side, content));
-        let field = by_topic.flatten().unwrap_or_else(|| self.decoder.decode(side, bytes, id_header));
+        // In an envelope, a map may be a list of pairs, in which a mask would not find its names.
+        let form = if self.has_mask() { Form::Readable } else { form };
+        let by_topic = (format == Format::Auto && id_header.is_none())
+            .then(|| self.decode_by_topic(side, form, content));
+        let field = by_topic.flatten().unwrap_or_else(|| self.decoder.decode(side, form, bytes, id_header));
         let root = if side == Side::Key { "key" } else { "value" };
-        let masked = self.mask.as_ref().and_then(|mask| mask.apply(root, &field));
+        let masked = self.mask.as_ref().and_then(|mask| mask.apply(root, &field, format));
         Some(Part { bytes: masked.is_none().then_some(bytes), field: masked.unwrap_or(field), format })
     }
 
     pub(super) fn header<'a>(&self, name: &[u8], bytes: &'a [u8]) -> Part<'a> {
         let (field, format) = (Field::with_format(self.header_format, bytes), self.header_format);
         let root = || format!("headers.{}", String::from_utf8_lossy(name));
-        let masked = self.mask.as_ref().and_then(|mask| mask.apply(&root(), &field));
+        let masked = self.mask.as_ref().and_then(|mask| mask.apply(&root(), &field, format));
         Part { bytes: masked.is_none().then_some(bytes), field: masked.unwrap_or(field), format }
     }
 
-    fn decode_by_topic<'a>(&self, side: Side, content: [Option<&'a [u8]>; 2]) -> Option<Field<'a>> {
+    fn decode_by_topic<'a>(
+        &self,
+        side: Side,
+        form: Form,
+        content: [Option<&'a [u8]>; 2],
+    ) -> Option<Field<'a>> {
         let bytes = content[side as usize]?;
-        if let Some(decoded) = self.internal.and_then(|decode| decode(&self.topic, content[0]?, content[1])) {
+        if form == Form::Readable
+            && let Some(decoded) =
+                self.internal.and_then(|decode| decode(&self.topic, content[0]?, content[1]))
+        {
             let text = decoded.into_iter().nth(side as usize)?;
             return Some(Field { is_json: true, ..Field::new("coordinator", text, bytes) });
         }

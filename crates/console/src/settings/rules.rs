@@ -80,9 +80,13 @@ impl<T> TopicRules<T> {
         self.0.is_empty()
     }
 
-    pub(crate) fn of(&self, topic: &str) -> impl Iterator<Item = &T> {
-        let applies = move |patterns: &[String]| patterns.iter().any(|it| web::matches_wildcards(it, topic));
-        self.0.iter().filter(move |(patterns, _)| applies(patterns)).map(|(_, rule)| rule)
+    pub(crate) fn add(&mut self, patterns: &[&str], rule: T) {
+        self.0.push((patterns.iter().map(|it| (*it).to_owned()).collect(), rule));
+    }
+
+    pub(crate) fn of_any(&self, topics: &[&str]) -> impl Iterator<Item = &T> {
+        let applies = move |pattern: &String| topics.iter().any(|it| web::matches_wildcards(pattern, it));
+        self.0.iter().filter(move |(patterns, _)| patterns.iter().any(applies)).map(|(_, rule)| rule)
     }
 }
 
