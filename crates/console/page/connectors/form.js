@@ -189,7 +189,7 @@ function form(cluster, plugin, own, config, isNew) {
       { class: "actions" },
       step(isNew ? "Create connector" : "Save and restart", save, "main"),
       step("Validate", () => validate().then(() => fill(verdict, callout("good", "The settings are valid.")))),
-      step("Preview records", showPreview),
+      !setup.refusesUnmasked && step("Preview records", showPreview),
     ),
   );
   return [h("div", { class: "card" }, body), preview];

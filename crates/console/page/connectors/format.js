@@ -5,7 +5,7 @@ const JSON_CONVERTER = "org.apache.kafka.connect.json.JsonConverter";
 
 /** @type {[label: string, converter: string, hasSchemas?: string][]} */
 const FORMATS = [
-  ["As the worker's default says", ""],
+  ["The worker's default", ""],
   ["JSON with the schema in each record", JSON_CONVERTER, "true"],
   ["Plain JSON", JSON_CONVERTER, "false"],
   ["Avro, with a schema registry", "io.confluent.connect.avro.AvroConverter"],

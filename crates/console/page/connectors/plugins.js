@@ -41,6 +41,13 @@ const DESCRIPTIONS = [
   [/MirrorHeartbeat/, "Writes heartbeats that show whether a mirror works."],
 ];
 
+/** Returns what the form of a new connector begins with. Empty settings are shown first. @param {string} className */
+export function suggestedSettings(className) {
+  // `mode` has no default, and `bulk` would repeat all rows with each poll.
+  const jdbc = { mode: "incrementing", "incrementing.column.name": "", "table.whitelist": "", "topic.prefix": "db_" };
+  return className.includes("JdbcSource") ? jdbc : undefined;
+}
+
 /** Returns "" for an unknown plugin. @param {string} className */
 export function describePlugin(className) {
   return DESCRIPTIONS.find(([pattern]) => pattern.test(className))?.[1] ?? "";

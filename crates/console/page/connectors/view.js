@@ -14,7 +14,7 @@ import { allConnectors, pluginName, stateOf } from "./connect.js";
 import { connectorView } from "./connector.js";
 import { connectorForm } from "./form.js";
 import { settingsOf } from "./pasted.js";
-import { describePlugin } from "./plugins.js";
+import { describePlugin, suggestedSettings } from "./plugins.js";
 
 /** @type {Column<Connector>[]} */
 const COLUMNS = [
@@ -22,7 +22,6 @@ const COLUMNS = [
   { title: "State", value: ({ status }) => stateOf(status), cell: ({ status }) => stateBadge(stateOf(status)) },
   { title: "Type", value: ({ status }) => words(status.type), kind: "minor" },
   { title: "Plugin", value: ({ config }) => pluginName(config["connector.class"]), kind: "minor" },
-  { title: "Owner", value: ({ status }) => status.owner ?? "", kind: "minor" },
   {
     title: "Running tasks",
     cell: ({ status: { tasks } }) => `${tasks.filter(({ state }) => state === "RUNNING").length} of ${tasks.length}`,
@@ -98,7 +97,7 @@ function pasteSettings(cluster) {
 function newConnectorView({ names: [cluster], query, signal }) {
   const chosen = query.get("plugin");
   if (chosen) {
-    const config = { ...pasted, "connector.class": chosen };
+    const config = { ...(pasted ?? suggestedSettings(chosen)), "connector.class": chosen };
     pasted = undefined;
     const back = h("a", { class: "button", href: address(["connectors", cluster]) }, "Choose another plugin");
     return page(

@@ -41,12 +41,14 @@ const COLUMNS = [
   {
     title: "Event",
     value: ({ event }) => event,
-    cell: ({ event }) => badge(EVENTS[event] ?? event, ["denial", "failed_login"].includes(event) ? "bad" : "plain"),
+    cell: (entry) => [
+      badge(EVENTS[entry.event] ?? entry.event, ["denial", "failed_login"].includes(entry.event) ? "bad" : "plain"),
+      h("strong", { class: "wraps" }, " ", entry.action ?? entry.mechanism),
+      entry.principal && h("span", { class: "wraps" }, ` by ${entry.principal}`),
+      h("span", { class: "quiet below" }, details(entry)),
+    ],
   },
-  { title: "User", value: (entry) => entry.principal ?? null },
   { title: "Address", value: (entry) => entry.address ?? null, kind: "minor" },
-  { title: "Action", value: (entry) => entry.action ?? entry.mechanism ?? null },
-  { title: "Details", value: details },
   { title: "Server", value: ({ server }) => server, kind: "minor" },
 ];
 
