@@ -64,6 +64,7 @@ pub(crate) async fn run(
     mut inbox: mpsc::Receiver<Message>,
 ) {
     let config = link.config.clone();
+    shared.metrics.membership().worker_id = Some(config.worker_id().to_owned());
     let (reports, mut reported) = mpsc::unbounded_channel();
     let mut waiting = Vec::new();
     let GroupClients { cluster, configs, statuses, producer, member, known } = {
@@ -159,7 +160,7 @@ pub(crate) async fn run(
 }
 
 /// How often the health of the tasks is compared with their statuses.
-const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
 
 async fn not_readable(replay: &mut Replay, error: &client::Error) {
     tracing::warn!(%error, "cannot read a topic of the group");

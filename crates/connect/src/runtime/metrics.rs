@@ -1,5 +1,7 @@
 //! The metrics of a worker, under Kafka Connect's names as the usual rules of the JMX exporter spell them.
 
+mod worker;
+
 use super::{budget::Budget, health::Health};
 use crate::{
     catalogue::Kind,
@@ -18,6 +20,7 @@ use telemetry::{
     Kind::{Counter as Total, Gauge as Present},
     Number, Recent,
 };
+use worker::Membership;
 
 /// A number that goes up and down.
 #[derive(Debug, Default)]
@@ -34,6 +37,28 @@ impl Gauge {
 
     fn raise_to(&self, value: u64) {
         self.set(self.get().max(value));
+    }
+}
+
+/// A gauge with the average and the maximum of the values that it was set to.
+#[derive(Debug, Default)]
+pub(crate) struct SampledGauge {
+    latest: Gauge,
+    max: Gauge,
+    sum: Counter,
+    samples: Counter,
+}
+
+impl SampledGauge {
+    pub(crate) fn set(&self, value: u64) {
+        self.latest.set(value);
+        self.max.raise_to(value);
+        self.sum.add(value);
+        self.samples.increment();
+    }
+
+    fn average(&self) -> Number {
+        (self.sum.get() as f64 / self.samples.get().max(1) as f64).into()
     }
 }
 
@@ -60,7 +85,7 @@ pub(crate) struct TaskMetrics {
     /// Records that were sent to Kafka, or given to a sink.
     pub(crate) written: Counter,
     /// Records that are not delivered, or not flushed.
-    pub(crate) active: Gauge,
+    pub(crate) active: SampledGauge,
     /// Offsets that a sink is behind, in its slowest partition.
     pub(crate) lag: Gauge,
     /// Partitions that a sink reads.
@@ -320,6 +345,7 @@ impl TaskWindow {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
     tasks: Arc<Mutex<BTreeMap<TaskId, TaskWindow>>>,
+    membership: Arc<Mutex<Membership>>,
     pub(crate) connector_starts: Arc<Startups>,
     pub(crate) task_starts: Arc<Startups>,
 }
@@ -327,6 +353,10 @@ pub(crate) struct Metrics {
 impl Metrics {
     fn tasks(&self) -> MutexGuard<'_, BTreeMap<TaskId, TaskWindow>> {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn membership(&self) -> MutexGuard<'_, Membership> {
+        self.membership.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn of(&self, task: &TaskId) -> Arc<TaskMetrics> {
@@ -354,9 +384,20 @@ impl Metrics {
         let tracked = |(id, tracked): (&TaskId, &mut TaskWindow)| {
             (id.clone(), tracked.metrics.clone(), tracked.change(now))
         };
-        let tasks: Vec<_> = self.tasks().iter_mut().map(tracked).collect();
+        let mut tasks: Vec<_> = self.tasks().iter_mut().map(tracked).collect();
         let mut page = Encoder::default();
-        worker(&mut page, herder, budget);
+        let membership = self.membership().clone();
+        // A task that has moved is in the metrics of its new worker.
+        tasks.retain(|(id, ..)| {
+            let task = herder.connector(&id.connector).and_then(|connector| connector.tasks.get(id.task));
+            task.is_none_or(|task| membership.reports(&task.status))
+        });
+        membership.write(&mut page, herder, now);
+        page.gauge(
+            "mainstem_connect_memory_used_bytes",
+            "Memory of records that are under way.",
+            budget.used(),
+        );
         starts(&mut page, "connector", &self.connector_starts);
         starts(&mut page, "task", &self.task_starts);
         for Metric(group, kind, name, type_, help, value) in METRICS {
@@ -370,7 +411,6 @@ impl Metrics {
             }
         }
         health(&mut page, herder, &tasks, now);
-        statuses(&mut page, herder);
         telemetry::collect_process(&mut page);
         with_strimzi_names(page.into_text())
     }
@@ -398,42 +438,6 @@ fn with_strimzi_names(page: String) -> String {
         }
     }
     page + &copies
-}
-
-/// Writes the attributes that are text in Kafka, and that exporters turn into labels.
-fn statuses(page: &mut Encoder, herder: &Herder) {
-    let mut family = page.family("kafka_connect_app", Present, "The version of the worker.");
-    family.sample(&[("client_id", "connect"), ("version", env!("CARGO_PKG_VERSION"))], 1_u64);
-    let word = |state: State| format!("{state:?}").to_lowercase();
-    let mut family = page.family("kafka_connect_connector_metrics", Present, "An attribute of a connector.");
-    for (name, connector) in herder.connectors() {
-        for attribute in [
-            ("status", word(connector.status.state).as_str()),
-            ("connector_type", if connector.kind == Kind::Sink { "sink" } else { "source" }),
-            ("connector_class", connector.config.get("connector.class").map_or("unknown", String::as_str)),
-            ("connector_version", connector.version.as_str()),
-        ] {
-            family.sample(&[("connector", name), attribute], 1_u64);
-        }
-    }
-    let mut family = page.family("kafka_connect_connector_status", Present, "The state of a connector.");
-    for (name, connector) in herder.connectors() {
-        family.sample(&[("connector", name), ("status", &word(connector.status.state))], 1_u64);
-    }
-    let mut family = page.family("kafka_connect_connector_task_status", Present, "The state of a task.");
-    for (name, connector) in herder.connectors() {
-        for (id, task) in connector.tasks.iter().enumerate() {
-            family.sample(
-                &[("connector", name), ("task", &id.to_string()), ("status", &word(task.status.state))],
-                1_u64,
-            );
-        }
-    }
-    let name = "kafka_connect_connect_worker_metrics_connector_total_task_count";
-    let mut family = page.family(name, Present, "Tasks of the connector.");
-    for (name, connector) in herder.connectors() {
-        family.sample(&[("connector", name)], connector.tasks.len());
-    }
 }
 
 /// Writes what is known about the health of each task. What is unknown has no sample.
@@ -500,7 +504,9 @@ const METRICS: &[Metric] = &[
     Metric("source_task_metrics", SOURCE, "source_record_poll_rate", Present, "Records that the task reads in a second.", |_, c| c.rate(c.totals.read)),
     Metric("source_task_metrics", SOURCE, "source_record_write_rate", Present, "Records that are sent to Kafka in a second.", |_, c| c.rate(c.totals.written)),
     Metric("source_task_metrics", SOURCE, "source_record_write_total", Total, "Records that were sent to Kafka.", |t, _| t.written.get().into()),
-    Metric("source_task_metrics", SOURCE, "source_record_active_count", Present, "Records that are not delivered yet.", |t, _| t.active.get().into()),
+    Metric("source_task_metrics", SOURCE, "source_record_active_count", Present, "Records that are not delivered yet.", |t, _| t.active.latest.get().into()),
+    Metric("source_task_metrics", SOURCE, "source_record_active_count_avg", Present, "Average number of active records.", |t, _| t.active.average()),
+    Metric("source_task_metrics", SOURCE, "source_record_active_count_max", Present, "Maximum number of active records.", |t, _| t.active.max.get().into()),
     Metric("source_task_metrics", SOURCE, "poll_batch_avg_time_ms", Present, "Average time of a poll that returned records.", |t, _| t.average_ms()),
     Metric("source_task_metrics", SOURCE, "poll_batch_max_time_ms", Present, "Maximum time of such a poll.", |t, _| t.max_ms()),
     Metric("source_task_metrics", SOURCE, "transaction_size_avg", Present, "Average number of records in a committed transaction.", |t, _| (t.in_transactions.get() as f64 / t.transactions.get().max(1) as f64).into()),
@@ -511,7 +517,9 @@ const METRICS: &[Metric] = &[
     Metric("sink_task_metrics", SINK, "sink_record_send_rate", Present, "Records that are given to the task in a second.", |_, c| c.rate(c.totals.written)),
     Metric("sink_task_metrics", SINK, "offset_commit_completion_rate", Present, "Commits that succeed in a second.", |_, c| c.rate(c.totals.commits)),
     Metric("sink_task_metrics", SINK, "sink_record_send_total", Total, "Records that were given to the task.", |t, _| t.written.get().into()),
-    Metric("sink_task_metrics", SINK, "sink_record_active_count", Present, "Records that are not committed yet.", |t, _| t.active.get().into()),
+    Metric("sink_task_metrics", SINK, "sink_record_active_count", Present, "Records that are not committed yet.", |t, _| t.active.latest.get().into()),
+    Metric("sink_task_metrics", SINK, "sink_record_active_count_avg", Present, "Average number of active records.", |t, _| t.active.average()),
+    Metric("sink_task_metrics", SINK, "sink_record_active_count_max", Present, "Maximum number of active records.", |t, _| t.active.max.get().into()),
     Metric("sink_task_metrics", SINK, "sink_record_lag_max", Present, "Offsets that the task is behind, in its slowest partition.", |t, _| t.lag.get().into()),
     Metric("sink_task_metrics", SINK, "partition_count", Present, "Partitions that the task reads.", |t, _| t.partitions.get().into()),
     Metric("sink_task_metrics", SINK, "put_batch_avg_time_ms", Present, "Average time in which the task took a batch.", |t, _| t.average_ms()),
@@ -536,33 +544,6 @@ const METRICS: &[Metric] = &[
     Metric("task_error_metrics", None, "deadletterqueue_produce_failures", Total, "Dead letters that could not be sent.", |t, _| t.errors.lost_letters.get().into()),
     Metric("task_error_metrics", None, "last_error_timestamp", Present, "Time of the last error in milliseconds since 1970.", |t, _| t.errors.last_ms.get().into()),
 ];
-
-fn worker(page: &mut Encoder, herder: &Herder, budget: &Budget) {
-    let tasks = || herder.connectors().flat_map(|(_, connector)| &connector.tasks);
-    let group = "kafka_connect_connect_worker_metrics";
-    page.gauge(
-        &format!("{group}_connector_count"),
-        "Connectors of this worker.",
-        herder.connectors().count() as u64,
-    );
-    page.gauge(&format!("{group}_task_count"), "Tasks of this worker.", tasks().count() as u64);
-    let states = [
-        ("running", State::Running),
-        ("paused", State::Paused),
-        ("failed", State::Failed),
-        ("unassigned", State::Unassigned),
-        ("restarting", State::Restarting),
-    ];
-    for (name, state) in states {
-        let mut family =
-            page.family(&format!("{group}_connector_{name}_task_count"), Present, "Tasks in this state.");
-        for (name, connector) in herder.connectors() {
-            let count = connector.tasks.iter().filter(|task| task.status.state == state).count();
-            family.sample(&[("connector", name)], count as u64);
-        }
-    }
-    page.gauge("mainstem_connect_memory_used_bytes", "Memory of records that are under way.", budget.used());
-}
 
 #[cfg(test)]
 mod tests {

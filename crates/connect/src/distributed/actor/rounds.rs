@@ -26,6 +26,7 @@ impl Actor {
     pub(super) async fn event(&mut self, event: Event) {
         match event {
             Event::Rejoining => {
+                self.shared.metrics.membership().begin_rebalance(Instant::now());
                 let stops = self.member.protocol_mut().membership.prepare();
                 self.give_up(&stops).await;
             }
@@ -40,6 +41,7 @@ impl Actor {
                 };
                 self.protocol = Protocol::named(&protocol).unwrap_or(Protocol::Eager);
                 self.is_leader = member_id == leader;
+                self.shared.metrics.membership().end_rebalance(Instant::now(), self.is_leader);
                 self.generation = Some(generation);
                 tracing::info!(
                     generation,
