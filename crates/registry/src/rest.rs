@@ -25,7 +25,11 @@ use call::Call;
 use rights::at_gate;
 use serde::Serialize;
 use serde_json::json;
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{
+    pin::Pin,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::time::timeout;
 use web::{Need, Operation, Route, Routes};
 
@@ -135,13 +139,13 @@ fn add(
 }
 
 async fn respond(shared: Arc<Shared>, request: Request, pattern: &'static str, handler: Handler) -> Response {
-    let media_type = media_type(&request);
+    let (media_type, started) = (media_type(&request), Instant::now());
     let result = match Call::new(Arc::clone(&shared), request, pattern).await {
         Ok(call) => answer(call, handler).await,
         Err(error) => Err(error),
     };
     let mut response = result.unwrap_or_else(|error| failure(&error));
-    shared.requests.count(response.status().as_u16());
+    shared.requests.count(response.status().as_u16(), started.elapsed());
     if response.status() != StatusCode::NO_CONTENT {
         response.headers_mut().entry(header::CONTENT_TYPE).or_insert(HeaderValue::from_static(media_type));
     }

@@ -116,6 +116,11 @@ impl Version {
 }
 
 impl State {
+    /// Returns what is served while there is no topic.
+    pub(crate) fn after_losses(losses: u64) -> Self {
+        Self { losses, ..Self::default() }
+    }
+
     /// Returns the state from which the topic is read again. Records in other topics carry the old ids, so the highest ones stay, and
     /// are written to the topic as a repair.
     pub(crate) fn emptied(&self) -> Self {
@@ -303,6 +308,11 @@ impl State {
         }
         let is_live = |versions: &&Versions| versions.iter().any(|version| !version.is_deleted);
         (self.subjects.values().filter(is_live).count(), counts)
+    }
+
+    pub(crate) fn deleted_versions(&self, schema_type: &str) -> usize {
+        let versions = self.subjects.values().flat_map(|versions| versions.iter());
+        versions.filter(|it| it.is_deleted && schema_type == it.schema.contract.schema_type).count()
     }
 }
 

@@ -4,9 +4,9 @@ use super::{Leadership, Shared};
 use parking_lot::Mutex;
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
-    time::Instant,
+    time::{Duration, Instant},
 };
-use telemetry::{Encoder, Kind, Recent};
+use telemetry::{Encoder, Histogram, Kind, Recent, Snapshot};
 
 const STATUS_CLASSES: [&str; 3] = ["2xx", "4xx", "5xx"];
 const SCHEMA_TYPES: [&str; 3] = ["AVRO", "JSON", "PROTOBUF"];
@@ -15,21 +15,32 @@ const SCHEMA_TYPES: [&str; 3] = ["AVRO", "JSON", "PROTOBUF"];
 #[derive(Debug)]
 pub(crate) struct Requests {
     counts: [AtomicU64; 3],
-    recent: Mutex<Recent<u64>>,
+    latency: Mutex<Box<Histogram>>,
+    recent: Mutex<Recent<Snapshot>>,
 }
 
 impl Default for Requests {
     fn default() -> Self {
-        Self { counts: Default::default(), recent: Mutex::new(Recent::since(Instant::now())) }
+        Self {
+            counts: Default::default(),
+            latency: Mutex::default(),
+            recent: Mutex::new(Recent::since(Instant::now())),
+        }
     }
 }
 
 impl Requests {
-    fn rate(&self) -> f64 {
-        self.recent.lock().rate(Instant::now(), self.counts.iter().map(|count| count.load(Relaxed)).sum())
+    /// Returns the recent requests in a second, and the 99th percentile of their times in milliseconds.
+    fn rate_and_latency(&self) -> (f64, f64) {
+        let (mut all, mut recent) = (Snapshot::default(), self.recent.lock());
+        all.add(&self.latency.lock());
+        let (earlier, time) = recent.base(Instant::now(), &all);
+        let new = all.since(earlier);
+        (new.count() as f64 / time.as_secs_f64().max(1.0), new.quantile(0.99) / 1e6)
     }
 
-    pub(crate) fn count(&self, status: u16) {
+    pub(crate) fn count(&self, status: u16, took: Duration) {
+        self.latency.lock().record_duration(took);
         self.counts[usize::from(status / 100).saturating_sub(3).min(2)].fetch_add(1, Relaxed);
     }
 }
@@ -78,10 +89,25 @@ impl Shared {
         let name = |rest: &str| format!("kafka_schema_registry_{rest}");
         encoder.gauge(&name("master_slave_role"), "1 on the leader.", u64::from(is_leader));
         encoder.gauge(&name("registered_count"), "Schemas of all types.", schemas.iter().sum::<usize>());
-        encoder.gauge(&name("jersey_metrics_request_rate"), "Requests in a second.", self.requests.rate());
-        let mut family = encoder.family(&name("schemas"), Kind::Gauge, "Schemas by their type.");
-        for (schema_type, count) in SCHEMA_TYPES.into_iter().zip(schemas) {
-            family.sample(&[("schema_type", &schema_type.to_lowercase())], count);
+        let (rate, latency) = self.requests.rate_and_latency();
+        encoder.gauge(&name("jersey_metrics_request_rate"), "Requests in a second.", rate);
+        encoder.gauge(
+            &name("jersey_metrics_request_latency_99"),
+            "99th percentile in milliseconds.",
+            latency,
+        );
+        for (rest, help, counts) in [
+            ("schemas", "Schemas by their type.", schemas),
+            (
+                "schemas_deleted",
+                "Versions that are softly deleted.",
+                SCHEMA_TYPES.map(|it| state.deleted_versions(it)),
+            ),
+        ] {
+            let mut family = encoder.family(&name(rest), Kind::Gauge, help);
+            for (schema_type, count) in SCHEMA_TYPES.into_iter().zip(counts) {
+                family.sample(&[("schema_type", &schema_type.to_lowercase())], count);
+            }
         }
         telemetry::collect_process(&mut encoder);
         encoder.into_text() + &self.settings.security().metrics("registry")

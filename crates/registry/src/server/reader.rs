@@ -104,7 +104,7 @@ impl Reader {
             None if creates_topic => topic::create(cluster, &settings.topic).await?,
             None if settings.is_embedded => {
                 self.forget();
-                shared.state.send_replace(Arc::default());
+                shared.state.send_replace(Arc::new(State::after_losses(self.state.losses)));
                 return Ok(());
             }
             None => return Err(client::Error::UnknownTopic(settings.topic.name.clone()).into()),
