@@ -11,6 +11,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use activity::REBALANCE_TIME;
 pub(crate) use offsets::{SINK_PREFIX, SQL_PREFIX};
 pub use rules::diagnose;
 pub(crate) use rules::{diagnose_area, gaps};

@@ -5,8 +5,8 @@ use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Error, ErrorCode, TopicPartition,
     admin::{
-        DescribeGroupsOptions, GroupDescription, GroupMember, GroupState, GroupType, OffsetsOf,
-        StreamsGroupDescription, StreamsMember, Subtopology,
+        CommittedOffset, DescribeGroupsOptions, GroupDescription, GroupListing, GroupMember, GroupState,
+        GroupType, OffsetsOf, StreamsGroupDescription, StreamsMember, Subtopology,
     },
 };
 use std::collections::BTreeMap;
@@ -134,11 +134,7 @@ pub async fn positions(
     group_type: Option<GroupType>,
 ) -> Result<BTreeMap<TopicPartition, Position>, Error> {
     if group_type != Some(GroupType::Share) {
-        let committed = admin.group_offsets(group_id).await?.into_iter();
-        let positions = committed.map(|(at, committed)| {
-            (at, Position { offset: committed.offset, metadata: committed.metadata, unfinished: None })
-        });
-        return Ok(positions.collect_map());
+        return admin.group_offsets(group_id).await.map(committed_positions);
     }
     let all = OffsetsOf { group: group_id.to_owned(), partitions: None };
     let listed = admin.list_share_group_offsets(&[all]).await.only()?;
@@ -149,6 +145,42 @@ pub async fn positions(
         (at, Position { offset: share.start_offset, metadata: String::new(), unfinished: share.lag })
     });
     Ok(positions.collect_map())
+}
+
+type Positions = BTreeMap<TopicPartition, Position>;
+
+fn committed_positions(committed: BTreeMap<TopicPartition, CommittedOffset>) -> Positions {
+    let positions = committed.into_iter().map(|(at, committed)| {
+        (at, Position { offset: committed.offset, metadata: committed.metadata, unfinished: None })
+    });
+    positions.collect_map()
+}
+
+/// Returns the positions of many groups. Those that commit offsets need one request for each coordinator.
+pub(crate) async fn positions_of_all(
+    admin: &Admin,
+    groups: Vec<GroupListing>,
+) -> Vec<(GroupListing, Result<Positions, Error>)> {
+    let mut requested = Vec::new();
+    for group in &groups {
+        if group.group_type != Some(GroupType::Share) {
+            requested.push(OffsetsOf::from(group.group_id.as_str()));
+        }
+    }
+    let mut fetched: BTreeMap<_, _> =
+        admin.list_group_offsets(&requested, false).await.into_iter().collect_map();
+    let mut all = Vec::new();
+    for group in groups {
+        let found = match fetched.remove(&group.group_id) {
+            Some(offsets) => offsets.and_then(|mut offsets| match offsets.failed.pop() {
+                Some((_, error)) => Err(error),
+                None => Ok(committed_positions(offsets.committed)),
+            }),
+            None => positions(admin, &group.group_id, group.group_type).await,
+        };
+        all.push((group, found));
+    }
+    all
 }
 
 #[cfg(test)]

@@ -93,8 +93,8 @@ impl Sampler {
         }
         // The ends come last. Otherwise a busy group would appear to be beyond them.
         let mut committed = Vec::new();
-        for listed in admin.list_groups(&GroupFilter::default()).await?.found {
-            let positions = groups::positions(&admin, &listed.group_id, listed.group_type).await;
+        let listed = admin.list_groups(&GroupFilter::default()).await?.found;
+        for (listed, positions) in groups::positions_of_all(&admin, listed).await {
             committed.extend(positions.map(|positions| (listed, positions)));
         }
         let at = Instant::now();

@@ -112,6 +112,7 @@ impl Api {
             ("last_progress_ms", json!(self.connect.last_progress_ms(id))),
             ("waits_for", json!(health.awaited(now))),
             ("warnings", json!(Some(health.warnings()).filter(|warnings| !warnings.is_empty()))),
+            ("past_warnings", json!(Some(health.past_warnings(now)).filter(|past| !past.is_empty()))),
             ("progress", numbers.collect()),
         ];
         state.extend(

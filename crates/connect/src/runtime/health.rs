@@ -34,7 +34,14 @@ pub(crate) struct Health {
     /// Since when each kind of call fails, and its last error.
     failures: [Option<(Instant, String)>; 2],
     /// What the worker has noticed. It outlives restarts of the task.
-    warnings: Vec<String>,
+    warnings: Vec<Warning>,
+}
+
+#[derive(Clone, Debug)]
+struct Warning {
+    text: String,
+    /// When it stops needing attention, if it is about one event.
+    expiry: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,16 +68,23 @@ impl Health {
         *failure = error.map(|error| (since, error));
     }
 
-    pub(crate) fn warn(&mut self, warning: String) {
-        self.warnings.retain(|known| *known != warning);
+    pub(crate) fn warn(&mut self, text: String, expiry: Option<Instant>) {
+        self.warnings.retain(|known| known.text != text);
         if self.warnings.len() == MAX_WARNINGS {
             self.warnings.remove(0);
         }
-        self.warnings.push(warning);
+        self.warnings.push(Warning { text, expiry });
+    }
+
+    /// Returns the indexes of the warnings that need no more attention.
+    pub(crate) fn past_warnings(&self, now: Instant) -> Vec<usize> {
+        (0..self.warnings.len())
+            .filter(|index| self.warnings[*index].expiry.is_some_and(|at| at <= now))
+            .collect()
     }
 
     pub(crate) fn warnings(&self) -> Vec<&String> {
-        self.warnings.iter().chain(&self.progress.warnings).collect()
+        self.warnings.iter().map(|warning| &warning.text).chain(&self.progress.warnings).collect()
     }
 
     /// Returns what a task has been waiting for too long.

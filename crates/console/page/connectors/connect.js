@@ -41,7 +41,7 @@ export function stateOf({ connector, tasks }) {
   if (tasks.some(({ state }) => state === "FAILED")) return "FAILED";
   if (connector.state !== "RUNNING") return connector.state;
   if (tasks.some(({ health }) => health === "unhealthy")) return "UNHEALTHY";
-  if (tasks.some(({ waits_for }) => /^another attempt| cannot be /.test(waits_for ?? ""))) return "RETRYING";
+  if (tasks.some(({ waits_for }) => /^(another attempt|the database(:|$))/.test(waits_for ?? ""))) return "RETRYING";
   return tasks.some(({ state }) => state === "UNASSIGNED") ? "UNASSIGNED" : "RUNNING";
 }
 

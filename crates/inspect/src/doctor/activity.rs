@@ -17,7 +17,7 @@ use std::{
 };
 
 /// A group counts as stuck if it has the same state and epoch after this time. Members send a heartbeat every 5 s by default.
-const REBALANCE_TIME: Duration = Duration::from_secs(6);
+pub(crate) const REBALANCE_TIME: Duration = Duration::from_secs(6);
 /// A transaction with a newer record is not checked. Its coordinator may be moving to another broker.
 const MIN_HANGING_AGE_MS: i64 = 60_000;
 /// The time for telling records from markers, for all groups together.
@@ -87,10 +87,9 @@ impl ClusterState {
         listed.failed.iter().for_each(|(_, error)| self.note_error(error, OFFSETS));
         let starts = self.offsets(admin, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await;
         let mut committed = Vec::new();
-        for group in listed.found {
-            match groups::positions(admin, &group.group_id, group.group_type).await {
+        for (group, positions) in groups::positions_of_all(admin, listed.found).await {
+            match positions {
                 Ok(positions) => committed.push((group, positions)),
-                Err(error) if error.is_timeout() => return Err(error),
                 Err(error) => self.note_error(&error, OFFSETS),
             }
         }

@@ -36,17 +36,22 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
             add(findings, Severity::Warning, &subject, what, next_step);
         }
         // A sink reports this itself.
-        if let Some((at, missed)) = group.before_start.first().filter(|_| !group.id.starts_with(SINK_PREFIX))
-        {
+        let largest = group.before_start.iter().max_by_key(|(_, missed)| *missed);
+        if let Some((at, missed)) = largest.filter(|_| !group.id.starts_with(SINK_PREFIX)) {
+            // A consumer that has read a whole transaction stays before its marker.
+            let (severity, lost) = match *missed {
+                1 => (Severity::Note, "has missed a deleted record, or only the marker of a transaction"),
+                _ => (Severity::Warning, "has missed records that were deleted before it read them"),
+            };
             let what = format!(
-                "has missed records that were deleted before it read them: {} in {}-{}",
+                "{lost}: {} in {}-{}",
                 counted(missed.unsigned_abs(), "offset"),
                 at.topic,
                 at.partition
             );
             let effect = "it then reads all that is left, whatever its auto.offset.reset is";
             let next_step = reset(&mut group.before_start.iter().map(|(at, _)| at), effect);
-            add(findings, Severity::Warning, &subject, what, next_step);
+            add(findings, severity, &subject, what, next_step);
         }
         if group.lag > 0 && group.is_idle() {
             let what = format!("has no members and a lag of {}", counted(group.lag.unsigned_abs(), "record"));

@@ -229,7 +229,7 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
         let what = format!(
             "has cleanup.policy={policy}, so committed offsets of consumer groups are deleted by age"
         );
-        let next_step = "set `cleanup.policy=compact` again";
+        let next_step = "run `mainstem config set topic __consumer_offsets cleanup.policy=compact`";
         add(findings, Severity::Warning, "topic `__consumer_offsets`", what, next_step);
     }
     let has_compacted_topics = state.topics.iter().any(|topic| state.is_compacted(topic));

@@ -358,3 +358,13 @@ fn a_marked_broker_is_named_with_the_command_that_ends_the_mark() {
         assert!(found.what.contains(mark.name()) && found.next_step.contains(command), "{found:?}");
     }
 }
+
+#[test]
+fn one_deleted_offset_can_be_a_marker() {
+    for (missed, severity) in [(1, Severity::Note), (2, Severity::Warning)] {
+        let before_start = vec![(client::TopicPartition::new("t", 0), missed)];
+        let groups = vec![GroupLag { before_start, ..GroupLag::default() }];
+        let state = ClusterState { groups, ..ClusterState::default() };
+        assert_eq!(diagnose(&state, ToString::to_string)[0].severity, severity);
+    }
+}

@@ -48,11 +48,14 @@ pub async fn bundle(platform: &Platform, report: &Report) -> Value {
         "findings": findings.collect::<Value>(),
     });
     bundle["cluster"] = section(Box::pin(layout(&platform.cluster))).await;
+    bundle["disks"] = section(Box::pin(disks(&platform.cluster))).await;
     bundle["settings"] = section(Box::pin(settings(&platform.cluster))).await;
     bundle["groups"] = section(Box::pin(groups(&platform.cluster))).await;
     for server in &platform.servers {
         bundle[server.part.name()][&server.name] = section(Box::pin(server_state(platform, server))).await;
     }
+    // It comes last, because a broker without a controller holds this request and all later ones.
+    bundle["quorum"] = section(Box::pin(quorum(&platform.cluster))).await;
     bundle
 }
 
@@ -61,7 +64,9 @@ async fn section(fetch: Pin<Box<dyn Future<Output = Section> + Send + '_>>) -> V
         Ok(Ok(section)) => return section,
         Ok(Err(CheckError::Denied(_))) => "the request was denied",
         Ok(Err(CheckError::Failed(_))) => "the request has failed",
-        Ok(Err(CheckError::Unreachable(_))) | Err(_) => "there was no response",
+        Ok(Err(CheckError::Unreachable(_) | CheckError::UnusableAddress(_))) | Err(_) => {
+            "there was no response"
+        }
     };
     json!({ "missing": reason })
 }
@@ -87,6 +92,28 @@ async fn layout(cluster: &Cluster) -> Section {
         "brokers": Value::from_iter(brokers),
         "topics": Value::from_iter(topics),
     }))
+}
+
+async fn disks(cluster: &Cluster) -> Section {
+    let (brokers, mut disks) = (Vec::from_iter(cluster.metadata().brokers.keys().copied()), Vec::new());
+    for (broker, dirs) in Admin::new(cluster).describe_log_dirs(&brokers, Some(&[])).await {
+        match dirs {
+            Err(error) => disks.push(json!({ "broker": broker.0, "missing": error.to_string() })),
+            Ok(dirs) => disks.extend(dirs.iter().map(|dir| {
+                let (total, free) = (dir.total.map(|it| it.0), dir.usable.map(|it| it.0));
+                json!({ "broker": broker.0, "path": dir.path, "total_bytes": total, "free_bytes": free })
+            })),
+        }
+    }
+    Ok(disks.into())
+}
+
+async fn quorum(cluster: &Cluster) -> Section {
+    let quorum = Admin::new(cluster).describe_quorum().await?;
+    let voters = quorum.voters.iter().map(|it| json!({ "id": it.id.0, "log_end_offset": it.log_end_offset }));
+    Ok(
+        json!({ "leader": quorum.leader.map(|id| id.0), "epoch": quorum.leader_epoch, "voters": Value::from_iter(voters) }),
+    )
 }
 
 /// Returns the settings of brokers and topics that do not have their default.

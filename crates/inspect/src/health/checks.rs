@@ -6,7 +6,9 @@ use super::{
     server_groups,
 };
 use crate::counts::Counter;
-use crate::doctor::{Area, ClusterState, SINK_PREFIX, SQL_PREFIX, Severity, diagnose_area, gaps};
+use crate::doctor::{
+    Area, ClusterState, REBALANCE_TIME, SINK_PREFIX, SQL_PREFIX, Severity, diagnose_area, gaps,
+};
 use client::{
     Admin, Cluster, Error,
     admin::{GroupFilter, GroupListing},
@@ -27,13 +29,20 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Platform {
     pub(super) cluster: Cluster,
     pub(super) servers: Vec<Server>,
+    parts: Vec<Part>,
     describe: fn(&Error) -> String,
 }
 
 impl Platform {
     /// `describe` words the error of a broker that cannot be reached.
     pub fn new(cluster: Cluster, servers: Vec<Server>, describe: fn(&Error) -> String) -> Self {
-        Self { cluster, servers, describe }
+        Self { cluster, servers, parts: Part::ALL.to_vec(), describe }
+    }
+
+    /// Leaves out the checks of all other parts.
+    #[must_use]
+    pub fn only(self, parts: &[Part]) -> Self {
+        Self { parts: parts.to_vec(), ..self }
     }
 
     pub(super) fn checks(&self) -> Vec<Check> {
@@ -45,6 +54,7 @@ impl Platform {
             }
         }
         checks.push(Check::Mirrors);
+        checks.retain(|check| self.parts.contains(&check.initial_state().part));
         checks
     }
 
@@ -79,9 +89,12 @@ impl Check {
                     Area::Quorum => "metadata quorum",
                     Area::Partitions => "partitions and disks",
                     Area::Activity => "groups and transactions",
-                    Area::Rebalances => "rebalances",
+                    Area::Rebalances => {
+                        return CheckState::new(Part::Groups, "rebalances".to_owned(), false)
+                            .with_wait(REBALANCE_TIME);
+                    }
                 };
-                CheckState::new(part_of(*area), subject.to_owned(), *area != Area::Rebalances)
+                CheckState::new(part_of(*area), subject.to_owned(), true)
             }
             Self::Server(server) => CheckState::new(server.part, server.subject(), true),
             Self::MissingAddress(part) => CheckState::new(*part, part.name().to_owned(), false),
@@ -104,7 +117,7 @@ impl Check {
             Self::Server(server) => {
                 let mut problems = match server.part {
                     _ if platform.is_dormant(server).await? => Vec::new(),
-                    Part::Connectors => Box::pin(check_connect(server, cluster)).await?,
+                    Part::Connectors => Box::pin(check_connect(server, platform)).await?,
                     Part::Queries => check_sql(server).await?,
                     _ => check_registry(server).await?,
                 };
@@ -147,7 +160,7 @@ async fn check_area(cluster: &Cluster, area: Area, cache: &Cache, describe: fn(&
     Ok((!is_absent).then(|| Observation { problems, counts: state.counts(area) }))
 }
 
-async fn check_connect(server: &Server, cluster: &Cluster) -> Result<Vec<Problem>, CheckError> {
+async fn check_connect(server: &Server, platform: &Platform) -> Result<Vec<Problem>, CheckError> {
     let health = server.get("/health").await?;
     if health.status.is_server_error() {
         return Ok(vec![not_ready(server, &message_of(&health))]);
@@ -156,16 +169,30 @@ async fn check_connect(server: &Server, cluster: &Cluster) -> Result<Vec<Problem
     let listed =
         listed.as_object().ok_or_else(|| CheckError::Failed("its response has no statuses".to_owned()))?;
     let statuses = Vec::from_iter(listed.values().map(|connector| &connector["status"]));
+    let remote = statuses
+        .iter()
+        .flat_map(|status| connectors::tasks(status))
+        .filter(|task| connectors::runs_elsewhere(task));
+    let mut workers = Vec::from_iter(remote.filter_map(|task| task["worker_id"].as_str()));
     let mut groups = Vec::new();
-    if statuses.iter().any(|status| connectors::tasks(status).iter().any(connectors::runs_elsewhere)) {
-        groups = timeout(LOOKUP_TIMEOUT, server_groups(cluster))
+    if !workers.is_empty() {
+        groups = timeout(LOOKUP_TIMEOUT, server_groups(&platform.cluster))
             .await
             .ok()
             .and_then(Result::ok)
             .unwrap_or_default();
     }
     let now_ms = Timestamp::now().as_millisecond();
-    Ok(statuses.into_iter().flat_map(|status| connectors::problems(status, &groups, now_ms)).collect())
+    let mut problems =
+        Vec::from_iter(statuses.iter().flat_map(|status| connectors::problems(status, &groups, now_ms)));
+    workers.retain(|worker| !platform.servers.iter().any(|it| it.name.split('/').nth(2) == Some(*worker)));
+    if !workers.is_empty() {
+        let what = "has tasks on other workers, whose skipped records and warnings are not checked";
+        let next_step =
+            "see the metrics of those workers, or run `mainstem doctor` with `--connect URL` for each";
+        problems.push(Problem::new(Part::Connectors, Severity::Note, &server.subject(), what, next_step));
+    }
+    Ok(problems)
 }
 
 async fn check_sql(server: &Server) -> Result<Vec<Problem>, CheckError> {
@@ -194,7 +221,12 @@ async fn check_registry(server: &Server) -> Result<Vec<Problem>, CheckError> {
 }
 
 fn not_ready(server: &Server, reason: &str) -> Problem {
-    let next_step = "check that it can reach the brokers and that its topics exist; its log has details";
+    let next_step = match server.part {
+        Part::Registry => {
+            "check that it can reach the brokers; if its topic was deleted, restart it, and import the schemas with their ids from a backup"
+        }
+        _ => "check that it can reach the brokers and that its topics exist; its log has details",
+    };
     Problem::new(
         server.part,
         Severity::Broken,

@@ -41,7 +41,22 @@ pub(super) fn runs_elsewhere(task: &Value) -> bool {
 fn is_retrying(task: &Value) -> bool {
     task["waits_for"]
         .as_str()
-        .is_some_and(|what| what.starts_with("another attempt") || what.contains(" cannot be "))
+        .is_some_and(|what| what.starts_with("another attempt") || what.starts_with("the database: "))
+}
+
+fn lacks_input(task: &Value) -> bool {
+    task["waits_for"]
+        .as_str()
+        .is_some_and(|what| what.contains(" cannot be ") || what.ends_with(" does not exist"))
+}
+
+/// Returns the warnings of a task. Those about the past, and remarks on how files were read, need no attention.
+fn warnings(task: &Value) -> impl Iterator<Item = (Severity, &str)> {
+    let texts = task["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    texts.enumerate().map(move |(index, text)| {
+        let is_past = task["past_warnings"].as_array().is_some_and(|past| past.contains(&Value::from(index)));
+        (if is_past || text.contains(", most recently in ") { Note } else { Warning }, text)
+    })
 }
 
 pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> Vec<Problem> {
@@ -58,8 +73,8 @@ pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> V
         if let Some((severity, what, next_step)) = fault(task, &name, groups) {
             add(severity, &what, &next_step);
         }
-        for warning in task["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-            add(Warning, &format!("warns: {warning}"), "check whether its data is what you expect");
+        for (severity, warning) in warnings(task) {
+            add(severity, &format!("warns: {warning}"), "check whether its data is what you expect");
         }
     }
     match status["connector"]["state"].as_str() {
@@ -113,6 +128,9 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<(Severity, 
                 format!("remove the cause, then run `mainstem connect restart --failed {name}`"),
             ),
         },
+        "UNASSIGNED" if trace.is_some_and(|trace| trace.contains(" is gone; ")) => {
+            (Broken, format!("has lost its worker: {worker}"), start())
+        }
         "UNASSIGNED" => {
             (Warning, "waits for a worker".to_owned(), format!("if a worker is down, {}", start()))
         }
@@ -121,6 +139,7 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<(Severity, 
         }
         _ if task["health"] == "unhealthy" => (Broken, format!("gets no work done: {reason}"), repair()),
         _ if is_retrying(task) => (Warning, format!("is retrying: {reason}"), repair()),
+        _ if lacks_input(task) => (Warning, format!("cannot read all of its input: {reason}"), repair()),
         _ if runs_elsewhere(task) && has_left => (Broken, format!("has lost its worker: {worker}"), start()),
         _ => return None,
     })

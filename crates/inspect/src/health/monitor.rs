@@ -1,6 +1,6 @@
 //! Runs the checks that are due, each in a task of its own.
 use super::{
-    CheckError, Platform, Report,
+    CheckError, Part, Platform, Report,
     checks::{Cache, Check},
     results::{self, CheckState},
 };
@@ -24,9 +24,14 @@ impl Monitor {
     /// and a later call has their results. Each call must name the same servers.
     pub async fn check(&self, platform: &Platform, max_wait: Duration) -> Report {
         self.start(platform);
-        let mut states = self.states.subscribe();
-        let _ = timeout(max_wait, states.wait_for(|all| !all.iter().any(CheckState::is_running))).await;
+        let _ = timeout(max_wait, self.wait_for(Part::ALL)).await;
         self.report()
+    }
+
+    /// Waits until no check of these parts runs. A check ends after two minutes at the latest.
+    pub async fn wait_for(&self, parts: &[Part]) {
+        let is_awaited = |state: &CheckState| state.is_running() && parts.contains(&state.part);
+        let _ = self.states.subscribe().wait_for(|all| !all.iter().any(is_awaited)).await;
     }
 
     /// Returns what is known now.

@@ -26,6 +26,10 @@ pub enum Part {
 }
 
 impl Part {
+    /// All parts.
+    pub const ALL: &[Self] =
+        &[Self::Brokers, Self::Groups, Self::Connectors, Self::Queries, Self::Registry, Self::Mirrors];
+
     /// Returns the name in lower case, as it is serialized.
     pub fn name(self) -> &'static str {
         match self {

@@ -2,12 +2,17 @@
 use super::{CheckError, Counts, Part, Problem, Report, Status};
 use crate::doctor::Severity;
 use base::ColdSort;
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 /// A check is overdue when it takes so much longer than it did before.
 const MAX_DELAY: Duration = Duration::from_secs(3);
 /// A result that was older when its check started again says nothing about the present.
 const MAX_AGE: Duration = Duration::from_secs(10);
+/// The same for a check that takes longer than a view waits. Otherwise no scrape would ever see a result of it.
+const MAX_AGE_IF_SLOW: Duration = Duration::from_secs(90);
 /// The pause after a check is this many times as long as the check, so a large cluster is checked less often.
 const PAUSE_FACTOR: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
@@ -33,7 +38,7 @@ pub(super) type Outcome = Result<Option<Observation>, CheckError>;
 
 #[derive(Debug)]
 pub(super) struct CheckState {
-    part: Part,
+    pub(super) part: Part,
     subject: String,
     /// Whether the platform is known to have what is checked. Otherwise, nobody misses a result.
     is_present: bool,
@@ -41,14 +46,20 @@ pub(super) struct CheckState {
     ended: Option<Instant>,
     /// How long the last two checks with a result took.
     durations: [Duration; 2],
+    /// How long the check waits on purpose.
+    wait: Duration,
     observation: Observation,
     error: Option<CheckError>,
 }
 
 impl CheckState {
     pub(super) fn new(part: Part, subject: String, is_present: bool) -> Self {
-        let (running_since, ended, durations, observation, error) = Default::default();
-        Self { part, subject, is_present, running_since, ended, durations, observation, error }
+        let (running_since, ended, durations, wait, observation, error) = Default::default();
+        Self { part, subject, is_present, running_since, ended, durations, wait, observation, error }
+    }
+
+    pub(super) fn with_wait(self, wait: Duration) -> Self {
+        Self { wait, ..self }
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -99,9 +110,11 @@ impl CheckState {
         }
         let since = self.running_since?;
         let waited = now.saturating_duration_since(since);
-        let (severity, what) = if waited >= self.usual_duration() + MAX_DELAY {
+        let expected = self.usual_duration().max(self.wait);
+        let max_age = if expected >= MAX_DELAY { MAX_AGE_IF_SLOW } else { MAX_AGE };
+        let (severity, what) = if waited >= expected + MAX_DELAY {
             (Severity::Warning, format!("cannot be checked: no response for {} s", waited.as_secs()))
-        } else if self.ended.is_none_or(|ended| since > ended + MAX_AGE) {
+        } else if self.ended.is_none_or(|ended| since > ended + max_age) {
             (Severity::Note, "cannot be judged yet: the check is running".to_owned())
         } else {
             return None;
@@ -127,5 +140,11 @@ pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
         }
     }
     report.findings.cold_sort_by_key(|problem| (problem.finding.severity, problem.status, problem.is_stale));
+    // The workers of one cluster report the same failures. Servers that have names instead of URLs are different clusters.
+    let mut seen = BTreeSet::new();
+    report.findings.retain(|Problem { server, finding, .. }| {
+        !server.as_ref().is_some_and(|name| name.contains("://"))
+            || seen.insert(format!("{} {}", finding.subject, finding.what))
+    });
     report
 }

@@ -19,6 +19,9 @@ pub enum CheckError {
     /// The user lacks a login or a right.
     #[error("cannot be checked with this login: {0}")]
     Denied(String),
+    /// The address that the server names in its group does not work from this machine.
+    #[error("cannot be checked from here: {0}")]
+    UnusableAddress(String),
     /// Anything else.
     #[error("cannot be checked: {0}")]
     Failed(String),
@@ -35,6 +38,10 @@ impl CheckError {
             Self::Denied(_) => {
                 problem(Severity::Note, "name the server, and log in as a user who may describe it").unknown()
             }
+            Self::UnusableAddress(_) => problem(
+                Severity::Note,
+                "start it if it is down; otherwise name its address with `--connect` or `--registry`, and its issuer with `--ca-file`",
+            ).unknown(),
             Self::Failed(_) => problem(
                 Severity::Warning,
                 "solve the other findings first; then check the address, and see the server's log",
@@ -135,8 +142,10 @@ impl Server {
             Err(CheckError::Unreachable(format!("a request has timed out after {} s", TIMEOUT.as_secs())))
         };
         match tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(late) {
-            Err(CheckError::Unreachable(reason)) if self.origin == Origin::Group => {
-                Err(CheckError::Failed(reason))
+            Err(CheckError::Unreachable(reason) | CheckError::Failed(reason))
+                if self.origin == Origin::Group =>
+            {
+                Err(CheckError::UnusableAddress(reason))
             }
             result => result,
         }

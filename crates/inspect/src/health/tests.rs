@@ -47,6 +47,20 @@ fn a_part_without_a_current_result_is_unknown() {
 }
 
 #[test]
+fn a_check_that_always_outlasts_a_scrape_has_a_result() {
+    let start = Instant::now();
+    let at = |second| start + Duration::from_secs(second);
+    let mut state = CheckState::new(Part::Groups, "groups".to_owned(), true);
+    for second in [0, 60] {
+        assert!(state.start_if_due(at(second)));
+        state.end(at(second + 6), Ok(Some(Observation::default())));
+    }
+    assert!(state.start_if_due(at(120)));
+    let status = |second| results::report(std::slice::from_ref(&state), at(second)).parts[&Part::Groups];
+    assert_eq!([status(124), status(129)], [Healthy, Unknown]);
+}
+
+#[test]
 fn a_running_connector_has_the_problems_of_its_tasks() {
     let of = |task| {
         let status = json!({ "name": "c", "connector": { "state": "RUNNING" }, "tasks": [task, task] });
@@ -65,6 +79,10 @@ fn a_running_connector_has_the_problems_of_its_tasks() {
     let on = |worker| of(json!({ "state": "RUNNING", "health": "unknown", "worker_id": worker }));
     check(&on("b:1"), Broken, "has lost its worker: b:1");
     assert!(on("a:1").is_empty());
+    let gone = json!({ "state": "UNASSIGNED", "worker_id": "b:1", "trace": "the worker b:1 is gone; wait" });
+    check(&of(gone), Broken, "has lost its worker: b:1");
+    check(&of(json!({ "warnings": ["gap"] })), Warning, "warns: gap");
+    check(&of(json!({ "warnings": ["gap"], "past_warnings": [0] })), Healthy, "warns: gap");
 }
 
 #[test]

@@ -98,16 +98,25 @@ impl Sink {
     }
 
     fn note_deletion(&self, id: &str, message: String) -> Result<()> {
+        /// How long a deletion that nobody has accepted needs attention.
+        const RECENT: Duration = Duration::from_secs(300);
+        let mut expiry = Instant::now();
         if self.logs.fails_on_deletion {
             self.logs.accepted.check(id, &message)?;
+        } else {
+            expiry += RECENT;
         }
-        self.warn(message);
+        self.warn_until(message, Some(expiry));
         Ok(())
     }
 
     pub(super) fn warn(&self, message: String) {
+        self.warn_until(message, None);
+    }
+
+    fn warn_until(&self, message: String, expiry: Option<Instant>) {
         tracing::warn!(task = %self.context.id, "{message}");
-        self.context.metrics.health().warn(message);
+        self.context.metrics.health().warn(message, expiry.map(Instant::into_std));
     }
 
     /// Moves the group to where the logs have parted, because nobody can find that place once they have grown again.
