@@ -10,7 +10,6 @@ mod algorithms;
 mod certificate;
 mod constraints;
 mod der;
-mod ecdsa;
 mod error;
 mod pem;
 mod server;

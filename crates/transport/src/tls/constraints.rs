@@ -23,7 +23,7 @@ pub(super) struct Constraints<'a> {
     key_usage: Option<u8>,
     purposes: Option<Der<'a>>,
     /// Whether it has name constraints or an unknown critical extension, which nothing here enforces.
-    has_others: bool,
+    pub has_others: bool,
 }
 
 impl<'a> Constraints<'a> {

@@ -1,5 +1,5 @@
 //! The signatures that Java verifies and rustls does not: ECDSA with SHA-512 or on P-521, and those of keys for RSA-PSS only.
-use super::ecdsa::{Curve, P256, P384, P521};
+use p521::ecdsa::{Error, signature::hazmat::PrehashVerifier};
 use ring::{digest, signature};
 use rustls::{
     SignatureScheme,
@@ -22,10 +22,22 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
         all.push(algorithm);
         algorithm
     };
-    add(alg_id::ECDSA_P521, alg_id::ECDSA_SHA256, Method::Ecdsa(&P521, &digest::SHA256));
-    add(alg_id::ECDSA_P521, alg_id::ECDSA_SHA384, Method::Ecdsa(&P521, &digest::SHA384));
-    // TLS 1.3 takes only the first algorithm of a scheme.
-    let curves = [(alg_id::ECDSA_P521, &P521), (alg_id::ECDSA_P384, &P384), (alg_id::ECDSA_P256, &P256)];
+    // In TLS 1.2 a scheme names only the hash, and any curve fits. TLS 1.3 takes only the first algorithm of a scheme.
+    for (scheme, algorithms) in &mut mapping {
+        let (id, hash) = match scheme {
+            SignatureScheme::ECDSA_NISTP256_SHA256 => (alg_id::ECDSA_SHA256, &digest::SHA256),
+            SignatureScheme::ECDSA_NISTP384_SHA384 => (alg_id::ECDSA_SHA384, &digest::SHA384),
+            _ => continue,
+        };
+        let mut extended = algorithms.to_vec();
+        extended.push(add(alg_id::ECDSA_P521, id, Method::Ecdsa(Curve::P521, hash)));
+        *algorithms = extended.leak();
+    }
+    let curves = [
+        (alg_id::ECDSA_P521, Curve::P521),
+        (alg_id::ECDSA_P384, Curve::P384),
+        (alg_id::ECDSA_P256, Curve::P256),
+    ];
     let with_sha512 =
         curves.map(|(key, curve)| add(key, alg_id::ECDSA_SHA512, Method::Ecdsa(curve, &digest::SHA512)));
     mapping.push((SignatureScheme::ECDSA_NISTP521_SHA512, Vec::from(with_sha512).leak()));
@@ -52,14 +64,36 @@ struct Algorithm {
 
 #[derive(Debug)]
 enum Method {
-    Ecdsa(&'static Curve, &'static digest::Algorithm),
+    Ecdsa(Curve, &'static digest::Algorithm),
     Rsa(&'static signature::RsaParameters),
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Curve {
+    P256,
+    P384,
+    P521,
+}
+
+impl Curve {
+    fn verify(self, key: &[u8], digest: &[u8], signed: &[u8]) -> Result<(), Error> {
+        match self {
+            Self::P256 => p256::ecdsa::VerifyingKey::from_sec1_bytes(key)?
+                .verify_prehash(digest, &p256::ecdsa::Signature::from_der(signed)?),
+            Self::P384 => p384::ecdsa::VerifyingKey::from_sec1_bytes(key)?
+                .verify_prehash(digest, &p384::ecdsa::Signature::from_der(signed)?),
+            Self::P521 => p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?
+                .verify_prehash(digest, &p521::ecdsa::Signature::from_der(signed)?),
+        }
+    }
 }
 
 impl SignatureVerificationAlgorithm for Algorithm {
     fn verify_signature(&self, key: &[u8], message: &[u8], signed: &[u8]) -> Result<(), InvalidSignature> {
         let is_valid = match self.method {
-            Method::Ecdsa(curve, hash) => curve.verifies(key, digest::digest(hash, message).as_ref(), signed),
+            Method::Ecdsa(curve, hash) => {
+                curve.verify(key, digest::digest(hash, message).as_ref(), signed).is_ok()
+            }
             Method::Rsa(parameters) => {
                 signature::UnparsedPublicKey::new(parameters, key).verify(message, signed).is_ok()
             }

@@ -138,8 +138,8 @@ async fn a_certificate_that_is_a_root_itself_is_believed() {
     for (shown, root, check_host_name, refused) in [
         (&good, &good, true, None),
         (&good, &good, false, None),
-        (&good, &namesake, true, Some("cannot be accepted")),
-        (&good, &namesake, false, Some("cannot be accepted")),
+        (&good, &namesake, true, Some("is not trusted")),
+        (&good, &namesake, false, Some("is not trusted")),
         (&other_name, &other_name, true, Some("is for `broker.example`, not for `localhost`")),
         (&other_name, &other_name, false, None),
         (&old, &old, true, Some("expired")),

@@ -61,6 +61,7 @@ impl TrustAnchors {
         }
         match fields.constraints().filter(|own| self.is_private && (fields.is_version_1 || own.is_issuer)) {
             Some(own) if own.allows(chain.purpose) && own.may_sign() => Ok(self.verify_path(fields, chain)?),
+            Some(own) if own.has_others => Err(CertificateError::UnhandledCriticalExtension.into()),
             Some(_) => Err(CertificateError::InvalidPurpose.into()),
             None => Err(refusal),
         }
@@ -87,7 +88,9 @@ impl TrustAnchors {
                         .is_some_and(|own| own.may_issue(path.len() - 1) && own.allows(chain.purpose))
             };
             let sent = chain.intermediates.iter().take(MAX_INTERMEDIATES);
-            let next = sent.filter_map(|der| CertificateFields::parse(der)).find(fits);
+            // A chain can still have the expired certificate of an issuer beside its renewed one.
+            let fitting = sent.filter_map(|der| CertificateFields::parse(der)).filter(fits);
+            let next = fitting.min_by_key(|next| next.check_validity(chain.now).is_err());
             path.push(next.ok_or(CertificateError::UnknownIssuer)?);
         }
         let is_signed = |pair: &[CertificateFields<'_>]| {

@@ -2,7 +2,7 @@
 //!
 //! ACLs let only `alice` do anything, so a client that can write and read has the right principal.
 //!
-//! The programs in `interop/security` take the folder of the certificates, and then logins as
+//! The login programs in `interop/security` take the folder of the certificates, and then logins as
 //! `ADDRESS,PROTOCOL,MECHANISM,USER,SECRET,TOPIC,PAUSE_MS`. The mechanism can also be empty, `CERTIFICATE`, or `TOKEN` for a
 //! delegation token. For each login they write a record, pause, write another, read both, and print a line: `ok`, `refused: ...`
 //! or `failed: ...`.
@@ -75,6 +75,13 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         } else {
             session.check(&name, || secured.kcat(login));
         }
+    }
+    if session.kind == Kind::Mainstem {
+        let mut python = process::command("python3");
+        python.arg(source("chains.py")).arg(broker::binary()).arg(broker::free_ports::<1>()?[0].to_string());
+        session.check("OpenSSL: handshakes with good and bad chains", || {
+            process::capture(&mut python, b"", 3 * CLIENT_TIMEOUT)?.ok().map(drop)
+        });
     }
     Ok(())
 }
