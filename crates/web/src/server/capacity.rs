@@ -6,7 +6,8 @@
 //! - At the limit, a new connection replaces the one that has been waiting longest. Silent connections lock out nobody.
 //! - The last eighth of the connections becomes busy only for plain `GET` and `HEAD`. Push queries lock out no health probe.
 //! - The last eighth of the memory is only for small bodies. Uploads lock out no ordinary request.
-//! - On a port with a login, each caller has a share of the busy connections and of the memory. No user locks out the others.
+//! - On a port with a login, users who hold little have a reserve: that eighth of the connections, and half as much memory again.
+//!   No user locks out the others.
 
 use super::shares::{Holder, Shares};
 use parking_lot::Mutex;
@@ -32,6 +33,8 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 const EVICTION_GRACE: Duration = Duration::from_millis(250);
 
 /// A limit on connections, and a memory budget for request bodies. Clones share both.
+///
+/// While others have used the budget up, users with a login can exceed it by half.
 #[derive(Clone)]
 pub struct Capacity(Arc<Shared>);
 
@@ -236,10 +239,15 @@ impl ActiveRequest {
 
     /// Protects the connection from eviction until this request ends. Returns `false` if too many are busy.
     pub(super) fn try_become_busy(&self, holder: &Holder, priority: Priority) -> bool {
-        let max_busy = priority.share_of(self.slot.capacity.max_connections());
+        let all = self.slot.capacity.max_connections();
+        let max_busy = match (holder, priority) {
+            // A user's `GET` can be an endless stream, too.
+            (Holder::User(_), Priority::High) => all - all / 32,
+            _ => priority.share_of(all),
+        };
         let mut table = self.slot.capacity.0.table.lock();
         let Entry { is_evicted, busy_requests, .. } = *table.entry(&self.slot);
-        if is_evicted || (busy_requests == 0 && !table.busy_connections.try_take(holder, 1, max_busy)) {
+        if is_evicted || (busy_requests == 0 && !table.busy_connections.try_take(holder, 1, max_busy, all)) {
             return false;
         }
         let entry = table.entry(&self.slot);
@@ -280,7 +288,8 @@ impl Reservation {
     pub(super) fn try_grow_to(&mut self, bytes: usize, priority: Priority) -> bool {
         let Shared { body_bytes, max_body_bytes, .. } = &*self.capacity.0;
         let (more, limit) = (bytes.saturating_sub(self.bytes), priority.share_of(*max_body_bytes));
-        let has_grown = body_bytes.lock().try_take(&self.holder, more, limit);
+        let ceiling = max_body_bytes.saturating_add(max_body_bytes / 2);
+        let has_grown = body_bytes.lock().try_take(&self.holder, more, limit, ceiling);
         if has_grown {
             self.bytes += more;
         }

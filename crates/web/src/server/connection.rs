@@ -27,6 +27,7 @@ use parking_lot::Mutex;
 use std::{
     convert::Infallible,
     fmt,
+    future::pending,
     net::SocketAddr,
     pin::pin,
     sync::{
@@ -39,6 +40,12 @@ use tokio::{net::TcpStream, select, sync::watch, time};
 
 /// Maximum size of a request's headers, and of each buffer of a connection. The longest URL has 64 KiB.
 const MAX_BUFFER_BYTES: usize = 72 << 10;
+
+/// What a client of HTTP/2 may send on a connection before anybody reads it.
+const WINDOW_BYTES: u32 = 1 << 20;
+
+/// A login that takes longer has the bytes that arrive meanwhile counted against the budget.
+const SLOW_LOGIN: Duration = Duration::from_millis(250);
 
 /// Time for a client to react when its idle connection is closed gracefully.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
@@ -112,7 +119,7 @@ async fn speak_http(
     });
     let mut builder = auto::Builder::new(StreamExecutor(connection.clone()));
     builder.http1().max_buf_size(MAX_BUFFER_BYTES);
-    builder.http2().max_send_buf_size(MAX_BUFFER_BYTES);
+    builder.http2().max_send_buf_size(MAX_BUFFER_BYTES).initial_connection_window_size(WINDOW_BYTES);
     // Browsers speak HTTP/2 only inside TLS. Without this, they open their web sockets with HTTP/1, which the routes expect.
     if connection.port.options.security.tls.is_none() {
         builder.http2().enable_connect_protocol();
@@ -213,6 +220,20 @@ impl Connection {
         Ok(response)
     }
 
+    /// Accounts for a body while its login is checked, because HTTP/2 buffers it unasked. Returns only if there is no room.
+    pub(super) async fn hold_unread_body(&self, framing: Framing) -> Refusal {
+        if !framing.has_body || framing.version < Version::HTTP_2 {
+            return pending().await;
+        }
+        time::sleep(SLOW_LOGIN).await;
+        let bytes = framing.length.unwrap_or(u64::MAX).min(WINDOW_BYTES.into()) as usize;
+        let mut reservation = self.port.options.capacity.reservation(Holder::Anybody);
+        match reservation.try_grow_to(bytes, request_body::priority(bytes)) {
+            true => pending().await,
+            false => request_body::BodyError::BudgetExhausted.into(),
+        }
+    }
+
     /// Reads the body and makes the connection busy, both within the holder's share.
     pub(super) async fn admit(
         self: &Arc<Self>,
@@ -262,11 +283,16 @@ impl Connection {
 pub(super) struct Framing {
     version: Version,
     has_body: bool,
+    length: Option<u64>,
 }
 
 impl Framing {
     pub(super) fn of(request: &Request) -> Self {
-        Self { version: request.version(), has_body: !request.body().is_end_stream() }
+        Self {
+            version: request.version(),
+            has_body: !request.body().is_end_stream(),
+            length: request.body().size_hint().exact(),
+        }
     }
 }
 

@@ -54,7 +54,7 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
     let address = port.options.security.trusted_proxies.client(connection.peer.ip(), hops);
     let framing = Framing::of(&request);
     if login.open_paths.iter().any(|pattern| matches_wildcards(pattern, &path)) {
-        return match connection.admit(request, &active, &Holder::Stranger(address)).await {
+        return match connection.admit(request, &active, &Holder::Anybody).await {
             Ok(request) => next.run(request).await,
             Err(refusal) => connection.refuse(refusal, framing),
         };
@@ -90,10 +90,15 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
             Err(denial) => return connection.without_reading_body(refuse(&caller, &denial), framing),
         }
     }
-    if let Some(rights) = &rights
-        && let Err(denial) = caller.require(rights).await
-    {
-        return connection.without_reading_body(refuse(&caller, &denial), framing);
+    if let Some(rights) = &rights {
+        let checked = tokio::select! {
+            biased;
+            checked = caller.require(rights) => checked,
+            refusal = connection.hold_unread_body(framing) => return connection.refuse(refusal, framing),
+        };
+        if let Err(denial) = checked {
+            return connection.without_reading_body(refuse(&caller, &denial), framing);
+        }
     }
     if let Some(id) = request.headers().get(STREAM_ID_HEADER).and_then(|id| id.to_str().ok()) {
         caller.join_stream(id);

@@ -89,14 +89,14 @@ pub(super) async fn read(
         if length > max_bytes {
             return Err(too_large());
         }
-        buffer.append(
-            &chunk,
-            max_bytes,
-            if length <= SMALL_BYTES { Priority::High } else { Priority::Normal },
-        )?;
+        buffer.append(&chunk, max_bytes, priority(length))?;
         request.record_progress();
     }
     Ok(Bytes::from_owner(buffer))
+}
+
+pub(super) fn priority(length: usize) -> Priority {
+    if length <= SMALL_BYTES { Priority::High } else { Priority::Normal }
 }
 
 async fn next_chunk(body: &mut Body) -> Result<Option<Bytes>, BodyError> {

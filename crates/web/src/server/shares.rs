@@ -1,16 +1,17 @@
-//! Pure: divides a limit among callers, so that none can take all of it.
+//! Pure: divides a resource among callers, so that none can lock the others out.
 //!
-//! A caller may hold three times as much as it leaves free. So one that is alone gets three quarters, and the next gets three
-//! quarters of the rest. All strangers together get at most half, however many addresses they have.
+//! Up to the limit, users get what they ask for, so a server with one user serves as much as one without a login. Above it lies a
+//! reserve, for users who hold no more than they leave free. All strangers together get at most half of the limit.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
+/// A stranger may hold this many times what it leaves to other strangers.
 const MAX_HELD_PER_FREE: usize = 3;
 
 /// Whose share a request uses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Holder {
-    /// A caller of a port without a login. They cannot be told apart, so only the whole limit applies.
+    /// A caller of a port without a login, or of a path that the operator has opened. They cannot be told apart, so only the limit applies.
     Anybody,
     /// A caller of a route that needs no login, on a port that has one.
     Stranger(IpAddr),
@@ -27,21 +28,26 @@ pub(super) struct Shares {
 }
 
 impl Shares {
-    /// Takes `amount` of `limit`, or returns `false`. A caller that holds nothing may take all that is free.
-    pub(super) fn try_take(&mut self, holder: &Holder, amount: usize, limit: usize) -> bool {
-        let is_stranger = matches!(holder, Holder::Stranger(_));
-        let mut free = limit.saturating_sub(self.total);
-        if is_stranger {
-            free = free.min(limit.div_ceil(2).saturating_sub(self.of_strangers));
-        }
-        let Some(left) = free.checked_sub(amount) else { return false };
+    /// Takes `amount`, or returns `false`. The reserve lies between `limit` and `ceiling`.
+    pub(super) fn try_take(&mut self, holder: &Holder, amount: usize, limit: usize, ceiling: usize) -> bool {
         let held = self.by_holder.get(holder).copied().unwrap_or(0);
-        if *holder != Holder::Anybody && held > 0 && held + amount > left.saturating_mul(MAX_HELD_PER_FREE) {
+        let total = self.total + amount;
+        let is_granted = match holder {
+            Holder::Anybody => total <= limit,
+            Holder::User(_) => total <= limit || total + held + amount <= ceiling,
+            Holder::Stranger(_) => {
+                let left = limit.div_ceil(2).checked_sub(self.of_strangers + amount);
+                let is_fair =
+                    |left: usize| held == 0 || held + amount <= left.saturating_mul(MAX_HELD_PER_FREE);
+                total <= limit && left.is_some_and(is_fair)
+            }
+        };
+        if !is_granted {
             return false;
         }
         self.by_holder.insert(holder.clone(), held + amount);
-        self.total += amount;
-        self.of_strangers += if is_stranger { amount } else { 0 };
+        self.total = total;
+        self.of_strangers += if matches!(holder, Holder::Stranger(_)) { amount } else { 0 };
         true
     }
 
@@ -60,12 +66,16 @@ impl Shares {
 mod tests {
     use super::*;
 
-    /// Each holder in turn takes all that it can of 64.
+    /// Each holder in turn takes all that it can of 64, and of a reserve of 32.
     #[track_caller]
     fn check(expected: &[(Holder, usize)]) {
         let mut shares = Shares::default();
         for (holder, amount) in expected {
-            assert_eq!((0..100).filter(|_| shares.try_take(holder, 1, 64)).count(), *amount, "{holder:?}");
+            assert_eq!(
+                (0..100).filter(|_| shares.try_take(holder, 1, 64, 96)).count(),
+                *amount,
+                "{holder:?}"
+            );
         }
         expected.iter().for_each(|(holder, amount)| shares.release(holder, *amount));
         assert_eq!((shares.total, shares.of_strangers, shares.by_holder.len()), (0, 0, 0));
@@ -76,14 +86,14 @@ mod tests {
         let user = |name: &str| Holder::User(name.into());
         let stranger = |host: u8| Holder::Stranger([10, 0, 0, host].into());
         check(&[(Holder::Anybody, 64)]);
-        check(&[(user("a"), 48), (user("b"), 12), (user("c"), 3), (user("d"), 1)]);
+        check(&[(user("a"), 64), (user("b"), 16), (user("c"), 8), (user("d"), 4)]);
         check(&[
             (stranger(1), 24),
             (stranger(2), 6),
             (stranger(3), 1),
             (stranger(4), 1),
             (stranger(5), 0),
-            (user("a"), 24),
+            (user("a"), 32),
         ]);
     }
 }

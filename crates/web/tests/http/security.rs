@@ -7,6 +7,7 @@ use axum::{
     response::IntoResponse,
 };
 use futures_util::{StreamExt, stream};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use mainstem_web::{
     Account, Algorithms, Authenticator, Caller, Capacity, Client, ClientAuth, Credentials, ErrorKind, Login,
     LoginError, LoginFuture, Method, Need, Operation, Operations, Resource, Routes, Security, ServerTls,
@@ -25,6 +26,8 @@ use transport::{
 
 /// The user `a` has the password `b`.
 const ALICE: &str = "Basic YTpi";
+/// The user `c` has the same password.
+const CAROL: &str = "Basic Yzpi";
 const WRONG: &str = "Basic YTpj";
 /// The handler of `/slow` has begun.
 static SLOW_CHANGE: tokio::sync::Notify = tokio::sync::Notify::const_new();
@@ -38,13 +41,20 @@ struct State {
     topics: Vec<&'static str>,
     error: Option<LoginError>,
     logins: usize,
+    is_frozen: bool,
 }
 
 impl Authenticator for Users {
     fn log_in<'a>(&'a self, credentials: &'a Credentials) -> LoginFuture<'a, Arc<dyn Account>> {
         let mut state = self.0.lock();
         state.logins += 1;
-        let error = state.error.clone().or((credentials.to_header() != ALICE).then_some(LoginError::Refused));
+        if state.is_frozen {
+            return Box::pin(future::pending());
+        }
+        let error = state
+            .error
+            .clone()
+            .or((![ALICE, CAROL].contains(&credentials.to_header().as_str())).then_some(LoginError::Refused));
         Box::pin(future::ready(error.map_or(Ok(Arc::new(self.clone()) as Arc<dyn Account>), Err)))
     }
 }
@@ -87,6 +97,9 @@ async fn serve_within(
             caller.describe_change("slow".to_owned());
             SLOW_CHANGE.notify_one();
             future::pending::<()>().await;
+        })
+        .post("/keep", Need::Login, async |body: axum::body::Bytes| {
+            Body::from_stream(stream::pending().chain(stream::iter([Ok::<_, Infallible>(body)])))
         })
         .get("/push/{name}", READ, endless)
         .get("/socket/{name}", READ, socket)
@@ -160,14 +173,44 @@ async fn a_refused_request_gets_its_response_before_it_has_sent_its_body() {
 #[tokio::test]
 async fn one_user_cannot_keep_all_connections_busy() {
     let (address, _server) =
-        serve_within(Capacity::new(8, 1 << 20), with_login(Duration::from_secs(3600)).1).await;
+        serve_within(Capacity::new(32, 1 << 20), with_login(Duration::from_secs(3600)).1).await;
     let mut streams = Vec::new();
-    for expected in [200, 200, 200, 200, 200, 200, 503] {
+    for expected in [200; 31].into_iter().chain([503]) {
         let stream = request(address, "GET /push/t", ALICE).stream().await.unwrap();
         assert_eq!(stream.status(), expected);
         streams.push(stream);
     }
     assert_eq!(request(address, "GET /health", "").send().await.unwrap().status, 200);
+}
+
+#[tokio::test]
+async fn one_user_gets_all_memory_for_bodies_and_the_next_is_still_served() {
+    let (address, _server) =
+        serve_within(Capacity::new(32, 8000), with_login(Duration::from_secs(3600)).1).await;
+    let mut streams = Vec::new();
+    for (user, bytes, expected) in
+        [(ALICE, 4000, 200), (ALICE, 4000, 200), (ALICE, 1, 503), (CAROL, 2000, 200), (CAROL, 1, 503)]
+    {
+        let stream = request(address, "POST /keep", user).body(vec![0; bytes]).stream().await.unwrap();
+        assert_eq!(stream.status(), expected, "{user} {bytes}");
+        streams.push(stream);
+    }
+}
+
+#[tokio::test]
+async fn a_body_that_http_2_buffers_during_a_slow_login_counts_against_the_budget() {
+    let (users, security) = with_login(Duration::ZERO);
+    users.0.lock().is_frozen = true;
+    let (address, _server) = serve_within(Capacity::new(32, 8000), security).await;
+    let socket = TokioIo::new(TcpStream::connect(address).await.unwrap());
+    let (mut client, connection) =
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), socket).await.unwrap();
+    tokio::spawn(connection);
+    let request = hyper::Request::post(format!("http://{address}/keep")).header("Authorization", WRONG);
+    let response =
+        soon(client.send_request(request.body(Body::from(vec![0_u8; 9000])).unwrap())).await.unwrap();
+    let text = axum::body::to_bytes(Body::new(response.into_body()), 1000).await.unwrap();
+    assert!(text.starts_with(b"the server has no memory left"), "{text:?}");
 }
 
 #[tokio::test]
