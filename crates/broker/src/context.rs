@@ -180,4 +180,9 @@ impl NodeContext {
     pub(crate) fn is_running(&self) -> bool {
         self.running.load(Ordering::Acquire)
     }
+
+    /// Returns the rules of the audit topic, if it is turned on and has this name.
+    pub(crate) fn audit_topic_named(&self, name: &str) -> Option<&audit_topic::AuditTopic> {
+        self.access_control.as_ref()?.audit_topic.as_ref().filter(|_| name == telemetry::audit::TOPIC)
+    }
 }

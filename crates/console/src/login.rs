@@ -114,11 +114,16 @@ struct Callback {
 
 async fn callback(
     State(console): State<Shared>,
+    caller: Caller,
     Query(callback): Query<Callback>,
     headers: HeaderMap,
 ) -> Response {
+    let refused = |error: &Error| {
+        caller.audit_failed_login("OIDC", &error.message);
+        failed(error)
+    };
     let Some(attempt) = Attempt::of_browser(&headers, &callback.state) else {
-        return failed(&Error::bad_request(
+        return refused(&Error::bad_request(
             "this sign-in has expired, or began in another browser; try again",
         ));
     };
@@ -129,7 +134,7 @@ async fn callback(
             (AppendHeaders(cookies.map(|it| (header::SET_COOKIE, it))), Redirect::to(&location))
                 .into_response()
         }
-        Err(error) => ([(header::SET_COOKIE, used)], failed(&error)).into_response(),
+        Err(error) => ([(header::SET_COOKIE, used)], refused(&error)).into_response(),
     }
 }
 

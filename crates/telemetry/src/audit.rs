@@ -8,7 +8,7 @@
 mod budget;
 mod outbox;
 
-pub use outbox::{Entry, HEARTBEAT_INTERVAL, Marker, Outbox, run_id};
+pub use outbox::{Entry, HEARTBEAT_INTERVAL, Marker, Outbox, run_id, topic_delay};
 
 use crate::{Encoder, Kind};
 use budget::{Admission, Budget};
@@ -69,6 +69,14 @@ static BUDGETS: [Mutex<Budget>; 5] = [
 /// Records that a client has authenticated.
 pub fn login(actor: Actor<'_>, mechanism: &str) {
     record(Event::Login, actor, &[("mechanism", mechanism)]);
+}
+
+/// Like [`login`], with the groups that the token or the certificate names. No other entry tells who was in them.
+pub fn login_in_groups(actor: Actor<'_>, mechanism: &str, groups: &[&str]) {
+    match groups {
+        [] => login(actor, mechanism),
+        _ => record(Event::Login, actor, &[("mechanism", mechanism), ("groups", &groups.join(";"))]),
+    }
 }
 
 /// Records that a user has ended a session.

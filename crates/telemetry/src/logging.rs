@@ -63,12 +63,24 @@ const RAFT_LIBRARY: &str = "openraft";
 pub fn start_logging(options: &LogOptions) -> Result<(), LoggingError> {
     let filter =
         options.filter.clone().or_else(filter_of_environment).unwrap_or_else(|| DEFAULT_FILTER.to_owned());
+    let would_hide_audit_lines = lowers_audit_level(&filter);
     let levels = levels(&filter).map_err(|source| LoggingError::Filter { filter, source })?;
     let audit_file = std::env::var_os("MAINSTEM_AUDIT_FILE").filter(|path| !path.is_empty());
     start(
         levels,
         Output { file: open(options.file.clone())?, audit_file: open(audit_file.map(PathBuf::from))? },
-    )
+    )?;
+    if would_hide_audit_lines {
+        tracing::warn!(
+            "the log filter has no effect on the audit log; MAINSTEM_AUDIT_FILE sends its lines to another file"
+        );
+    }
+    Ok(())
+}
+
+fn lowers_audit_level(filter: &str) -> bool {
+    let targets: Targets = filter.parse().unwrap_or_default();
+    targets.iter().any(|(target, level)| target == crate::audit::TARGET && level < LevelFilter::INFO)
 }
 
 fn open(path: Option<PathBuf>) -> Result<Option<Mutex<File>>, LoggingError> {

@@ -106,7 +106,7 @@ async fn write(destination: &mut dyn AuditDestination, batch: Bytes) {
             next_warning = Instant::now() + WARNING_INTERVAL;
             tracing::warn!(
                 reason,
-                "cannot write the audit log to the topic {TOPIC}; retrying. The brokers need `mainstem.audit.topic.enable=true`, \
+                "cannot write the audit log to the topic {TOPIC}; retrying. Unless the cluster is away, the brokers need `mainstem.audit.topic.enable=true`, \
                  and this server's user in `mainstem.audit.topic.writers`"
             );
         }

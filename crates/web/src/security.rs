@@ -5,11 +5,10 @@ mod settings;
 pub use settings::{Dialect, SecuritySettings};
 
 use crate::{
-    AuditWriter,
+    AuditWriter, Authenticator, ClusterUsers, Login, ServerTls, UserFile,
     audit_writer::{ClusterAccess, RemoteTopic},
     server::TrustedProxies,
 };
-use crate::{Authenticator, ClusterUsers, Login, ServerTls, UserFile};
 use config::policy::Refusal;
 use settings::{AUDIT_TOPIC, AUTHENTICATION, JAAS_FILE, Users};
 use std::{io, net::SocketAddr, path::PathBuf};
@@ -67,6 +66,10 @@ impl Security {
             let mut family =
                 encoder.family("mainstem_http_certificate_expiry_timestamp_seconds", Kind::Gauge, help);
             family.sample(&[("port", port)], tls.not_after());
+        }
+        if let Some(delay) = telemetry::audit::topic_delay() {
+            let help = "How long the oldest entry of the audit log has waited for the audit topic.";
+            encoder.gauge("mainstem_audit_topic_delay_seconds", help, delay.as_secs_f64());
         }
         encoder.into_text()
     }

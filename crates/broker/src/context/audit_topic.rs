@@ -1,11 +1,10 @@
 //! Protects the audit topic from all clients, super users included.
 //!
 //! Its rules come from the node's file, which no request can change.
-use super::{NodeContext, principal::Principal};
+use super::principal::Principal;
 use config::{AuthorizerConfig, Properties};
 use security::acl::{InvalidPrincipal, Operation};
 use std::time::Duration;
-use telemetry::audit::TOPIC;
 
 /// Why a request is denied, for the audit log and the client.
 pub(crate) const PROTECTED: &str =
@@ -68,12 +67,5 @@ impl AuditTopic {
         for (key, value) in FIXED_SETTINGS {
             stored.insert(key.to_owned(), value.to_owned());
         }
-    }
-}
-
-impl NodeContext {
-    /// Returns the rules of the audit topic, if it is turned on and has this name.
-    pub(crate) fn audit_topic_named(&self, name: &str) -> Option<&AuditTopic> {
-        self.access_control.as_ref()?.audit_topic.as_ref().filter(|_| name == TOPIC)
     }
 }

@@ -59,7 +59,9 @@ impl Row for Entry {
         Column::text("ADDRESS", |entry| fields(entry, &["address"])),
         Column::text("ACTION", |entry| fields(entry, &["action", "mechanism"])),
         Column::text("OUTCOME", |entry| fields(entry, &["outcome"])),
-        Column::text("DETAILS", |entry| fields(entry, &["resource", "operation", "detail", "reason"])),
+        Column::text("DETAILS", |entry| {
+            fields(entry, &["resource", "operation", "detail", "reason", "groups"])
+        }),
     ];
 
     fn name(&self) -> String {

@@ -5,7 +5,7 @@ use crate::{
     text::{Description, Expression, Listing, Property, Statement},
 };
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 use web::{Client, Credentials, Method, Url, percent_encode};
 
 /// A worker gives up its own requests after 90 seconds, and its error says more than ours.
@@ -16,6 +16,8 @@ pub(super) struct Worker {
     url: Url,
     client: Client,
     credentials: Option<Credentials>,
+    /// Where the statement came from, for the worker's audit log.
+    pub(super) caller_address: Option<IpAddr>,
 }
 
 impl Worker {
@@ -25,7 +27,7 @@ impl Worker {
         })?;
         let mut client = Client::new();
         client.timeout = Some(REQUEST_TIMEOUT);
-        Ok(Self { url, client, credentials: None })
+        Ok(Self { url, client, credentials: None, caller_address: None })
     }
 
     /// Sends these credentials, and uses the certificates of the settings `ksql.connect.ssl.*`.
@@ -51,6 +53,9 @@ impl Worker {
         let mut request = self.client.request(method, &self.url, path);
         if let Some(credentials) = &self.credentials {
             request = request.header("Authorization", &credentials.to_header());
+        }
+        if let Some(address) = self.caller_address {
+            request = request.header(web::FORWARDED_FOR, &address.to_string());
         }
         if let Some(body) = body {
             request = request.json(body.to_string());

@@ -133,6 +133,19 @@ pub(super) fn publish(event: &'static str, fields: &[(&'static str, &str)]) -> u
     publisher.sequence
 }
 
+/// Returns how long the oldest entry has waited for the topic. `None` if this process writes no topic.
+pub fn topic_delay() -> Option<Duration> {
+    let delay =
+        |queue: Arc<Mutex<Queue>>| queue.lock().entries.front().map_or(0, |entry| now_ms() - entry.time_ms);
+    let delay_ms = PUBLISHER.lock().queues.iter().filter_map(Weak::upgrade).map(delay).max()?;
+    Some(Duration::from_millis(delay_ms.try_into().unwrap_or(0)))
+}
+
+fn now_ms() -> i64 {
+    let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    since_epoch.as_millis().try_into().unwrap_or(i64::MAX)
+}
+
 impl Queue {
     fn offer(&mut self, entry: Entry) {
         match self.bytes < MAX_QUEUE_BYTES {
@@ -153,11 +166,9 @@ impl Entry {
             Some((end, _)) => format!("{}…", &value[..end]),
             None => value.to_owned(),
         };
-        let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let time_ms = i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX);
         Self {
             sequence,
-            time_ms,
+            time_ms: now_ms(),
             event,
             fields: fields.iter().map(|(key, value)| (*key, cut(value))).collect(),
         }

@@ -232,6 +232,13 @@ impl Caller {
         }
     }
 
+    /// Tells the audit log that a login has failed which the handler itself carries out. `reason` must have no secret.
+    pub fn audit_failed_login(&self, mechanism: &str, reason: &str) {
+        if let Some(request) = &self.0 {
+            audit::failed_login(request.actor(""), mechanism, reason);
+        }
+    }
+
     /// Returns the address of the client, also behind trusted proxies. `None` on a port without a login.
     pub fn address(&self) -> Option<IpAddr> {
         self.0.as_ref().map(|request| request.origin.address)

@@ -65,10 +65,16 @@ pub(super) async fn check(fixture: &mut Fixture, plain_registry: SocketAddr) {
         eventually(&format!("the topic has {expected}"), async || {
             let (_, text) = fixture.send(console, "admin", "GET /api/audit", &Value::Null).await;
             let report: Value = serde_json::from_str(&text).unwrap();
-            report["gaps"] == json!([]) && report["entries"].as_array().unwrap().iter().any(fits)
+            // Earlier checks may have caused more denials than the log takes.
+            for gap in report["gaps"].as_array().unwrap_or_else(|| panic!("{text}")) {
+                assert!(gap["message"].as_str().unwrap().contains("`denial` events"), "{gap}");
+            }
+            report["entries"].as_array().unwrap().iter().any(fits)
         })
         .await;
     }
+    let (_, metrics) = fixture.send(registry, "admin", "GET /metrics", &Value::Null).await;
+    assert!(metrics.contains("\nmainstem_audit_topic_delay_seconds "), "{metrics}");
     // The broker shares this process and writes the same entries, so a search cannot show who has written them.
     let cluster = cluster_of(&fixture.bootstrap, "admin").await;
     eventually("the registry has written to the topic itself", async || {

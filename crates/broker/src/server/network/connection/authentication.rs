@@ -122,7 +122,7 @@ impl Connection<'_> {
             }
             Progress::Reauthenticated(principal) => {
                 self.count(|counters| &counters.reauthentications);
-                self.update_groups(principal)
+                self.update_groups(principal, mechanism)
             }
             Progress::Expired => {
                 self.count(|counters| &counters.expired_sessions);
@@ -163,16 +163,22 @@ impl Connection<'_> {
     fn set_principal(&mut self, principal: Principal, mechanism: &str) {
         self.count(|counters| &counters.successes);
         if !principal.is_anonymous() {
-            audit::login(self.actor(principal.as_str()), mechanism);
+            self.audit_login(&principal, mechanism);
         }
         let context =
             Arc::get_mut(&mut self.context).expect("no handler runs before the authentication is complete");
         (context.principal, context.grants) = (principal, Default::default());
     }
 
+    fn audit_login(&self, principal: &Principal, mechanism: &str) {
+        let groups: Vec<_> = principal.identity.groups.iter().map(String::as_str).collect();
+        audit::login_in_groups(self.actor(principal.as_str()), mechanism, &groups);
+    }
+
     /// If something still uses the old groups, the client must connect again.
-    fn update_groups(&mut self, principal: Principal) -> Result<(), CloseReason> {
+    fn update_groups(&mut self, principal: Principal, mechanism: &str) -> Result<(), CloseReason> {
         if principal != self.context.principal {
+            self.audit_login(&principal, mechanism);
             let context = Arc::get_mut(&mut self.context).ok_or(CloseReason::SessionExpired)?;
             (context.principal, context.grants) = (principal, Default::default());
         }
