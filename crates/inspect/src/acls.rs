@@ -44,6 +44,25 @@ pub async fn has_groups(admin: &Admin) -> Result<bool, Error> {
     Ok(admin.describe_acls(&filter).await?.iter().any(|acl| Identity::parse(&acl.principal).is_some()))
 }
 
+/// Says why [`has_login_groups`] is false, and what to do.
+pub const NO_LOGIN_GROUPS: &str = "the brokers take no groups from tokens or certificates; that needs \
+    `mainstem.oauthbearer.groups.claim.name` or `mainstem.certificate.groups.attribute`";
+
+/// Whether some listener of the first broker takes groups from tokens or certificates.
+pub async fn has_login_groups(admin: &Admin) -> Result<bool, Error> {
+    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+    let broker = cluster.brokers.first().map(|broker| broker.id.to_string()).unwrap_or_default();
+    let entries = admin
+        .describe_configs(&[Resource::Broker(broker)], &DescribeConfigsOptions::default())
+        .await
+        .only()?;
+    let mut set = entries
+        .iter()
+        .filter(|entry| entry.sensitive || entry.value.as_deref().is_some_and(|value| !value.is_empty()));
+    Ok(set
+        .any(|entry| [".groups.claim.name", ".groups.attribute"].iter().any(|end| entry.name.ends_with(end))))
+}
+
 /// Whether an ACL makes its principal a member of the group that is its resource.
 pub fn is_membership(binding: &AclBinding) -> bool {
     acl_of(binding).is_some_and(|acl| acl.is_membership())

@@ -487,7 +487,11 @@ async fn check(arguments: Check) -> Result<(), Failure> {
         )
         .next_step("name them"));
     }
-    let rules = Rules::fetch(&Admin::new(&cluster.connect().await?)).await?;
+    let admin = Admin::new(&cluster.connect().await?);
+    let rules = Rules::fetch(&admin).await?;
+    if !member_of.is_empty() && groups::lacks_login_groups(&admin).await {
+        note!("warning: no login has the groups of --member-of, because {}", inspect::acls::NO_LOGIN_GROUPS);
+    }
     let decide = |(pattern, operation): &(ResourcePattern, AclOperation)| {
         let ResourcePattern { resource_type, name, .. } = pattern;
         let principal = &rights.principal;

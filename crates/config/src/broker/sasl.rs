@@ -40,8 +40,8 @@ config! {
     /// How one listener validates OAUTHBEARER tokens, and how this node gets its own.
     #[non_exhaustive]
     pub struct OAuthBearerConfig: Scope::Broker {
-        /// Claim of a token that has the user's groups. Dots lead into nested claims. If it is empty, tokens give no groups.
-        "mainstem.oauthbearer.groups.claim.name" => mainstem_oauthbearer_groups_claim_name: String = "groups".to_owned();
+        /// Claim of a token that has the user's groups, such as `groups`. Dots lead into nested claims. If it is empty, tokens give no groups.
+        "mainstem.oauthbearer.groups.claim.name" => mainstem_oauthbearer_groups_claim_name: String = String::new();
         /// Whether a listener starts without `sasl.oauthbearer.expected.audience`, and accepts any audience.
         "sasl.oauthbearer.allow.unverified.audience" => sasl_oauthbearer_allow_unverified_audience: bool = false;
         /// Whether a listener starts without `sasl.oauthbearer.expected.issuer`, and accepts any issuer.

@@ -57,6 +57,7 @@ const OAUTHBEARER: &str = "
 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER
 sasl.oauthbearer.expected.issuer=issuer
 sasl.oauthbearer.expected.audience=kafka
+mainstem.oauthbearer.groups.claim.name=groups
 ";
 
 /// The key of the identity provider is number 1.
@@ -287,7 +288,6 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
     let connect = Box::pin(connect::check(&mut fixture)).await;
     let mut servers = vec![connect, Box::pin(sql::check(&mut fixture, connect)).await];
     servers.push(Box::pin(registry::check(&mut fixture)).await);
-    Box::pin(teams::check(&mut fixture, servers[2], servers[1])).await;
     if let Some(port) = fixture.admin_port {
         for (call, expected) in [("GET /livez", 200), ("GET /unknown", 401)] {
             assert_eq!(fixture.status(port, "", call).await, expected, "{call}");
@@ -308,5 +308,7 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
         assert_eq!(denials(&fixture), servers.len());
         Box::pin(groups::check(&mut fixture)).await;
     }
+    // It comes last, because it causes more denials than the audit log takes.
+    Box::pin(teams::check(&mut fixture, servers[2], servers[1])).await;
     fixture.node.stop().await.unwrap();
 }

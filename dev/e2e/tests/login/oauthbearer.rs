@@ -27,9 +27,13 @@ fn key_set(id: u8) -> String {
 }
 
 fn token(key_id: u8, signer: u8, audience: &str, lifetime_seconds: i64) -> String {
-    let header = json!({"alg": "EdDSA", "kid": key_id.to_string()});
     let claims =
         json!({"iss": "issuer", "aud": audience, "sub": "ann", "exp": now_ms() / 1000 + lifetime_seconds});
+    sign(key_id, signer, claims)
+}
+
+fn sign(key_id: u8, signer: u8, claims: serde_json::Value) -> String {
+    let header = json!({"alg": "EdDSA", "kid": key_id.to_string()});
     let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(key(signer).sign(signed.as_bytes())))
 }
@@ -114,5 +118,34 @@ fn a_listener_needs_keys_an_issuer_and_an_audience() {
         (&[enabled, issuer, audience, (URL, "ldap://user:secret-a@host/keys")], "cannot be `ldap://"),
     ] {
         check_refused_start("SASL_PLAINTEXT", settings, expected);
+    }
+}
+
+#[test]
+fn groups_count_only_if_their_claim_is_named_and_change_with_each_token() {
+    let url = identity_provider(Arc::new(AtomicU8::new(1))) + "/keys?v=1";
+    let always = [
+        (URL, url.as_str()),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS;Group:root"),
+    ];
+    let token_with = |claim: &str, value: serde_json::Value| {
+        sign(
+            1,
+            1,
+            json!({"iss": "issuer", "aud": "kafka", "sub": "ann", "exp": now_ms() / 1000 + 600, claim: value}),
+        )
+    };
+    for own in [&[][..], &[("listener.name.secure.mainstem.oauthbearer.groups.claim.name", "groups")]] {
+        let broker = try_start("SASL_PLAINTEXT", &[&SETTINGS[..], &always, own].concat()).unwrap();
+        let (mut wire, has_groups) = (connect(&broker), !own.is_empty());
+        for (group, expected) in [("root", has_groups), ("guests", false)] {
+            let client = Client::oauthbearer(&token_with("groups", json!([group])), &Default::default());
+            authenticate(&mut wire, "OAUTHBEARER", client).unwrap();
+            let response = wire.latest(&DescribeUserScramCredentialsRequest { users: None });
+            assert_eq!(response.error_code == 0, expected, "{group} {own:?}");
+        }
+        let linked = log_in(&broker, &token_with("_claim_names", json!({"groups": "src1"})));
+        assert_eq!(linked.is_err_and(|message| message.contains("only a link")), has_groups);
     }
 }

@@ -187,6 +187,13 @@ async fn verify_token(
     let (subject, expires_ms) = token.verify(&keys, expected, now_ms).map_err(invalid)?;
     request.check_identity(&subject).map_err(|error| Failure::public(&error))?;
     let claims = jwt::unverified_claims(&request.token).unwrap_or_default();
+    // Entra ID sends a link in place of many groups (OpenID Connect Core, section 5.6.2). The user would escape their denials.
+    if !groups_claim.is_empty() && claims["_claim_names"].get(groups_claim.as_str()).is_some() {
+        let reason = format!(
+            "the token has only a link to its claim `{groups_claim}`; let the identity provider send fewer groups"
+        );
+        return Err(Failure { name: subject, ..Failure::public(&reason) });
+    }
     let principal = Identity::new(format!("User:{subject}"), &group_names(&claims, groups_claim)).into();
     Ok(Step::Done(Vec::new(), Login { principal, expires_ms: Some(expires_ms) }))
 }

@@ -10,7 +10,7 @@ use client::{
     Admin,
     admin::{AclBinding, AclFilter, AclOperation, AclResourceType, PatternType, ResourcePattern},
 };
-use inspect::acls::{has_groups, is_membership};
+use inspect::acls::{NO_LOGIN_GROUPS, has_groups, has_login_groups, is_membership};
 use security::acl::GROUP_PREFIX;
 use serde::Serialize;
 
@@ -76,8 +76,22 @@ pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
         Ok(true) if !principal.starts_with(GROUP_PREFIX) || principal.ends_with('*') => {
             note!("warning: `{principal}` matches nobody; write `User:NAME`, `User:*` or `Group:NAME`");
         }
+        Ok(true) if !is_membership(acl) => {
+            let is_empty =
+                memberships(admin).await.is_ok_and(|all| all.iter().all(|it| it.pattern.name != *principal));
+            if is_empty && lacks_login_groups(admin).await {
+                note!(
+                    "warning: `{principal}` has no members until `mainstem acl join` adds some, because {NO_LOGIN_GROUPS}"
+                );
+            }
+        }
         _ => {}
     }
+}
+
+/// False also if the caller may not read the settings.
+pub(super) async fn lacks_login_groups(admin: &Admin) -> bool {
+    matches!(has_login_groups(admin).await, Ok(false))
 }
 
 pub(super) async fn memberships(admin: &Admin) -> Result<Vec<AclBinding>, Failure> {

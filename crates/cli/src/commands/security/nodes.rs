@@ -176,6 +176,7 @@ impl<'a> Plan<'a> {
         ]);
         let rights = section(&[
             ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("mainstem.oauthbearer.groups.claim.name", "groups"),
             ("super.users", &format!("User:{};User:CN={NODE_NAME}", self.admin)),
         ]);
         let servers = Server::ALL.map(|server| server.user()).join(";User:");
