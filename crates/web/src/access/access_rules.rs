@@ -80,7 +80,12 @@ impl AccessRules {
         let has = |right: &Right| snapshot.operations(owner, &right.resource).contains(right.operation);
         let is_implied =
             |right: &Right| right.operation == Operation::Create && has(&Operation::Create.on_cluster());
-        rights.iter().find(|right| !has(right) && !is_implied(right)).map_or(Judgement::Allowed, denied)
+        match rights.iter().find(|right| !has(right) && !is_implied(right)) {
+            Some(right) if snapshot.settings.authorizer_class.is_none() => Judgement::Denied(format!(
+                "the owner {owner} lacks the right {right}; if the brokers allow it, give this server's user `describe-configs` on the cluster"
+            )),
+            missing => missing.map_or(Judgement::Allowed, denied),
+        }
     }
 
     /// Returns the groups of the owner's login and those that the cluster keeps, such as `Group:shop`.
@@ -109,6 +114,33 @@ impl AccessRules {
         }
     }
 
+    pub(super) fn has_hidden_settings(&self) -> bool {
+        match &self.0 {
+            Knowledge::NoAuthorizer => false,
+            Knowledge::Unreadable(_) => true,
+            Knowledge::Acls(snapshot) => {
+                snapshot.settings.authorizer.is_none() || snapshot.settings.allows_everyone.is_none()
+            }
+        }
+    }
+
+    /// Notes in the owner what the cluster allows on itself and on [`PROBE_TOPIC`] beyond its ACLs.
+    /// While those cannot be read, all counts as beyond them, so that the work goes on once they can.
+    pub(super) fn infer_settings(&self, owner: &mut Owner, on_cluster: Operations, on_probe: Operations) {
+        let exceeds = |granted: Operations, resource| {
+            !self.operations(owner, &resource).unwrap_or(Operations::NONE).includes(granted)
+        };
+        let has_more_on_probe = exceeds(on_probe, Resource::Topic(PROBE_TOPIC.to_owned()));
+        let has_more = has_more_on_probe || exceeds(on_cluster, Resource::Cluster);
+        // Whoever may alter the cluster can take every right anyway.
+        owner.is_super_user = has_more && on_cluster.contains(Operation::Alter);
+        // Where no ACL is needed, every operation is allowed.
+        owner.needs_no_acl = has_more_on_probe
+            && [Operation::Write, Operation::Delete, Operation::AlterConfigs]
+                .into_iter()
+                .all(|it| on_probe.contains(it));
+    }
+
     pub(super) fn snapshot(&self) -> Option<&Snapshot> {
         if let Knowledge::Acls(snapshot) = &self.0 { Some(snapshot) } else { None }
     }
@@ -121,20 +153,6 @@ fn changes_audit_topic(right: &Right) -> bool {
 }
 
 impl Snapshot {
-    pub(super) fn has_hidden_settings(&self) -> bool {
-        self.settings.authorizer.is_none() || self.settings.allows_everyone.is_none()
-    }
-
-    /// Notes in the owner what the cluster allows on itself and on [`PROBE_TOPIC`] beyond its ACLs.
-    pub(super) fn infer_settings(&self, owner: &mut Owner, on_cluster: Operations, on_probe: Operations) {
-        let exceeds = |granted: Operations, resource| !self.operations(owner, &resource).includes(granted);
-        let has_more_on_probe = exceeds(on_probe, Resource::Topic(PROBE_TOPIC.to_owned()));
-        let has_more = has_more_on_probe || exceeds(on_cluster, Resource::Cluster);
-        // Whoever may alter the cluster can take every right anyway.
-        owner.is_super_user = has_more && on_cluster.contains(Operation::Alter);
-        owner.needs_no_acl = has_more_on_probe;
-    }
-
     fn subject<'a>(&self, owner: &'a Owner) -> Subject<'a> {
         Subject { principal: owner.principal(), address: self.address }
     }
@@ -195,11 +213,16 @@ mod tests {
             (Operations::ALL, shown(), "a", false),
             (Operations::ALL, BrokerSettings::default(), telemetry::audit::TOPIC, false),
         ] {
-            let mut owner = Owner::new(Identity::new("User:a".to_owned(), &[]));
-            snapshot(BrokerSettings::default()).infer_settings(&mut owner, granted, granted);
-            let judgement = AccessRules(Knowledge::Acls(Box::new(snapshot(settings))))
-                .check(&owner, &[Write.on_topic(topic)]);
-            assert_eq!(judgement == Judgement::Allowed, expected, "{owner:?} {topic}");
+            let rules = AccessRules(Knowledge::Acls(Box::new(snapshot(settings))));
+            for at_creation in [
+                Knowledge::Acls(Box::new(snapshot(BrokerSettings::default()))),
+                Knowledge::Unreadable(String::new()),
+            ] {
+                let mut owner = Owner::new(Identity::new("User:a".to_owned(), &[]));
+                AccessRules(at_creation).infer_settings(&mut owner, granted, granted);
+                let judgement = rules.check(&owner, &[Write.on_topic(topic)]);
+                assert_eq!(judgement == Judgement::Allowed, expected, "{owner:?} {topic}");
+            }
         }
     }
 }

@@ -168,10 +168,10 @@ impl ClusterAccount {
     async fn describe_owner(&self) -> Result<Owner, LoginError> {
         let rules = self.owners.fresh_rules().await?;
         let mut owner = rules.owner(self.identity.clone());
-        if let Some(snapshot) = rules.snapshot().filter(|snapshot| snapshot.has_hidden_settings()) {
+        if rules.has_hidden_settings() {
             let granted =
                 self.operations(&[Resource::Cluster, Resource::Topic(PROBE_TOPIC.to_owned())]).await?;
-            snapshot.infer_settings(&mut owner, granted[0], granted[1]);
+            rules.infer_settings(&mut owner, granted[0], granted[1]);
         }
         Ok(owner)
     }

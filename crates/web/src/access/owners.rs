@@ -10,7 +10,7 @@ use super::{
     excerpt,
 };
 use protocol::{
-    DescribeAclsResponse, DescribeClusterRequest, DescribeConfigsRequest,
+    DescribeAclsResponse, DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest,
     DescribeUserScramCredentialsRequest, ErrorCode, describe_configs::request::DescribeConfigsResource,
 };
 use security::acl::{
@@ -133,17 +133,25 @@ impl Shared {
     async fn fetch(&self) -> Result<Knowledge, Error> {
         let brokers = self.brokers.get_or_try_init(|| self.bootstrap.log_in(self.sasl.clone())).await?;
         let broker = brokers.any_broker().await?;
+        let request =
+            DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
+        let cluster = broker.request(&request).await?;
+        // A request without its right would be a denial in the audit log each time.
+        let granted = super::Operations::from_bits(cluster.cluster_authorized_operations);
+        if cluster.error_code == ErrorCode::NONE.0 && !granted.contains(super::Operation::Describe) {
+            let reason = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the cluster";
+            return Ok(Knowledge::Unreadable(reason.to_owned()));
+        }
         let response = broker.request(&all_acls()).await?;
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => {}
             ErrorCode::SECURITY_DISABLED => return Ok(Knowledge::NoAuthorizer),
-            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                let reason = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the cluster";
-                return Ok(Knowledge::Unreadable(reason.to_owned()));
-            }
             code => return Err(Error::Refused { subject: "DescribeAcls".to_owned(), code, message: None }),
         }
-        let settings = settings(brokers, &broker).await?;
+        let settings = match granted.contains(super::Operation::DescribeConfigs) {
+            true => settings(brokers, cluster).await?,
+            false => BrokerSettings::default(),
+        };
         let is_foreign =
             |class: &&String| ![".StandardAuthorizer", ".AclAuthorizer"].iter().any(|it| class.ends_with(it));
         if let Some(class) = settings.authorizer_class.as_ref().filter(is_foreign) {
@@ -190,16 +198,7 @@ async fn scram_users(broker: &Connection) -> Result<Option<HashSet<String>>, Err
 }
 
 /// Reads the settings of the first broker that can be reached.
-async fn settings(brokers: &Brokers, any: &Connection) -> Result<BrokerSettings, Error> {
-    let request =
-        DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
-    let cluster = any.request(&request).await?;
-    // A request without the right would be a denial in the audit log each time.
-    if !super::Operations::from_bits(cluster.cluster_authorized_operations)
-        .contains(super::Operation::DescribeConfigs)
-    {
-        return Ok(BrokerSettings::default());
-    }
+async fn settings(brokers: &Brokers, cluster: DescribeClusterResponse) -> Result<BrokerSettings, Error> {
     let mut last = Error::Disconnected { address: "the cluster".into() };
     for node in cluster.brokers {
         let address = Address { host: node.host.to_string(), port: node.port.try_into().unwrap_or(0) };
