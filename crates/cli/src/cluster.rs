@@ -2,6 +2,8 @@
 //!
 //! Client properties come from the profile, the environment, `-X` and `--bootstrap-server`. A later source wins over an
 //! earlier one.
+pub(crate) mod http_login;
+
 use crate::{
     failure::{Exit, Failure, connection},
     output::OutputArguments,

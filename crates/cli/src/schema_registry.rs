@@ -4,10 +4,10 @@
 //! asked. The calls are blocking.
 mod discovery;
 
-pub(crate) use discovery::{URL_FILE, announce, announced, discover};
+pub(crate) use discovery::{URL_FILE, announce, announced, discover, members};
 
 use crate::{
-    cluster::ClusterArguments,
+    cluster::{ClusterArguments, http_login},
     failure::{Exit, Failure},
 };
 use base::ColdSort;
@@ -38,6 +38,8 @@ pub(crate) struct Settings {
     /// The URL from `--registry` or the environment.
     named: Option<String>,
     properties: Properties,
+    /// The properties of the Kafka client.
+    of_cluster: Properties,
 }
 
 impl Settings {
@@ -46,6 +48,7 @@ impl Settings {
         Ok(Self {
             named: url.map(str::to_owned).or_else(variable),
             properties: cluster.registry_properties()?,
+            of_cluster: cluster.merged()?,
         })
     }
 
@@ -86,10 +89,28 @@ impl Settings {
         }
     }
 
+    /// Takes the certificates and the password of the Kafka client, if the registry has none of its own and needs them.
+    fn adopt_cluster_login(&mut self, urls: &[String]) {
+        let applies =
+            |url: &String| Url::parse(url).is_ok_and(|url| http_login::applies(&self.of_cluster, &url));
+        if self.properties.keys().any(|key| key.contains(".ssl.")) || !urls.iter().all(applies) {
+            return;
+        }
+        for (key, value) in self.of_cluster.iter().filter(|(key, _)| key.starts_with("ssl.")) {
+            self.properties.insert(format!("schema.registry.{key}"), value.clone());
+        }
+        if !self.properties.keys().any(|key| is_login(key))
+            && let Ok(Some(credentials)) = http_login::credentials_of(&self.of_cluster)
+        {
+            self.properties.insert(AUTHORIZATION.to_owned(), credentials.to_header());
+        }
+    }
+
     /// Returns the registry at these comma-separated URLs. It is not contacted yet.
     pub(crate) fn open(&self, urls: &str) -> Result<Api, Failure> {
         let mut settings = self.clone();
         let urls = urls.split(',').map(complete_url).collect::<Result<Vec<_>, _>>()?;
+        settings.adopt_cluster_login(&urls);
         if urls.iter().any(|url| url.contains('@')) {
             settings.properties.retain(|key, _| !is_login(key));
         }

@@ -2,12 +2,14 @@
 //! codes of failed requests.
 mod token;
 
-use crate::failure::{Exit, Failure};
+use crate::{
+    cluster::http_login::{self, credentials_of, password_of},
+    failure::{Exit, Failure},
+};
 use base::CollectOrdered;
 use clap::Args;
 use client::{
     Tls,
-    sasl::Jaas,
     tls::{Pem, Roots},
 };
 use std::{env, path::PathBuf};
@@ -98,23 +100,20 @@ impl Server {
         Self::with_defaults(url, login, config::Properties::new())
     }
 
-    /// Like [`Self::new`], with the trust store and the login of the profile for a server whose issuer the operating system does not
-    /// know. So the profile's password goes only to a server that the profile's own issuers vouch for.
+    /// Like [`Self::new`], with the trust store and the login of the profile where it [applies](http_login::applies).
     pub(super) fn with_profile(url: Url, login: LoginArguments) -> Result<Self, Failure> {
-        let is_undecided = url.is_https() && login.ca_file.is_none() && login.client_config.is_none();
-        let profile = is_undecided.then(|| crate::cluster::ClusterArguments::default().merged().ok());
-        let mut profile = profile.flatten().unwrap_or_default();
-        let is_private = || {
-            let mut client = Client::new();
-            client.timeout = Some(std::time::Duration::from_secs(3));
-            client
-                .request(Method::GET, &url, "/")
-                .send_blocking()
-                .is_err_and(|error| error.kind() == ErrorKind::Tls)
-        };
+        let profile = url.is_https().then(|| crate::cluster::ClusterArguments::default().merged().ok());
+        Self::with_cluster_settings(url, login, profile.flatten().unwrap_or_default())
+    }
+
+    /// The same for a profile that the caller has read. It can block.
+    pub(super) fn with_cluster_settings(
+        url: Url,
+        login: LoginArguments,
+        mut profile: config::Properties,
+    ) -> Result<Self, Failure> {
         let applies =
-            profile.keys().any(|key| key.starts_with("ssl.truststore.") || key.starts_with("ssl.ca."))
-                && is_private();
+            login.ca_file.is_none() && login.client_config.is_none() && http_login::applies(&profile, &url);
         profile
             .retain(|key, _| applies && (key.starts_with("ssl.") || env::var_os(TOKEN_VARIABLE).is_none()));
         Self::with_defaults(url, login, profile)
@@ -151,22 +150,6 @@ impl Server {
             None => request,
         }
     }
-}
-
-fn password_of(user: &str, password: &str) -> Credentials {
-    Credentials::Password { user: user.to_owned(), password: password.to_owned() }
-}
-
-/// Returns the user in the settings of a Kafka client.
-fn credentials_of(settings: &config::Properties) -> Result<Option<Credentials>, String> {
-    let jaas = settings.get("sasl.jaas.config").map(|text| Jaas::parse(text)).transpose()?;
-    let options = jaas.map(|jaas| jaas.options).unwrap_or_default();
-    let get = |name: &str| settings.get(&format!("sasl.{name}")).or(options.get(name));
-    let is_token = options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    Ok(get("username").zip(get("password")).map(|(name, secret)| match is_token {
-        true => Credentials::DelegationToken { id: name.clone(), hmac: secret.clone() },
-        false => password_of(name, secret),
-    }))
 }
 
 /// Returns the failure for the status 401 or 403.

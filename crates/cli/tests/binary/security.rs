@@ -315,7 +315,12 @@ fn a_member_has_the_role_of_the_group_until_either_is_gone() {
     let site = Site::with_nodes(1);
     site.add_user("u");
     site.run("acl grant Group:shop owner --prefix shop-").ok();
-    site.run("acl grant Group:shop owner --prefix conn").failed(2, &["belong to the platform"]);
+    let reserved = site.run("acl grant Group:shop owner --prefix conn");
+    assert!(
+        reserved.code == Some(2) && reserved.errors.contains("belong to the platform"),
+        "{}",
+        reserved.errors
+    );
     site.run("topic create shop-a --profile u").failed(4, &[]);
     assert!(site.run("acl check u create --topic shop-a --member-of shop").text().contains("login names"));
     site.run("acl join shop u").ok();
@@ -369,6 +374,7 @@ fn all_servers_start_with_the_commands_that_init_prints() {
         });
     }
     site.wait_for_code(&format!("connect list --url https://localhost:{}", port + 3), 0);
+    site.run(&format!("schema list --registry https://localhost:{}", port + 1)).ok();
 }
 
 #[test]
@@ -380,7 +386,8 @@ fn only_a_listed_certificate_speaks_for_other_users() {
     fs::write(
         path,
         format!(
-            "{settings}listener.name.brokers.mainstem.certificate.proxy.principals=User:CN=mainstem-node\n"
+            "{settings}listener.name.brokers.mainstem.certificate.proxy.principals=User:CN=mainstem-node\n\
+             mainstem.oauthbearer.groups.claim.name=\n"
         ),
     )
     .unwrap();
@@ -389,8 +396,9 @@ fn only_a_listed_certificate_speaks_for_other_users() {
         |listener: &str| settings.split(listener).nth(1).unwrap().split([',', '\n']).next().unwrap();
     let (brokers, controller) = (address("BROKERS://"), address("CONTROLLER://"));
     let tls = "-X ssl.truststore.location=secure/ca.pem -X ssl.keystore.location=secure/node-1/node.pem";
-    site.run(&format!("acl grant Group:b owner --prefix b- -b {brokers} {tls} -X security.protocol=SSL"))
-        .ok();
+    let granted =
+        site.run(&format!("acl grant Group:b owner --prefix b- -b {brokers} {tls} -X security.protocol=SSL"));
+    assert!(granted.code == Some(0) && granted.errors.contains("has no members until"), "{}", granted.errors);
     // `User:a` in `Group:b`.
     let user = "-X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN -X sasl.password=- -X sasl.username=certificate:VXNlcjph.R3JvdXA6Yg";
     site.run(&format!("topic create b-1 -b {brokers} {tls} {user}")).ok();
@@ -398,5 +406,5 @@ fn only_a_listed_certificate_speaks_for_other_users() {
     site.run(&format!("token create -b {brokers} {tls} {user}")).ok();
     site.run(&format!("acl deny Group:b all --topic c-1 -b {brokers} {tls} -X security.protocol=SSL")).ok();
     site.run(&format!("token create -b {brokers} {tls} {user}")).failed(4, &[]);
-    site.run(&format!("topic create b-2 -b {controller} {tls} {user}")).failed(4, &["SASL"]);
+    site.run(&format!("topic create b-2 -b {controller} {tls} {user}")).failed(3, &["does not ask for SASL"]);
 }

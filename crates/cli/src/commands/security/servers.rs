@@ -120,6 +120,7 @@ impl Server {
         }
         match self {
             Self::Registry => {
+                set("mainstem.registry.user.max.id", "0");
                 set("host.name", &machine.host);
                 set("kafkastore.topic.replication.factor", &factor);
             }
