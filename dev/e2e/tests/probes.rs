@@ -79,7 +79,7 @@ fn probes_respond_while_a_start_waits_for_the_disk() {
 
 #[test]
 fn brokers_serve_without_a_controller_and_one_that_is_alone_does_not() {
-    let mut nodes = cluster(3, 1, &[SHORT_SESSION]);
+    let mut nodes = cluster(3, 1, &[SHORT_SESSION, ("offsets.topic.replication.factor", "2")]);
     nodes[&1].create("t", &[&[2, 3]], &[]);
     nodes[&1].create("only-here", &[&[2]], &[]);
     nodes[&1].create("__consumer_offsets", &[&[2, 3]], &[]);

@@ -26,7 +26,13 @@ fn an_open_transaction_survives_a_restart() {
 
 /// Node 2 coordinates transactions, and node 1 would follow it. Node 3 has the group, and leads `t`.
 fn three_nodes(replicas_of_t: &[i32]) -> BTreeMap<i32, Node> {
-    let nodes = cluster(3, 1, &[ENDLESS_SESSION]);
+    // With higher factors, the brokers would add replicas after a second, and other nodes could take over.
+    let settings = [
+        ENDLESS_SESSION,
+        ("offsets.topic.replication.factor", "1"),
+        ("transaction.state.log.replication.factor", "2"),
+    ];
+    let nodes = cluster(3, 1, &settings);
     nodes[&1].create("__transaction_state", &[&[2, 1]], &[("min.insync.replicas", "1")]);
     nodes[&1].create("__consumer_offsets", &[&[3]], &[]);
     nodes[&1].create("t", &[replicas_of_t], &[]);
@@ -74,6 +80,10 @@ fn a_prepared_transaction_is_ended_by_the_next_coordinator() {
 
         nodes.remove(&2);
         nodes.get_mut(&3).unwrap().start();
+        eventually("node 1 takes over", || {
+            nodes[&1].partition("__transaction_state").filter(|state| state.leader_id == 1)
+        });
+        nodes[&3].wait_until_ready();
         wait_for_state(
             &mut nodes[&1].connect(),
             "p",
