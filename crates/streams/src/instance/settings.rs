@@ -502,7 +502,7 @@ impl Handlers {
     fn over(self, other: ErrorPolicy) -> ErrorPolicy {
         let queue: Option<Arc<str>> = self.dead_letter_queue.as_deref().map(Arc::from);
         let reads_records = other.reads_records() || queue.is_some();
-        let (late, counter) = (other.late.clone(), other.counter.clone());
+        let kept = (other.late.clone(), other.counter.clone(), other.logs_causes);
         let mut policy = ErrorPolicy::new(move |failed| {
             let continues = match failed.kind {
                 ErrorKind::Deserialize => self.deserialization,
@@ -519,7 +519,7 @@ impl Handlers {
                 (decision, _) => decision,
             }
         });
-        (policy.late, policy.counter) = (late, counter);
+        (policy.late, policy.counter, policy.logs_causes) = kept;
         if reads_records { policy } else { policy.without_copies() }
     }
 }
