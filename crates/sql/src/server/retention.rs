@@ -5,7 +5,7 @@
 //! (`retention.ms=-1`). Instead, a record goes when it is old beside the latest one of its partition, as in a store.
 //! The markers of transactions have the time of the broker's clock, so they do not count as the latest.
 //!
-//! A sink is trimmed only if the query has created it, and its owner may delete records.
+//! A sink is trimmed only if the query has created it, and its owner may create it or delete its records.
 use super::{kafka::committed_reader, owner::OwnerRights, watermarks::sink_topic};
 use crate::{engine::SinkOrigin, plan::Step};
 use base::CollectOrdered;
@@ -18,7 +18,7 @@ use client::{
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::Topology;
-use web::Operation::{AlterConfigs, Delete};
+use web::Operation::{AlterConfigs, Create, Delete};
 
 /// How often old windows are removed. Kafka's brokers look as often.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(300);
@@ -59,7 +59,7 @@ impl WindowTopics {
                 lifted.remove(&sink);
             }
             let obstacle = if is_own(admin, &sink, origin).await {
-                self.rights.check_further(Delete.on_topic(&sink)).await.err()
+                self.check_trimming(&sink).await.err()
             } else {
                 self.topics.remove(&sink);
                 self.sink = None;
@@ -71,6 +71,14 @@ impl WindowTopics {
         }
         lift_limits(admin, &lifted, &self.application_id).await;
         notice
+    }
+
+    /// Whoever creates a topic chooses its retention, and trimming takes the place of that.
+    async fn check_trimming(&self, sink: &str) -> Result<(), String> {
+        if self.rights.check_again(&[Create.on_topic(sink)]).await.is_ok() {
+            return Ok(());
+        }
+        self.rights.check_further(Delete.on_topic(sink)).await
     }
 }
 
@@ -158,7 +166,7 @@ pub(super) async fn remove_closed(admin: &Admin, queries: Vec<WindowTopics>) -> 
     let (mut topics, mut watermarks) = (BTreeMap::new(), BTreeMap::new());
     for mut query in queries {
         if let Some(sink) = &query.sink
-            && let Err(reason) = query.rights.check_further(Delete.on_topic(sink)).await
+            && let Err(reason) = query.check_trimming(sink).await
         {
             tracing::info!("old windows in {sink} were not removed: {reason}");
             query.topics.remove(sink);
