@@ -20,7 +20,7 @@ use crate::{
 use client::Cluster;
 use parking_lot::Mutex;
 use reader::{CatchUp, Reader};
-use std::{fmt, io, sync::Arc, time::Duration};
+use std::{collections::VecDeque, fmt, io, sync::Arc, time::Duration};
 use tokio::{
     net::TcpListener,
     select,
@@ -80,6 +80,8 @@ pub(crate) struct Shared {
     pub(crate) cluster: Cluster,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) requests: metrics::Requests,
+    /// The principals who have lately sent the text of an import, each with its subject and id.
+    pub(crate) sent_imports: Mutex<VecDeque<(String, Arc<str>, i32)>>,
     state: watch::Sender<Arc<State>>,
     catch_ups: mpsc::UnboundedSender<CatchUp>,
     /// Why the last attempt to read the topic has failed.
@@ -103,6 +105,7 @@ impl Server {
             cluster: Cluster::connect(settings.client.clone()).await?,
             leadership: watch::Sender::new(Leadership::Unknown("the election is not over".into())),
             requests: metrics::Requests::default(),
+            sent_imports: Mutex::default(),
             state: watch::Sender::default(),
             catch_ups,
             problem: Mutex::default(),

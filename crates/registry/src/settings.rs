@@ -44,6 +44,7 @@ const OBEYED: &[&str] = &[
     "leader.eligibility",
     "leader.read.timeout.ms",
     "listeners",
+    "mainstem.registry.user.max.id",
     "master.eligibility",
     "mode.mutability",
     "port",
@@ -166,6 +167,8 @@ pub struct Settings {
     pub(crate) timeout: Duration,
     pub(crate) init_timeout: Duration,
     pub(crate) rules: Rules,
+    /// The highest id that a user can import without a right on the cluster.
+    pub(crate) user_max_id: u32,
     pub(crate) cache_size: usize,
     pub(crate) limits: Limits,
     pub(crate) http: web::ServerOptions,
@@ -290,6 +293,9 @@ impl Settings {
                 validates_new_schemas: given.flag("schema.validate.new.schemas", true)?,
                 max_record_bytes: max_request_size.saturating_sub(RECORD_OVERHEAD),
             },
+            user_max_id: given
+                .parsed("mainstem.registry.user.max.id", "0 or a positive number")?
+                .unwrap_or(1_000_000_000),
             cache_size: given.number("schema.cache.size", 1_000)?,
             limits: Limits {
                 schemas: given.limit("schema", 1_000)?,

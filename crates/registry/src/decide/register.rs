@@ -69,6 +69,11 @@ impl SchemaRequest {
         }
     }
 
+    /// Without a text, a request stands for the latest version.
+    pub(crate) fn has_text(&self) -> bool {
+        !self.contract().text.trim().is_empty()
+    }
+
     /// Clients send -1 for no id.
     pub(crate) fn id(&self) -> Option<i32> {
         self.id.filter(|id| *id >= 0)

@@ -2,7 +2,8 @@
 //! own name. The context makes no difference.
 //!
 //! Serializers make two more kinds of subjects. `T-RECORD` also belongs to the topic `T`. An imported file of Protobuf also belongs to
-//! the topics whose schemas import it, and any producer may bring a new one.
+//! the topics whose schemas import it, and any producer may bring a new one. A producer who sends the text of a stored one
+//! learns nothing from it, and may then import it, too.
 
 use super::Call;
 use crate::{
@@ -15,6 +16,8 @@ use web::{Denial, Operation, Right};
 
 /// How many rights are looked up in one request to the cluster.
 const BATCH: usize = 500;
+/// A serializer references an import right after it has sent it, so few must be remembered.
+const MAX_SENT_IMPORTS: usize = 4096;
 
 /// A whole context belongs to the cluster.
 fn on_subject(operation: Operation, subject: &str) -> Right {
@@ -65,6 +68,51 @@ impl Call {
             _ => return Ok(None),
         };
         Ok((!self.caller.has(&rights).await?.contains(&false)).then_some(rights))
+    }
+
+    /// Whether the caller is a producer who may not see this import.
+    pub(super) async fn is_new_importer(&self, subject: &str) -> Result<bool> {
+        let versions = self.state.versions(subject);
+        Ok(subject::is_import(subject)
+            && !versions.is_empty()
+            && !self.may_describe_any(versions).await?
+            && self.caller.has(&[Operation::Write.on_any_topic()]).await? == [true])
+    }
+
+    /// Lets the caller see an import whose text they have sent.
+    pub(super) fn remember_import(&self, version: &Version) {
+        let Some(principal) = self.caller.principal().filter(|_| !self.has_sent(version)) else { return };
+        let mut sent = self.shared.sent_imports.lock();
+        sent.truncate(MAX_SENT_IMPORTS - 1);
+        sent.push_front((principal, Arc::clone(&version.subject), version.id));
+    }
+
+    fn has_sent(&self, version: &Version) -> bool {
+        subject::is_import(&version.subject)
+            && self.caller.principal().is_some_and(|principal| {
+                self.shared.sent_imports.lock().contains(&(
+                    principal,
+                    Arc::clone(&version.subject),
+                    version.id,
+                ))
+            })
+    }
+
+    /// All subjects of a context share its ids, and new ones follow the highest.
+    pub(super) async fn require_id(&self, id: i32) -> Result<()> {
+        let (limit, right) = (self.shared.settings.user_max_id, Operation::AlterConfigs.on_cluster());
+        if (limit > 0 && id.unsigned_abs() <= limit)
+            || self.caller.has(std::slice::from_ref(&right)).await? == [true]
+        {
+            return Ok(());
+        }
+        let caller = &self.caller;
+        Err(ApiError::new(
+            40301,
+            format!(
+                "{caller} needs the right {right} to choose the id {id}, because `mainstem.registry.user.max.id` is {limit}"
+            ),
+        ))
     }
 
     /// Whether an import is new, or is in use only by subjects that the caller may write.
@@ -130,6 +178,11 @@ impl Call {
 
     /// Whether the caller may see one of these versions, or one whose schema needs them.
     pub(super) async fn may_read(&self, versions: &[Arc<Version>]) -> Result<bool> {
+        Ok(self.may_describe_any(versions).await? || versions.iter().any(|version| self.has_sent(version)))
+    }
+
+    /// The same by the ACLs alone.
+    async fn may_describe_any(&self, versions: &[Arc<Version>]) -> Result<bool> {
         if self.caller.is_unrestricted() {
             return Ok(true);
         }

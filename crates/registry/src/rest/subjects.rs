@@ -2,7 +2,7 @@
 
 use super::{Call, change::Outcome, reply};
 use crate::{
-    decide::{Proposal, SchemaRequest},
+    decide::{Decision, Proposal, SchemaRequest},
     error::{ApiError, Result},
     server::Decide,
     state::{Version, parse_version},
@@ -103,7 +103,10 @@ pub(super) async fn with_metadata(call: &Call) -> Result<Response> {
 
 /// A reference would show its schema, so the caller must be allowed to read that.
 async fn proposal(call: &Call, operation: Operation) -> Result<Arc<Proposal>> {
-    let subject = call.subject_for(operation).await?;
+    proposal_for(call, call.subject_for(operation).await?).await
+}
+
+async fn proposal_for(call: &Call, subject: String) -> Result<Arc<Proposal>> {
     if call.parameter("format").is_some_and(|format| ["logical", "ignore_extensions"].contains(&format)) {
         call.refuse(&["format"])?;
     }
@@ -126,7 +129,29 @@ pub(super) async fn look_up(call: &Call) -> Result<Response> {
     reply(&call.view(&version).await?)
 }
 
+/// Notes that a producer has sent an import that others have registered. Returns the leader's response, if that is another server.
+async fn note_shared_import(call: &Call) -> Result<Option<Response>> {
+    let proposal = proposal_for(call, call.subject()).await?;
+    if !proposal.request.has_text() {
+        return Ok(None);
+    }
+    let known = call.shared.compute(&call.state, move |decider| Ok(decider.registered(&proposal)?.cloned()));
+    let Ok(Some(version)) = known.await else { return Ok(None) };
+    call.remember_import(&version);
+    // The leader will check the reference, so it must see this request, too.
+    let unchanged: Decide = Arc::new(|_| Ok(Decision { records: Vec::new(), response: Value::Null }));
+    Ok(match call.change(unchanged).await? {
+        Outcome::Forwarded(response) => Some(response),
+        Outcome::Written(_) => None,
+    })
+}
+
 pub(super) async fn register(call: &Call) -> Result<Response> {
+    if call.is_new_importer(&call.subject()).await?
+        && let Some(response) = Box::pin(note_shared_import(call)).await?
+    {
+        return Ok(response);
+    }
     // Each producer sends its imports again, which changes nothing.
     let is_import = subject::is_import(&call.subject());
     let operation = if is_import { Operation::Describe } else { Operation::Write };
@@ -147,9 +172,8 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
             if is_import {
                 call.require(Operation::Write, &subject).await?;
             }
-            if proposal.request.id().is_some() {
-                // All subjects of a context share its ids, and new ones follow the highest.
-                call.caller.require(&[Operation::AlterConfigs.on_cluster()]).await?;
+            if let Some(id) = proposal.request.id() {
+                call.require_id(id).await?;
             }
             let decide: Decide =
                 Arc::new(move |decider| Ok(decider.register(&proposal, is_forced)?.map(Value::from)));
