@@ -54,6 +54,12 @@ async fn requested(call: &Call) -> ApiResult<Settings> {
     let settings = settings(call.body()?)?;
     // `[hidden]` stands for the passwords of the connector with this name.
     let connector = settings.get("name").cloned();
+    if connector.is_none() && !call.is_administrator().await? {
+        let text = format!(
+            "{caller} needs the right Alter on the cluster for a configuration without a `name`; add one"
+        );
+        return Err(ErrorResponse(StatusCode::FORBIDDEN, text));
+    }
     let right = connector.as_ref().map(|name| on_connector(Operation::AlterConfigs, name));
     caller.require(&[right.unwrap_or_else(|| Operation::Alter.on_cluster())]).await?;
     let catalogue = api.connect.catalogue();
