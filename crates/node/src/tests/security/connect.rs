@@ -4,7 +4,7 @@ use crate::connect::{self as role, Settings};
 use serde_json::{Value, json};
 use std::{fs, net::SocketAddr};
 
-const WORKER: &str = "
+pub(super) const WORKER: &str = "
 mainstem.http.authentication=cluster
 listeners.https.ssl.keystore.location={folder}/key.pem
 listeners.https.ssl.truststore.location={folder}/ca.pem

@@ -13,6 +13,7 @@ ssl.truststore.location={folder}/ca.pem
 ksql.connect.ssl.truststore.location={folder}/ca.pem
 mainstem.sql.protect.queries=true
 mainstem.sql.user.max.push.queries=2
+mainstem.sql.user.max.stream.threads=8
 mainstem.sql.user.max.persistent.queries=4
 ksql.streams.auto.offset.reset=earliest
 ksql.streams.commit.interval.ms=100
@@ -123,8 +124,12 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         let (status, text) = run("reader", statement).await;
         assert!(status == 403 && text.contains(missing), "{statement} {status} {text}");
     }
+    // In quotes, a name means the topic. Who may not read it learns nothing about it.
+    let (_, hidden) = run("reader", "SELECT * FROM `wages`;").await;
+    assert!(hidden.contains("Source `wages` does not exist"), "{hidden}");
     for (statement, shown, hidden) in [
         ("SELECT * FROM shop;", "77", "wages"),
+        ("SELECT * FROM `shop`;", "77", "wages"),
         ("SHOW STREAMS;", "SHOP", "WAGES"),
         ("SHOW STREAMS;", "SHOP", "OWN_FIRST"),
         ("SHOW TOPICS;", "shop", "wages"),

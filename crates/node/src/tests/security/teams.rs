@@ -2,6 +2,7 @@
 //! cluster is compared with their ACLs. Nobody has a right on the cluster.
 mod connectors;
 mod ledger;
+mod restart;
 mod routes;
 mod schemas;
 mod statements;
@@ -66,6 +67,7 @@ pub(super) async fn check(fixture: &mut Fixture, registry: SocketAddr, sql: Sock
     Box::pin(schemas::check(&platform)).await;
     Box::pin(statements::check(&platform)).await;
     Box::pin(connectors::check(&platform)).await;
+    Box::pin(restart::check(platform)).await;
 }
 
 impl Platform<'_> {

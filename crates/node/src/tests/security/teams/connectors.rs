@@ -78,6 +78,16 @@ fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value
         (http("reporter.result.topic.name", "south-data"), "Write on the topic `south-data`"),
         (jdbc(format!("jdbc:postgresql://{address}/db")), "NAME.addresses"),
         (jdbc(format!("jdbc:sqlite:{file}")), "sqlite"),
+        (
+            class(
+                "PostgresConnector",
+                json!({
+                    "database.hostname": "127.0.0.1", "database.port": address.port(), "database.user": "u",
+                    "database.dbname": "d", "topic.prefix": "north-db",
+                }),
+            ),
+            "NAME.addresses",
+        ),
         (s3(&url), "NAME.addresses"),
         (s3(&own_url), "NAME.cloud.roles"),
     ]

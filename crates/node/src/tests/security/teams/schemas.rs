@@ -1,12 +1,17 @@
 //! The subjects that serializers make, and the ids that all teams share.
 use super::{
-    super::{AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern},
+    super::{AclBinding, AclOperation, AclResourceType},
     Platform,
+    restart::read_acl,
 };
 use serde_json::{Value, json};
 
 pub(super) async fn check(platform: &Platform<'_>) {
-    allow_one_topic(platform).await;
+    let write = AclBinding {
+        operation: AclOperation::Write,
+        ..read_acl("User:north", AclResourceType::Topic, "single")
+    };
+    platform.set_acl(&write, true).await;
     let proto =
         |text: &str| json!({ "schemaType": "PROTOBUF", "schema": format!("syntax = \"proto3\"; {text}") });
     let (common, changed) =
@@ -26,34 +31,25 @@ pub(super) async fn check(platform: &Platform<'_>) {
         ("south", look_up, &common, 403),
         ("south", register, &changed, 403),
         ("north", register, &changed, 200),
+        ("south", "POST /subjects/south-events-value/versions", &event, 403),
+        ("south", register, &json!({ "metadata": {} }), 403),
+        ("south", register, &common, 200),
+        ("south", look_up, &common, 200),
+        ("south", "POST /subjects/south-events-value/versions", &event, 200),
         ("north", "DELETE /subjects/acme%2Fid.proto", &Value::Null, 403),
         ("north", "POST /subjects/single-acme.Id/versions", &common, 200),
         ("north", "POST /subjects/single-other-value/versions", &common, 403),
         ("south", "GET /subjects/single-acme.Id/versions", &Value::Null, 403),
         ("north", "PUT /mode/north-ids-value", &json!({ "mode": "IMPORT" }), 200),
         ("north", "POST /subjects/north-ids-value/versions", &last_id, 403),
+        (
+            "north",
+            "POST /subjects/north-ids-value/versions",
+            &json!({ "schema": "\"bytes\"", "id": 100_001 }),
+            200,
+        ),
         ("south", "POST /subjects/south-ids-value/versions", &json!({ "schema": "\"float\"" }), 200),
     ] {
         platform.expect(platform.registry, (user, call), body, status).await;
     }
-}
-
-async fn allow_one_topic(platform: &Platform<'_>) {
-    let acl = AclBinding {
-        pattern: ResourcePattern {
-            resource_type: AclResourceType::Topic,
-            name: "single".to_owned(),
-            pattern_type: PatternType::Literal,
-        },
-        principal: "User:north".to_owned(),
-        host: "*".to_owned(),
-        operation: AclOperation::Write,
-        permission: AclPermission::Allow,
-    };
-    let admin = &platform.fixture.admin;
-    assert!(admin.create_acls(std::slice::from_ref(&acl)).await.0[0].1.is_ok());
-    super::eventually("the ACL is there", async || {
-        !admin.describe_acls(&(&acl).into()).await.unwrap().is_empty()
-    })
-    .await;
 }
