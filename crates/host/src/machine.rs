@@ -1,7 +1,7 @@
 //! The name and the memory of this machine, and the folders of its user.
 mod memory;
 
-pub use memory::memory;
+pub use memory::{mapping_limit, memory};
 
 use std::{env, path::PathBuf};
 

@@ -40,6 +40,7 @@ mod query_status;
 mod read_only;
 mod retention;
 mod rights;
+mod row_memory;
 mod runner;
 mod select;
 mod services;

@@ -14,8 +14,8 @@ mod number;
 mod operators;
 mod print;
 
-pub(crate) use budget::{MAX_TEXT_BYTES, TEXT_COPIES, VALUE_BYTES, cost};
-pub use budget::{OVER_BUDGET, memory_of};
+pub use budget::{OVER_BUDGET, budget_bytes, cost, memory_of, set_budget_bytes};
+pub(crate) use budget::{TEXT_COPIES, VALUE_BYTES, max_text_bytes};
 pub use cast::{Cast, cast};
 pub use coerce::{common_type, widened};
 pub(crate) use compile::Lambda;
@@ -95,7 +95,7 @@ impl Scratch {
         }
     }
 
-    /// Sets how many bytes an expression may hold at a time. The default is 256 MiB, and text counts three times.
+    /// Sets how many bytes an expression may hold at a time. The default is [`budget_bytes`], and text counts three times.
     pub fn with_budget(self, bytes: usize) -> Self {
         Self { budget: Budget::new(bytes), ..self }
     }
@@ -165,7 +165,8 @@ const MAX_LOGGED_PARTS: usize = 1000;
 const MAX_CAUSE_BYTES: usize = 4096;
 
 /// A compiled pattern takes many times its length, and stays in the cache.
-const MAX_PATTERN_BYTES: usize = 1 << 20;
+const PATTERN_COPIES: usize = 256;
+const MAX_CACHED_PATTERN_BYTES: usize = 1 << 20;
 
 /// Maximum number of cached patterns. Columns may hold a new one in each row.
 const MAX_CACHED_PATTERNS: usize = 100;
@@ -178,11 +179,12 @@ fn cached<T>(
     if let Some(found) = known.get(pattern) {
         return Ok(Arc::clone(found));
     }
-    if pattern.len() > MAX_PATTERN_BYTES {
+    if pattern.len() > budget_bytes() / PATTERN_COPIES {
         return Err(OVER_BUDGET.into());
     }
     let made = Arc::new(make(pattern)?);
-    if known.len() >= MAX_CACHED_PATTERNS || known.keys().map(String::len).sum::<usize>() > MAX_PATTERN_BYTES
+    if known.len() >= MAX_CACHED_PATTERNS
+        || known.keys().map(String::len).sum::<usize>() > MAX_CACHED_PATTERN_BYTES
     {
         known.clear();
     }

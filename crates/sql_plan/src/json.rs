@@ -1,6 +1,6 @@
 //! JSON as a tree, and SQL values as JSON. Numbers keep their digits, since a DECIMAL needs them all.
 use crate::{
-    eval::{MAX_TEXT_BYTES, OVER_BUDGET, RowError, print_date, print_time, print_timestamp, printed},
+    eval::{OVER_BUDGET, RowError, max_text_bytes, print_date, print_time, print_timestamp, printed},
     text::SqlType,
 };
 use schema::{
@@ -156,7 +156,7 @@ fn write_value(
             })?;
         }
         // The names of fields are repeated for each element of an array.
-        (Value::Struct(_), _) if out.output().len() > MAX_TEXT_BYTES => return Err(OVER_BUDGET.into()),
+        (Value::Struct(_), _) if out.output().len() > max_text_bytes() => return Err(OVER_BUDGET.into()),
         (Value::Struct(values), SqlType::Struct(fields)) => {
             out.object(fields.iter().zip(values), |out, (field, value)| {
                 out.key(&field.name);

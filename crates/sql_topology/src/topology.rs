@@ -215,8 +215,15 @@ impl<'a> TopologyBuilder<'a> {
                 let columns = select.columns.clone();
                 let evaluator =
                     Evaluator::new(&self.host, it.select_expressions.iter().map(|it| &it.expression));
+                let is_exploded = it.source.steps().iter().any(|step| matches!(step, Step::StreamFlatMap(_)));
                 let run = move |row: &Row| {
-                    select.pick(row).unwrap_or_else(|| evaluator.run(|scratch| select.run(row, scratch)))
+                    let Some(copy) = select.pick(row) else {
+                        return evaluator.run(|scratch| select.run(row, scratch));
+                    };
+                    if is_exploded {
+                        evaluator::count_copy(&copy);
+                    }
+                    copy
                 };
                 let flow = match relation.flow {
                     Flow::Stream(stream) => Flow::Stream(stream.map_values(move |_, row| run(row))),

@@ -11,6 +11,16 @@ pub fn memory(files: &dyn FileSystem) -> u64 {
         .unwrap_or_else(|| find(|path| String::from_utf8(files.read(path).ok()?).ok()))
 }
 
+/// Returns how many bytes this process may map, if `ulimit -d` or `ulimit -v` limits that on Linux.
+pub fn mapping_limit(files: &dyn FileSystem) -> Option<u64> {
+    find_mapping_limit(&String::from_utf8(files.read(Path::new("/proc/self/limits")).ok()?).ok()?)
+}
+
+fn find_mapping_limit(limits: &str) -> Option<u64> {
+    let soft = |name: &str| limits.split_once(name)?.1.split_whitespace().next()?.parse::<u64>().ok();
+    ["Max data size", "Max address space"].into_iter().filter_map(soft).min()
+}
+
 fn find(read: impl Fn(&Path) -> Option<String>) -> u64 {
     let of_machine = read(Path::new("/proc/meminfo")).and_then(|text| {
         let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -51,6 +61,14 @@ mod tests {
             file.map(|(_, content)| (*content).to_owned())
         });
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn mappings_end_at_the_soft_limit() {
+        assert_eq!(
+            find_mapping_limit("Max data size unlimited unlimited bytes\nMax address space 5 9 bytes"),
+            Some(5)
+        );
     }
 
     #[test]

@@ -33,11 +33,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns how many bytes of rows a SELECT may keep before it sends them.
-    pub(crate) fn held_rows_bytes(&self) -> usize {
-        self.number::<usize>(&Session::default(), BUDGET).unwrap_or(0).saturating_mul(2).max(512 << 20)
-    }
-
     /// Returns how many bytes of records a push query reads ahead of its client, in each of its buffers.
     pub(crate) fn push_buffer_bytes(&self) -> usize {
         let number = |name| self.number::<usize>(&Session::default(), name).unwrap_or(1).max(1);

@@ -144,11 +144,15 @@ settings! {
         "Address of the REST API, with `http://` or `https://`; `http://:8088` listens on every interface.";
     File "mainstem.sql.connect.checks.rights": Type::Boolean, "false",
         "Whether Connect has the cluster's users and ACLs, so that CREATE CONNECTOR needs no right on the cluster here.";
+    File "mainstem.sql.expression.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
+        "Memory budget of the expressions of one row. It must be equal on all servers.";
     Session "mainstem.sql.fail.on.late.record": Type::Boolean, "false", "Whether a query stops at a record whose window has closed.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",
         "Whether only its owner, and users with Alter on its topic, may change or end a query, stream or table.";
     Session "mainstem.sql.reopen.sessions": Type::Boolean, "false",
         "Whether a row is merged into a closed session that is still stored, as in ksqlDB.";
+    File "mainstem.sql.select.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "",
+        "Memory for the rows that all push and pull queries keep. If empty, half of what the process may use.";
     File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of the state of all queries together.";
     File "mainstem.sql.user.max.persistent.queries": COUNT, "",
@@ -157,8 +161,8 @@ settings! {
         "Maximum number of concurrent pull queries of one user.";
     File "mainstem.sql.user.max.push.queries": COUNT, "",
         "Maximum number of concurrent push queries of one user.";
-    File "mainstem.sql.user.max.stream.threads": Type::Integer(1, i32::MAX as u64), "8",
-        "The `num.stream.threads` that a user's new query gets if its session asks for more.";
+    File "mainstem.sql.user.max.stream.threads": Type::Integer(1, i32::MAX as u64), "",
+        "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
     File "state.dir": Type::Text, "",
         "Directory of the state, also as `ksql.streams.state.dir`. If empty, `$STATE_DIRECTORY` or a temporary directory.";
 }

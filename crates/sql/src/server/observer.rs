@@ -29,11 +29,14 @@ pub(super) struct Observer {
     hides_values: bool,
     /// Whether a record has stopped the query, so that its error can quote one.
     has_failed_record: AtomicBool,
+    is_over_budget: AtomicBool,
     pub rows: Arc<RowCounts>,
     /// Records that were skipped because they cannot be read.
     pub unreadable: TopicTallies,
     /// Expressions that have failed, and records that were skipped for want of a timestamp.
     pub failed: Arc<Tally>,
+    /// Only the expressions. Their records are not skipped, so no task counts them.
+    pub failed_expressions: Tally,
     /// Results that could not be written.
     pub unwritable: Arc<Tally>,
     /// Records whose window had closed.
@@ -60,12 +63,14 @@ impl Observer {
             log,
             hides_values,
             has_failed_record: AtomicBool::new(false),
+            is_over_budget: AtomicBool::new(false),
             rows,
             unreadable,
             failed,
             unwritable,
             late: Arc::default(),
             dead_letters: Tally::default(),
+            failed_expressions: Tally::default(),
         })
     }
 
@@ -75,10 +80,17 @@ impl Observer {
         let log = move |entry| {
             let LogEntry { message, cause } =
                 if observer.hides_values { without_values(&entry) } else { entry };
+            observer.failed_expressions.add((observer.host.now)());
+            observer.is_over_budget.fetch_or(cause == OVER_BUDGET, Ordering::Relaxed);
             observer.report(Entry { problem: Problem::Processing, message, cause, record: None });
         };
         let registry = self.host.registry.as_ref().map(|registry| wait.around(registry));
         Arc::new(Host { now: Box::new(move || (clock.now)()), log: Box::new(log), registry })
+    }
+
+    /// Whether a value or a row is missing because the budget of expressions was too small.
+    pub(super) fn is_over_budget(&self) -> bool {
+        self.is_over_budget.load(Ordering::Relaxed)
     }
 
     /// Returns the error policy of the query.

@@ -3,6 +3,7 @@ use super::{
     Parts,
     observer::Observer,
     processing_log::ProcessingLog,
+    row_memory::{self, RowMemory},
     service_id,
     storage::{Location, Storage},
 };
@@ -15,6 +16,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) struct Services {
     pub storage: Arc<Storage>,
+    pub row_memory: Arc<RowMemory>,
     pub log: Arc<ProcessingLog>,
     /// Where the other servers reach this one.
     pub address: Option<streams::Host>,
@@ -32,7 +34,11 @@ impl Services {
             engine.number(&Session::default(), "mainstem.sql.state.memory.bytes").unwrap_or_default();
         let cluster_id = parts.cluster.id().await.unwrap_or_default();
         let listener = setting("ksql.advertised.listener").or_else(|| setting("listeners"));
+        if let Some(bytes) = setting("mainstem.sql.expression.memory.bytes").and_then(|it| it.parse().ok()) {
+            crate::eval::set_budget_bytes(bytes);
+        }
         Self {
+            row_memory: Arc::new(RowMemory::new(engine.number(&Session::default(), row_memory::SETTING))),
             storage: Arc::new(Storage::new(location, service, cluster_id, memory)),
             log: Arc::new(ProcessingLog::start(&parts.cluster, service, &parts.settings)),
             address: listener.and_then(address),

@@ -3,6 +3,7 @@ mod broker;
 mod exactly_once;
 mod failures;
 mod headless;
+mod limits;
 mod partitioning;
 mod tables;
 mod takeover;

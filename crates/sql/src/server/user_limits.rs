@@ -75,7 +75,12 @@ impl Server {
         let has_reserve =
             || is_push && is_first && find_setting(&self.0.parts.settings, "ksql.max.push.queries").is_none();
         if shared.is_none() && !has_reserve() {
-            return Err(Failure::new(busy, "Too many queries run at the same time. Try again later."));
+            let setting =
+                if is_push { "ksql.max.push.queries" } else { "ksql.query.pull.max.concurrent.requests" };
+            return Err(Failure::new(
+                busy,
+                format!("Too many queries run at the same time. Try again later. The limit is {setting}."),
+            ));
         }
         Ok([own, shared])
     }
@@ -100,7 +105,9 @@ impl Server {
         let (properties, setting) =
             (&mut write.command.streams_properties, "mainstem.sql.user.max.stream.threads");
         let wanted = find_setting(&to_text(properties), THREADS).and_then(|it| it.parse::<usize>().ok());
-        let limit = self.user_limit(setting);
+        // More threads than this make no query faster.
+        let useful = || (2 * std::thread::available_parallelism().map_or(1, usize::from)).max(16);
+        let limit = engine.number(&Session::default(), setting).unwrap_or_else(useful);
         if wanted.is_none_or(|wanted| wanted <= limit) {
             return Ok(None);
         }

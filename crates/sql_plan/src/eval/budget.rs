@@ -5,22 +5,39 @@
 //! check the total of all that was ever held, which bounds time.
 use super::RowError;
 use schema::data::Value;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-const DEFAULT_BYTES: usize = 256 << 20;
+/// Like the memory that it protects, it belongs to the process.
+static BUDGET_BYTES: AtomicUsize = AtomicUsize::new(256 << 20);
 /// What a value takes in an array. It is fixed, so that results are equal on all machines.
 pub(crate) const VALUE_BYTES: usize = 24;
 /// Text counts so many times, because functions and formats copy and escape it.
 pub(crate) const TEXT_COPIES: usize = 3;
-/// The longest text that fits into the default budget.
-pub(crate) const MAX_TEXT_BYTES: usize = DEFAULT_BYTES / TEXT_COPIES;
 /// How many times the expressions of a row may fill their budget.
 const MAX_TURNOVER: u64 = 32;
 /// What a call of a lambda adds to the turnover.
-const LAMBDA_BYTES: u64 = 256;
+const LAMBDA_BYTES: usize = 256;
 
 /// The error of an expression that exceeds its budget.
-pub const OVER_BUDGET: &str =
-    "the expressions of one row build more than their memory budget; use shorter strings and arrays";
+pub const OVER_BUDGET: &str = "the expressions of one row build more than their memory budget; use shorter strings and arrays, \
+     or raise mainstem.sql.expression.memory.bytes";
+
+/// Sets how many bytes the expressions of a row may hold in this process. Call it before any of them runs.
+pub fn set_budget_bytes(bytes: usize) {
+    BUDGET_BYTES.store(bytes, Relaxed);
+}
+
+/// Returns how many bytes the expressions of a row may hold. The default is 256 MiB.
+#[inline]
+pub fn budget_bytes() -> usize {
+    BUDGET_BYTES.load(Relaxed)
+}
+
+/// Returns the length of the longest text that fits into the budget.
+#[inline]
+pub(crate) fn max_text_bytes() -> usize {
+    budget_bytes() / TEXT_COPIES
+}
 
 /// Returns the bytes of a value with all its parts, as if it shared none.
 #[inline]
@@ -30,7 +47,7 @@ pub fn memory_of(value: &Value) -> usize {
 
 /// Returns what a value takes of a budget.
 #[inline]
-pub(crate) fn cost(value: &Value) -> usize {
+pub fn cost(value: &Value) -> usize {
     weight(value, TEXT_COPIES)
 }
 
@@ -70,7 +87,7 @@ pub(crate) struct Mark(usize);
 
 impl Default for Budget {
     fn default() -> Self {
-        Self::new(DEFAULT_BYTES)
+        Self::new(budget_bytes())
     }
 }
 
@@ -133,7 +150,13 @@ impl Budget {
 
     /// Counts a call of a lambda.
     pub(super) fn count_lambda(&mut self) -> Result<(), RowError> {
-        self.turnover += LAMBDA_BYTES;
+        self.count_work(LAMBDA_BYTES)
+    }
+
+    /// Counts bytes that a search goes through again, so that its time cannot grow with the square of its input.
+    #[inline]
+    pub(crate) fn count_work(&mut self, bytes: usize) -> Result<(), RowError> {
+        self.turnover += bytes as u64;
         self.check_turnover()
     }
 

@@ -168,6 +168,9 @@ pub(super) fn compare(operator: Comparison, left: &Value, right: &Value) -> bool
 /// By number, and maps without regard to the order of their entries.
 pub(crate) fn equal(left: &Value, right: &Value) -> bool {
     match (left, right) {
+        (Value::Map(left), Value::Map(right)) if left.len() > MAX_SEARCHED_ENTRIES => {
+            are_equal_maps(left, right)
+        }
         (Value::Map(left), Value::Map(right)) => {
             let has =
                 |(key, value): &(Value, Value)| right.iter().any(|(k, v)| equal(key, k) && equal(value, v));
@@ -178,4 +181,17 @@ pub(crate) fn equal(left: &Value, right: &Value) -> bool {
         }
         _ => left == right || left.compare(right) == Some(Ordering::Equal),
     }
+}
+
+/// Larger maps are compared through an index.
+const MAX_SEARCHED_ENTRIES: usize = 64;
+
+fn are_equal_maps(left: &[(Value, Value)], right: &[(Value, Value)]) -> bool {
+    let index: std::collections::HashMap<_, _> = right.iter().map(|(key, value)| (key, value)).collect();
+    // Numbers of different types are equal with different hashes.
+    let search = |key: &Value| right.iter().find(|(other, _)| equal(key, other)).map(|(_, value)| value);
+    let has = |(key, value): &(Value, Value)| {
+        index.get(key).copied().or_else(|| search(key)).is_some_and(|other| equal(value, other))
+    };
+    left.len() == right.len() && left.iter().all(has)
 }

@@ -1,5 +1,5 @@
 //! Prints values as Java and ksqlDB print them.
-use super::{MAX_TEXT_BYTES, OVER_BUDGET, RowError, dates};
+use super::{OVER_BUDGET, RowError, dates, max_text_bytes};
 use crate::text::SqlType;
 use schema::data::Value;
 use std::fmt::Write;
@@ -59,7 +59,7 @@ fn print(text: &mut String, value: &Value, kind: &SqlType) -> Result<(), RowErro
         }
     };
     // The names of fields are repeated for each element of an array.
-    if text.len() > MAX_TEXT_BYTES { Err(OVER_BUDGET.into()) } else { Ok(()) }
+    if text.len() > max_text_bytes() { Err(OVER_BUDGET.into()) } else { Ok(()) }
 }
 
 fn unexpected(kind: &SqlType) -> RowError {

@@ -108,6 +108,9 @@ fn every_way_to_grow_ends_at_the_budget() {
         format!("REDUCE({series}, ARRAY[1], (s, x) => ARRAY_CONCAT(s, s))"),
         format!("REDUCE({series}, 0, (s, x) => REDUCE({series}, 0, (t, y) => y))"),
         "JSON_ARRAY_LENGTH('[' + LPAD('1]', 100000, '1,'))".to_owned(),
+        format!("INSTR({text}, LPAD('b', 5000, 'a'))"),
+        format!("{text} LIKE '%' + LPAD('b', 5000, 'a')"),
+        "SPLIT(TO_BYTES(LPAD('', 15000, 'a'), 'utf8'), TO_BYTES(LPAD('b', 7000, 'a'), 'utf8'))".to_owned(),
         "LPAD('', 2000000000, 'a')".to_owned(),
         "GENERATE_SERIES(1, 2000000000)".to_owned(),
     ] {
@@ -131,4 +134,18 @@ fn a_lambda_cannot_fill_the_log() {
     let mut scratch = Scratch::new(0, 0);
     program("TRANSFORM(GENERATE_SERIES(1, 5000), x => ARRAY[x / 0])").run(&[], &mut scratch).unwrap();
     assert_eq!(scratch.log.len(), 1000);
+}
+
+#[test]
+fn large_maps_are_transformed_and_compared_by_their_keys() {
+    let map =
+        |range| format!("AS_MAP(CAST(GENERATE_SERIES({range}) AS ARRAY<STRING>), GENERATE_SERIES({range}))");
+    for (value, expected) in [("v", true), ("v + 1", false)] {
+        let text = format!(
+            "TRANSFORM({}, (k, v) => k, (k, v) => {value}) = {}",
+            map("1, 20000"),
+            map("20000, 1, -1")
+        );
+        assert_eq!(program(&text).run(&[], &mut Scratch::new(0, 0)), Ok(Value::Boolean(expected)));
+    }
 }

@@ -217,6 +217,7 @@ fn concat(call: &mut Call<'_>) -> Result {
         for value in values {
             let Json::Object(fields) = value else { continue };
             for (name, value) in fields {
+                call.scratch.budget.count_work(all.len() * size_of::<usize>())?;
                 match all.iter_mut().find(|(known, _)| *known == name) {
                     Some(known) => known.1 = value,
                     None => all.push((name, value)),

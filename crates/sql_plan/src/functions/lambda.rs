@@ -2,6 +2,7 @@
 use super::{Call, Function, form, function, lenient};
 use crate::eval::RowError;
 use schema::data::Value;
+use std::collections::HashSet;
 
 pub(super) fn functions() -> Vec<Function> {
     let define = |name, about, forms| function("LAMBDA", name, about, forms);
@@ -72,10 +73,11 @@ pub(super) fn functions() -> Vec<Function> {
                     for (key, value) in call.entries(0)? {
                         let new_key = call.lambda(0, [key.clone(), value.clone()])?;
                         let new_value = call.lambda(1, [key.clone(), value.clone()])?;
-                        if changed.iter().any(|(known, _)| *known == new_key) {
-                            return Err(format!("Duplicate key {new_key:?}").into());
-                        }
                         changed.push((new_key, new_value));
+                    }
+                    let mut keys = HashSet::with_capacity(changed.len());
+                    if let Some(key) = changed.iter().map(|(key, _)| key).find(|key| !keys.insert(*key)) {
+                        return Err(format!("Duplicate key {key:?}").into());
                     }
                     Ok(Value::Map(changed.into()))
                 }),

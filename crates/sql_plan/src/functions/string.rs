@@ -289,6 +289,7 @@ fn instr(call: &mut Call<'_>) -> Result {
     if call.values.iter().any(Value::is_null) {
         return Ok(if call.values[2..].iter().any(Value::is_null) { Value::Null } else { Value::Int32(0) });
     }
+    call.scratch.budget.check(call.text(0)?.len() + call.text(1)?.len(), size_of::<char>())?;
     let (text, part): (Vec<char>, Vec<char>) =
         (call.text(0)?.chars().collect(), call.text(1)?.chars().collect());
     let from = if call.values.len() > 2 { call.integer(2)? } else { 1 };
@@ -306,7 +307,7 @@ fn instr(call: &mut Call<'_>) -> Result {
         Box::new((0..=start).rev())
     };
     for index in indexes {
-        if text[index..].starts_with(&part) {
+        if starts_with(call, &text[index..], &part)? {
             occurrence -= 1;
             if occurrence == 0 {
                 return Ok(Value::Int32(index as i32 + 1));
@@ -314,6 +315,17 @@ fn instr(call: &mut Call<'_>) -> Result {
         }
     }
     Ok(Value::Int32(0))
+}
+
+/// Compares at one position of a search, and counts that as work.
+fn starts_with<T: PartialEq>(
+    call: &mut Call<'_>,
+    text: &[T],
+    part: &[T],
+) -> std::result::Result<bool, RowError> {
+    let equal = text.iter().zip(part).take_while(|(left, right)| left == right).count();
+    call.scratch.budget.count_work(equal * size_of::<char>())?;
+    Ok(equal == part.len())
 }
 
 /// The length of a padded value; `None` if there is no result.
@@ -386,10 +398,14 @@ fn split_bytes(call: &mut Call<'_>) -> Result {
     if delimiter.is_empty() && !rest.is_empty() {
         return Ok(Value::array(rest.iter().map(|byte| Value::from(vec![*byte]))));
     }
-    let mut parts = Vec::new();
-    while let Some(end) = rest.windows(delimiter.len().max(1)).position(|window| window == delimiter) {
-        parts.push(Value::from(&rest[..end]));
-        rest = &rest[end + delimiter.len()..];
+    let (mut parts, mut end) = (Vec::new(), 0);
+    while end < rest.len() {
+        if starts_with(call, &rest[end..], delimiter)? {
+            parts.push(Value::from(&rest[..end]));
+            (rest, end) = (&rest[end + delimiter.len()..], 0);
+        } else {
+            end += 1;
+        }
     }
     parts.push(Value::from(rest));
     Ok(Value::array(parts))

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     catalogue::WINDOW_BOUNDS,
-    eval::{LogEntry, Program, RowError, Scope, Scratch, compile, printed},
+    eval::{LogEntry, OVER_BUDGET, Program, RowError, Scope, Scratch, budget_bytes, compile, cost, printed},
     functions::Aggregation,
     plan::{AggregateStep, Step, key_name, window_info},
     text::{Error, Expression, Field, Span, SqlType, TimeUnit, WindowShape, parse_window},
@@ -17,6 +17,7 @@ use crate::{
 use schema::data::Value;
 use sql_plan::analyse::aggregation;
 use std::{
+    cell::Cell,
     sync::{
         Arc,
         atomic::{AtomicI64, Ordering},
@@ -27,6 +28,9 @@ use streams::{Grouped, Hopping, KStream, Materialized, SessionWindows, StreamRec
 
 /// How long windows take late rows in unless the statement says it.
 const DEFAULT_GRACE: Span = Span { count: 1, unit: TimeUnit::Days };
+
+/// A list is measured only when it gets a value that costs more than this.
+const LARGE_VALUE_BYTES: usize = 8 << 10;
 
 pub(super) fn duration(span: Span) -> Duration {
     Duration::from_millis(span.milliseconds().unsigned_abs())
@@ -88,12 +92,28 @@ impl Aggregators {
         });
     }
 
+    /// The lists of a group share one budget. A value that does not fit is left out, and logged.
     fn add(&self, row: &Row, state: &mut Row) {
         if self.follows_clock {
             self.sequence.fetch_max(sequence_now(&self.evaluator.host), Ordering::Relaxed);
         }
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
-        self.change(row, state, |aggregation, state, arguments| aggregation.add(state, arguments, sequence));
+        let bytes = Cell::new(0);
+        self.change(row, state, |aggregation, state, arguments| {
+            if matches!(state, Value::Array(_) | Value::Map(_))
+                && let added = arguments.iter().map(cost).sum::<usize>()
+                && added > LARGE_VALUE_BYTES
+            {
+                bytes.set(bytes.get() + added + cost(&state));
+                if bytes.get() > budget_bytes() {
+                    return Ok(state);
+                }
+            }
+            aggregation.add(state, arguments, sequence)
+        });
+        if bytes.get() > budget_bytes() {
+            self.evaluator.run(|scratch| logged(Err(OVER_BUDGET.into()), scratch));
+        }
     }
 
     fn undo(&self, row: &Row, state: &mut Row) {

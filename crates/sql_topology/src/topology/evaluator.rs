@@ -1,20 +1,33 @@
 //! Runs the expressions of a step with the clock and the processing log of their host.
-use super::{Host, is_reading_state};
+use super::{Host, is_reading_state, rows::Row};
 use crate::{
-    eval::{LogEntry, OVER_BUDGET, Scratch},
+    eval::{LogEntry, OVER_BUDGET, Scratch, budget_bytes, cost},
     text::Expression,
 };
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     hash::{BuildHasher, RandomState},
     sync::Arc,
 };
 
-/// What later steps may spend on all rows that table functions make of one.
-const MAX_EXPLODED_BYTES: u64 = 2 << 30;
+/// How many budgets later steps may spend on all rows that table functions make of one.
+const EXPLODED_BUDGETS: u64 = 8;
+/// What each of these rows takes on its way to the sink, besides its values.
+const ROW_BYTES: usize = 512;
 
 thread_local! {
     static SCRATCH: RefCell<Option<Scratch>> = const { RefCell::new(None) };
+    /// What the rows of table functions have taken outside of expressions. It wraps around.
+    static COPIED_BYTES: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Counts a row that a step after a table function has made without an expression.
+pub(super) fn count_copy(row: &Row) {
+    count_bytes(row.iter().map(cost).sum());
+}
+
+fn count_bytes(bytes: usize) {
+    COPIED_BYTES.set(COPIED_BYTES.get().wrapping_add(bytes as u64));
 }
 
 /// Returns a seed for `UUID()` and `RANDOM()`. The time is none: threads and servers begin in the same millisecond.
@@ -52,10 +65,16 @@ impl Evaluator {
 
     /// Ends the rows of a table function once the later steps have built too much of them.
     pub(super) fn within_budget<I: Iterator>(&self, rows: I) -> impl Iterator<Item = I::Item> + use<I> {
-        let spent = || SCRATCH.with_borrow(|scratch| scratch.as_ref().map_or(0, Scratch::spent));
+        let spent = || {
+            SCRATCH
+                .with_borrow(|scratch| scratch.as_ref().map_or(0, Scratch::spent))
+                .wrapping_add(COPIED_BYTES.get())
+        };
+        let limit = (budget_bytes() as u64).saturating_mul(EXPLODED_BUDGETS);
         let (host, before) = (Arc::clone(&self.host), spent());
         rows.take_while(move |_| {
-            let has_room = spent().wrapping_sub(before) <= MAX_EXPLODED_BYTES;
+            count_bytes(ROW_BYTES);
+            let has_room = spent().wrapping_sub(before) <= limit;
             if !has_room {
                 let message = format!("The remaining rows of a table function are skipped: {OVER_BUDGET}");
                 (host.log)(LogEntry { message, cause: OVER_BUDGET.to_owned() });

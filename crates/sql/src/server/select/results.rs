@@ -1,13 +1,24 @@
 //! What becomes of the rows of a query on their way to the client: the last one of each key, ORDER BY and LIMIT.
 use super::Item;
-use crate::{eval::memory_of, plan::Sorting, server::ClusterError, topology::ResultRow};
-use std::collections::BTreeMap;
+use crate::{
+    eval::{OVER_BUDGET, memory_of},
+    plan::Sorting,
+    server::{
+        ClusterError,
+        observer::Observer,
+        row_memory::{Reservation, RowMemory},
+    },
+    topology::ResultRow,
+};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::mpsc;
 
 /// Maximum number of rows that a pull query keeps until its end.
 const MAX_HELD_ROWS: usize = 1_000_000;
 /// A larger row is sent only when the client has taken all before it.
 const LARGE_ROW_BYTES: usize = 256 << 10;
+/// Such a row is then in this task, in the channel, and as text in the response.
+const LARGE_ROW_COPIES: usize = 4;
 
 pub(super) fn memory_of_row(row: &ResultRow) -> usize {
     size_of::<(String, ResultRow)>() + row.columns.iter().map(memory_of).sum::<usize>()
@@ -39,7 +50,9 @@ pub(super) struct Results {
     if_empty: Option<ResultRow>,
     /// The memory of `latest` and `unsorted`.
     held_bytes: usize,
-    pub max_bytes: usize,
+    reservation: Reservation,
+    pub memory: Arc<RowMemory>,
+    observer: Arc<Observer>,
 }
 
 impl Results {
@@ -48,7 +61,7 @@ impl Results {
         limit: Option<u64>,
         sorting: Option<Sorting>,
         if_empty: Option<ResultRow>,
-        max_bytes: usize,
+        (memory, observer): (Arc<RowMemory>, Arc<Observer>),
     ) -> Self {
         Self {
             sender,
@@ -58,7 +71,9 @@ impl Results {
             unsorted: Vec::new(),
             if_empty,
             held_bytes: 0,
-            max_bytes,
+            reservation: Reservation::default(),
+            memory,
+            observer,
         }
     }
 
@@ -66,14 +81,14 @@ impl Results {
         if self.left == Some(0) { Err(Stop::LimitReached) } else { Ok(()) }
     }
 
-    pub(super) fn check_bytes(&self, bytes: usize) -> Result<(), Stop> {
-        if bytes <= self.max_bytes {
-            return Ok(());
-        }
-        Err(Stop::Failed(format!(
-            "The query must keep more than {} bytes of rows. Select less, or raise mainstem.sql.state.memory.bytes.",
-            self.max_bytes
-        )))
+    /// A client reads no processing log, so it would take an incomplete result for the whole.
+    pub(super) fn check_budget(&self) -> Result<(), Stop> {
+        if self.observer.is_over_budget() { Err(Stop::Failed(OVER_BUDGET.to_owned())) } else { Ok(()) }
+    }
+
+    fn reserve(&mut self, bytes_in_flight: usize) -> Result<(), Stop> {
+        let has_room = self.reservation.resize(&self.memory, self.held_bytes + bytes_in_flight);
+        if has_room { Ok(()) } else { Err(Stop::Failed(self.memory.refusal())) }
     }
 
     /// Takes a row. With a key, it replaces the earlier rows of that key.
@@ -91,7 +106,7 @@ impl Results {
             None => return self.send(row).await,
         }
         if self.latest.len().max(self.unsorted.len()) <= MAX_HELD_ROWS {
-            return self.check_bytes(self.held_bytes);
+            return self.reserve(0);
         }
         Err(Stop::Failed(format!(
             "The query must keep more than {MAX_HELD_ROWS} rows until its end. Select fewer with WHERE, add a LIMIT of at most \
@@ -102,8 +117,9 @@ impl Results {
 
     /// Sends what was held until the end.
     pub(super) async fn finish(&mut self) -> Result<(), Stop> {
-        self.held_bytes -= self.latest.values().map(memory_of_row).sum::<usize>();
+        self.held_bytes += self.if_empty.as_ref().map_or(0, memory_of_row);
         for row in std::mem::take(&mut self.latest).into_values().chain(self.if_empty.take()) {
+            self.held_bytes -= memory_of_row(&row);
             self.add(None, row).await?;
         }
         self.sort();
@@ -133,7 +149,9 @@ impl Results {
     }
 
     async fn send(&mut self, row: ResultRow) -> Result<(), Stop> {
-        if memory_of_row(&row) > LARGE_ROW_BYTES {
+        let bytes = memory_of_row(&row);
+        self.reserve(LARGE_ROW_COPIES * bytes)?;
+        if bytes > LARGE_ROW_BYTES {
             drop(self.sender.reserve_many(self.sender.max_capacity()).await);
         }
         self.sender.send(Item::Row(row)).await.map_err(|_| Stop::Disconnected)?;

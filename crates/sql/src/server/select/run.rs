@@ -8,6 +8,7 @@ use crate::{
     server::{
         cluster::{Read, Reader, TopicRecord},
         ordered::WatermarkGate,
+        row_memory::{Reservation, RowMemory},
         runner::Runner,
         shared_readers::SharedRecord,
         storage::{Temporary, explain},
@@ -37,13 +38,16 @@ pub(super) type Produced = Arc<Mutex<ProducedRows>>;
 pub(super) struct ProducedRows {
     rows: Vec<(Option<String>, ResultRow)>,
     bytes: usize,
+    reservation: Reservation,
+    is_incomplete: bool,
 }
 
 impl ProducedRows {
-    /// Beyond `max_bytes`, rows are only counted, and the query fails.
-    pub(super) fn push(&mut self, key: Option<String>, row: ResultRow, max_bytes: usize) {
+    /// After a row for which there is no room, none is kept, and the query fails.
+    pub(super) fn push(&mut self, key: Option<String>, row: ResultRow, memory: &Arc<RowMemory>) {
         self.bytes = self.bytes.saturating_add(memory_of_row(&row));
-        if self.bytes <= max_bytes {
+        self.is_incomplete = self.is_incomplete || !self.reservation.resize(memory, self.bytes);
+        if !self.is_incomplete {
             self.rows.push((key, row));
         }
     }
@@ -88,7 +92,9 @@ impl Run {
         scope: Scope,
     ) -> Option<WatermarkGate> {
         let Steps::Topology(runner) = &mut self.steps else { return None };
-        runner.wait_for_watermarks();
+        if watermarks.covers_history {
+            runner.wait_for_watermarks();
+        }
         let (gate, passed) = (scope == Scope::Changes).then(|| watermarks.spawn())?;
         self.watermarks = Some(passed);
         Some(gate)
@@ -144,6 +150,11 @@ impl Run {
                 end => {
                     (is_history, due) = (is_history && end.is_none(), None);
                     self.commit().await?;
+                    if let (Some(_), Some(_), Steps::Topology(runner)) =
+                        (end, &self.watermarks, &mut self.steps)
+                    {
+                        runner.wait_for_watermarks();
+                    }
                 }
             }
         }
@@ -177,10 +188,9 @@ impl Run {
         let processed = match &mut self.steps {
             Steps::Topology(runner) => runner.process_from(at, record, (self.host.now)()),
             Steps::Projection(projection) => {
-                let Some(row) = projection.row(&record).map_err(|error| Stop::Failed(error.to_string()))?
-                else {
-                    return Ok(());
-                };
+                let row = projection.row(&record).map_err(|error| Stop::Failed(error.to_string()))?;
+                self.results.check_budget()?;
+                let Some(row) = row else { return Ok(()) };
                 return self.results.add(None, row).await;
             }
         };
@@ -203,11 +213,15 @@ impl Run {
 
     async fn hand_over(&mut self, outcome: Result<(), streams::Error>) -> Result<(), Stop> {
         outcome.map_err(|error| Stop::Failed(explain(&error)))?;
-        let ProducedRows { rows, bytes } = std::mem::take(&mut *self.produced.lock());
-        for (key, row) in rows {
+        self.results.check_budget()?;
+        let produced = std::mem::take(&mut *self.produced.lock());
+        if produced.is_incomplete {
+            return Err(Stop::Failed(self.results.memory.refusal()));
+        }
+        for (key, row) in produced.rows {
             self.results.add(key, row).await?;
         }
-        self.results.check_bytes(bytes)
+        Ok(())
     }
 }
 

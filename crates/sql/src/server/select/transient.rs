@@ -78,8 +78,13 @@ impl Server {
         let (host, settings) = (observer.host(&wait), engine.settings_for(session).0);
         let errors = observer.policy(&wait, FailurePolicy::new(&settings, &selection.plan.physical_plan));
         let if_empty = if is_push { None } else { row_of_no_input(query, &selection.schema, self.now()) };
-        let results =
-            Results::new(sender.clone(), limit, sorting.clone(), if_empty, engine.held_rows_bytes());
+        let results = Results::new(
+            sender.clone(),
+            limit,
+            sorting.clone(),
+            if_empty,
+            (Arc::clone(&self.0.services.row_memory), observer),
+        );
         let mut run = self.open_run(&engine, &selection, (&id, &host, errors), &settings, results).await?;
         // Opened before the response begins, so that the client misses nothing that is written from then on.
         let records =
@@ -97,6 +102,7 @@ impl Server {
                 }
             };
         let (scope, last) = (selection.scope, sender.clone());
+        let is_inferred = inferred.is_some();
         let running = Box::pin(async move {
             let _permit = permit;
             let end = run.until_end(records, scope).await;
@@ -104,6 +110,9 @@ impl Server {
                 timing.finish(!matches!(end, Err(Stop::Failed(_))));
             }
             let item = match end {
+                Err(Stop::Failed(reason)) if is_inferred && reason.contains("could not process a record") => {
+                    Item::Failed(format!("{reason}.\n{}", crate::server::inference::HOW_TO_SKIP))
+                }
                 Err(Stop::Failed(reason)) => Item::Failed(reason),
                 // ksqlDB says nothing more when it has sent the rows of a table.
                 _ if scope == Scope::Latest => return,
@@ -175,10 +184,10 @@ impl Server {
                 Scope::Latest => has_state,
             };
         let take = {
-            let (produced, max_bytes) = (Arc::clone(&produced), results.max_bytes);
+            let (produced, memory) = (Arc::clone(&produced), Arc::clone(&results.memory));
             move |key: &dyn std::fmt::Debug, row| {
                 let key = keeps_latest.then(|| format!("{key:?}"));
-                produced.lock().push(key, row, max_bytes);
+                produced.lock().push(key, row, &memory);
             }
         };
         let layout = Layout {

@@ -122,7 +122,9 @@ pub(super) fn like(
         let value = value(row, scratch)?;
         let pattern = run_beside(&value, &*pattern, row, scratch)?;
         match (value.as_str(), pattern.as_str()) {
-            (Some(value), Some(pattern)) => Ok(Value::Boolean(matches_like(value, pattern, escape)?)),
+            (Some(value), Some(pattern)) => {
+                Ok(Value::Boolean(matches_like(value, (pattern, escape), scratch)?))
+            }
             _ => Ok(Value::Boolean(false)),
         }
     };
@@ -130,13 +132,18 @@ pub(super) fn like(
 }
 
 /// Whether text fits a pattern of LIKE, in time that is at most the product of their lengths.
-fn matches_like(text: &str, pattern: &str, escape: Option<char>) -> std::result::Result<bool, RowError> {
+fn matches_like(
+    text: &str,
+    (pattern, escape): (&str, Option<char>),
+    scratch: &mut Scratch,
+) -> std::result::Result<bool, RowError> {
     #[derive(PartialEq)]
     enum Part {
         Any,
         One,
         Literal(char),
     }
+    scratch.budget.check(text.len() + 2 * pattern.len(), size_of::<char>())?;
     let mut parts = Vec::new();
     let mut characters = pattern.chars();
     while let Some(character) = characters.next() {
@@ -151,7 +158,7 @@ fn matches_like(text: &str, pattern: &str, escape: Option<char>) -> std::result:
     }
     let text: Vec<char> = text.chars().collect();
     // The place behind the last `%`, and where in the text it stopped.
-    let (mut place, mut at, mut retry) = (0, 0, None);
+    let (mut place, mut at, mut retry) = (0_usize, 0_usize, None::<(usize, usize)>);
     while at < text.len() {
         match parts.get(place) {
             Some(Part::Any) => {
@@ -162,6 +169,9 @@ fn matches_like(text: &str, pattern: &str, escape: Option<char>) -> std::result:
             Some(Part::Literal(character)) if *character == text[at] => (place, at) = (place + 1, at + 1),
             _ => match retry {
                 Some((behind, stopped)) => {
+                    if at > stopped {
+                        scratch.budget.count_work((at - stopped) * size_of::<char>())?;
+                    }
                     (place, at) = (behind, stopped + 1);
                     retry = Some((behind, stopped + 1));
                 }

@@ -195,11 +195,17 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         &self,
         map: impl Fn(Option<&K>, &V) -> I + Send + Sync + 'static,
     ) -> KStream<K, V2> {
+        /// The values of one record go on in batches of this size, so that they need not fit into memory together.
+        const BATCH: usize = 16;
         self.then_values("KSTREAM-FLATMAPVALUES-", move |context, record| {
             let Some(value) = &record.value else { return Ok(()) };
-            // One at a time, so that they need not fit into memory together.
+            let mut count = 0_usize;
             let mut values = call(|| map(record.key.as_ref(), value).into_iter())?;
             while let Some(value) = call(|| values.next())? {
+                count += 1;
+                if count.is_multiple_of(BATCH) {
+                    context.forward_pending()?;
+                }
                 context.forward(Record {
                     key: record.key.clone(),
                     value: Some(value),

@@ -88,10 +88,17 @@ impl<'a, M: Message> Context<'a, M> {
 
     /// Hands on a message that belongs to another record than the current one.
     pub(crate) fn forward_from(&mut self, origin: Origin, message: M) -> Result<(), Failure> {
-        if !self.pending.is_empty() {
-            self.engine.forward_now(None, Box::new(std::mem::take(&mut self.pending)))?;
-        }
+        self.forward_pending()?;
         self.engine.forward_from(origin, batch_of(message))
+    }
+
+    /// Lets the later operators process the messages so far, before the batch ends.
+    pub(crate) fn forward_pending(&mut self) -> Result<(), Failure> {
+        if self.pending.is_empty() {
+            return Ok(());
+        }
+        self.expected = self.pending.len();
+        self.engine.forward_now(None, Box::new(std::mem::take(&mut self.pending)))
     }
 
     /// Hands on a message that has waited in a store. Its dead letter would have the key and value that `stored` gives, and
