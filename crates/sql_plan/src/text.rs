@@ -35,6 +35,8 @@ pub use tree::*;
 // Earlier names.
 pub use self::{ParsedStatement as Parsed, SourceNames as Nameable};
 
+type Result<T, E = Error> = std::result::Result<T, E>;
+
 /// Reads all statements of a text. Each must end with a semicolon.
 pub fn parse(text: &str) -> Result<Vec<ParsedStatement>, Error> {
     parser::Parser::new(text, false)?.statements()

@@ -1,7 +1,7 @@
 //! Finds what could come next in a statement that somebody types.
 use super::{
     lexer::{Kind, Token, tokens},
-    parser::Parser,
+    parser::{Parser, keywords},
     quoted_if_needed, split,
 };
 use base::ColdSort;
@@ -28,14 +28,7 @@ pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usi
     let (before, begun) = text.split_at(start);
     let statement = split(before).unfinished.unwrap_or_default();
     let expected = expected(statement);
-    let is_keyword = |word: &&&str| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_uppercase());
-    let placeholders = ["IDENTIFIER", "STRING"];
-    let mut found: Vec<String> = expected
-        .iter()
-        .filter(is_keyword)
-        .filter(|word| !placeholders.contains(word))
-        .map(|word| (*word).to_owned())
-        .collect();
+    let mut found: Vec<String> = keywords(&expected).map(str::to_owned).collect();
     if expected.contains(&"IDENTIFIER") {
         // The parser has accepted the statement's number of tokens.
         let words: Vec<Token<'_>> = tokens(statement).collect();

@@ -1,13 +1,11 @@
 //! Reads expressions.
 //!
-//! Operators, from loose to tight: OR; AND; NOT; one comparison or predicate; `||`; `+ -`; `* / %`; signs.
+//! Operators, from loose to tight: OR; AND; NOT; comparisons and predicates; `||`; `+ -`; `* / %`; signs.
 use super::{
-    Arithmetic, Branch, Call, Comparison, Error, Expression, Location, SqlType, TimeUnit,
+    Arithmetic, Branch, Call, Comparison, Error, Expression, Location, Result, SqlType, TimeUnit,
     lexer::{Kind, Token},
     parser::{MAX_EXPRESSION_HEIGHT, Parser},
 };
-
-type Result<T> = std::result::Result<T, Error>;
 
 const OR: u8 = 1;
 const AND: u8 = 2;
@@ -45,8 +43,8 @@ impl Parser<'_> {
                 break;
             }
             left = self.infix(left, level)?;
-            // There is one predicate at most: `a = b = c` is an error.
-            highest = if level == PREDICATE { AND } else { highest };
+            // `a IS NULL + 1` is an error.
+            highest = level;
         }
         Ok(left)
     }
@@ -77,7 +75,7 @@ impl Parser<'_> {
             self.grow(self.height)?;
             return Ok(Expression::Not(Box::new(value)));
         }
-        let number = matches!(self.peek_at(1).kind, Kind::Integer | Kind::Decimal | Kind::Float);
+        let number = self.peek_at(1).is_number();
         let negative = self.peek().is("-");
         if (negative && !number) || self.peek().is("+") {
             self.advance();
@@ -204,9 +202,7 @@ impl Parser<'_> {
         }
         if self.peek().is("AT") {
             let message = "AT TIME ZONE is not supported.".to_owned();
-            let mut error = self.wrong(self.peek().at, message);
-            error.hint = Some("Use CONVERT_TZ(timestamp, from, to).".to_owned());
-            return Err(error);
+            return Err(self.wrong(self.peek().at, message).advise("Use CONVERT_TZ(timestamp, from, to)."));
         }
         Ok(base)
     }
@@ -217,16 +213,14 @@ impl Parser<'_> {
         match token.kind {
             Kind::String => return Ok(Expression::String(self.advance().unquoted())),
             Kind::Integer | Kind::Decimal | Kind::Float => return self.number(false),
-            Kind::Symbol if token.is("-") => {
+            Kind::Symbol if token.is("-") && self.peek_at(1).is_number() => {
                 self.advance();
                 return self.number(true);
             }
             Kind::Symbol if token.is("(") => return self.bracketed(),
             Kind::Variable => {
-                let mut error = self.wrong(token.at, format!("{} has no value.", token.text));
-                error.hint =
-                    Some("Give it one with DEFINE, or turn ksql.variable.substitution.enable on.".to_owned());
-                return Err(error);
+                let advice = "Give it one with DEFINE, or turn ksql.variable.substitution.enable on.";
+                return Err(self.wrong(token.at, format!("{} has no value.", token.text)).advise(advice));
             }
             _ => {}
         }
@@ -414,56 +408,45 @@ impl Parser<'_> {
             self.height = 1;
             return Ok(self.constant(Expression::Unit(unit)));
         }
-        match self.lambda_parameters() {
-            0 => self.expression(),
-            tokens => self.lambda(tokens),
-        }
+        if self.at_lambda() { self.lambda() } else { self.expression() }
     }
 
-    /// How many tokens the parameters of a lambda take; 0 if no lambda begins here.
-    fn lambda_parameters(&self) -> usize {
-        if self.peek_at(1).is("=>") {
-            return 1;
-        }
+    fn at_lambda(&self) -> bool {
         let mut ahead = 1;
         while self.peek().is("(") && Self::is_name(self.peek_at(ahead)) {
             let behind = self.peek_at(ahead + 1);
             if behind.is(")") {
-                return if self.peek_at(ahead + 2).is("=>") { ahead + 2 } else { 0 };
+                return self.peek_at(ahead + 2).is("=>");
             }
             if !behind.is(",") {
-                return 0;
+                return false;
             }
             ahead += 2;
         }
-        0
+        self.peek_at(1).is("=>")
     }
 
-    fn lambda(&mut self, tokens: usize) -> Result<Expression> {
-        let parameters = if tokens == 1 {
-            vec![self.name()?]
-        } else {
-            self.need("(")?;
-            self.list(")", Self::name)?
-        };
+    fn lambda(&mut self) -> Result<Expression> {
+        let parameters = if self.take("(") { self.list(")", Self::name)? } else { vec![self.name()?] };
         self.need("=>")?;
-        let (outer, at) = (self.parameters.len(), self.peek().at);
+        let at = self.peek().at;
         for parameter in &parameters {
-            if self.parameters.contains(parameter) {
+            if !self.parameters.insert(parameter.clone()) {
                 let message =
                     format!("Reusing lambda arguments in nested lambda is not allowed: {parameter}");
                 return Err(self.wrong(at, message));
             }
-            self.parameters.push(parameter.clone());
         }
         let body = Box::new(self.expression()?);
-        self.parameters.truncate(outer);
+        for parameter in &parameters {
+            self.parameters.remove(parameter);
+        }
         self.grow(self.height)?;
         Ok(Expression::Lambda { parameters, body })
     }
 
     /// Reads an integer with its sign.
-    pub(super) fn integer(&mut self) -> Result<i32> {
+    pub(super) fn integer<T: std::str::FromStr>(&mut self) -> Result<T> {
         let sign = if self.peek().is("-") { self.advance().text } else { "" };
         if !self.at_kind(Kind::Integer, "INTEGER_VALUE") {
             return Err(self.unexpected());

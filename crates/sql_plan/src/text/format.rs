@@ -1,8 +1,8 @@
 //! Prints statements as ksqlDB's `SqlFormatter` does. All end with a semicolon.
 use super::{
     Column, ColumnRole, CreateSource, Description, Emit, Expression, InsertValues, InsertedRows, Join,
-    Listing, Property, Query, QuerySelection, Relation, SelectItem, SourceKind, Span, SqlType, Statement,
-    Window, WindowShape, quoted_if_needed,
+    Listing, Property, Query, QuerySelection, Relation, SelectItem, Span, SqlType, Statement, Window,
+    WindowShape, quoted_if_needed,
 };
 use std::fmt::Write;
 
@@ -66,9 +66,8 @@ fn without_semicolon(statement: &Statement) -> String {
             }
         },
         Statement::DropSource { kind, if_exists, name, delete_topic } => {
-            let kind = if *kind == SourceKind::Stream { "STREAM" } else { "TABLE" };
             let topic = if *delete_topic { " DELETE TOPIC" } else { "" };
-            dropped(kind, *if_exists, name) + topic
+            dropped(&kind.to_string(), *if_exists, name) + topic
         }
         Statement::ExplainQuery(id) => format!("EXPLAIN {}", quoted_if_needed(id)),
         Statement::Explain(it) => format!("EXPLAIN \n{}", without_semicolon(it)),

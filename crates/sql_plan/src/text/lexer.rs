@@ -33,6 +33,8 @@ pub(super) enum Kind {
     /// `${name}`
     Variable,
     Symbol,
+    /// A quote or a comment that is never closed, with the rest of the text.
+    Unclosed,
     Unrecognized,
     End,
 }
@@ -53,6 +55,10 @@ impl Token<'_> {
             Kind::Symbol => self.text == word,
             _ => false,
         }
+    }
+
+    pub(super) fn is_number(&self) -> bool {
+        matches!(self.kind, Kind::Integer | Kind::Decimal | Kind::Float)
     }
 
     /// The text between the quotes.
@@ -96,11 +102,7 @@ pub(super) fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
             return (!std::mem::replace(&mut has_ended, true)).then_some(end);
         }
         let (start, at) = (cursor.offset, cursor.at);
-        let (kind, length) = match token(&text[start..]) {
-            // A quote that is never closed is a token of its own, so that its position can be reported.
-            (_, 0) => (Kind::Unrecognized, 1),
-            token => token,
-        };
+        let (kind, length) = token(&text[start..]);
         cursor.advance(length);
         Some(Token { kind, text: &text[start..start + length], at, start })
     })
@@ -145,15 +147,14 @@ impl Cursor<'_> {
 
 fn token(rest: &str) -> (Kind, usize) {
     let first = rest.chars().next().expect("the caller has skipped to a character");
-    let name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '@';
-    let length = |rest: &str, belongs: fn(char) -> bool| rest.find(|c| !belongs(c)).unwrap_or(rest.len());
     match first {
-        'a'..='z' | 'A'..='Z' | '_' => (Kind::Word, length(rest, name)),
+        'a'..='z' | 'A'..='Z' | '_' => (Kind::Word, name_length(rest)),
         '0'..='9' => number(rest),
         '.' if rest[1..].starts_with(|c: char| c.is_ascii_digit()) => number(rest),
-        '\'' => (Kind::String, quoted(rest, '\'')),
-        '"' | '`' => (Kind::QuotedName, quoted(rest, first)),
-        '$' if rest.starts_with("${") => match 2 + length(&rest[2..], name) {
+        '\'' => quoted(Kind::String, rest, first),
+        '"' | '`' => quoted(Kind::QuotedName, rest, first),
+        '/' if rest.starts_with("/*") => (Kind::Unclosed, rest.len()),
+        '$' if rest.starts_with("${") => match 2 + name_length(&rest[2..]) {
             end if end > 2 && rest[end..].starts_with('}') => (Kind::Variable, end + 1),
             _ => (Kind::Unrecognized, 1),
         },
@@ -164,17 +165,21 @@ fn token(rest: &str) -> (Kind, usize) {
     }
 }
 
-/// Length of a quoted text with its quotes; a doubled quote belongs to it. 0 if it is never closed.
-fn quoted(rest: &str, quote: char) -> usize {
+fn name_length(rest: &str) -> usize {
+    rest.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == '@')).unwrap_or(rest.len())
+}
+
+/// A quoted text with its quotes; a doubled quote belongs to it.
+fn quoted(kind: Kind, rest: &str, quote: char) -> (Kind, usize) {
     let mut offset = 1;
     while let Some(end) = rest[offset..].find(quote) {
         offset += end + 1;
         if !rest[offset..].starts_with(quote) {
-            return offset;
+            return (kind, offset);
         }
         offset += 1;
     }
-    0
+    (Kind::Unclosed, rest.len())
 }
 
 /// A number, or a name that starts with a digit: whichever is longer, as in ksqlDB.
@@ -194,7 +199,6 @@ fn number(rest: &str) -> (Kind, usize) {
             (kind, end) = (Kind::Float, exponent);
         }
     }
-    let name =
-        rest.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == '@')).unwrap_or(rest.len());
+    let name = name_length(rest);
     if name > end { (Kind::DigitName, name) } else { (kind, end) }
 }

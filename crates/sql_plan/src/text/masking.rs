@@ -8,8 +8,7 @@ pub fn without_literals(text: &str) -> String {
         let shown = match token.kind {
             Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::Variable | Kind::Symbol => token.text,
             Kind::String | Kind::Integer | Kind::Decimal | Kind::Float => "?",
-            // Behind a quote that is never closed, the words are those of a string.
-            Kind::Unrecognized | Kind::End => break,
+            Kind::Unclosed | Kind::Unrecognized | Kind::End => break,
         };
         if token.start > end && !masked.is_empty() {
             masked.push(' ');
@@ -35,6 +34,7 @@ mod tests {
                 "CREATE SINK CONNECTOR c WITH (\"password\"='x', pin=1234);",
                 "CREATE SINK CONNECTOR c WITH (\"password\"=?, pin=?);",
             ),
+            ("LIST TOPICS /* secret", "LIST TOPICS"),
             ("DROP STREAM ${name};", "DROP STREAM ${name};"),
             ("ALTER SYSTEM 'a'='secret", "ALTER SYSTEM ?="),
         ] {

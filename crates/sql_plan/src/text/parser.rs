@@ -3,7 +3,7 @@
 //! Each question "is the next token X?" at one place is remembered. So a token that fits none of them can be reported
 //! with all that would have fitted.
 use super::{
-    Error, ParsedStatement, Position, lexer,
+    Error, ParsedStatement, Position, Result, lexer,
     lexer::{Kind, Token},
     messages::nearest,
     subquery::NamedQuery,
@@ -11,17 +11,16 @@ use super::{
     unsupported,
 };
 use base::ColdSort;
+use std::collections::HashSet;
 
 /// How deep brackets, types and statements may be nested: each level takes room on the stack.
 const MAX_DEPTH: usize = 100;
 /// The same for stored text, which has brackets around each operation.
-const MAX_STORED_DEPTH: usize = 250;
+pub(super) const MAX_STORED_DEPTH: usize = 250;
 /// How high an expression's tree may be. `a + b + c` is as high as it has operators.
 pub(super) const MAX_EXPRESSION_HEIGHT: usize = 500;
 /// Maximum number of tokens of a statement. Planning takes several hundred bytes of memory for each.
 const MAX_TOKENS: usize = 100_000;
-
-type Result<T> = std::result::Result<T, Error>;
 
 pub(super) struct Parser<'a> {
     text: &'a str,
@@ -34,11 +33,11 @@ pub(super) struct Parser<'a> {
     expected_at: usize,
     depth: usize,
     max_depth: usize,
-    /// Height of the expression that was read last.
+    /// Height of the expression or type that was read last.
     pub(super) height: usize,
     pub(super) script: bool,
     /// Parameters of the lambdas around the current place.
-    pub(super) parameters: Vec<String>,
+    pub(super) parameters: HashSet<String>,
     /// Sources that columns are qualified with, and those that the statement reads.
     pub(super) qualifiers: Vec<(String, Position)>,
     pub(super) sources: Vec<String>,
@@ -94,7 +93,7 @@ impl<'a> Parser<'a> {
             max_depth: MAX_DEPTH,
             height: 0,
             script,
-            parameters: Vec::new(),
+            parameters: HashSet::new(),
             qualifiers: Vec::new(),
             sources: Vec::new(),
             named_queries: Vec::new(),
@@ -250,16 +249,13 @@ impl<'a> Parser<'a> {
         if let Some(error) = self.unsupported_feature() {
             return Err(error);
         }
-        let mut error = self.error(
-            token.at,
-            format!(
-                "line {}:{}: Syntax Error\n\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as \
-                 an identifier by escaping it as '{word}' ",
-                token.at.line, token.at.column
-            ),
+        let detail = format!(
+            "\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as an identifier by \
+             escaping it as '{word}' "
         );
-        error.hint = Some(format!("Write `{}` in backticks.", word.to_ascii_uppercase()));
-        Err(error)
+        Err(self
+            .syntax_error(&detail)
+            .advise(&format!("Write `{}` in backticks.", word.to_ascii_uppercase())))
     }
 
     /// Reads one or more items with commas between them. Leaves the height of the highest.
@@ -346,26 +342,26 @@ impl<'a> Parser<'a> {
         if let Some(error) = self.unsupported_feature().filter(|_| expecting.is_empty()) {
             return error;
         }
-        let Position { line, column } = token.at;
-        let mut error = self.error(token.at, format!("line {line}:{column}: Syntax Error\n{expecting}"));
-        error.hint = self.hint(token, expected);
-        error
+        self.syntax_error(&expecting).hint(self.hint(token, expected))
+    }
+
+    fn syntax_error(&self, detail: &str) -> Error {
+        let at = self.peek().at;
+        self.error(at, format!("line {}:{}: Syntax Error\n{detail}", at.line, at.column))
     }
 
     /// The next token decides what kind of statement this is, and there is no such kind.
     pub(super) fn no_such_statement(&self) -> Error {
         let token = self.peek();
         let Position { line, column } = token.at;
-        let message = format!("Syntax error at or near '{}' at line {line}:{column}", token.text);
-        let mut error = self.error(token.at, message);
-        error.hint = self.hint(token, &self.expected);
-        error
+        let near = if token.kind == Kind::Unclosed { &token.text[..1] } else { token.text };
+        let message = format!("Syntax error at or near '{near}' at line {line}:{column}");
+        self.error(token.at, message).hint(self.hint(token, &self.expected))
     }
 
     /// Returns the error for a feature of other dialects that the next token belongs to.
     fn unsupported_feature(&self) -> Option<Error> {
-        let (advice, at) = (self.advice()?, self.peek().at);
-        Some(self.error(at, format!("line {}:{}: Syntax Error\n{advice}", at.line, at.column)))
+        Some(self.syntax_error(&self.advice()?))
     }
 
     fn advice(&self) -> Option<String> {
@@ -376,26 +372,41 @@ impl<'a> Parser<'a> {
         if let Some(advice) = self.advice() {
             return Some(advice);
         }
-        let keywords = || {
-            let word = |name: &&&str| name.len() > 1 && name.bytes().all(|b| b.is_ascii_uppercase());
-            expected.iter().filter(word).copied().filter(|name| !matches!(*name, "IDENTIFIER" | "STRING"))
+        if token.kind == Kind::Unclosed {
+            return Some(match &token.text[..1] {
+                "/" => "The comment is never closed.".to_owned(),
+                quote => format!("The quote {quote} is never closed."),
+            });
+        }
+        let is_behind_source = |distance: usize| {
+            self.cursor
+                .checked_sub(distance)
+                .is_some_and(|at| self.tokens[at].is("FROM") || self.tokens[at].is("JOIN"))
         };
-        if token.kind == Kind::Unrecognized && matches!(token.text, "'" | "\"" | "`") {
-            return Some(format!("The quote {} is never closed.", token.text));
+        if (token.text.starts_with(['-', '.']) && is_behind_source(2))
+            || (token.text.starts_with('\'') && is_behind_source(1))
+        {
+            return Some("Write the name in backticks, as in `my-topic`.".to_owned());
         }
         if token.kind == Kind::End && expected.contains(&";") {
             return Some("A statement must end with a semicolon.".to_owned());
         }
         if token.kind == Kind::Word
-            && let Some(near) = nearest(token.text, keywords())
+            && let Some(near) = nearest(token.text, keywords(expected))
         {
             return Some(format!("Did you mean {near}?"));
         }
         // `SELECT A FORM B`: the misspelled keyword was read as a name, and the error shows behind it.
         let before = self.cursor.checked_sub(1).map(|cursor| self.tokens[cursor])?;
-        let near = nearest(before.text, keywords()).filter(|_| before.kind == Kind::Word)?;
+        let near = nearest(before.text, keywords(expected)).filter(|_| before.kind == Kind::Word)?;
         Some(format!("Did you mean {near} instead of {}?", before.text))
     }
+}
+
+/// Leaves out the symbols and the kinds of tokens.
+pub(super) fn keywords(expected: &[&'static str]) -> impl Iterator<Item = &'static str> {
+    let is_word = |name: &&str| name.bytes().all(|byte| byte.is_ascii_uppercase());
+    expected.iter().copied().filter(is_word).filter(|name| !matches!(*name, "IDENTIFIER" | "STRING"))
 }
 
 /// How ksqlDB's messages name what they expect.

@@ -1,10 +1,8 @@
 //! Reads SELECT with its clauses.
 use super::{
-    Error, Expression, Join, JoinKind, Location, Query, SelectItem, Span, TimeUnit, Window, WindowShape,
+    Expression, Join, JoinKind, Location, Query, Result, SelectItem, Span, TimeUnit, Window, WindowShape,
     Within, lexer::Kind, parser::Parser,
 };
-
-type Result<T> = std::result::Result<T, Error>;
 
 impl Parser<'_> {
     /// Reads a SELECT up to its HAVING clause.
@@ -97,14 +95,19 @@ impl Parser<'_> {
     }
 
     pub(super) fn span(&mut self) -> Result<Span> {
-        let count = i64::from(self.integer()?);
+        let (at, count) = (self.peek().at, self.integer()?);
         let unit = TimeUnit::named(self.peek().text);
         for name in ["DAYS", "HOURS", "MINUTES", "SECONDS", "MILLISECONDS"] {
             self.expect(name);
         }
         let Some(unit) = unit else { return Err(self.unexpected()) };
         self.advance();
-        Ok(Span { count, unit })
+        let span = Span { count, unit };
+        // Sums of a few spans and a timestamp must not overflow.
+        if i32::try_from(span.milliseconds() / TimeUnit::Days.milliseconds()).is_err() {
+            return Err(self.wrong(at, format!("{at}: {span} is longer than {} days.", i32::MAX)));
+        }
+        Ok(span)
     }
 
     pub(super) fn window(&mut self) -> Result<Window> {

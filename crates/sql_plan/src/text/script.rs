@@ -21,12 +21,6 @@ pub struct Script<'a> {
 pub fn split(text: &str) -> Script<'_> {
     let (mut statements, mut start, mut rest) = (Vec::new(), 0, false);
     for token in tokens(text) {
-        let is_quote = token.kind == Kind::Unrecognized && matches!(token.text, "'" | "\"" | "`");
-        if is_quote || text[token.start..].starts_with("/*") {
-            // It is never closed, so everything behind it belongs to it.
-            rest = true;
-            break;
-        }
         if token.is(";") {
             let end = token.start + 1;
             if rest {
@@ -66,13 +60,17 @@ pub fn substitute(text: &str, variables: &BTreeMap<String, String>) -> Result<St
                 continue;
             }
             Kind::Variable => match find(&token.text[2..token.text.len() - 1], variables) {
-                Some(value) => alone(value, token)?.to_owned(),
+                Some(value) => alone(value, token)?,
                 None => continue,
             },
             Kind::String | Kind::QuotedName if token.text.contains("${") => inside(token.text, variables)?,
             _ => continue,
         };
         result.push_str(&text[done..token.start]);
+        // Two minus signs would begin a comment.
+        if result.ends_with('-') && replacement.starts_with('-') {
+            result.push(' ');
+        }
         result.push_str(&replacement);
         check_length(&result)?;
         done = token.start + token.text.len();
@@ -87,20 +85,20 @@ fn find<'a>(name: &str, variables: &'a BTreeMap<String, String>) -> Option<&'a s
     found.map(|(_, value)| value.as_str())
 }
 
-/// A value that stands outside of quotes.
-fn alone<'a>(value: &'a str, variable: Token<'_>) -> Result<&'a str, Error> {
+/// A value that stands outside of quotes. It loses its comments, which would hide the rest of the line.
+fn alone(value: &str, variable: Token<'_>) -> Result<String, Error> {
     let found: Vec<Token<'_>> = tokens(value).take(4).collect();
-    let is_number = |token: &Token<'_>| matches!(token.kind, Kind::Integer | Kind::Decimal | Kind::Float);
-    let fits = match found.as_slice() {
-        [only, _] => {
-            is_number(only)
-                || matches!(only.kind, Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::String)
+    match found.as_slice() {
+        [only, _]
+            if only.is_number()
+                || matches!(only.kind, Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::String) =>
+        {
+            return Ok(only.text.to_owned());
         }
-        [sign, number, _] => (sign.is("-") || sign.is("+")) && is_number(number),
-        _ => false,
-    };
-    if fits {
-        return Ok(value);
+        [sign, number, _] if (sign.is("-") || sign.is("+")) && number.is_number() => {
+            return Ok([sign.text, number.text].concat());
+        }
+        _ => {}
     }
     let message = format!(
         "Illegal argument at {}. Identifier names cannot start with '@' and may only contain alphanumeric values and '_'. \
@@ -165,7 +163,13 @@ mod tests {
 
     #[track_caller]
     fn becomes(text: &str, expected: &str) {
-        let variables = [("name", "orders"), ("limit", "-5"), ("who", "it's"), ("bad", "x; DROP STREAM x")];
+        let variables = [
+            ("name", "orders"),
+            ("limit", "-5"),
+            ("noted", "a -- b"),
+            ("who", "it's"),
+            ("bad", "x; DROP STREAM x"),
+        ];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let found = substitute(text, &variables).unwrap_or_else(|error| error.message);
         assert!(found.starts_with(expected), "{text}\ngave    {found}\nand not {expected}");
@@ -185,6 +189,12 @@ mod tests {
         for text in ["${a} ".repeat(17), format!("'{}'", "${a}".repeat(17))] {
             assert!(substitute(&text, &variables).unwrap_err().message.contains("more than 16777216 bytes"));
         }
+    }
+
+    #[test]
+    fn a_value_hides_no_clause_in_a_comment() {
+        becomes("SELECT * FROM ${noted} WHERE b;", "SELECT * FROM a WHERE b;");
+        becomes("SELECT a-${limit} FROM b;", "SELECT a- -5 FROM b;");
     }
 
     #[test]

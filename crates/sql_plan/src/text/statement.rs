@@ -1,11 +1,10 @@
 //! Reads statements: everything around queries and expressions.
 use super::{
     Column, ColumnRole, CreateAs, CreateSource, Description, Error, Expression, InsertValues, Listing,
-    Location, Print, Property, QuerySelection, SourceKind, SqlType, Statement, lexer::Kind, parser::Parser,
+    Location, Print, Property, QuerySelection, Result, SourceKind, SqlType, Statement, lexer::Kind,
+    parser::Parser,
 };
 use base::ColdSort;
-
-type Result<T> = std::result::Result<T, Error>;
 
 impl Parser<'_> {
     pub(super) fn statement(&mut self) -> Result<Statement> {
@@ -101,13 +100,7 @@ impl Parser<'_> {
             }
         }
         let read_only = self.take("SOURCE");
-        let kind = if self.take("TABLE") {
-            SourceKind::Table
-        } else if self.take("STREAM") {
-            SourceKind::Stream
-        } else {
-            return Err(self.no_such_statement());
-        };
+        let Some(kind) = self.source_kind() else { return Err(self.no_such_statement()) };
         let if_not_exists = self.if_not_exists();
         let name = self.name()?;
         let columns = if self.take("(") { self.list(")", Self::column)? } else { Vec::new() };
@@ -128,11 +121,7 @@ impl Parser<'_> {
     }
 
     pub(super) fn columns(&mut self) -> Result<Vec<Column>> {
-        let mut columns = vec![self.column()?];
-        while self.take(",") {
-            columns.push(self.column()?);
-        }
-        Ok(columns)
+        self.separated(Self::column)
     }
 
     fn column(&mut self) -> Result<Column> {
@@ -217,7 +206,7 @@ impl Parser<'_> {
 
     fn row(&mut self) -> Result<Vec<Expression>> {
         self.need("(")?;
-        if self.take(")") { Ok(Vec::new()) } else { self.list(")", Self::value) }
+        self.optional_list(")", Self::value)
     }
 
     fn insert_values(&mut self, target: String, keyword: &'static str) -> Result<InsertValues> {
@@ -329,11 +318,7 @@ impl Parser<'_> {
         }
         let Some(kind) = self.source_kind() else { return Err(self.no_such_statement()) };
         let name = self.name()?;
-        let mut added = vec![self.added_column()?];
-        while self.take(",") {
-            added.push(self.added_column()?);
-        }
-        Ok(Statement::AlterSource { kind, name, added })
+        Ok(Statement::AlterSource { kind, name, added: self.separated(Self::added_column)? })
     }
 
     fn added_column(&mut self) -> Result<(String, SqlType)> {
@@ -376,7 +361,12 @@ impl Parser<'_> {
             return Err(self.no_such_statement());
         }
         let subject = if self.take("SUBJECT") { Some(self.topic()?) } else { None };
-        let id = if self.take("ID") { Some(i64::from(self.integer()?)) } else { None };
+        let id = if self.take("ID") { Some(self.integer()?) } else { None };
+        if subject.is_none() && id.is_none() {
+            return Err(
+                self.wrong(self.peek().at, "ASSERT SCHEMA must include a subject name or an id.".to_owned())
+            );
+        }
         let timeout = if self.take("TIMEOUT") { Some(self.span()?) } else { None };
         Ok(Statement::AssertSchema { exists, subject, id, timeout })
     }

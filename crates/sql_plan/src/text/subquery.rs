@@ -1,7 +1,5 @@
 //! Reads what stands around a SELECT: WITH, UNION ALL, subqueries, and the clauses that belong to a whole query.
-use super::{Emit, Error, Location, Query, Relation, SelectItem, SortKey, lexer::Kind, parser::Parser};
-
-type Result<T> = std::result::Result<T, Error>;
+use super::{Emit, Location, Query, Relation, Result, SelectItem, SortKey, lexer::Kind, parser::Parser};
 
 /// Maximum number of sources and subqueries of a statement. A name from WITH counts with all that its query reads.
 const MAX_RELATIONS: usize = 200;

@@ -69,6 +69,7 @@ fn other_statements_are_printed_and_read_again() {
         "SET 'auto.offset.reset'='earliest';",
         "DEFINE topic='x';",
         "PAUSE ALL;",
+        "ASSERT TOPIC 't' TIMEOUT 2592000000 MILLISECONDS;",
         "ASSERT NOT EXISTS TOPIC 't' TIMEOUT 10 SECONDS;",
         "ASSERT SCHEMA SUBJECT 's' ID 3;",
         "ASSERT NULL VALUES T (ID) KEY (1);",
@@ -85,6 +86,8 @@ fn operators_bind_as_in_ksqldb() {
     expression("not a = 1 or b and c", "((NOT (A = 1)) OR (B AND C))");
     expression("a || b + 1 is not null", "(CONCAT(A, (B + 1)) IS NOT NULL)");
     expression("a not between 1 and 2 and b", "((NOT (A BETWEEN 1 AND 2)) AND B)");
+    expression("x or a = b is null", "(X OR ((A = B) IS NULL))");
+    expression("not a = b = c", "(NOT ((A = B) = C))");
     expression("- -5", "- -5");
     expression("-(5)", "-5");
     expression("a is not distinct from null", "(NOT (A IS DISTINCT FROM null))");
@@ -142,7 +145,11 @@ fn errors_have_a_place_and_advice() {
         "SELECT a FROM b WHERE a UNION SELECT a FROM c;",
         "Syntax Error\nUNION without ALL is not supported.",
     );
-    refuses("SELECT a = b = c FROM d;", "line 1:14: Syntax Error");
+    refuses("SELECT a IS NULL + 1 FROM d;", "line 1:18: Syntax Error");
+    refuses("SELECT a FROM b /* c;", "The comment is never closed.");
+    refuses("CREATE STREAM s WITH (partitions=-a);", "Syntax Error");
+    refuses("ASSERT NOT EXISTS SCHEMA;", "a subject name or an id");
+    refuses("ASSERT TOPIC t TIMEOUT 2592000000 DAYS;", "is longer than");
 }
 
 #[test]
@@ -155,6 +162,10 @@ fn hostile_text_is_refused_and_nothing_worse() {
     refuses(&format!("{} SELECT 1 FROM a;", "EXPLAIN ".repeat(100_000)), too_large);
     assert!(parse_type(&format!("{}INT{}", "ARRAY<".repeat(100_000), ">".repeat(100_000))).is_err());
     assert!(parse_type(&format!("INT{}", " ARRAY".repeat(100_000))).is_err());
+    for (open, close) in [("ARRAY<", ">"), ("MAP<", ", INT>"), ("STRUCT<a ", ", b INT>")] {
+        let closing = (" ARRAY".repeat(200) + close).repeat(50);
+        refuses(&format!("CREATE TYPE t AS {}INT{closing};", open.repeat(50)), too_large);
+    }
     assert!(parse("\u{0} é $ ${ /* \" '").is_err());
     let many = format!("SELECT {} FROM a;", vec!["CASE WHEN a THEN 1 END"; 10_000].join(", "));
     assert!(matches!(parse(&many).unwrap()[0].statement, Statement::Query(_)), "width is not depth");

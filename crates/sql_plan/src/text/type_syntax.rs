@@ -1,22 +1,30 @@
 //! Reads types.
-use super::{Error, Field, SqlType, lexer::Kind, parser::Parser};
-
-type Result<T> = std::result::Result<T, Error>;
+use super::{
+    Field, Result, SqlType,
+    lexer::Kind,
+    parser::{MAX_STORED_DEPTH, Parser},
+};
+use std::collections::HashSet;
 
 impl Parser<'_> {
     pub(super) fn sql_type(&mut self) -> Result<SqlType> {
         let mut kind = self.nested(Self::plain_type)?;
+        self.height += 1;
         while self.peek().is("ARRAY") {
             self.advance();
-            self.grow(self.height)?;
+            self.height += 1;
+            // Plans store it as `ARRAY<...>`.
+            if self.height > MAX_STORED_DEPTH {
+                return Err(self.too_large());
+            }
             kind = SqlType::array(kind);
         }
-        self.height = 1;
         Ok(kind)
     }
 
+    /// Leaves the height of the types in it.
     fn plain_type(&mut self) -> Result<SqlType> {
-        self.height = 1;
+        self.height = 0;
         let (token, behind) = (self.peek(), self.peek_at(1));
         if token.is("ARRAY") && behind.is("<") {
             self.advance();
@@ -28,9 +36,10 @@ impl Parser<'_> {
         if token.is("MAP") && behind.is("<") {
             self.advance();
             self.advance();
-            let key = self.sql_type()?;
+            let (key, height) = (self.sql_type()?, self.height);
             self.need(",")?;
             let value = self.sql_type()?;
+            self.height = self.height.max(height);
             self.need(">")?;
             return Ok(SqlType::map(key, value));
         }
@@ -76,16 +85,12 @@ impl Parser<'_> {
             return Ok(SqlType::Struct([].into()));
         }
         self.advance();
-        if self.take(">") {
-            return Ok(SqlType::Struct([].into()));
-        }
-        let fields = self.list(">", |parser| Ok(Field { name: parser.name()?, kind: parser.sql_type()? }))?;
-        for (position, field) in fields.iter().enumerate() {
-            if fields[..position].iter().any(|other| other.name == field.name) {
-                let message =
-                    format!("Duplicate field names found in STRUCT: '{} {}'", field.name, field.kind);
-                return Err(self.wrong(at, message));
-            }
+        let fields =
+            self.optional_list(">", |parser| Ok(Field { name: parser.name()?, kind: parser.sql_type()? }))?;
+        let mut names = HashSet::new();
+        if let Some(field) = fields.iter().find(|field| !names.insert(field.name.as_str())) {
+            let message = format!("Duplicate field names found in STRUCT: '{} {}'", field.name, field.kind);
+            return Err(self.wrong(at, message));
         }
         Ok(SqlType::Struct(fields.into()))
     }
@@ -93,9 +98,9 @@ impl Parser<'_> {
     fn decimal_type(&mut self) -> Result<SqlType> {
         let at = self.peek().at;
         self.need("(")?;
-        let precision = self.integer()?;
+        let precision: i32 = self.integer()?;
         self.need(",")?;
-        let scale = self.integer()?;
+        let scale: i32 = self.integer()?;
         self.need(")")?;
         let wrong = |message: String| Err(self.wrong(at, message));
         match (u32::try_from(precision), u32::try_from(scale)) {
