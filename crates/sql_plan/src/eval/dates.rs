@@ -8,6 +8,7 @@ pub(super) use java::time::date;
 pub(crate) use java::time::{days, zone};
 
 const DAY_MS: i64 = 86_400_000;
+const MAX_OFFSET_SECONDS: i64 = 18 * 3600;
 
 static DATE: LazyLock<DateTimeFormatter> = LazyLock::new(|| formatter("yyyy[-MM[-dd]]"));
 static TIME: LazyLock<DateTimeFormatter> = LazyLock::new(|| {
@@ -88,12 +89,20 @@ pub fn parse_timestamp(text: &str) -> Result<i64, RowError> {
     let days = parse_date(date).map_err(|_| invalid())?;
     let zone_start = rest.find(['Z', '+', '-']).unwrap_or(rest.len());
     let (time, zone_text) = rest.split_at(zone_start);
-    let time = if time.is_empty() { 0 } else { parse_time(time).map_err(|_| invalid())? };
-    let local = i64::from(days) * DAY_MS + i64::from(time);
+    let time = match time {
+        "" => 0,
+        "24" | "24:00" | "24:00:00" | "24:00:00.000" => DAY_MS,
+        _ => parse_time(time).map_err(|_| invalid())?.into(),
+    };
+    let local = i64::from(days) * DAY_MS + time;
     let offset = match zone_text {
         "" | "Z" => 0,
         offset => match parse_offset(offset) {
-            Some((seconds, "")) => i64::from(seconds) * 1000,
+            Some((seconds, ""))
+                if (-MAX_OFFSET_SECONDS..=MAX_OFFSET_SECONDS).contains(&i64::from(seconds)) =>
+            {
+                i64::from(seconds) * 1000
+            }
             _ => return Err(invalid()),
         },
     };
@@ -102,4 +111,16 @@ pub fn parse_timestamp(text: &str) -> Result<i64, RowError> {
 
 fn hint(what: &str, text: &str, pattern: &str) -> RowError {
     RowError::from(format!("Failed to parse {what} '{text}'. Required format is: \"{pattern}\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hours_and_offsets_have_the_range_of_java() {
+        assert_eq!(parse_timestamp("1970-01-01T24:00+18").ok(), Some(DAY_MS / 4));
+        assert!(parse_timestamp("1970-01-01T24:01").is_err());
+        assert!(parse_timestamp("1970-01-01T00:00+19").is_err());
+    }
 }
