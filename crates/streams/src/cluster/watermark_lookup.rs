@@ -57,10 +57,10 @@ impl WatermarkLookup {
     }
 
     async fn check_need(&self) {
-        let is_needed = &self.shared.watermarks[&self.subtopology].is_needed;
-        if !is_needed.load(Ordering::Relaxed) && self.tracker.is_needed().await {
-            is_needed.store(true, Ordering::Relaxed);
-        }
+        let slot = &self.shared.watermarks[&self.subtopology];
+        let can_reorder = slot.can_reorder.load(Ordering::Relaxed) || self.tracker.can_reorder().await;
+        slot.can_reorder.store(can_reorder, Ordering::Relaxed);
+        slot.is_needed.fetch_or(can_reorder || self.tracker.awaits_slowest_input(), Ordering::Release);
     }
 
     /// After an error, windows stay open. The monitor decides when the cluster has been away for too long.

@@ -73,11 +73,17 @@ impl WatermarkTracker {
         Self { awaits_pending: false, timeouts: Timeouts { idle: Duration::ZERO, ..self.timeouts }, ..self }
     }
 
-    /// Returns whether the writers can bring records out of order. In doubt they can.
+    /// Returns whether the reader must wait for watermarks.
     pub async fn is_needed(&self) -> bool {
-        if self.mode == WatermarkMode::Always && self.inputs.len() > 1 {
-            return true;
-        }
+        self.awaits_slowest_input() || self.can_reorder().await
+    }
+
+    pub(crate) fn awaits_slowest_input(&self) -> bool {
+        self.mode == WatermarkMode::Always && self.inputs.len() > 1
+    }
+
+    /// Returns whether the writers can bring records out of order. In doubt they can.
+    pub(crate) async fn can_reorder(&self) -> bool {
         let mut changes = self.writers.changes();
         let is_announced =
             || self.writers.upstream_of(&self.inputs).flows.iter().any(|flow| flow.input.is_none());

@@ -8,8 +8,10 @@ use tokio::sync::Notify;
 pub(crate) struct WatermarkSlot {
     /// The inputs that reach windows, as they were at the start.
     pub(crate) inputs: Topics,
-    /// Whether their writers can bring records out of order. It is never taken back.
+    /// Whether the tasks wait for watermarks. It is never taken back.
     pub(crate) is_needed: AtomicBool,
+    /// Whether the writers can bring records out of order. It is never taken back either.
+    pub(crate) can_reorder: AtomicBool,
     /// Whether a task goes by other times than the timestamps of its writers.
     pub(crate) is_retimed: AtomicBool,
     /// Asks for the next sample.

@@ -5,7 +5,7 @@ use client::TopicPartition;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 /// Marks a record in a repartition topic that was out of order in its source partition. It has that partition's time.
@@ -35,13 +35,23 @@ pub struct Watermark {
     pub(crate) active_time: i64,
     /// Idle partitions count as having passed whatever a reader had seen at this moment.
     pub(crate) idle_since: Option<Instant>,
+    /// How long a join keeps its records for a side that has none.
+    pub(crate) stall_timeout: Duration,
 }
 
 impl Watermark {
     /// The watermark behind the last record of a finite input.
     pub fn end_of_input() -> Self {
         let (ends, source_ends, active_sources) = Default::default();
-        Self { ends, source_ends, active_sources, time: i64::MAX, active_time: i64::MAX, idle_since: None }
+        Self {
+            ends,
+            source_ends,
+            active_sources,
+            time: i64::MAX,
+            active_time: i64::MAX,
+            idle_since: None,
+            stall_timeout: Duration::ZERO,
+        }
     }
 
     /// The offset before which a partition must be processed.

@@ -2,6 +2,9 @@
 //!
 //! Each side keeps its records for as long as a partner may come. A record that must be joined even without a partner also
 //! waits in a store that both sides share, ordered by time, until none can come any more.
+//!
+//! With watermarks, both wait for the slower side. If each side has the order of its source partition, a record is late by the
+//! time of its own side, and has no partner to wait for once the other side has passed it.
 
 mod unmatched;
 
@@ -13,10 +16,10 @@ use crate::{
         windows::JoinWindows,
     },
     processing::{
-        engine::{ClockId, ClockKind, Context, NodeFactory, Operator, factory},
+        engine::{ClockId, ClockKind, Context, Engine, NodeFactory, Operator, factory},
         typed_stores::Windows,
     },
-    state::store::{Format, ValueAndTimestamp, encode},
+    state::store::{Format, StoreId, ValueAndTimestamp, encode},
 };
 use std::sync::Arc;
 use unmatched::{Search, UnmatchedRecords, waiting_key};
@@ -48,6 +51,9 @@ impl<K: Datum, V: Datum> Operator for StoreOperator<K, V> {
             record.value.as_ref().map(|value| store.format.stamped(ValueAndTimestamp { value, timestamp }));
         let value = value.transpose()?;
         context.forward(record)?;
+        if context.engine.clocks.has_expired(store.id, timestamp, &context.engine.stores) {
+            return Ok(());
+        }
         self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
         store.add(context.engine, &key, timestamp, self.sequence, value)?;
         context.engine.stores.set_operator_state(store.id, i64::from(self.sequence));
@@ -95,6 +101,9 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> SidePlan<K, A, B, R> {
 
 struct Side<K, A, B, R> {
     plan: Arc<SidePlan<K, A, B, R>>,
+    this: StoreId,
+    /// The largest timestamp of this side so far. Its store can be a batch ahead.
+    latest: i64,
     other: Windows<K, B>,
     unmatched: Option<UnmatchedRecords>,
     clock: ClockId,
@@ -108,7 +117,10 @@ pub(crate) fn side<K: Datum, A: Datum, B: Datum, R: Datum>(plan: SidePlan<K, A, 
         let sides = (plan.is_left, plan.outer && plan.other_is_outer);
         let open = |name| UnmatchedRecords::open(init, name, clock, plan.windows, sides);
         let unmatched = plan.unmatched.clone().map(open).transpose()?;
-        Ok(Side { plan: Arc::clone(&plan), other: Windows::open(init, &plan.other, 0)?, unmatched, clock })
+        let (this, other) = (init.store(&plan.this.name)?, Windows::open(init, &plan.other, 0)?);
+        init.clocks.register_join_store(clock, this, other.id);
+        let latest = init.stores.latest_time(this);
+        Ok(Side { plan: Arc::clone(&plan), this, latest, other, unmatched, clock })
     })
 }
 
@@ -124,6 +136,20 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
         let JoinWindows { before, after, .. } = self.plan.windows;
         let (before, after) = if self.plan.is_left { (before, after) } else { (after, before) };
         ((time - before).max(0), (time + after).max(0))
+    }
+
+    /// Returns the time by which a record is late, because a partner may have expired or have been sent without it.
+    fn late_time(&self, engine: &mut Engine, alone: bool) -> i64 {
+        let (clock, stores) = (engine.clocks.get(self.clock), &engine.stores);
+        if !alone {
+            let sends_partners = self.unmatched.is_some() && self.plan.other_is_outer;
+            return if sends_partners && clock.watermark.is_some() { clock.stream_time } else { -1 };
+        }
+        let mut time = clock.stream_time;
+        if self.unmatched.is_none() || !self.plan.outer {
+            time = time.min(stores.watermark(self.this).max(stores.watermark(self.other.id)));
+        }
+        if clock.has_ordered_sides { time.max(self.latest) } else { time }
     }
 
     /// Sends the records that cannot find a partner any more.
@@ -179,6 +205,7 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
                 return Ok(());
             }
         };
+        self.latest = self.latest.max(time);
         if time == stream_time {
             self.send_unjoined(context, UnmatchedRecords::expired, &record.headers)?;
         }
@@ -197,15 +224,17 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
             let (key, headers) = (record.key.clone(), record.headers.clone());
             context.forward(Record { key, value: Some(joined), timestamp: time.max(at), headers })?;
         }
-        if alone && to + self.plan.windows.grace < stream_time {
-            // It may have had partners that have expired.
-            context.engine.drop_late(stream_time)?;
+        let late_time = self.late_time(context.engine, alone);
+        if to + self.plan.windows.grace < late_time {
+            context.engine.drop_late(late_time)?;
         }
         if !alone || !self.plan.outer {
             return Ok(());
         }
         let grace = if self.plan.windows.is_eager_in_grace { 0 } else { self.plan.windows.grace };
-        let Some(waiting) = self.unmatched.as_ref().filter(|_| to + grace >= stream_time) else {
+        let clock = context.engine.clocks.get(self.clock);
+        let passed = if clock.has_ordered_sides { clock.latest } else { stream_time };
+        let Some(waiting) = self.unmatched.as_ref().filter(|_| to + grace >= passed) else {
             let joined = self.join(Some(key), Some(value), None)?;
             return context.forward(record.with_value(Some(joined)));
         };

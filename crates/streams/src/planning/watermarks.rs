@@ -28,6 +28,7 @@
 //! - A writer is *stalled* when it has a backlog or pending results, and commits no progress. It is left out after the stall
 //!   timeout. With a backlog, that runs only if there is another writer, or for a minute after the reader has got records. So
 //!   with the default timeout, a pause of the only writer closes nothing.
+//! - Keeping records delays no result. So a join keeps them for an idle side until the stall timeout.
 //!
 //! # Without comparable times
 //!
@@ -243,7 +244,8 @@ impl WatermarkPlanner {
         let idle_since = before_idle.map(|index| self.sampled_at[index]);
         self.sampled_at.drain(..before_idle.unwrap_or(0));
         let waits_at_sources = sample.retimed_flows > 0 || self.upstream.has_orphan();
-        let watermark = Watermark { idle_since, ..Watermark::end_of_input() };
+        let watermark =
+            Watermark { idle_since, stall_timeout: self.timeouts.stall, ..Watermark::end_of_input() };
         let mut probe =
             Probe { watermark, slowest: None, flow: 0, awaited: None, awaited_time: None, waits_at_sources };
         let is_source = |((flow, _), _): &(InputId, _)| {

@@ -260,6 +260,11 @@ impl Stores {
         }
     }
 
+    /// The time by which entries expire; `i64::MAX` if they go by the latest one.
+    pub(crate) fn watermark(&self, id: StoreId) -> i64 {
+        self.stores[id.0].watermark
+    }
+
     /// Keeps what is within the retention of this time, however far the latest entry is ahead.
     pub(crate) fn set_watermark(&mut self, id: StoreId, time: i64) {
         self.stores[id.0].watermark = time;

@@ -2,7 +2,7 @@
 
 use crate::{
     processing::punctuation::{Clock, Punctuations, Timer},
-    state::store::StoreId,
+    state::store::{StoreId, Stores},
 };
 use std::{sync::Arc, time::Duration};
 
@@ -13,6 +13,7 @@ pub(crate) struct Clocks {
     pub(crate) emit_interval: i64,
     pub(crate) punctuations: Punctuations,
     pub(crate) operators: Vec<OperatorClock>,
+    pub(crate) join_stores: Vec<JoinStore>,
     /// Whether an operator has given a record another timestamp, so that the time of the inputs says nothing about results.
     pub(crate) has_retimed: bool,
     /// Records of the current input are from the future after this time.
@@ -50,6 +51,8 @@ pub(crate) struct OperatorClock {
     pub(crate) pending: i64,
     /// In an outer join, the time of the first record that waits for a partner.
     pub(crate) first_unmatched: i64,
+    /// Whether a join waits for watermarks although each side comes in the order of one source partition.
+    pub(crate) has_ordered_sides: bool,
     pub(crate) throttle: EmitThrottle,
 }
 
@@ -74,9 +77,23 @@ impl Clocks {
             pending: i64::MAX,
             stream_time: -1,
             first_unmatched: i64::MAX,
+            has_ordered_sides: false,
             throttle,
         });
         ClockId(self.operators.len() - 1)
+    }
+
+    pub(crate) fn register_join_store(&mut self, clock: ClockId, this: StoreId, other: StoreId) {
+        self.join_stores.push(JoinStore { clock, this, other, other_time: -1, stall: None });
+    }
+
+    /// Whether a record is so far behind its own side of a join that it is not kept, wherever the watermark is.
+    #[inline]
+    pub(crate) fn has_expired(&self, store: StoreId, time: i64, stores: &Stores) -> bool {
+        let is_ordered =
+            |join: &JoinStore| join.this == store && self.operators[join.clock.0].has_ordered_sides;
+        stores.kind(store).retention().is_some_and(|retention| stores.latest_time(store) - time > retention)
+            && self.join_stores.iter().any(is_ordered)
     }
 
     #[inline]
@@ -97,6 +114,35 @@ impl Clocks {
 
     pub(crate) fn schedule(&mut self, node: usize, clock: Clock, interval: Duration) -> Timer {
         self.punctuations.schedule(node, clock, interval, self.wall_time)
+    }
+}
+
+/// The store of one side of a join. Its records expire by the time of the other side, unless that is stalled.
+pub(crate) struct JoinStore {
+    clock: ClockId,
+    pub(crate) this: StoreId,
+    pub(crate) other: StoreId,
+    other_time: i64,
+    /// Since when the other side is behind and has not advanced, and the watermark at that moment.
+    stall: Option<(i64, i64)>,
+}
+
+impl JoinStore {
+    /// Returns how much of a watermark counts for the expiry of records.
+    pub(crate) fn expiry(&mut self, watermark: i64, other_time: i64, wall_time: i64, timeout_ms: i64) -> i64 {
+        let has_advanced = std::mem::replace(&mut self.other_time, other_time) != other_time;
+        if has_advanced || watermark <= other_time {
+            self.stall = None;
+        }
+        if watermark <= other_time {
+            return watermark;
+        }
+        let (since, passed) = *self.stall.get_or_insert((wall_time, watermark));
+        if wall_time - since < timeout_ms {
+            return other_time;
+        }
+        self.stall = Some((wall_time, watermark));
+        passed.min(watermark)
     }
 }
 

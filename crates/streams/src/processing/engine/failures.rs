@@ -117,10 +117,14 @@ impl Engine {
     pub(crate) fn drop_late(&mut self, watermark: i64) -> Result<(), Failure> {
         let clock = self.clocks.operators.iter().find(|clock| clock.nodes.contains(&self.node));
         // The sides of a join share a clock.
-        let advice = if clock.is_some_and(|clock| clock.nodes.len() > 1 && clock.watermark.is_none()) {
-            "raise the grace period, or set `mainstem.watermark.mode=always` if one input is written ahead of the other"
-        } else {
-            "a longer grace period would accept it"
+        let advice = match clock.filter(|clock| clock.nodes.len() > 1).map(|clock| clock.watermark) {
+            Some(None) => {
+                "raise the grace period, or set `mainstem.watermark.mode=always` if one input is written ahead of the other"
+            }
+            Some(Some(_)) => {
+                "raise the grace period, or `mainstem.watermark.idle.timeout.ms` if one input is written ahead of the other"
+            }
+            None => "a longer grace period would accept it",
         };
         let error: BoxError = Box::new(LateRecord { timestamp: self.current.timestamp, watermark, advice });
         self.failed(self.node, Failure::process(error))

@@ -63,10 +63,16 @@ impl Task {
             .clocks()
             .filter(|clock| !clock.nodes.is_empty() && Some(clock.stream_time) < clock.watermark);
         let limit = held.map(|clock| clock.stream_time).min().unwrap_or(i64::MAX);
-        for clock in &mut self.engine.clocks.operators {
+        let (clocks, stores) = (&mut self.engine.clocks, &mut self.engine.stores);
+        for clock in &mut clocks.operators {
             if let (ClockKind::Retention(store), Some(watermark)) = (clock.kind, clock.watermark) {
-                clock.stream_time = clock.stream_time.max(watermark.min(limit));
-                self.engine.stores.set_watermark(store, clock.stream_time);
+                let mut time = watermark.min(limit);
+                if let Some(join) = clocks.join_stores.iter_mut().find(|join| join.this == store) {
+                    let other_time = stores.latest_time(join.other);
+                    time = join.expiry(time, other_time, clocks.wall_time, self.watermarks.stall_timeout_ms);
+                }
+                clock.stream_time = clock.stream_time.max(time);
+                stores.set_watermark(store, clock.stream_time);
             }
         }
     }

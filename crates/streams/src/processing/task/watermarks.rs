@@ -4,7 +4,10 @@
 
 use super::{OffsetMetadata, Task, TimeEntry, closing::Closing};
 use crate::{
-    model::watermark::{Watermark, push_thinned},
+    model::{
+        watermark::{Watermark, push_thinned},
+        windows::millis,
+    },
     processing::engine::{ClockKind, OperatorClock},
 };
 use client::TopicPartition;
@@ -21,6 +24,8 @@ pub(super) struct Watermarks {
     is_on: bool,
     /// Whether an earlier task has waited for watermarks. The records that it has left may be out of order.
     was_on: bool,
+    has_ordered_inputs: bool,
+    pub(super) stall_timeout_ms: i64,
     /// The largest timestamp of each clock at some moments.
     history: Vec<(Instant, Vec<i64>)>,
     /// The watermarks whose offsets are not reached yet, each with what the clocks had seen before its idle timeout.
@@ -40,11 +45,29 @@ impl Task {
         if std::mem::replace(&mut self.watermarks.is_on, true) {
             return;
         }
+        // A further record can have the very time of the watermark.
+        for join in &self.engine.clocks.join_stores {
+            self.engine.stores.read_oldest(join.this);
+        }
         for clock in &mut self.engine.clocks.operators {
             clock.watermark = (clock.kind != ClockKind::RateLimit).then_some(clock.stream_time);
             if let ClockKind::Retention(store) = clock.kind {
                 self.engine.stores.set_watermark(store, clock.stream_time);
             }
+        }
+    }
+
+    /// Says whether no writer can reorder an input. That holds for the sides of a join if no streams are merged before it.
+    pub(crate) fn set_ordered_inputs(&mut self, are_ordered: bool) {
+        if std::mem::replace(&mut self.watermarks.has_ordered_inputs, are_ordered) == are_ordered {
+            return;
+        }
+        let nodes = &self.engine.nodes;
+        let is_merge =
+            |node: usize| nodes.iter().filter(|parent| parent.children.contains(&node)).count() > 1;
+        for clock in &mut self.engine.clocks.operators {
+            let follows_merge = clock.nodes.last().is_some_and(|last| (0..=*last).any(is_merge));
+            clock.has_ordered_sides = are_ordered && self.inputs.partitions.len() == 2 && !follows_merge;
         }
     }
 
@@ -70,6 +93,7 @@ impl Task {
 
     /// Adds a watermark, which [`pass_watermarks`](Self::pass_watermarks) takes when its offsets are reached.
     pub fn offer_watermark(&mut self, watermark: &Arc<Watermark>) {
+        self.watermarks.stall_timeout_ms = millis(watermark.stall_timeout);
         let Watermarks { history, ahead, .. } = &mut self.watermarks;
         let before_idle = history.iter().rposition(|(at, _)| Some(*at) <= watermark.idle_since);
         let time = |clock: usize| before_idle.map_or(-1, |entry| history[entry].1[clock]);

@@ -14,13 +14,11 @@ impl StreamThread {
     /// Lets tasks wait for watermarks if they need them. A writer can be added at any time.
     pub(super) fn hold_windows(&mut self) {
         for (id, running) in &mut self.tasks.active {
-            if self
-                .shared
-                .watermarks
-                .get(&id.subtopology)
-                .is_some_and(|slot| slot.is_needed.load(Ordering::Relaxed))
+            if let Some(slot) = self.shared.watermarks.get(&id.subtopology)
+                && slot.is_needed.load(Ordering::Acquire)
             {
                 running.task.wait_for_watermarks();
+                running.task.set_ordered_inputs(!slot.can_reorder.load(Ordering::Relaxed));
             }
         }
     }
