@@ -58,9 +58,9 @@ class Server:
         self.process.kill()
         self.process.wait()
 
-    def execute(self, statement: str, settings: dict[str, str] | None = None, path: str = "/ksql") -> list[Any]:
-        body = json.dumps({"ksql": statement, "streamsProperties": settings or {}}).encode()
-        request = urllib.request.Request(self.url + path, body, {"Content-Type": "application/json"})
+    def execute(self, statement: str) -> list[Any]:
+        body = json.dumps({"ksql": statement}).encode()
+        request = urllib.request.Request(self.url + "/ksql", body, {"Content-Type": "application/json"})
         try:
             with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
                 return json.load(response)
@@ -78,7 +78,6 @@ class Chain:
     def __init__(self, dice: random.Random, prefix: str) -> None:
         self.dice, self.prefix = dice, prefix
         self.statements: list[str] = []
-        self.settings: dict[str, str] = {}
         self.sqlite = sqlite3.connect(":memory:")
         self.last, self.key = "a", "k"
         for name, kind, key in [("a", "STREAM", "KEY"), ("b", "STREAM", "KEY"), ("t", "TABLE", "PRIMARY KEY")]:
@@ -133,9 +132,6 @@ class Chain:
         self.look_up("u")
 
     def join(self) -> None:
-        if self.last == "a":
-            # The two topics are loaded by two producers, of which one can be far ahead.
-            self.settings["mainstem.watermark.mode"] = "always"
         self.key, kind = self.dice.choice("kg"), self.dice.choice(["INNER", "LEFT", "LEFT"])
         columns = "l.k AS k, l.g AS g, l.x + COALESCE(r.x, CAST(3000 AS BIGINT)) AS x"
         sources, on = f"FROM {self.last} l {kind} JOIN b r", f"ON l.{self.key} = r.{self.dice.choice('kg')}"
@@ -260,7 +256,7 @@ class Round:
         self.servers[0].execute("".join(chain.statements[:3]))
         self.produce({"t": [(key, key, 3 * number, START - 1) for number, key in enumerate(KEYS)]})
         self.load()
-        self.servers[0].execute("".join(chain.statements[3:]), chain.settings)
+        self.servers[0].execute("".join(chain.statements[3:]))
         for fault in [*dice.sample(["load", "pause"], 2), *dice.choices(["kill", "kill", "pause"], k=self.options.faults)]:
             wait(self.starting)
             self.disturb(fault)

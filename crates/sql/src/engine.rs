@@ -42,7 +42,7 @@ pub(crate) use settings::{
 };
 pub use settings::{SETTINGS, Setting, check_setting};
 pub use settings::{client_config, review_settings};
-pub(crate) use stored_settings::START_OFFSETS;
+pub(crate) use stored_settings::{AWAITS_ALL_SOURCES, START_OFFSETS};
 pub(crate) use topics::with_clause_notices;
 
 // Earlier names.
@@ -204,6 +204,8 @@ pub struct Engine {
     registry: Option<Arc<dyn Registry>>,
     /// Whether somebody has ended this service for good.
     is_terminated: bool,
+    /// Whether statements are planned at each start, and not stored.
+    pub(crate) is_headless: bool,
     /// The seed of `UUID()` and `RANDOM()` in the next INSERT VALUES. Clones share it.
     next_seed: Arc<AtomicU64>,
 }

@@ -161,26 +161,30 @@ pub(crate) fn message_notices(
     [("KEY", &formats.key_format), ("VALUE", &formats.value_format)].into_iter().filter_map(notice).collect()
 }
 
-/// Stores with a new stream or table which schemas its topic has now. A headless server also starts during an outage.
-pub(crate) fn note_reader_schemas(plan: &mut Plan, registry: &dyn Registry) {
+/// Stores with a new stream or table which schemas its topic has now.
+pub(crate) fn note_reader_schemas(plan: &mut Plan, registry: &dyn Registry) -> Result<()> {
     let (Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)), None) =
         (&mut plan.ddl_command, &plan.query_plan)
     else {
-        return;
+        return Ok(());
     };
     let Formats { key_format, value_format, .. } = &mut create.formats;
     for (part, info) in [("key", key_format), ("value", value_format)] {
         if !matches!(info.format, Format::Avro | Format::Protobuf) {
             continue;
         }
-        match registry.latest(&format!("{}-{part}", create.topic_name)) {
+        let subject = format!("{}-{part}", create.topic_name);
+        match registry.latest(&subject) {
             Ok(latest) => drop(info.properties.insert(READER_SCHEMA_ID.to_owned(), latest.id.to_string())),
             Err(schema::Error::NotFound(_)) => {}
             Err(error) => {
-                tracing::warn!("the fields of {} are found only by their names: {error}", create.topic_name);
+                return Err(Error::new(format!(
+                    "Could not get latest schema for subject {subject}: {error}"
+                )));
             }
         }
     }
+    Ok(())
 }
 
 /// Checks that the columns of a query are the first ones of the schemas that it names by their ids.
@@ -225,7 +229,7 @@ fn cased(name: &str, upper: bool) -> String {
 }
 
 /// The type of a column that holds values of a schema.
-fn sql_type(schema: &DataSchema, upper: bool) -> Option<SqlType> {
+pub(crate) fn sql_type(schema: &DataSchema, upper: bool) -> Option<SqlType> {
     Some(match (schema.logical(), schema.kind()) {
         (Some(Logical::Date), _) => SqlType::Date,
         (Some(Logical::Time), _) => SqlType::Time,

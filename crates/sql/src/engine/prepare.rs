@@ -135,6 +135,7 @@ impl Engine {
             stored_settings::REVIEWED,
             stored_settings::HAS_COLLECT_LIMITS,
             stored_settings::CLOSES_SESSIONS,
+            stored_settings::AWAITS_ALL_SOURCES,
         ];
         original_properties.extend(marks.map(|mark| (mark.to_owned(), "true".into())));
         Command {
@@ -196,7 +197,13 @@ impl Engine {
         match &self.registry {
             Some(registry) => {
                 check_schema_ids(&plan, registry)?;
-                note_reader_schemas(&mut plan, &**registry);
+                match note_reader_schemas(&mut plan, &**registry) {
+                    // A headless server also starts during an outage.
+                    Err(error) if self.is_headless => {
+                        tracing::warn!("fields are found only by their names: {error}");
+                    }
+                    noted => noted?,
+                }
             }
             None => check_formats(&plan)?,
         }

@@ -23,6 +23,9 @@ pub(super) const HAS_COLLECT_LIMITS: &str = "mainstem.collect.limits";
 /// An entry among them in a command of a version that obeys [`REOPENS_SESSIONS`]. Earlier ones always reopened them.
 pub(super) const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
 
+/// An entry among them, and among the query's settings, if its windows wait for the slowest source topic by default.
+pub(crate) const AWAITS_ALL_SOURCES: &str = "mainstem.awaits.all.sources";
+
 /// An entry among them with the offsets at which the query starts.
 pub(crate) const START_OFFSETS: &str = "mainstem.start.offsets";
 
@@ -78,8 +81,10 @@ pub(super) fn query_overrides(
     } else if let Some(reopens) = replaced.and_then(|settings| settings.get(REOPENS_SESSIONS)) {
         overrides.entry(REOPENS_SESSIONS.to_owned()).or_insert_with(|| reopens.clone());
     }
-    if let Some(Value::String(offsets)) = command.original_properties.get(START_OFFSETS) {
-        overrides.insert(START_OFFSETS.to_owned(), offsets.clone());
+    for name in [AWAITS_ALL_SOURCES, START_OFFSETS] {
+        if let Some(Value::String(value)) = command.original_properties.get(name) {
+            overrides.insert(name.to_owned(), value.clone());
+        }
     }
     super::ownership::add_to(&mut overrides, command, replaced);
     let reset = if is_latest == Some(true) { "latest" } else { "earliest" };

@@ -523,3 +523,12 @@ fn a_delimited_table_of_an_old_ksqldb_keeps_its_stored_columns() {
     server
         .fails("CREATE OR REPLACE TABLE copy AS SELECT * FROM users WHERE ROWOFFSET > 0;", "further columns");
 }
+
+#[test]
+fn only_new_queries_wait_for_all_sources() {
+    let statements = format!("{ORDERS} CREATE STREAM c AS SELECT * FROM orders;");
+    for (mark, waits) in [(AWAITS_ALL_SOURCES, true), ("other", false)] {
+        let server = replayed_with(&statements, AWAITS_ALL_SOURCES, mark);
+        assert_eq!(server.engine.settings_of("CSAS_C_1").contains_key(AWAITS_ALL_SOURCES), waits);
+    }
+}

@@ -130,6 +130,11 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// Reads topics until the reader is dropped.
     fn read(&self, topics: Vec<String>, from: StartAt) -> Reader;
 
+    /// Reads a topic that was just created, from its beginning. Some brokers may not know it yet.
+    fn read_new_topic(&self, topic: String) -> Reader {
+        self.read(vec![topic], StartAt::Beginning)
+    }
+
     /// Begins to read a topic in steps.
     fn replay<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>>;
 }

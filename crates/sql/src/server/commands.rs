@@ -1,7 +1,6 @@
 //! Starts a server, follows the command topic, and starts and stops the queries that its commands name.
 use super::{
-    ClusterError, Failure, FailureKind, Parts, QueryChange, Read, Reader, Server, StartAt, TopicRecord,
-    applications,
+    ClusterError, Failure, FailureKind, Parts, QueryChange, Read, Reader, Server, TopicRecord, applications,
     headless_windows::ignore_window_signs,
     kafka::await_brokers,
     log,
@@ -23,8 +22,6 @@ use tokio::time::{Instant, timeout};
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a start waits for enough brokers. A cluster that starts at the same time answers before all of them have registered.
 const BROKERS_TIMEOUT: Duration = Duration::from_secs(60);
-/// Delay between the attempts to read a new command topic.
-const READ_BACKOFF: Duration = Duration::from_millis(500);
 
 impl Server {
     /// Starts a server. It serves requests as soon as it has read all commands.
@@ -74,7 +71,7 @@ impl Server {
         await_brokers(&*parts.cluster, &new, Instant::now() + BROKERS_TIMEOUT).await;
         parts.cluster.create_topic(&new).await?;
         let server = Self::new(parts, Some(topic.clone())).await;
-        let reader = server.0.parts.cluster.read(vec![topic], StartAt::Beginning);
+        let reader = server.0.parts.cluster.read_new_topic(topic);
         tokio::spawn(server.clone().supervise_commands(reader));
         tokio::spawn(server.clone().follow_queries());
         if server.0.services.log.is_created_at_start() {
@@ -85,6 +82,7 @@ impl Server {
 
     async fn start_headless(parts: Parts, statements: &str) -> Result<Self, Failure> {
         let server = Self::new(parts, None).await;
+        server.change(|engine| engine.is_headless = true);
         let (cluster, deadline) = (&*server.0.parts.cluster, Instant::now() + BROKERS_TIMEOUT);
         Box::pin(server.set_up_processing_log()).await;
         let mut session = Session::default();
@@ -158,7 +156,6 @@ impl Server {
     /// Applies commands until the service is terminated, or the reader ends.
     async fn follow_commands(self, mut reader: Reader) -> Result<(), ClusterError> {
         let mut last_error = ClusterError("the reader has ended".to_owned());
-        let deadline = Instant::now() + BROKERS_TIMEOUT;
         while let Some(read) = reader.recv().await {
             match read {
                 Ok(Read::Record(TopicRecord { record, .. })) => {
@@ -188,18 +185,7 @@ impl Server {
                     self.0.applied_offset.send_replace(Some(end));
                 }
                 Err(problem) => {
-                    // Brokers of Apache Kafka learn of a topic some time after it was created.
-                    let has_begun = self.is_ready() || self.engine().next_offset() > 0;
-                    if !has_begun
-                        && Instant::now() < deadline
-                        && let Some(topic) = &self.0.commands
-                    {
-                        tracing::warn!("cannot read the command topic yet: {problem}");
-                        tokio::time::sleep(READ_BACKOFF).await;
-                        reader = self.0.parts.cluster.read(vec![topic.clone()], StartAt::Beginning);
-                    } else {
-                        tracing::error!("cannot read the command topic: {problem}");
-                    }
+                    tracing::error!("cannot read the command topic: {problem}");
                     last_error = problem;
                 }
             }

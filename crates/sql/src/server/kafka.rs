@@ -21,6 +21,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+/// Brokers of Apache Kafka learn of a topic some time after it was created.
+const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(60);
+const NEW_TOPIC_BACKOFF: Duration = Duration::from_millis(500);
+
 /// Kafka, or Mainstem's own broker. All of the server shares its connections.
 #[derive(Clone, Debug)]
 pub struct KafkaCluster {
@@ -159,19 +163,11 @@ impl Cluster for KafkaCluster {
     }
 
     fn read(&self, topics: Vec<String>, from: StartAt) -> Reader {
-        let (sender, reader) = mpsc::channel(READ_AHEAD);
-        let cluster = self.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                result = cluster.copy(&topics, from, &sender) => {
-                    if let Err(error) = result {
-                        let _ = sender.send(Err(error.into())).await;
-                    }
-                }
-                () = sender.closed() => {}
-            }
-        });
-        reader
+        self.spawn_reader(topics, from, Instant::now())
+    }
+
+    fn read_new_topic(&self, topic: String) -> Reader {
+        self.spawn_reader(vec![topic], StartAt::Beginning, Instant::now() + NEW_TOPIC_TIMEOUT)
     }
 
     fn replay<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>> {
@@ -194,11 +190,29 @@ impl Replay for client::Replay {
 }
 
 impl KafkaCluster {
+    /// An unknown topic is an error only after the deadline.
+    fn spawn_reader(&self, topics: Vec<String>, from: StartAt, deadline: Instant) -> Reader {
+        let (sender, reader) = mpsc::channel(READ_AHEAD);
+        let cluster = self.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                result = cluster.copy(&topics, from, deadline, &sender) => {
+                    if let Err(error) = result {
+                        let _ = sender.send(Err(error.into())).await;
+                    }
+                }
+                () = sender.closed() => {}
+            }
+        });
+        reader
+    }
+
     /// Sends records on until nobody wants them.
     async fn copy(
         &self,
         topics: &[String],
         from: StartAt,
+        deadline: Instant,
         sender: &mpsc::Sender<Result<Read, ClusterError>>,
     ) -> Result<(), client::Error> {
         // Commands and results may be parts of transactions.
@@ -207,7 +221,13 @@ impl KafkaCluster {
         let mut consumer = Consumer::new(&self.cluster, config());
         let start = if from == StartAt::Beginning { Start::Earliest } else { Start::Latest };
         for topic in topics {
-            consumer.assign_topic(topic, &[], start, End::Latest).await?;
+            while let Err(error) = consumer.assign_topic(topic, &[], start, End::Latest).await {
+                if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) || Instant::now() >= deadline {
+                    return Err(error);
+                }
+                tracing::warn!(topic, "waiting for the brokers to know the topic");
+                sleep(NEW_TOPIC_BACKOFF).await;
+            }
         }
         while let Some(record) = consumer.next().await? {
             if sender.send(Ok(Read::Record(received(record)))).await.is_err() {

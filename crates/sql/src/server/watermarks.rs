@@ -2,11 +2,16 @@
 //!
 //! Persistent queries get theirs from Streams. The server only tells it which query writes which topic.
 use super::{Server, ordered::WatermarkGate};
-use crate::plan::{JoinType, Step};
+use crate::{
+    engine::find_setting,
+    plan::{JoinType, Step},
+};
 use client::Admin;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::{Watermark, WatermarkTracker};
 use tokio::sync::mpsc;
+
+pub(super) const WATERMARK_MODE: &str = "mainstem.watermark.mode";
 
 /// Returns the topic that a persistent query writes.
 pub(super) fn sink_topic(plan: &Step) -> Option<&str> {
@@ -38,10 +43,12 @@ fn before_windows(plan: &Step) -> Vec<&Step> {
 pub(super) struct TransientWatermarks {
     tracker: WatermarkTracker,
     is_retimed: bool,
+    /// Whether the history needs them, too. Else only later records do, of which one topic can be ahead.
+    pub(super) covers_history: bool,
 }
 
 impl Server {
-    /// Returns `None` if the rows of a transient query reach its windows in the order of their sources.
+    /// Returns `None` if the rows of a transient query reach its windows in the order of time.
     pub(super) async fn watermarks_for(
         &self,
         plan: &Step,
@@ -55,12 +62,13 @@ impl Server {
             return None;
         }
         let topics: Vec<&str> = streams.iter().map(|source| source.topic_name.as_str()).collect();
+        let awaits_all = topics.len() > 1 && find_setting(settings, WATERMARK_MODE).is_none();
         let settings = self.0.parts.queries.applications()?.transient_settings(settings)?;
         let tracker = WatermarkTracker::new(&Admin::new(self.0.parts.cluster.client()?), &settings, &topics)?;
         let delays_rows = |step: &&Step| matches!(step, Step::StreamStreamJoin(it) if it.join_type != JoinType::Inner && it.grace_millis.is_some());
         let is_retimed = streams.iter().any(|source| source.timestamp_column.is_some());
-        (steps.iter().any(delays_rows) || tracker.is_needed().await)
-            .then_some(TransientWatermarks { tracker, is_retimed })
+        let covers_history = steps.iter().any(delays_rows) || tracker.is_needed().await;
+        (covers_history || awaits_all).then_some(TransientWatermarks { tracker, is_retimed, covers_history })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Keeps one persistent query running. One that fails starts again after a backoff, which doubles up to five minutes.
 use super::{Settings, Shared, configured, namespace};
 use crate::{
-    engine::{NewTopic, Ownership, aggregate_options, find_setting},
+    engine::{AWAITS_ALL_SOURCES, NewTopic, Ownership, aggregate_options, find_setting},
     plan::QueryPlan,
     server::{
         Cluster as _, ClusterError, KafkaCluster, QueryChange,
@@ -14,7 +14,7 @@ use crate::{
         start_offsets,
         storage::explain,
         takeover::{Prepared, Takeover},
-        watermarks::{only_repartitions, retimes_results},
+        watermarks::{WATERMARK_MODE, only_repartitions, retimes_results},
     },
     topology::StoredTable,
 };
@@ -294,8 +294,11 @@ impl RunningQuery {
         if retimes_results(plan) {
             settings.results_have_own_timestamps();
         }
-        if crate::engine::find_setting(&self.settings, FUTURE_LIMIT).is_none() {
-            settings.apply([(FUTURE_LIMIT, "topics")]).map_err(|refusals| refusals.to_string())?;
+        let mode = if self.settings.contains_key(AWAITS_ALL_SOURCES) { "always" } else { "auto" };
+        for (name, default) in [(FUTURE_LIMIT, "topics"), (WATERMARK_MODE, mode)] {
+            if find_setting(&self.settings, name).is_none() {
+                settings.apply([(name, default)]).map_err(|refusals| refusals.to_string())?;
+            }
         }
         settings.share_threads(&shared.pool().map_err(|error| explain(&error))?);
         for topic in if is_rebuilt { plan.topics() } else { plan.table_topics() } {

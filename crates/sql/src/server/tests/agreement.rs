@@ -203,3 +203,76 @@ async fn statements_do_not_write_the_command_topic() {
     assert!(server.insert("COMMANDS", "{}").await.unwrap_err().message.contains("read-only topic"));
     assert_eq!(cluster.records(topic).len(), 2);
 }
+
+/// Creates the streams `a` and `b`, and the stream `j` that joins them. Returns its query.
+fn join_streams(node: &Node, settings: &str, kind: &str, column: &str) -> String {
+    for stream in ["STREAM a", "STREAM b"] {
+        node.must(&create(stream, "k STRING KEY, g STRING", 2));
+    }
+    let query = format!(
+        "SELECT a.{column}, b.k AS partner FROM a {kind} JOIN b WITHIN 1 SECOND GRACE PERIOD 1 SECOND ON a.{column} = b.{column}"
+    );
+    node.must(&format!("{settings} CREATE STREAM j AS {query};"));
+    query
+}
+
+fn write_days(node: &Node, topic: &str, days: std::ops::Range<i64>) {
+    node.write(topic, days.map(|day| (None, day * DAY, "k".to_owned(), r#"{"g":"k"}"#.to_owned())));
+}
+
+fn await_watermark(node: &Node, day: i64) {
+    testkit::eventually("the watermark", || {
+        let queries = node.server.own_queries();
+        let tasks = queries["CSAS_J_2"]["watermarks"].as_array()?;
+        let has_passed = tasks.iter().any(|task| task["watermark"] == day * DAY);
+        (has_passed && tasks.iter().all(|task| task["heldBy"].is_null())).then_some(())
+    });
+}
+
+fn late_records(node: &Node) -> Value {
+    node.server.own_queries()["CSAS_J_2"]["recordErrors"]["late"].take()
+}
+
+#[test]
+fn a_join_finds_all_pairs_if_one_topic_is_loaded_first() {
+    for column in ["k", "g"] {
+        let broker = quick_broker();
+        let node = Node::start(&broker);
+        let mut push = node.push(&join_streams(&node, "", "INNER", column), &[]);
+        for (first, second, days) in [("a", "b", 0..10), ("b", "a", 10..20)] {
+            write_days(&node, first, days.clone());
+            await_watermark(&node, days.end - 1);
+            write_days(&node, second, days);
+        }
+        node.await_pull("SELECT * FROM j;", &["k k"; 20]);
+        assert_eq!(push.take(20), ["k k"; 20]);
+        assert_eq!(late_records(&node), 0);
+    }
+}
+
+#[test]
+fn an_outer_join_counts_the_partners_that_come_after_the_idle_timeout() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    join_streams(&node, "", "LEFT", "k");
+    write_days(&node, "a", 0..2);
+    node.await_pull("SELECT * FROM j;", &["k null"]);
+    write_days(&node, "b", 0..2);
+    node.await_pull("SELECT * FROM j;", &["k k", "k k", "k null"]);
+    assert_eq!(late_records(&node), 1);
+}
+
+#[test]
+fn a_join_does_not_keep_records_for_a_stalled_side_for_ever() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    let settings =
+        "SET 'mainstem.watermark.idle.timeout.ms'='100'; SET 'mainstem.watermark.stall.timeout.ms'='1';";
+    join_streams(&node, settings, "INNER", "k");
+    for days in [0..2, 2..3, 3..4] {
+        write_days(&node, "a", days.clone());
+        await_watermark(&node, days.end - 1);
+    }
+    write_days(&node, "b", 0..1);
+    testkit::eventually("a late record", || (late_records(&node) == 1).then_some(()));
+}

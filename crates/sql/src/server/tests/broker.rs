@@ -265,3 +265,19 @@ fn groups_without_an_aggregate_are_stored_and_queried() {
     let distinct = "SELECT COUNT(*) FROM (SELECT city FROM orders GROUP BY city) AS cities;";
     assert_eq!(node.rows(distinct), [row([2_i64.into()])]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_reader_of_a_new_topic_waits_only_until_the_brokers_know_it() {
+    let broker = tokio::task::spawn_blocking(quick_broker).await.unwrap();
+    let cluster = KafkaCluster::new(client::Cluster::connect(broker.address().to_string()).await.unwrap());
+    let mut reader = cluster.read_new_topic("new".to_owned());
+    for mut failing in [
+        cluster.read(vec!["new".to_owned()], StartAt::Beginning),
+        cluster.read_new_topic("bad name".to_owned()),
+    ] {
+        assert!(timeout(Duration::from_secs(50), failing.recv()).await.unwrap().unwrap().is_err());
+    }
+    let topic = NewTopic { name: "new".to_owned(), partitions: 1, replicas: None, configs: [].into() };
+    cluster.create_topic(&topic).await.unwrap();
+    assert!(matches!(reader.recv().await, Some(Ok(Read::End))));
+}

@@ -282,3 +282,21 @@ async fn a_headless_server_declares_its_streams_during_an_outage_of_the_registry
     let server = Server::headless(Parts { host, ..parts(&cluster) }, &statements).await.unwrap();
     assert!(server.has_source("ORDERS"));
 }
+
+#[test]
+fn no_command_lacks_its_reader_schema_because_of_an_outage() {
+    let registry = Arc::new(Flaky::default());
+    registry.fail(Some(schema::Error::Refused { code: 401, message: "Unauthorized".to_owned() }));
+    let mut engine = Engine::new([].into()).with_registry(Some(registry));
+    let text = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');";
+    let parsed = crate::text::parse(text).unwrap().remove(0);
+    let prepare = |engine: &Engine| {
+        engine
+            .prepare(&parsed, &mut Session::default(), &Topics::new(), 0)
+            .map(drop)
+            .map_err(|error| error.to_string())
+    };
+    assert!(prepare(&engine).unwrap_err().contains("subject s-value"));
+    engine.is_headless = true;
+    assert_eq!(prepare(&engine), Ok(()));
+}
