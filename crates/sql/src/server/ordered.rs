@@ -12,7 +12,7 @@ use base::{ColdSort, CollectOrdered};
 use client::{
     Consumer, TopicPartition,
     admin::OffsetSpec,
-    consumer::{End, Start},
+    consumer::{ConsumedRecord, End, Start},
 };
 use std::{
     cmp::Reverse,
@@ -23,8 +23,10 @@ use std::{
 use streams::{Watermark, WatermarkTracker};
 use tokio::sync::mpsc;
 
-/// A partition is not fetched while it has this many records waiting.
+/// A partition is not fetched while it has this many records waiting. Further ones stay in their batch, where they are smaller.
 const MAX_WAITING: usize = 500;
+/// About what a decoded record takes beside its batch.
+const RECORD_OVERHEAD: usize = size_of::<TopicRecord>();
 /// Markers of transactions move a position without a record. While something waits for that, it is looked at so often.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -84,6 +86,7 @@ pub(super) async fn read(
             at,
             input,
             is_paused: false,
+            batches: VecDeque::new(),
         })
         .collect();
     let start = |partition: &Partition| match inputs[partition.input].from {
@@ -91,7 +94,8 @@ pub(super) async fn read(
         StartAt::End => (partition.at.clone(), Start::Offset(partition.end)),
     };
     let mut consumer = buffered_reader(client, buffer_bytes);
-    consumer.assign(&partitions.iter().map(start).collect::<Vec<_>>(), End::Never).await?;
+    let starts: Vec<_> = partitions.iter().map(start).collect();
+    consumer.assign(&starts, End::Never).await?;
     let (sender, reader) = mpsc::channel(READ_AHEAD);
     let mut feed = Feed {
         merge: Merge::new(partitions.len()),
@@ -99,6 +103,7 @@ pub(super) async fn read(
         inputs,
         partitions,
         until_end,
+        history: 0,
         buffer_bytes,
         gate,
     };
@@ -146,6 +151,8 @@ struct Partition {
     /// The last stable offset when the query began.
     end: i64,
     is_paused: bool,
+    /// The records behind those that wait.
+    batches: VecDeque<Box<dyn Iterator<Item = Result<ConsumedRecord, client::Error>> + Send>>,
 }
 
 struct Feed {
@@ -153,6 +160,8 @@ struct Feed {
     inputs: Vec<Input>,
     partitions: Vec<Partition>,
     merge: Merge<TopicRecord>,
+    /// How many of the waiting records are from before the start.
+    history: usize,
     until_end: bool,
     buffer_bytes: usize,
     gate: Option<WatermarkGate>,
@@ -162,14 +171,12 @@ impl Feed {
     async fn run(&mut self, sender: &mpsc::Sender<Result<Read, ClusterError>>) -> Result<(), client::Error> {
         let numbers: HashMap<TopicPartition, usize> =
             self.partitions.iter().enumerate().map(|(number, it)| (it.at.clone(), number)).collect();
-        // The records of the history that wait.
-        let (mut history, mut has_ended) = (0_usize, false);
-        let mut sent_bytes = 0;
+        let (mut sent_bytes, mut has_ended) = (0, false);
         loop {
             let mut may_go_on = !self.merge.empty.iter().any(|number| self.expects_records(*number));
             while may_go_on && let Some((number, record)) = self.merge.pop() {
-                history -= usize::from(record.record.offset < self.partitions[number].end);
-                sent_bytes += record.record.value.as_ref().map_or(0, bytes::Bytes::len);
+                self.history -= usize::from(record.record.offset < self.partitions[number].end);
+                sent_bytes += RECORD_OVERHEAD + record.record.value.as_ref().map_or(0, bytes::Bytes::len);
                 if sent_bytes > self.buffer_bytes {
                     // The channel counts only records, so large ones wait until it is empty.
                     drop(sender.reserve_many(sender.max_capacity()).await);
@@ -181,7 +188,7 @@ impl Feed {
                 self.regulate(number)?;
                 may_go_on = self.merge.waiting(number) > 0 || !self.expects_records(number);
             }
-            if !has_ended && history == 0 && self.partitions.iter().all(|it| !self.lacks_history(it)) {
+            if !has_ended && self.history == 0 && self.partitions.iter().all(|it| !self.lacks_history(it)) {
                 has_ended = true;
                 if sender.send(Ok(Read::End)).await.is_err() || self.until_end {
                     return Ok(());
@@ -194,19 +201,7 @@ impl Feed {
             let timeout = if has_ended && self.merge.heads.is_empty() { idle } else { RECHECK_INTERVAL };
             let Some(batch) = self.consumer.poll(timeout).await? else { continue };
             let Some(&number) = numbers.get(&batch.at) else { continue };
-            let partition = &self.partitions[number];
-            for record in batch.into_records() {
-                let record = received(record?);
-                let is_history = record.record.offset < partition.end;
-                if is_history || !self.until_end {
-                    history += usize::from(is_history);
-                    let times = self.inputs[partition.input].times.as_ref();
-                    // A record without a time is skipped as soon as possible.
-                    let time =
-                        times.map_or(record.record.timestamp, |it| it.time(&record.record).unwrap_or(-1));
-                    self.merge.push(number, time, record);
-                }
-            }
+            self.partitions[number].batches.push_back(Box::new(batch.into_records()));
             self.regulate(number)?;
         }
     }
@@ -235,10 +230,27 @@ impl Feed {
             || (!self.until_end && self.consumer.current_lag(&partition.at).is_some_and(|lag| lag > 0))
     }
 
-    /// Pauses or resumes a partition, by how many of its records wait.
+    /// Decodes further records of a partition, and pauses or resumes it by how many wait.
     fn regulate(&mut self, number: usize) -> Result<(), client::Error> {
-        let is_full = self.merge.waiting(number) >= MAX_WAITING;
         let partition = &mut self.partitions[number];
+        while self.merge.waiting(number) < MAX_WAITING
+            && let Some(batch) = partition.batches.front_mut()
+        {
+            let Some(record) = batch.next() else {
+                partition.batches.pop_front();
+                continue;
+            };
+            let record = received(record?);
+            let is_history = record.record.offset < partition.end;
+            if is_history || !self.until_end {
+                self.history += usize::from(is_history);
+                let times = self.inputs[partition.input].times.as_ref();
+                // A record without a time is skipped as soon as possible.
+                let time = times.map_or(record.record.timestamp, |it| it.time(&record.record).unwrap_or(-1));
+                self.merge.push(number, time, record);
+            }
+        }
+        let is_full = self.merge.waiting(number) >= MAX_WAITING;
         let at = std::slice::from_ref(&partition.at);
         match (std::mem::replace(&mut partition.is_paused, is_full), is_full) {
             (false, true) => self.consumer.pause(at),
