@@ -10,10 +10,11 @@ impl Server {
         let (mut queries, applications) = (Map::new(), self.0.parts.queries.applications());
         for (id, query) in self.engine().queries() {
             let mut entry = json!({ "state": query.state.name() });
-            for (kind, count) in
-                applications.and_then(|all| all.observer(id)).iter().flat_map(|it| it.counts())
-            {
-                entry["recordErrors"][kind] = count.into();
+            if let Some(observer) = applications.and_then(|all| all.observer(id)) {
+                for (kind, count) in observer.counts() {
+                    entry["recordErrors"][kind] = count.into();
+                }
+                entry["failedExpressions"] = observer.failed_expressions.count().into();
             }
             if let Some(Phase::Started(instance)) = applications.and_then(|all| all.phase(id)) {
                 entry["isUnavailable"] = (instance.handle.health() == streams::Health::Unavailable).into();
@@ -75,9 +76,12 @@ fn merge(hosts: &Value, id: &str, state: &mut QueryState, error: &mut Option<Str
         status.is_unavailable |= query["isUnavailable"] == true;
         status.last_record_error_ms = status.last_record_error_ms.max(query["lastRecordErrorMs"].as_i64());
         add_counts(&mut of_tasks, &query["skippedByTasks"]);
+        if let Some(count) = query["failedExpressions"].as_u64() {
+            *of_tasks.entry("failed".to_owned()).or_default() += count;
+        }
         status.watermarks.extend(query["watermarks"].as_array().into_iter().flatten().cloned());
     }
-    // The counts of tasks outlive a restart. Those of servers also have failed expressions, and the records that stop a query.
+    // The counts of tasks outlive a restart. Those of servers also have the records that stop a query.
     for (kind, count) in of_tasks {
         let known = status.record_errors.entry(kind).or_default();
         *known = count.max(*known);
@@ -94,6 +98,14 @@ fn add_counts(totals: &mut BTreeMap<String, u64>, counts: &Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_expressions_add_to_the_count_from_before_a_restart() {
+        let query = json!({ "state": "RUNNING", "recordErrors": { "failed": 2 }, "failedExpressions": 2, "skippedByTasks": { "failed": 9 } });
+        let status =
+            merge(&json!({ "a": { "queries": { "Q": query } } }), "Q", &mut QueryState::Running, &mut None);
+        assert_eq!(status.record_errors["failed"], 11);
+    }
 
     #[test]
     fn counts_add_up_and_one_error_is_enough() {
