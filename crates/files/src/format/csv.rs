@@ -37,6 +37,8 @@ pub(super) struct CsvReader {
     reread_bytes: usize,
     /// What is noted at the first cell with quotes.
     quoting_note: Option<String>,
+    /// What is noted at the first sequence such as `\t`.
+    escape_note: Option<&'static str>,
 }
 
 /// The next row: its length without and with the line break.
@@ -53,6 +55,8 @@ impl CsvReader {
         let quoting_note = (options.detects_quoting && form.fallback.is_some()).then(|| {
             format!("quotes around values are removed (an empty {} keeps them)", options.names.quote)
         });
+        let escape_note = options.notes_escapes.then_some(
+r"\t, \n, \r and \\ stay as they are; set format.escape to a backslash if they are escapes, or else to an empty text");
         let mut reader = Self {
             text,
             options,
@@ -62,6 +66,7 @@ impl CsvReader {
             cells: Vec::new(),
             reread_bytes: 0,
             quoting_note,
+            escape_note,
         };
         reader.read_layout()?;
         Ok(reader)
@@ -189,6 +194,10 @@ impl CsvReader {
         let has_quotes = self.cells.iter().any(|cell| cell.is_quoted);
         if let Some(note) = self.quoting_note.take_if(|_| has_quotes) {
             self.text.input.note(&note);
+        }
+        if let Some(note) = self.escape_note.take_if(|_| detect::has_escape(&self.text.rest()[..row.length]))
+        {
+            self.text.input.note(note);
         }
         let lines = if has_quotes { count_lines(&self.text.rest()[..row.length]) } else { 0 };
         self.text.consume(row.total, lines + 1);

@@ -173,7 +173,7 @@ fn reader_keys() -> Vec<Key> {
         ),
         optional(
             &delimited("format.escape"),
-            "In TSV without quotes, the character before `t`, `n` and `r`. Default: none.",
+            "In TSV without quotes, the character before `t`, `n` and `r`; empty for none. Default: none, with a warning if a file has such sequences.",
         ),
         optional(
             &delimited("format.comment"),
@@ -436,6 +436,7 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
             quote: "format.quote",
             escape: "format.quote_escape",
         },
+        notes_escapes: is_tsv && !is_given("format.escape") && !is_given("format.quote_escape"),
         detects_quoting: !is_given("format.quote") && !is_given("format.quote_escape"),
         charset: Charset::from_setting(config, "file_reader.delimited.encoding")?,
         detects_separator: separator.is_none() || is_set("delimiter_detection"),

@@ -279,6 +279,11 @@ async fn what_is_detected_shows_in_the_status_and_has_a_switch() {
         (("a.csv", "T\na,b\n1,2\n"), ("a.csv", "a,b\n# c\n1,2\n"), ("a.csv", "a,b\n,\n"));
     check(titled, &[], "{'a':'1','b':'2'}", "rows_to_skip=0").await;
     check(titled, &[(".rows_to_skip", "0")], "", "line 2").await;
+    let padded = ("a.csv", "T,,\na,b,c\nx,y,z\n");
+    check(padded, &[], "", "rows_to_skip").await;
+    check(padded, &[(".rows_to_skip", "1")], "{'a':'x','b':'y','c':'z'}", "").await;
+    let named = [(".rows_to_skip", "0"), (".header_names", "T,U,V")];
+    check(padded, &named, "{'T':'a','U':'b','V':'c'}{'T':'x','U':'y','V':'z'}", "").await;
     check(commented, &[], "{'a':'1','b':'2'}", "format.comment").await;
     check(commented, &[(".format.comment", "")], "", "line 2").await;
     check(gaps, &[], "", "csv.skip.empty.rows").await;
@@ -291,7 +296,8 @@ async fn what_is_detected_shows_in_the_status_and_has_a_switch() {
 #[tokio::test]
 async fn dialects_of_excel_spark_and_hive_are_read() {
     let (path, quoted) = (("a.tsv", "a\nC:\\temp\n"), ("a.tsv", "a\n\"5\"\" x\"\n"));
-    check(path, &[], r"{'a':'C:\\temp'}", "").await;
+    check(path, &[], r"{'a':'C:\\temp'}", "format.escape").await;
+    check(path, &[(".format.escape", "")], r"{'a':'C:\\temp'}", "").await;
     check(path, &[(".format.escape", "\\")], r"{'a':'C:\temp'}", "").await;
     check(quoted, &[], r"{'a':'5\' x'}", "format.quote").await;
     check(quoted, &[(".format.quote", "")], r"{'a':'\'5\'\' x\''}", "").await;

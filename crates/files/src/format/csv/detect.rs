@@ -14,6 +14,8 @@ const SAMPLE_ROWS: usize = 50;
 const MAX_TITLE_ROWS: usize = 10;
 /// Fewer codes below a word can be chance.
 const MIN_CODE_ROWS: usize = 3;
+const PLACEHOLDERS: [&str; 11] =
+    ["-", "--", "?", "\\N", "#N/A", "n/a", "NA", "NaN", "none", "null", "unknown"];
 
 /// The first rows that have a value, without comments.
 pub(super) struct Sample {
@@ -39,6 +41,8 @@ enum Content {
     Number,
     /// Letters with digits or `@`, as in an id, a timestamp or an address.
     Code,
+    /// It stands for a missing value, so it is no name even above numbers.
+    Placeholder,
     Text,
 }
 
@@ -50,6 +54,7 @@ impl Content {
     fn of(text: &str) -> Self {
         match text.trim() {
             "" => Self::Empty,
+            text if PLACEHOLDERS.iter().any(|it| it.eq_ignore_ascii_case(text)) => Self::Placeholder,
             text if text.contains(char::is_numeric) && !text.contains(char::is_alphabetic) => Self::Number,
             text if text.contains(|it: char| it.is_numeric() || it == '@') => Self::Code,
             _ => Self::Text,
@@ -139,8 +144,8 @@ impl Sample {
             && matches!(second.cells[..], [only] if only.has_letters())
     }
 
-    /// A title is certain if the row below it has names above a column of numbers or codes, if an empty row sets its single values apart,
-    /// or if a spreadsheet has padded them to the width of a row of names.
+    /// A title is certain if the row below it has names above a column of numbers or codes, or if an empty row sets its single values apart.
+    /// Padding shows nothing: `name,,` can be a header with two unnamed columns.
     pub(super) fn title(&self, dialect: &Dialect) -> Option<Title> {
         let rows = self.rows.iter().take_while(|row| row.may_be_title()).count();
         let (titles, [header, below @ ..]) = self.rows.split_at(rows) else { return None };
@@ -156,21 +161,20 @@ impl Sample {
         let is_name = |(column, name): (usize, &Content)| {
             let has_codes =
                 data.len() >= MIN_CODE_ROWS && data.iter().all(|row| row.cells[column] == Content::Code);
-            let has_numbers =
-                has(column, Content::Number) && !has(column, Content::Text) && !has(column, Content::Code);
+            let has_numbers = has(column, Content::Number)
+                && ![Content::Text, Content::Code, Content::Placeholder]
+                    .into_iter()
+                    .any(|it| has(column, it));
             name.has_letters() && has_numbers || *name == Content::Text && has_codes
         };
         let has_names =
             !header.cells.contains(&Content::Number) && header.cells.iter().enumerate().any(is_name);
-        // Spreadsheets write no bars. In one column of lists, an empty row is a missing value.
+        // Spreadsheets write no bars. In one column of lists, an empty row is a missing value. Some files have one behind each row.
         let is_apart = header.follows_empty_row
+            && !data.iter().all(|row| row.follows_empty_row)
             && dialect.separator != b"|"
             && titles.iter().all(|row| row.filled() == 1);
-        // Beside a single name, one empty cell can be a column of remarks.
-        let is_padded = header.cells.len() > 2
-            && header.cells.iter().all(|it| *it == Content::Text)
-            && titles.iter().all(|row| row.filled() == 1 && row.cells.len() == header.cells.len());
-        Some(Title { rows, end: header.start, is_certain: has_names || is_apart || is_padded })
+        Some(Title { rows, end: header.start, is_certain: has_names || is_apart })
     }
 }
 
@@ -181,6 +185,10 @@ pub(super) fn looks_like_comment(row: &[u8], cells: usize) -> bool {
         [b'#', next, ..] => cells == 1 && !next.is_ascii_digit(),
         _ => false,
     }
+}
+
+pub(super) fn has_escape(row: &[u8]) -> bool {
+    memchr::memchr_iter(b'\\', row).any(|at| matches!(row.get(at + 1), Some(b't' | b'n' | b'r' | b'\\')))
 }
 
 pub(super) fn has_escaped_quote(line: &[u8]) -> bool {

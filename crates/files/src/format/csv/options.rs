@@ -26,6 +26,8 @@ pub(crate) struct Options {
     pub(crate) tries_backslash: bool,
     /// Whether quotes in a file with tabs or Hive's separator are plain text unless they enclose values.
     pub(crate) detects_quoting: bool,
+    /// Whether the status says that `\t` and the like stay as they are.
+    pub(crate) notes_escapes: bool,
     /// With `None`, a title above the header is detected.
     pub(crate) skipped_lines: Option<usize>,
     pub(crate) skips_empty_rows: bool,
@@ -96,6 +98,7 @@ impl Default for Options {
                 escape: "csv.escape.char",
             },
             detects_quoting: false,
+            notes_escapes: false,
             skipped_lines: None,
             skips_empty_rows: true,
             null_text: None,
