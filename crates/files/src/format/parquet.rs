@@ -5,10 +5,13 @@
 //!
 //! Source: `LogicalTypes.md` of parquet-format, with its rules for older lists and maps.
 
+mod compression;
 mod deltas;
 mod encode;
 mod footer;
 mod leaf;
+mod levels;
+mod memory;
 mod pages;
 mod read;
 mod tree;

@@ -85,7 +85,10 @@ fn quotes_and_bad_rows_of_csv() {
             b"Staff\nid;to\nA1;x\nB2;y\nc@d;z\n",
             "{'id':'A1','to':'x'} {'id':'B2','to':'y'} {'id':'c@d','to':'z'}",
         ),
-        (b"Staff,,\na,b,c\nx,y,z\n", "{'a':'x','b':'y','c':'z'}"),
+        (b"Staff,,\n,,\na,b,c\nx,y,z\n", "{'a':'x','b':'y','c':'z'}"),
+        (b"name,,\nAda,London,red\nAlan,Leeds,blue\n", "!line 2 !line 3"),
+        (b"name,,\nAda,N/A,-\nAlan,41,7\n", "!line 2 !line 3"),
+        (b"name,,\n\nAda,36,red\n\nAlan,41,blue\n", "!line 3 !line 5"),
         (b"name,\nAda,new\nAlan,old\n", "!line 2 !line 3"),
         (b"g\na|b\nc|3D\n", "{'g':'a|b'} {'g':'c|3D'}"),
         (b"g\na|b\nc|d\n", "{'g':'a|b'} {'g':'c|d'}"),
@@ -186,7 +189,9 @@ fn binary_formats() -> Vec<(WriteFormat, ReadFormat)> {
         )
     };
     let mut formats = Vec::from([Codec::Null, Codec::Deflate, Codec::Snappy, Codec::Zstandard].map(avro));
-    formats.extend([Compression::UNCOMPRESSED, Compression::SNAPPY].map(parquet));
+    formats.extend(
+        [Compression::UNCOMPRESSED, Compression::SNAPPY, Compression::LZ4, Compression::LZ4_RAW].map(parquet),
+    );
     formats
 }
 
@@ -292,10 +297,18 @@ fn counts_that_no_bytes_stand_for_are_refused() {
     let orc = b"ORC\x1a\x09\x20\x01\x28\x80\x80\x80\x80\x80\x01\x22\x02\x08\x0c\x08\x0f\x02";
     assert!(refusal(ReadFormat::Orc(Precision::Exact), orc.to_vec()).contains("rows, but no columns"));
     // 65,536 groups, each within the one before.
-    let footer =
-        [&b"\x15\x02\x19\xfc\x80\x80\x04"[..], &b"\x35\0\x18\x01g\x15\x02\0".repeat(1 << 16), b"\0"].concat();
-    let parquet = [&b"PAR1"[..], &footer, &(footer.len() as u32).to_le_bytes(), b"PAR1"].concat();
-    assert!(refusal(ReadFormat::Parquet(Precision::Exact), parquet).contains("300 levels"));
+    for (start, reason) in [
+        (&b"\x15\x02\x19"[..], "300 levels"),
+        // An unknown field with a map comes first.
+        (b"\x15\x02\xeb\x01\x55\0\0\x09\x04", "300 levels"),
+        // The schema claims to be a number.
+        (b"\x15\x02\x15", "wrong type"),
+    ] {
+        let footer =
+            [start, b"\xfc\x80\x80\x04", &b"\x35\0\x18\x01g\x15\x02\0".repeat(1 << 16), b"\0"].concat();
+        let parquet = [&b"PAR1"[..], &footer, &(footer.len() as u32).to_le_bytes(), b"PAR1"].concat();
+        assert!(refusal(ReadFormat::Parquet(Precision::Exact), parquet).contains(reason), "{start:?}");
+    }
 }
 
 #[test]
@@ -320,5 +333,45 @@ fn a_member_that_is_always_null_causes_no_other_type_in_the_next_file() {
         assert_eq!(scalars, expected);
         assert_eq!(schemas[0].field("b").is_none(), evolves);
         assert_eq!(schemas[1], schemas[2]);
+    }
+}
+
+#[test]
+fn a_page_of_parquet_has_the_size_that_it_claims() {
+    for codec in [
+        Compression::SNAPPY,
+        Compression::LZ4,
+        Compression::LZ4_RAW,
+        Compression::GZIP(Default::default()),
+        Compression::ZSTD(Default::default()),
+    ] {
+        let file = write(&mut WriteFormat::Parquet(crate::format::parquet::Encoding::new(codec)));
+        let end = 8 + file[7..].iter().position(|byte| *byte < 0x80).unwrap();
+        for (size, reason) in
+            [(&b"\xfe\xff\xff\xff\x0f"[..], "claims 2147483647 bytes"), (b"\xd0\x0f", "its 1000 bytes")]
+        {
+            let damaged = Input::from_bytes([&file[..7], size, &file[end..]].concat().into());
+            let fault =
+                format!("{:?}", ReadFormat::Parquet(Precision::Exact).open(damaged).unwrap().next().err());
+            assert!(fault.contains(reason), "{codec}: {fault}");
+        }
+    }
+}
+
+/// Each has one row, written by pyarrow: a list of 50 million booleans, a string of 600 MiB, and a list of 600 equal strings of 1 MiB
+/// in two encodings.
+#[test]
+fn small_files_of_parquet_cannot_take_gigabytes() {
+    let files: [&[u8]; 4] = [
+        include_bytes!("large/list.parquet"),
+        include_bytes!("large/page.parquet"),
+        include_bytes!("large/dictionary.parquet"),
+        include_bytes!("large/prefixes.parquet"),
+    ];
+    for file in files {
+        let mut reader =
+            ReadFormat::Parquet(Precision::Exact).open(Input::from_bytes(file.to_vec().into())).unwrap();
+        let fault = format!("{:?}", reader.next().err());
+        assert!(fault.contains("may take 512"), "{fault}");
     }
 }

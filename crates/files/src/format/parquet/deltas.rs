@@ -1,23 +1,31 @@
 //! Pure: checks the counts in the delta encodings of byte arrays. The library allocates by them, and a failed allocation ends the process.
 
+use super::levels::unpack;
 use crate::format::split_varint;
 use parquet::{basic::Encoding, column::page::Page};
 
-/// Whether each list of lengths in a page has at most as many entries as the page has values.
-pub(super) fn has_sound_counts(page: &Page, level_kinds: usize) -> bool {
+/// Returns what the lengths of a page take in memory, and the prefixes that a batch of its values repeats.
+/// `None` if a list of lengths has more entries than the page has values.
+pub(super) fn decoded_size(page: &Page, level_kinds: usize, batch_values: usize) -> Option<usize> {
     let has_prefixes = page.encoding() == Encoding::DELTA_BYTE_ARRAY;
     if !has_prefixes && page.encoding() != Encoding::DELTA_LENGTH_BYTE_ARRAY {
-        return true;
+        return Some(0);
     }
-    let check = |mut rest: &[u8]| {
-        let first = Header::read(&mut rest, page)?;
-        if has_prefixes {
-            first.pass_blocks(&mut rest)?;
-            Header::read(&mut rest, page)?;
-        }
-        Some(())
-    };
-    values(page, level_kinds).is_some_and(|bytes| bytes.is_empty() || check(bytes).is_some())
+    let mut rest = values(page, level_kinds)?;
+    if rest.is_empty() {
+        return Some(0);
+    }
+    let first = Header::read(&mut rest, page)?;
+    if !has_prefixes {
+        return Some(first.count * size_of::<i32>());
+    }
+    let (sum, max) = first.sum_and_max(&mut rest)?;
+    let lengths = first.count + Header::read(&mut rest, page)?.count;
+    Some(lengths * size_of::<i32>() + sum.min(max.saturating_mul(batch_values)))
+}
+
+pub(super) fn unzigzag(number: u64) -> i64 {
+    (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }
 
 /// Returns what follows the levels. In the first version of pages, each kind of them begins with its length.
@@ -35,29 +43,38 @@ struct Header {
     miniblocks: usize,
     miniblock_size: usize,
     count: usize,
+    first: u32,
 }
 
 impl Header {
     fn read(rest: &mut &[u8], page: &Page) -> Option<Self> {
         let mut number = || split_varint(rest).map(|it| it as usize);
-        let [block_size, miniblocks, count, _first_value] = [number()?, number()?, number()?, number()?];
+        let [block_size, miniblocks, count, first] = [number()?, number()?, number()?, number()?];
         let miniblock_size = block_size.checked_div(miniblocks)?;
-        (count <= page.num_values() as usize).then_some(Self { miniblocks, miniblock_size, count })
+        let first = unzigzag(first as u64) as u32;
+        (count <= page.num_values() as usize).then_some(Self { miniblocks, miniblock_size, count, first })
     }
 
     /// A block has its minimum, the bit width of each miniblock, and the miniblocks that are in use.
-    fn pass_blocks(&self, rest: &mut &[u8]) -> Option<()> {
-        let mut left = self.count.saturating_sub(1);
+    fn sum_and_max(&self, rest: &mut &[u8]) -> Option<(usize, usize)> {
+        let (mut left, mut value) = (self.count.saturating_sub(1), self.first);
+        let (mut sum, mut max) = (value as usize, value as usize);
         while left > 0 {
-            split_varint(rest)?;
+            let min_delta = unzigzag(split_varint(rest)?) as u32;
             for width in rest.split_off(..self.miniblocks)? {
-                if left > 0 {
-                    rest.split_off(..self.miniblock_size.checked_mul(usize::from(*width))? / 8)?;
-                    left = left.saturating_sub(self.miniblock_size);
+                let (width, count) = (usize::from(*width), left.min(self.miniblock_size));
+                if count == 0 {
+                    break;
                 }
+                let deltas = rest.split_off(..self.miniblock_size.checked_mul(width)? / 8)?;
+                for index in 0..count {
+                    value = value.wrapping_add(min_delta).wrapping_add(unpack(deltas, index, width)?);
+                    (sum, max) = (sum + value as usize, max.max(value as usize));
+                }
+                left -= count;
             }
         }
-        Some(())
+        Some((sum, max))
     }
 }
 
@@ -67,8 +84,8 @@ mod tests {
 
     #[test]
     fn a_page_has_no_more_lengths_than_values() {
-        let lengths = |count: u8| [0x80, 1, 4, count, 0, 0, 1, 9, 9, 9, 0, 0, 0, 0];
-        for (prefixes, suffixes, expected) in [(3, 3, true), (4, 3, false), (3, 4, false)] {
+        let lengths = |count: u8| [0x80, 1, 4, count, 0, 20, 1, 9, 9, 9, 2, 0, 0, 0];
+        for (prefixes, suffixes, expected) in [(3, 3, Some(6 * 4 + 10 + 21)), (4, 3, None), (3, 4, None)] {
             let page = Page::DataPage {
                 buf: [&[2, 0, 0, 0, 6, 1][..], &lengths(prefixes), &lengths(suffixes)].concat().into(),
                 num_values: 3,
@@ -77,7 +94,7 @@ mod tests {
                 rep_level_encoding: Encoding::RLE,
                 statistics: None,
             };
-            assert_eq!(has_sound_counts(&page, 1), expected);
+            assert_eq!(decoded_size(&page, 1, 256), expected);
         }
     }
 }

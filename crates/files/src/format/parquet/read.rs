@@ -3,15 +3,16 @@
 use super::{
     Precision, footer,
     leaf::Leaf,
+    memory::Memory,
     pages::CheckedPages,
     tree::{self, Node, Shape},
 };
 use crate::format::{Bookmark, Fault, Input, Item, Reader};
 use parquet::{
     column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader},
-    data_type::DataType,
+    data_type::{AsBytes, DataType},
     errors::ParquetError,
-    file::metadata::ParquetMetaData,
+    file::metadata::{ParquetMetaData, RowGroupMetaData},
 };
 use schema::data::{Data, Value};
 use std::{
@@ -19,12 +20,15 @@ use std::{
     sync::Arc,
 };
 
-/// How many rows are decoded at once.
+/// How many rows are decoded at once, unless they would take more than [`BATCH_BYTES`].
 const BATCH_ROWS: usize = 256;
+const BATCH_BYTES: usize = 8 << 20;
 
 pub(crate) struct ParquetReader {
     file: ParquetMetaData,
-    input: Arc<Input>,
+    input: Input,
+    memory: Arc<Memory>,
+    batch_rows: usize,
     root: Node,
     leaves: Vec<Leaf>,
     columns: Vec<Column>,
@@ -47,7 +51,9 @@ impl ParquetReader {
         let (root, leaves) = tree::build(file.file_metadata().schema(), precision).map_err(Fault::Invalid)?;
         Ok(Self {
             file,
-            input: input.into(),
+            memory: Memory::new(input.size).into(),
+            batch_rows: BATCH_ROWS,
+            input,
             root,
             leaves,
             columns: Vec::new(),
@@ -67,17 +73,24 @@ impl ParquetReader {
             self.next_group += 1;
             self.rows_in_group = group.num_rows().try_into()?;
             self.columns.clear();
+            (self.memory, self.batch_rows) = (Memory::new(self.input.size).into(), batch_rows(group));
+            let rows = [self.rows_in_group, self.batch_rows];
             for (index, leaf) in self.leaves.iter().enumerate().filter(|_| self.rows_in_group > 0) {
-                let pages =
-                    Box::new(CheckedPages::open(&self.input, group.column(index), self.rows_in_group)?);
+                let pages = Box::new(CheckedPages::open(
+                    &self.input,
+                    group.column(index),
+                    rows,
+                    self.memory.clone(),
+                )?);
                 self.columns
                     .push(Column::new(get_column_reader(group.schema_descr().column(index), pages), *leaf));
             }
         }
-        self.rows_in_batch = self.rows_in_group.min(BATCH_ROWS);
+        self.rows_in_batch = self.rows_in_group.min(self.batch_rows);
+        self.memory.end_batch();
         self.rows_in_group -= self.rows_in_batch;
         for (index, column) in self.columns.iter_mut().enumerate() {
-            if column.read(self.rows_in_batch, &self.input)? != self.rows_in_batch {
+            if column.read(self.rows_in_batch, &self.input, &self.memory)? != self.rows_in_batch {
                 return Err(ParquetError::General(format!("column {} has too few rows", index + 1)));
             }
         }
@@ -115,6 +128,15 @@ impl Reader for ParquetReader {
         }
         passed
     }
+}
+
+/// Returns how many rows of a group's average size make a batch.
+fn batch_rows(group: &RowGroupMetaData) -> usize {
+    let size = group.columns().iter().fold(0_usize, |size, column| {
+        let values = (column.num_values() as usize).saturating_mul(size_of::<Value>());
+        size.saturating_add(values).saturating_add(column.uncompressed_size() as usize)
+    });
+    (BATCH_BYTES.saturating_mul(group.num_rows() as usize) / size.max(1)).clamp(1, BATCH_ROWS)
 }
 
 /// The library panics at some kinds of damage.
@@ -190,11 +212,11 @@ impl Column {
     }
 
     /// Decodes the next rows, and returns how many there were.
-    fn read(&mut self, rows: usize, input: &Input) -> Result<usize, ParquetError> {
+    fn read(&mut self, rows: usize, input: &Input, memory: &Memory) -> Result<usize, ParquetError> {
         self.definitions.clear();
         self.repetitions.clear();
         let (batch, leaf) = (
-            Batch { rows, definitions: &mut self.definitions, repetitions: &mut self.repetitions },
+            Batch { rows, memory, definitions: &mut self.definitions, repetitions: &mut self.repetitions },
             self.leaf,
         );
         let (rows, values) = match &mut self.reader {
@@ -223,6 +245,7 @@ impl Column {
 
 struct Batch<'a> {
     rows: usize,
+    memory: &'a Memory,
     definitions: &'a mut Vec<i16>,
     repetitions: &'a mut Vec<i16>,
 }
@@ -236,6 +259,10 @@ impl Batch<'_> {
         let mut values = Vec::new();
         let (rows, ..) =
             reader.read_records(self.rows, Some(self.definitions), Some(self.repetitions), &mut values)?;
+        // Each use of an entry of the dictionary becomes a copy.
+        let size = values.iter().map(|value| AsBytes::as_bytes(value).len()).sum();
+        self.memory.reserve(size)?;
+        self.memory.release_after_batch(size);
         Ok((rows, values.iter().map(convert).collect()))
     }
 }
