@@ -7,10 +7,11 @@ use super::{
     codec::{self, BlockCodec, MAX_BLOCK_SIZE},
     crc32,
 };
+use bytes::Bytes;
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
 use schema::{
     avro::{Avro, Style, from_connect},
-    data::{Data, Kind, Schema, Value},
+    data::{Data, Schema, Value},
 };
 use std::{
     io::{self, Read, Write},
@@ -21,8 +22,12 @@ const MAGIC: &[u8; 4] = b"Obj\x01";
 const MAX_HEADER_ENTRIES: usize = 1000;
 /// The size at which a block is written.
 const BLOCK_SIZE: usize = 64 << 10;
-/// Follows the records of a block while they are decoded, to show that they have used all of its bytes.
-const END_OF_BLOCK: i64 = 0x5a5a_1234_5678_0f0f;
+/// A value can take no bytes in a file, and takes 24 in memory. So values are counted.
+const MAX_RECORD_VALUES: usize = 1 << 23;
+/// The records of a block behind so many values are decoded a second time, and not kept.
+const MAX_KEPT_VALUES: usize = 1 << 20;
+/// Bounds the time that a block takes.
+const MAX_VALUES_PER_BYTE: usize = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Codec {
@@ -83,10 +88,8 @@ pub(super) struct AvroReader {
     source: Box<dyn Read + Send>,
     decompress: Decompress,
     sync: [u8; 16],
-    /// A block has the encoding of an array. So this is a record of an array and [`END_OF_BLOCK`].
-    block: Avro,
-    schema: Arc<Schema>,
-    values: std::vec::IntoIter<Value>,
+    avro: Avro,
+    block: Block,
     /// Records that are passed without being returned.
     skipped: u64,
 }
@@ -120,18 +123,8 @@ impl AvroReader {
                 super::excerpt(&codec)
             ))
         })?;
-        let parse =
-            |text: &str| Avro::parse(text, [], Style::default()).map_err(|error| invalid(&error.to_string()));
-        parse(&schema)?;
-        let block = parse(&format!(
-            r#"{{"type":"record","name":"MainstemBlock","fields":[{{"name":"records","type":{{"type":"array","items":{schema}}}}},{{"name":"end","type":"long"}}]}}"#
-        ))?;
-        let Some(Kind::Array(schema)) =
-            block.schema().field("records").map(|field| field.schema.kind().clone())
-        else {
-            return Err(invalid("the records are entries of a map"));
-        };
-        Ok(Self { source, decompress, sync, block, schema, values: Vec::new().into_iter(), skipped: 0 })
+        let avro = Avro::parse(&schema, [], Style::default()).map_err(|error| invalid(&error.to_string()))?;
+        Ok(Self { source, decompress, sync, avro, block: Block::default(), skipped: 0 })
     }
 
     /// Returns `false` at the end of the file.
@@ -140,8 +133,7 @@ impl AvroReader {
         if self.source.read(&mut first)? == 0 {
             return Ok(false);
         }
-        let damaged =
-            |reason: &dyn std::fmt::Display| Fault::Invalid(format!("a block is damaged: {reason}"));
+        self.block = Block::default();
         let count = read_long(&mut first.chain(&mut self.source))?;
         let compressed = read_bytes(&mut self.source)?;
         if read_array(&mut self.source)? != self.sync || count < 0 {
@@ -152,30 +144,67 @@ impl AvroReader {
             return Ok(true);
         }
         let mut bytes = Vec::new();
-        write_long(count, &mut bytes);
         (self.decompress)(&compressed, &mut bytes).map_err(|error| damaged(&error))?;
-        write_long(0, &mut bytes);
-        write_long(END_OF_BLOCK, &mut bytes);
-        let Value::Struct(mut parts) =
-            self.block.read(&Arc::new(bytes.into()), 0).map_err(|error| damaged(&error))?
-        else {
-            return Err(damaged(&"it has no records"));
-        };
-        let [Value::Array(values), Value::Int64(END_OF_BLOCK)] = &mut *parts else {
-            return Err(damaged(&"its records do not have its length"));
-        };
-        let mut values = std::mem::take(values).into_vec();
-        values.drain(..values.len().min(std::mem::take(&mut self.skipped) as usize));
-        self.values = values.into_iter();
+        self.block = Block::decode(&self.avro, Arc::new(bytes.into()), count.unsigned_abs())?;
+        for _ in 0..std::mem::take(&mut self.skipped) {
+            self.block.take(&self.avro)?;
+        }
         Ok(true)
     }
+}
+
+/// The unread records of a block.
+#[derive(Default)]
+struct Block {
+    decoded: std::vec::IntoIter<Value>,
+    bytes: Arc<Bytes>,
+    /// Where the records behind `decoded` begin, and how many they are.
+    at: usize,
+    remaining: u64,
+}
+
+impl Block {
+    /// Checks all records first, since damage may show only at the end of the block.
+    fn decode(avro: &Avro, bytes: Arc<Bytes>, count: u64) -> Result<Self, Fault> {
+        let max_values = MAX_KEPT_VALUES + MAX_VALUES_PER_BYTE * bytes.len();
+        let (mut decoded, mut at, mut end, mut total) = (Vec::new(), 0, 0, 0);
+        for _ in 0..count {
+            let limit = MAX_RECORD_VALUES.min(max_values - total);
+            let (record, values) =
+                avro.read_next(&bytes, &mut end, limit).map_err(|error| damaged(&error))?;
+            total += values;
+            if total <= MAX_KEPT_VALUES {
+                decoded.push(record);
+                at = end;
+            }
+        }
+        if end != bytes.len() {
+            return Err(damaged(&"its records do not have its length"));
+        }
+        Ok(Self { remaining: count - decoded.len() as u64, decoded: decoded.into_iter(), bytes, at })
+    }
+
+    fn take(&mut self, avro: &Avro) -> Result<Option<Value>, Fault> {
+        match self.decoded.next() {
+            None if self.remaining > 0 => {
+                self.remaining -= 1;
+                let next = avro.read_next(&self.bytes, &mut self.at, MAX_RECORD_VALUES);
+                Ok(Some(next.map_err(|error| damaged(&error))?.0))
+            }
+            record => Ok(record),
+        }
+    }
+}
+
+fn damaged(reason: &dyn std::fmt::Display) -> Fault {
+    Fault::Invalid(format!("a block is damaged: {reason}"))
 }
 
 impl Reader for AvroReader {
     fn next(&mut self) -> Result<Option<Item>, Fault> {
         loop {
-            if let Some(value) = self.values.next() {
-                return Ok(Some(Item::Record(Data::new(self.schema.clone(), value))));
+            if let Some(value) = self.block.take(&self.avro)? {
+                return Ok(Some(Item::Record(Data::new(self.avro.schema().clone(), value))));
             }
             if !self.read_block()? {
                 return Ok(None);
@@ -305,5 +334,38 @@ impl Writer for AvroWriter {
             out.extend_from_slice(&self.sync);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Decodes arrays of nulls with these lengths, each with so many bytes behind it.
+    fn decode(lengths: &[i64], padding: usize, count: u64) -> (Avro, Result<Block, Fault>) {
+        let schema = r#"{"type":"record","name":"r","fields":[{"name":"a","type":{"type":"array","items":"null"}},{"name":"b","type":"bytes"}]}"#;
+        let (avro, mut bytes) = (Avro::parse(schema, [], Style::default()).unwrap(), Vec::new());
+        for length in lengths {
+            write_long(*length, &mut bytes);
+            write_long(0, &mut bytes);
+            write_bytes(&vec![0; padding], &mut bytes);
+        }
+        let block = Block::decode(&avro, Arc::new(bytes.into()), count);
+        (avro, block)
+    }
+
+    #[test]
+    fn a_block_with_many_values_is_not_held_at_once() {
+        let lengths = [1, 1 << 20, 3];
+        let (avro, block) = decode(&lengths, 100, 3);
+        let mut block = block.unwrap();
+        assert_eq!(block.decoded.len(), 1);
+        for length in lengths {
+            let record = block.take(&avro).unwrap().unwrap();
+            assert!(matches!(&record.as_struct().unwrap()[0], Value::Array(it) if it.len() as i64 == length));
+        }
+        assert!(block.take(&avro).unwrap().is_none());
+        assert!(format!("{:?}", decode(&lengths, 100, 2).1.err()).contains("its length"));
+        assert!(format!("{:?}", decode(&[1 << 23], 1 << 20, 1).1.err()).contains("too many values"));
     }
 }
