@@ -212,8 +212,22 @@ impl CommitLog {
     fn recover(&mut self, store: &dyn Store, plan: &Plan, listing: Listing) -> Result<Json> {
         let Listing { entries, last: Some((sequence, commit)) } = listing else { return Ok(Json::Null) };
         self.check_identity(&commit)?;
-        let damaged = || Error::new(format!("the commit {} is damaged", self.path(sequence)));
+        let damaged = || {
+            Error::new(format!(
+                "the commit {} is damaged; restore it, or give this connector another topics.dir and logs.dir",
+                self.path(sequence)
+            ))
+        };
         let next_offset = commit["next_offset"].as_i64().ok_or_else(damaged)?;
+        // Older commits lack these members. One of another type would turn its check off.
+        let last_record = serde_json::from_value(commit["last_record"].clone()).map_err(|_| damaged())?;
+        let max_timestamp = serde_json::from_value(commit["max_timestamp"].clone()).map_err(|_| damaged())?;
+        if ["cluster_id", "topic_id", "topics_dir"]
+            .into_iter()
+            .any(|key| !matches!(commit[key], Json::Null | Json::String(_)))
+        {
+            return Err(damaged());
+        }
         let mut moved = std::collections::HashSet::new();
         for file in commit["files"].as_array().ok_or_else(damaged)? {
             let (staged, path) = file["staged"].as_str().zip(file["path"].as_str()).ok_or_else(damaged)?;
@@ -232,8 +246,7 @@ impl CommitLog {
             }
         }
         (self.sequence, self.next_offset) = (sequence + 1, Some(next_offset));
-        self.max_timestamp = commit["max_timestamp"].as_i64();
-        self.last_record = serde_json::from_value(commit["last_record"].clone()).ok();
+        (self.max_timestamp, self.last_record) = (max_timestamp, last_record);
         Ok(commit)
     }
 }

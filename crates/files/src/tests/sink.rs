@@ -273,3 +273,20 @@ async fn a_task_that_skips_records_names_the_last_one_in_a_file() {
     assert_eq!(second.put(&numbers(0..1)).await.unwrap().rewind[&at], 4);
     assert_eq!(second.last_written(&at), Some(fingerprint(3)));
 }
+
+#[tokio::test]
+async fn a_commit_with_a_malformed_member_is_refused() {
+    for key in ["last_record", "max_timestamp", "cluster_id", "topic_id", "topics_dir"] {
+        let folder = tempdir().unwrap();
+        sink(folder.path(), &[]).put(&numbers(0..2)).await.unwrap();
+        let mut path = folder.path().join("logs");
+        while let Ok(mut children) = fs::read_dir(&path) {
+            path = children.next().unwrap().unwrap().path();
+        }
+        let mut commit: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        commit[key] = true.into();
+        fs::write(&path, commit.to_string()).unwrap();
+        let error = sink(folder.path(), &[]).put(&numbers(2..4)).await.map(drop).unwrap_err();
+        assert!(error.to_string().contains("is damaged"), "{key}: {error}");
+    }
+}
