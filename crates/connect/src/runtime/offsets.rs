@@ -104,30 +104,45 @@ pub(crate) struct FileOffsets {
 struct Contents {
     /// Positions as JSON by `["connector",{partition}]`, both as in the file.
     positions: BTreeMap<String, String>,
-    /// How the keys of this worker's connectors begin.
-    own_prefixes: BTreeSet<String>,
+    /// The keys that this worker has set or removed since it last wrote the file.
+    unsaved: BTreeSet<String>,
     /// Of the file as this worker last saw it.
     checksum: u64,
 }
 
 impl Contents {
-    /// Writes the file. Workers often share the one of the sample settings, so the positions of other workers stay as they are there.
+    /// Takes over what others have written. Workers often share the file of the sample settings.
+    fn refresh(&mut self, path: &Path) -> io::Result<()> {
+        let bytes = match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            bytes => bytes?,
+        };
+        let found = checksum(&bytes);
+        if found != self.checksum && !bytes.is_empty() {
+            let mut stored = decode(&bytes).map_err(|error| {
+                io::Error::other(format!("{error}; restore the file, or remove it while this worker runs"))
+            })?;
+            for key in &self.unsaved {
+                stored.remove(key);
+                stored.extend(self.positions.remove_entry(key));
+            }
+            (self.positions, self.checksum) = (stored, found);
+        }
+        Ok(())
+    }
+
+    /// Writes this worker's changes into the file. A file that cannot be read stays as it is.
     fn save(&mut self, path: &Path) -> io::Result<()> {
         // Without a lock, as on some network drives, only two writes at the same moment are unsafe.
         let _lock =
             fs::File::create(path.with_added_extension("lock")).and_then(|file| file.lock().map(|()| file));
-        if let Ok(bytes) = fs::read(path)
-            && checksum(&bytes) != self.checksum
-            && let Ok(stored) = decode(&bytes)
-        {
-            let is_own = |key: &str| self.own_prefixes.iter().any(|prefix| key.starts_with(prefix));
-            self.positions.retain(|key, _| is_own(key));
-            self.positions.extend(stored.into_iter().filter(|(key, _)| !is_own(key)));
-        }
+        self.refresh(path)?;
         let bytes =
             java_map::write(self.positions.iter().map(|(key, value)| (key.as_bytes(), value.as_bytes())));
+        replace(path, &bytes, 0o666)?;
         self.checksum = checksum(&bytes);
-        replace(path, &bytes, 0o666)
+        self.unsaved.clear();
+        Ok(())
     }
 }
 
@@ -150,7 +165,7 @@ impl FileOffsets {
         };
         let positions = decode(&bytes).map_err(|error| failed(&error))?;
         let count = positions.len().into();
-        let contents = Contents { positions, own_prefixes: BTreeSet::new(), checksum: checksum(&bytes) };
+        let contents = Contents { positions, unsaved: BTreeSet::new(), checksum: checksum(&bytes) };
         Ok(Self { path: Some(path), count, contents: Arc::new(Mutex::new(contents)) })
     }
 }
@@ -185,8 +200,15 @@ impl OffsetStore for FileOffsets {
     fn read<'a>(&'a self, connector: &'a str) -> Step<'a, Result<StoredOffsets>> {
         Box::pin(async move {
             let start = prefix_of(connector);
-            let mut contents = self.contents.lock().await;
-            contents.own_prefixes.insert(start.clone());
+            // The connector may have run on another worker meanwhile.
+            if let Some(path) = self.path.clone() {
+                let mut contents = self.contents.clone().lock_owned().await;
+                let refreshed = spawn_blocking(move || contents.refresh(&path)).await;
+                if let Err(error) = refreshed.map_err(io::Error::other).flatten() {
+                    tracing::warn!(connector, %error, "cannot read the file of source offsets again, so those in memory count");
+                }
+            }
+            let contents = self.contents.lock().await;
             let own = contents.positions.range(start.clone()..).map_while(|(key, value)| {
                 Some((key.strip_prefix(&start)?.strip_suffix(']')?.into(), value.as_str().into()))
             });
@@ -198,10 +220,10 @@ impl OffsetStore for FileOffsets {
         Box::pin(async move {
             // Held while the file is written, so that a later state never loses to an earlier one.
             let mut contents = self.contents.clone().lock_owned().await;
-            contents.own_prefixes.insert(prefix_of(connector));
-            let positions = &mut contents.positions;
+            let Contents { positions, unsaved, .. } = &mut *contents;
             for (partition, offset) in changes {
                 let key = key_of(connector, &partition);
+                unsaved.extend(self.path.is_some().then(|| key.clone()));
                 match offset {
                     Some(offset) => {
                         let value = serde_json::to_string(&offset).expect("JSON can be written");
@@ -276,6 +298,36 @@ mod tests {
         assert_eq!(open().read("a").await.unwrap().parse().unwrap(), [(part("x"), position(2))].into());
         first.write("a", vec![(part("x"), Some(position(4)))]).await.unwrap();
         assert_eq!(open().read("b").await.unwrap().parse().unwrap(), [(part("x"), position(3))].into());
+    }
+
+    #[tokio::test]
+    async fn a_connector_moves_between_running_workers() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || FileOffsets::open(Some(folder.path().join("connect.offsets"))).unwrap();
+        let (first, second) = (open(), open());
+        first.write("a", vec![(part("x"), Some(position(1)))]).await.unwrap();
+        assert_eq!(second.read("a").await.unwrap().parse().unwrap(), [(part("x"), position(1))].into());
+        second.write("a", vec![(part("x"), None), (part("y"), Some(position(2)))]).await.unwrap();
+        first.write("b", vec![(part("x"), Some(position(3)))]).await.unwrap();
+        assert_eq!(open().read("a").await.unwrap().parse().unwrap(), [(part("y"), position(2))].into());
+    }
+
+    #[tokio::test]
+    async fn a_file_that_cannot_be_read_is_not_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("connect.offsets");
+        let open = || FileOffsets::open(Some(path.clone())).unwrap();
+        let offsets = open();
+        open().write("a", vec![(part("x"), Some(position(1)))]).await.unwrap();
+        let whole = fs::read(&path).unwrap();
+        fs::write(&path, "no map").unwrap();
+        assert!(offsets.write("a", vec![(part("y"), Some(position(2)))]).await.unwrap_err().is_retriable());
+        assert_eq!(fs::read(&path).unwrap(), b"no map");
+        fs::write(&path, whole).unwrap();
+        offsets.write("a", Vec::new()).await.unwrap();
+        fs::remove_file(&path).unwrap();
+        offsets.write("a", Vec::new()).await.unwrap();
+        assert_eq!(open().read("a").await.unwrap().parse().unwrap().len(), 2);
     }
 
     #[tokio::test]
