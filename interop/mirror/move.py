@@ -63,8 +63,8 @@ def read(cluster: str, topic: str) -> list[tuple[bytes, int]]:
     return records
 
 
-def commit(offset: int, group: str = "connect-search", cluster: str = OLD) -> None:
-    offsets = ConsumerGroupTopicPartitions(group, [TopicPartition("device-heartbeats", 0, offset)])
+def commit(offset: int, group: str = "connect-search", cluster: str = OLD, topic: str = "device-heartbeats") -> None:
+    offsets = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, offset)])
     results(ADMINS[cluster].alter_consumer_group_offsets([offsets]))
 
 
@@ -115,7 +115,8 @@ def mirror(*words: str) -> Iterator[None]:
 
 TOPICS = {
     "device-heartbeats": {},
-    "secret-scans": {},
+    "secret-scans": {"retention.bytes": "1000000000"},
+    "full": {"retention.bytes": "1"},
     "app-x-repartition": {},
     "orders": {},
     "stamped": {"message.timestamp.type": "LogAppendTime", "message.timestamp.before.max.ms": "1"},
@@ -195,6 +196,14 @@ def finishing_makes_it_safe() -> None:
     assert {key: setting("stamped", key) for key in TOPICS["stamped"]} == TOPICS["stamped"]
 
 
+def retention_excuses_only_records_that_no_group_waits_for() -> None:
+    results(ADMINS[NEW].delete_records([TopicPartition("full", 0, 1)]))
+    for cluster in (OLD, NEW):
+        commit(0, "slow", cluster, "full")
+    assert open_findings() == {"conflict slow"}
+    commit(1, "slow", NEW, "full")
+
+
 def later_damage_makes_it_unsafe() -> None:
     commit(1000, cluster=NEW)
     commit(1, "early")
@@ -216,4 +225,5 @@ only_schemas_that_clash_stop_the_start()
 the_status_waits_for_an_open_transaction()
 a_deleted_copy_is_a_loss_and_a_purge_is_none()
 finishing_makes_it_safe()
+retention_excuses_only_records_that_no_group_waits_for()
 later_damage_makes_it_unsafe()

@@ -7,12 +7,12 @@ use crate::{
         logs::{FirstRecord, Logs},
         position::Log,
         topic_settings::value_of,
-        topics::settings,
+        topics::{list, settings},
         translation::Runs,
     },
 };
 use client::{
-    TopicPartition,
+    Admin, TopicPartition,
     admin::{ConfigEntry, IsolationLevel, OffsetSpec},
     consumer::Start,
 };
@@ -50,7 +50,8 @@ impl Comparison {
                 && !has_policy(&entries, "compact");
             if copy.lacks(first) {
                 let is_lost =
-                    self.first_to_keep(at, *first, &entries).await?.is_some_and(|it| copy.lacks(&it));
+                    self.first_to_keep(at, *first, &entries).await?.is_some_and(|it| copy.lacks(&it))
+                        && !self.are_both_full([at, &remote], &entries).await?;
                 let (severity, message) = if is_lost {
                     (Severity::Conflict, "the target lacks the oldest records of the source")
                 } else {
@@ -62,6 +63,21 @@ impl Comparison {
         Ok(())
     }
 
+    /// Retention never leaves less than `retention.bytes`. So a smaller source keeps all it has, and a smaller copy was cut by something else.
+    async fn are_both_full(
+        &self,
+        [at, remote]: [&TopicPartition; 2],
+        entries: &[ConfigEntry],
+    ) -> Result<bool> {
+        let Some(limit) = retention(entries, "retention.bytes") else { return Ok(false) };
+        for (admin, at) in [(&self.topics.source, at), (&self.topics.target, remote)] {
+            if size(admin, at).await? < limit as usize {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Both clusters delete by the same retention at different times, so only a record that the source must keep counts.
     async fn first_to_keep(
         &self,
@@ -69,12 +85,7 @@ impl Comparison {
         first: FirstRecord,
         entries: &[ConfigEntry],
     ) -> Result<Option<FirstRecord>> {
-        let deletes = has_policy(entries, "delete");
-        let limit = |key| value_of(entries, key)?.parse::<i64>().ok().filter(|limit| deletes && *limit >= 0);
-        if limit("retention.bytes").is_some() {
-            return Ok(None);
-        }
-        let Some(retention_ms) = limit("retention.ms") else { return Ok(Some(first)) };
+        let Some(retention_ms) = retention(entries, "retention.ms") else { return Ok(Some(first)) };
         let oldest = (jiff::Timestamp::now().as_millisecond() - retention_ms).max(0);
         let wanted = [(at.clone(), OffsetSpec::Timestamp(oldest))].into();
         let listed = self.topics.source.list_offsets(&wanted, IsolationLevel::ReadCommitted).await.only();
@@ -83,6 +94,25 @@ impl Comparison {
         };
         Ok(self.source.first_records(&[(at.clone(), Start::Offset(offset))]).await?.get(at).copied())
     }
+}
+
+/// Returns the bytes that the leader of a partition has on its disks.
+async fn size(admin: &Admin, at: &TopicPartition) -> Result<usize> {
+    let action =
+        format!("find out whether retention.bytes explains why the copy of {at} lacks its oldest records");
+    let topics = list(admin, &action).await?;
+    let topic = topics.iter().find(|it| it.name == at.topic);
+    let Some(leader) = topic.and_then(|it| it.partitions.iter().find(|it| it.index == at.partition)?.leader)
+    else {
+        return Ok(0);
+    };
+    let folders = admin.describe_log_dirs(&[leader], Some(std::slice::from_ref(at))).await.only();
+    let folders = folders.map_err(|error| failure(&action, error))?;
+    Ok(folders.iter().find_map(|it| it.replicas.get(at)?.current).map_or(0, |it| it.size.as_usize()))
+}
+
+fn retention(entries: &[ConfigEntry], key: &str) -> Option<i64> {
+    value_of(entries, key)?.parse::<i64>().ok().filter(|limit| *limit >= 0 && has_policy(entries, "delete"))
 }
 
 fn has_policy(entries: &[ConfigEntry], policy: &str) -> bool {

@@ -103,10 +103,19 @@ impl Comparison {
                 continue;
             };
             let checkpoint = known.checkpoints.get(group).and_then(|all| all.get(&remote));
-            let safe =
-                safe_offsets(*upstream, [log, copy], known.runs.get(at).unwrap_or(&no_runs), checkpoint);
+            let runs = known.runs.get(at).unwrap_or(&no_runs);
+            let safe = safe_offsets(*upstream, [log, copy], runs, checkpoint);
             let place = format!("is at {offset} of {at} in the target");
-            if offset < safe.start() {
+            if *upstream >= log.start
+                && *runs.right_offsets(*upstream).end() < copy.start
+                && *offset < copy.start
+            {
+                let message = format!(
+                    "has not read records of {at} that only the source still has; let it read them there, or reset it to {} in the target",
+                    copy.start
+                );
+                report.add(Severity::Conflict, group, &message);
+            } else if offset < safe.start() {
                 report.add(Severity::Waiting, group, &format!("{place}, and not yet at {}", safe.start()));
             } else if offset > safe.end() {
                 // A running mirror commits offsets for records that it has copied since the logs were listed.
