@@ -63,3 +63,33 @@ fn a_cluster_is_not_copied_into_itself() {
     command.args(["mirror", "--from", &dev.kafka, "--to", &dev.kafka]);
     fails(command, "has the id of the target");
 }
+
+#[test]
+fn a_mirror_that_stops_has_written_its_offset_syncs() {
+    let (old, new) = (Dev::ephemeral(), Dev::ephemeral());
+    old.run("topic create orders --partitions 1").ok();
+    old.run_with("produce orders", b"a\n").ok();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("mm2.properties");
+    let topics = [
+        "",
+        "checkpoints.topic.",
+        "heartbeats.topic.",
+        "offset-syncs.topic.",
+        "offset.storage.",
+        "status.storage.",
+        "config.storage.",
+    ];
+    let factors = topics.map(|prefix| format!("{prefix}replication.factor=1\n")).concat();
+    let servers = format!("A.bootstrap.servers={}\nB.bootstrap.servers={}\n", old.kafka, new.kafka);
+    let flow = "clusters=A,B\nA->B.enabled=true\nA->B.topics=orders\nA.producer.linger.ms=60000\n";
+    std::fs::write(&file, format!("{factors}{servers}{flow}")).unwrap();
+
+    let mut mirror = Mirror(binary().arg("mirror").arg(file).stdout(Stdio::null()).spawn().unwrap());
+    eventually("the copy", || new.run("topic list").text().contains("A.orders").then_some(()));
+    assert_eq!(new.run("consume A.orders -n 1").text(), "a\n");
+    send(Signal::TERM, &mirror.0);
+    assert!(wait(&mut mirror.0).success());
+    let sync = old.run("consume mm2-offset-syncs.B.internal -e -o json").text();
+    assert!(sync.contains("offset"), "{sync}");
+}

@@ -18,6 +18,7 @@ use std::{
 };
 
 const INTERVAL: Duration = Duration::from_secs(1);
+const DELIVERY_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) struct OffsetSyncs {
     topic: String,
@@ -26,6 +27,8 @@ pub(super) struct OffsetSyncs {
     runs: BTreeMap<TopicPartition, RunTracker>,
     deliveries: VecDeque<Delivery>,
     last_flush: Instant,
+    /// Whether no sync has arrived since a wait timed out. Records are then copied without waiting.
+    is_stalled: bool,
 }
 
 impl OffsetSyncs {
@@ -38,6 +41,7 @@ impl OffsetSyncs {
             runs: BTreeMap::new(),
             deliveries: VecDeque::new(),
             last_flush: Instant::now(),
+            is_stalled: false,
         }
     }
 
@@ -70,8 +74,26 @@ impl OffsetSyncs {
         Ok(())
     }
 
+    /// Flushes, and waits for the delivery. A task that stops is dropped right after its last commit, and its producer with it.
+    pub(super) async fn deliver(&mut self) -> Result<()> {
+        self.flush().await?;
+        if let Some(producer) = self.producer.as_ref().filter(|_| !self.is_stalled) {
+            match tokio::time::timeout(DELIVERY_WAIT, producer.flush()).await {
+                Ok(flushed) => flushed.map_err(not_written)?,
+                Err(_) => {
+                    tracing::warn!(
+                        topic = self.topic,
+                        "offset syncs are not written yet; without them, groups read records again"
+                    );
+                    self.is_stalled = true;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Sends the runs that have grown since their last sync.
-    pub(super) async fn flush(&mut self) -> Result<()> {
+    async fn flush(&mut self) -> Result<()> {
         self.last_flush = Instant::now();
         let due: Vec<_> =
             self.runs.iter_mut().filter_map(|(at, runs)| runs.take(0).map(|run| (at.clone(), run))).collect();
@@ -79,8 +101,9 @@ impl OffsetSyncs {
             self.send(&at, run).await?;
         }
         while let Some(outcome) = self.deliveries.front().and_then(Delivery::outcome) {
-            outcome.map_err(|error| Error::new("cannot write an offset sync").because(error))?;
+            outcome.map_err(not_written)?;
             self.deliveries.pop_front();
+            self.is_stalled = false;
         }
         Ok(())
     }
@@ -98,11 +121,12 @@ impl OffsetSyncs {
             value,
             headers: &headers,
         };
-        let delivery = producer
-            .send(record)
-            .await
-            .map_err(|error| Error::new("cannot write an offset sync").because(error))?;
+        let delivery = producer.send(record).await.map_err(not_written)?;
         self.deliveries.push_back(delivery);
         Ok(())
     }
+}
+
+fn not_written(error: client::Error) -> Error {
+    Error::new("cannot write an offset sync").because(error)
 }

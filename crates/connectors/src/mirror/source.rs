@@ -398,7 +398,7 @@ impl SourceTask for Task {
         // Records before a committed position are not read again, so their syncs must not wait.
         Box::pin(async {
             let Some(syncs) = &mut self.syncs else { return Ok(()) };
-            syncs.flush().await
+            syncs.deliver().await
         })
     }
 }
