@@ -69,6 +69,30 @@ impl Patterns {
         unmatched.map(|pattern| pattern.as_str().trim_start_matches("(?i)"))
     }
 
+    /// Whether a name that begins with `prefix`, which ends in a dot, can match. Then a beginning of the expression matches the prefix.
+    fn may_match_below(&self, prefix: &str) -> bool {
+        let matches = |head: &str| {
+            // The cut can lie within groups, or within a counted repetition.
+            let head = head.strip_suffix('{').map_or_else(|| head.to_owned(), |it| format!("{it}*"));
+            let close = |groups| AnchoredPattern::new(&format!("{head}{}", ")".repeat(groups))).ok();
+            (0..head.matches('(').count())
+                .find_map(close)
+                .is_some_and(|it| it.matches(prefix).unwrap_or(true))
+        };
+        self.0.iter().map(AnchoredPattern::as_str).any(|text| {
+            // Only what ends in one of these characters can match a dot.
+            let mut cuts = text.match_indices(['.', '*', '+', ']', '{', '}', 'D', 'S', 'W']);
+            looks_ahead(text) || cuts.any(|(at, _)| matches(&text[..=at]))
+        })
+    }
+
+    /// Whether each name that begins with `prefix` is sure to match.
+    fn matches_all_below(&self, prefix: &str) -> bool {
+        self.0.iter().any(|it| {
+            it.as_str().ends_with(".*") && !looks_ahead(it.as_str()) && it.matches(prefix).unwrap_or(false)
+        })
+    }
+
     pub(super) fn matches(&self, name: &str) -> bool {
         self.0.iter().any(|pattern| {
             pattern.matches(name).unwrap_or_else(|error| {
@@ -77,6 +101,10 @@ impl Patterns {
             })
         })
     }
+}
+
+fn looks_ahead(pattern: &str) -> bool {
+    pattern.contains("(?=") || pattern.contains("(?!")
 }
 
 /// An include list and an exclude list.
@@ -90,6 +118,14 @@ impl Filter {
     /// Whether it allows every name.
     pub(super) fn is_open(&self) -> bool {
         self.include.is_empty() && self.exclude.is_empty()
+    }
+
+    /// Whether it can allow a table of this namespace.
+    #[cfg_attr(not(feature = "mariadb"), allow(dead_code, reason = "only MySQL logs a dropped namespace"))]
+    pub(super) fn may_allow_in(&self, namespace: &str) -> bool {
+        let prefix = format!("{namespace}.");
+        (self.include.is_empty() || self.include.may_match_below(&prefix))
+            && !self.exclude.matches_all_below(&prefix)
     }
 
     pub(super) fn allows(&self, name: &str) -> bool {
@@ -136,4 +172,29 @@ pub(super) fn is_topic_character(character: char) -> bool {
 /// Joins the parts of a topic's name, with `_` for each character that Kafka does not allow.
 pub(super) fn topic(parts: &[&str], delimiter: &str) -> String {
     parts.join(delimiter).chars().map(|it| if is_topic_character(it) { it } else { '_' }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_of_tables_rule_out_namespaces() {
+        for (include, exclude, expected) in [
+            ("", "", "shop shop_2 tmp"),
+            ("SHOP.orders", "", "shop"),
+            (r"shop\..*,tmp[.]t\d{4}", "", "shop tmp"),
+            ("shop.*", "", "shop shop_2"),
+            (r"^(tmp.a|shop_\d+\.(b|c))$", "", "shop_2 tmp"),
+            ("t.{9}", "", "tmp"),
+            (r".*\.orders", r"tmp\..*,shop.a.*", "shop shop_2"),
+            ("", r"shop\.(?!orders).*", "shop shop_2 tmp"),
+        ] {
+            let [include, exclude] = [include, exclude].map(|list| Patterns::parse("", list).unwrap());
+            let filter = Filter { include, exclude };
+            let allowed: Vec<_> =
+                ["shop", "shop_2", "tmp"].into_iter().filter(|it| filter.may_allow_in(it)).collect();
+            assert_eq!(allowed.join(" "), expected);
+        }
+    }
 }

@@ -374,12 +374,15 @@ impl Log {
                     self.settings.captures(&table)
                 };
                 for moved in moved_tables(&database, &sql) {
-                    if moved.name.is_empty() && is_captured {
+                    if moved.name.is_empty()
+                        && is_captured
+                        && self.settings.tables.may_allow_in(&moved.namespace)
+                    {
                         self.settings.report.note_divergence(format!(
                             "the database `{}` was dropped, which gives no events for its rows",
                             moved.namespace
                         ));
-                    } else if self.settings.captures(&moved) {
+                    } else if !moved.name.is_empty() && self.settings.captures(&moved) {
                         self.settings.report.note_moved_rows(&moved);
                     }
                 }

@@ -1,6 +1,7 @@
 //! Notices rows that come or go with a whole table or partition, which the log does not have.
 //!
 //! The offset lists the object id of each captured table and partition. So a swap is also found if the task was stopped meanwhile.
+//! Of too many tables it has only a [`Digest`].
 
 use super::{
     super::{
@@ -28,6 +29,16 @@ pub(super) struct Inventory {
     names: Vec<TableId>,
     /// The form for the offset, unless there are too many tables.
     text: Option<String>,
+    digest: Digest,
+    /// The keys of new tables that were locked.
+    postponed: Vec<u64>,
+}
+
+/// Tells which tables are newer, and whether the others are still the same.
+#[derive(Clone, Copy, Debug, Default)]
+struct Digest {
+    max_key: u64,
+    sum: u64,
 }
 
 /// Joins the object id of a table and a hash of the name that its events have.
@@ -35,22 +46,40 @@ fn key(oid: u64, id: &TableId) -> u64 {
     oid << 32 | hash(id) & 0xffff_ffff
 }
 
+/// A plain sum of keys would stay the same when two tables swap their names.
+fn mix(key: u64) -> u64 {
+    key.wrapping_mul(key.rotate_left(32) | 1)
+}
+
 impl Inventory {
     pub(super) fn of(offset: &Document) -> Option<Self> {
         let text = offset.get(KEY)?.as_str()?;
-        let mut numbers = text.split(',').map(|number| u64::from_str_radix(number, 16).ok());
-        let (publication, keys) = (numbers.next()??, numbers.collect::<Option<_>>()?);
-        Some(Self { publication, keys, names: Vec::new(), text: Some(text.to_owned()) })
+        let mut numbers = text.split([',', '*']).map(|number| u64::from_str_radix(number, 16).ok());
+        let empty = Self { publication: numbers.next()??, ..Self::default() };
+        Some(if text.contains('*') {
+            Self { digest: Digest { max_key: numbers.next()??, sum: numbers.next()?? }, ..empty }
+        } else {
+            Self { keys: numbers.collect::<Option<_>>()?, text: Some(text.to_owned()), ..empty }
+        })
     }
 
     pub(super) fn store(&self, offset: &mut Document) {
-        if let Some(text) = &self.text {
-            offset.insert(KEY.to_owned(), text.as_str().into());
+        let Self { publication, digest: Digest { max_key, sum }, .. } = self;
+        if *publication != 0 {
+            let text = self.text.clone().unwrap_or_else(|| format!("{publication:x}*{max_key:x}*{sum:x}"));
+            offset.insert(KEY.to_owned(), text.into());
         }
+    }
+
+    /// Returns the digest if it is all that is known.
+    fn sole_digest(&self) -> Option<Digest> {
+        self.keys.is_empty().then_some(self.digest)
     }
 
     fn insert(&mut self, key: u64, id: TableId) {
         self.keys.insert(key);
+        self.digest =
+            Digest { max_key: self.digest.max_key.max(key), sum: self.digest.sum.wrapping_add(mix(key)) };
         self.names.push(id);
         self.text.take_if(|_| self.keys.len() > MAX_LISTED);
         if let Some(text) = &mut self.text {
@@ -82,6 +111,7 @@ impl Postgres {
         let mut next =
             Inventory { publication, text: Some(format!("{publication:x}")), ..Inventory::default() };
         let mut departed = self.inventory.keys.clone();
+        let mut unlisted = self.inventory.sole_digest().unwrap_or_default();
         for [oid, published, schema, name] in records(self, &sql).await? {
             let id = TableId::new(&schema, &name);
             let key = key(oid.parse().unwrap_or(0), &id);
@@ -89,14 +119,29 @@ impl Postgres {
             if !settings.captures(&id) {
                 continue;
             }
-            if is_new {
+            if key <= unlisted.max_key {
+                unlisted.sum = unlisted.sum.wrapping_sub(mix(key));
+            } else if is_new {
                 match self.has_earlier_rows(&oid, has_all != "t" || oid != published).await? {
-                    Some(true) => settings.report.note_moved_rows(&id),
-                    Some(false) => {}
+                    Some(Ok(true)) => settings.report.note_moved_rows(&id),
+                    Some(Ok(false)) => {}
+                    Some(Err(error)) => {
+                        // A new table is often locked for a moment.
+                        if !error.is_retriable() || self.inventory.postponed.contains(&key) {
+                            settings.report.warn(format!("`{id}` may have come with rows that have no events, which cannot be checked: {error}"));
+                        }
+                        if error.is_retriable() {
+                            next.postponed.push(key);
+                            continue;
+                        }
+                    }
                     None => continue,
                 }
             }
             next.insert(key, id);
+        }
+        if unlisted.sum != 0 {
+            settings.report.warn(format!("the captured tables have changed while the task was disconnected, and of more than {MAX_LISTED} it cannot tell which; DROP, RENAME and ATTACH give no events for rows"));
         }
         if !departed.is_empty() {
             self.report_departures(departed).await?;
@@ -121,10 +166,11 @@ impl Postgres {
         Ok(())
     }
 
-    /// Returns whether a table had rows when it got its name, or its parent if it `needs_parent` to be captured. `None` while it is locked.
+    /// Returns whether a table had rows when it got its name, or its parent if it `needs_parent` to be captured. `None` if it is gone.
+    /// The inner error says why its rows cannot be read.
     ///
     /// Its first rows are compared with the catalog's row of that statement, by their transactions and commands.
-    async fn has_earlier_rows(&mut self, oid: &str, needs_parent: bool) -> Result<Option<bool>> {
+    async fn has_earlier_rows(&mut self, oid: &str, needs_parent: bool) -> Result<Option<Result<bool>>> {
         // Renaming a table rewrites the row of its type. The row of a system column stays as it was created.
         let sql = format!(
             "SELECT c.oid::regclass, COALESCE(i.xmin, t.xmin), COALESCE(i.cmin, t.cmin), a.xmin, pg_catalog.has_table_privilege(c.oid, 'SELECT') \
@@ -146,6 +192,6 @@ impl Postgres {
         rows(self, "BEGIN READ ONLY; SET LOCAL lock_timeout = 100").await?;
         let found = scalar(self, &sql).await;
         rows(self, "ROLLBACK").await?;
-        Ok(found.ok().map(|found| found == "t"))
+        Ok(Some(found.map(|found| found == "t")))
     }
 }

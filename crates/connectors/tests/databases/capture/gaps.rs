@@ -330,3 +330,47 @@ async fn partitions_that_come_or_go_with_rows_are_noticed() {
         check_divergence(&database, more, &cases).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MariaDB; run by cargo xtask interop databases"]
+async fn only_a_dropped_database_with_captured_tables_is_noticed_on_mariadb() {
+    let cases: [(&[&str], &str); 2] = [
+        (&["CREATE DATABASE other", "DROP DATABASE other"], ""),
+        (&["CREATE DATABASE listed", "DROP DATABASE listed"], "`listed` was dropped"),
+    ];
+    let lists = [("database.include.list", ""), ("table.include.list", "(listed|NS).t")];
+    check_divergence(&own_database(Which::Mariadb, &[]).await, &lists, &cases).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn a_new_table_whose_rows_cannot_be_checked_is_named_and_watched() {
+    let database = database(Which::Postgres).await;
+    let (mut capture, _) = started(&database, &[]).await;
+    database
+        .run("ALTER FUNCTION pg_catalog.age(xid) RENAME TO gone; CREATE TABLE new (id int PRIMARY KEY)")
+        .await;
+    capture.until_warning("`public.new` may have come with rows").await;
+    database.run("DROP TABLE new").await;
+    capture.until_warning("`public.new` has lost or got rows").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn a_swap_among_more_tables_than_an_offset_lists_is_noticed() {
+    let database = database(Which::Postgres).await;
+    let create = |n: u32| format!("CREATE TABLE a{n} (id int); ALTER TABLE a{n} REPLICA IDENTITY FULL;");
+    database.run(&(0..501).map(create).collect::<String>()).await;
+    let (mut capture, settings) =
+        started(&database, &[("snapshot.include.collection.list", "public.t")]).await;
+    let swap = "ALTER TABLE a1 RENAME TO b; ALTER TABLE a2 RENAME TO a1; ALTER TABLE b RENAME TO a2;";
+    for (id, sql, expected) in [(2, create(501).as_str(), false), (3, swap, true)] {
+        let offsets = std::mem::take(&mut capture.offsets);
+        drop(capture);
+        database.run(&format!("{sql} INSERT INTO t VALUES ({id})")).await;
+        capture = Capture::start(&settings, &offsets).await;
+        capture.until_line(&format!("t c {id}")).await;
+        let warnings = capture.task.progress().warnings.concat();
+        assert_eq!(warnings.contains("the captured tables have changed"), expected, "{warnings}");
+    }
+}
