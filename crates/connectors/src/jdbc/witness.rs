@@ -89,24 +89,28 @@ pub(crate) fn counter_setup(select: &Select) -> Option<&'static str> {
         .then_some("SET @mainstem_unused = 0 /*!80003 , information_schema_stats_expiry = 0 */")
 }
 
-/// Asks for the last number that the table has given out. MySQL before 8 returns null, because it forgets that number at a restart.
+/// Asks for the last number that the table has given out for the incrementing column.
+/// MySQL before 8 returns null, because it forgets that number at a restart.
 pub(crate) fn counter_query(select: &Select) -> Option<Statement> {
     let Rows::Table(table) = &select.rows else { return None };
+    let column = text(select.order.incrementing.as_deref()?);
     let (sql, parameters) = match select.quoting.dialect {
         Dialect::Postgres => (
             "SELECT pg_catalog.pg_sequence_last_value(pg_catalog.pg_get_serial_sequence($1, $2)::regclass)"
                 .to_owned(),
-            vec![text(&select.quoting.table(table)), text(select.order.incrementing.as_deref()?)],
+            vec![text(&select.quoting.table(table)), column],
         ),
         Dialect::Mysql => (
             format!(
                 "SELECT COALESCE(/*M! CAST(auto_increment AS SIGNED) - 1, */ \
-                 /*!80003 CAST(auto_increment AS SIGNED) - 1, */ NULL) FROM {MYSQL_TABLE}"
+                 /*!80003 CAST(auto_increment AS SIGNED) - 1, */ NULL) FROM {MYSQL_TABLE} \
+                 AND EXISTS (SELECT 1 FROM information_schema.columns c WHERE c.table_schema = COALESCE(?, DATABASE()) \
+                 AND c.table_name = ? AND c.column_name = ? AND c.extra LIKE '%auto_increment%')"
             ),
-            mysql_names(table),
+[mysql_names(table), mysql_names(table), vec![column]].concat(),
         ),
         Dialect::Sqlite => {
-            ("SELECT seq FROM sqlite_sequence WHERE name = ?".to_owned(), vec![text(&table.name)])
+            ("SELECT seq FROM sqlite_sequence WHERE name = ? AND EXISTS (SELECT 1 FROM pragma_table_info(?) c WHERE c.name = ? AND c.pk)".to_owned(), vec![text(&table.name), text(&table.name), column])
         }
     };
     Some(Statement { sql, parameters })

@@ -123,6 +123,33 @@ async fn modes(which: Which) {
 
 test_on!(Postgres, Mariadb, Sqlite: modes);
 
+/// Another epoch in the offset stands for a restart of the server.
+fn offsets_before_a_restart(records: &[connect::record::SourceRecord]) -> SourceOffsets {
+    let mut stored = offsets(records);
+    for offset in stored.values_mut() {
+        let history = offset.get_mut("mainstem_history").unwrap();
+        *history = history.as_str().unwrap().replacen(':', ":1", 1).into();
+    }
+    stored
+}
+
+async fn the_counter_of_another_column_shows_no_loss(which: Which) {
+    let id = if which == Which::Sqlite { "integer PRIMARY KEY AUTOINCREMENT" } else { "serial PRIMARY KEY" };
+    let database = Database::new(which).await;
+    database
+        .run(&format!(
+            "CREATE TABLE outbox (id {id}, n int NOT NULL); INSERT INTO outbox (n) VALUES (1), (100)"
+        ))
+        .await;
+    let settings = settings(&database, &[("mode", "incrementing"), ("incrementing.column.name", "n")]);
+    let stored =
+        offsets_before_a_restart(&poll(&mut *source(&settings, &SourceOffsets::new()).await, 2).await);
+    database.run("DELETE FROM outbox WHERE n = 100; INSERT INTO outbox (n) VALUES (101)").await;
+    assert_eq!(values(&poll(&mut *source(&settings, &stored).await, 1).await, "n"), ["101"]);
+}
+
+test_on!(Postgres, Mariadb, Sqlite: the_counter_of_another_column_shows_no_loss);
+
 /// Reads three rows, and changes the table while the task is stopped.
 async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
     let id = if which == Which::Sqlite { "integer PRIMARY KEY AUTOINCREMENT" } else { "serial PRIMARY KEY" };
@@ -136,12 +163,8 @@ async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
         let database = Database::new(which).await;
         database.run(&format!("{create}; INSERT INTO outbox (n) VALUES (1), (2), (3)")).await;
         let settings = settings(&database, &[("mode", "incrementing"), ("incrementing.column.name", "id")]);
-        let mut stored = offsets(&poll(&mut *source(&settings, &SourceOffsets::new()).await, 3).await);
-        // Another epoch in the offset stands for a restart of the server.
-        for offset in stored.values_mut() {
-            let history = offset.get_mut("mainstem_history").unwrap();
-            *history = history.as_str().unwrap().replacen(':', ":1", 1).into();
-        }
+        let stored =
+            offsets_before_a_restart(&poll(&mut *source(&settings, &SourceOffsets::new()).await, 3).await);
         database.run(&format!("{change}; INSERT INTO outbox (n) VALUES (4)")).await;
         let mut task = source(&settings, &stored).await;
         if expected.is_none() {
