@@ -131,6 +131,14 @@ impl Task {
             let index = index.to_owned();
             let path = format!("/{}/_settings/index.uuid,index.history.uuid", percent_encode(&index));
             let response = self.send(Method::GET, &path, String::new()).await?;
+            if !response.status.is_success() && response.status != StatusCode::NOT_FOUND {
+                let warning = format!(
+                    "a restore of the index {index} may go unnoticed, because its settings cannot be read: {}",
+                    service::describe(&response)
+                );
+                tracing::warn!("{warning}");
+                self.show(warning);
+            }
             if self.watch.note(&index, &service::body(&response), Instant::now()) {
                 self.prepared.retain(|(known, _), _| *known != index);
                 let warning = format!(

@@ -136,9 +136,12 @@ impl Task {
         // An account that may only write goes without this check.
         if self.revisions.contains_key(at)
             && let Err(error) = self.read_position(at).await
-            && error.is_retriable()
         {
-            return Err(error);
+            if error.is_retriable() {
+                return Err(error);
+            }
+            tracing::warn!(partition = %at, %error, "cannot read a position document");
+            self.warn("a restore of Firestore may go unnoticed; give the account the right to read firestore.positions.collection");
         }
         let response = self.commit(at, None, &[]).await?;
         if response.status.is_success() { Ok(()) } else { Err(failure(&response)) }
@@ -150,13 +153,20 @@ impl Task {
         let document = service::body(&response);
         let revision =
             document["fields"]["revision"]["integerValue"].as_str().and_then(|text| text.parse::<u64>().ok());
-        let is_answer = response.status.is_success() || response.status == StatusCode::NOT_FOUND;
-        if is_answer && revision.as_ref() < self.revisions.get(at) {
-            let warning = "Firestore was restored or emptied, and may lack documents; reset the connector's offsets to write them again";
-            tracing::warn!(partition = %at, "{warning}");
-            self.progress.warnings = vec![warning.to_owned()];
+        if !response.status.is_success() && response.status != StatusCode::NOT_FOUND {
+            return Err(failure(&response));
+        }
+        if revision.as_ref() < self.revisions.get(at) {
+            self.warn("Firestore was restored or emptied, and may lack documents; reset the connector's offsets to write them again");
         }
         Ok(response)
+    }
+
+    fn warn(&mut self, warning: &str) {
+        tracing::warn!("{warning}");
+        if !self.progress.warnings.iter().any(|known| known == warning) {
+            self.progress.warnings.push(warning.to_owned());
+        }
     }
 
     /// Finds out why a position document has changed. A commit whose response was lost is the task's own change.

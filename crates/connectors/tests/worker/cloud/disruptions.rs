@@ -12,6 +12,7 @@ use connect::{
         Disruption::{self, OtherCluster, Recreate, RecreateTopic, Restore, Silence},
         Moment, Outcome, Relay, SinkSystem, System, check_sink_disruption,
     },
+    loss::CommittedPosition,
     record::Record,
 };
 use connectors::{elasticsearch, firebase, http, snowflake};
@@ -182,4 +183,29 @@ async fn each_sink_writes_all_new_records_or_stops() {
         check(firebase::realtime_sink(), tree, &[Silence]),
         check(snowflake::sink(), table, &[Restore, Silence, OtherCluster]),
     );
+}
+
+#[tokio::test]
+async fn a_sink_that_cannot_check_for_a_restore_says_so() {
+    let answer: fn(&mut Index, &Call) -> Answer = |index, call| {
+        if call.path.contains("/_settings") || call.path.contains("/documents/") {
+            (StatusCode::BAD_REQUEST, String::new())
+        } else if call.path.ends_with(":commit") {
+            (StatusCode::OK, json!({"writeResults": [{"updateTime": "1"}]}).to_string())
+        } else {
+            index.answer(call)
+        }
+    };
+    let mut committed = CommittedPosition::default();
+    committed.bookmark = Some("1".to_owned());
+    for (plugin, key, more) in [
+        (elasticsearch::sink(), "connection.url", ("key.ignore", "true")),
+        (firebase::firestore_sink(), "firestore.url", ("gcp.firebase.project.id", "shop")),
+    ] {
+        let mut task = support::task(&plugin, &with(serve(key, answer).await.1, &[more])).await;
+        task.restore(&support::partition(), &committed);
+        task.assigned(&[support::partition()]).await.unwrap();
+        task.put(&support::records(0, &[(json!("a"), json!({"n": 1}))])).await.unwrap();
+        assert!(task.progress().warnings.concat().contains("may go unnoticed"), "{key}");
+    }
 }
