@@ -187,7 +187,7 @@ fn write(
             out.raw(&decimal(text(value, "value").unwrap_or_default(), value)?);
         }
         (Json::Number(digits), Some(name)) => {
-            out.raw(time(digits, name, target).as_deref().unwrap_or(digits))
+            out.raw(time(digits, name, target).as_deref().unwrap_or(digits));
         }
         (Json::Array(entries), _) if is_map => out.object(entries, |out, entry| {
             let pair = if let Json::Array(pair) = entry { &pair[..] } else { &[] };

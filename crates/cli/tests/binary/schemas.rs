@@ -253,6 +253,7 @@ fn a_topic_with_a_schema_is_searched_queried_and_guarded() {
         shop.run_with("produce orders -K = --schema order.avsc", format!("a={tea}b={rum}").as_bytes());
     assert!(produced.code == Some(0) && !produced.errors.contains("warning"), "{produced:?}");
     assert_eq!(shop.run("consume orders -e --key a").text(), tea);
+    assert!(shop.run("consume orders -e --key c").errors.contains("no record has that key"));
     assert_eq!(shop.run("consume orders -n 1 --where id>1").text(), rum);
     assert!(shop.run("consume orders -e --where prize>1").errors.contains("has a value for PRIZE"));
     shop.run("consume orders -e --where id>").failed(2, &["not a SQL condition"]);
@@ -260,6 +261,10 @@ fn a_topic_with_a_schema_is_searched_queried_and_guarded() {
     let mut sql = binary();
     sql.args(["sql", "--url", &shop.dev.sql, "-e", "SELECT item FROM orders WHERE rowkey = 'b';"]);
     assert_eq!(finish(sql, b"").text(), "ITEM\nrum\n");
+
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let unchecked = shop.run(&format!("produce other x --registry {}", silent.local_addr().unwrap()));
+    assert!(unchecked.code == Some(0) && unchecked.errors.contains("did not tell"), "{unchecked:?}");
 
     let copy = shop.run("consume orders -e -o json").ok();
     for (line, input, warns) in [
@@ -276,4 +281,19 @@ fn a_topic_with_a_schema_is_searched_queried_and_guarded() {
             "{line}"
         );
     }
+}
+
+#[test]
+fn a_query_of_a_topic_has_the_columns_of_its_message() {
+    let file = r#"syntax = "proto3"; package shop; message A { int32 a = 1; message B { string b = 1; } }"#;
+    let shop = Shop::with(&[("two.proto", file)]);
+    let query = || {
+        let mut sql = binary();
+        sql.args(["sql", "--url", &shop.dev.sql, "-e", "SELECT * FROM events;"]);
+        finish(sql, b"")
+    };
+    shop.run_with("produce events --schema two.proto --message shop.A.B", br#"{"b":"tea"}"#).ok();
+    assert_eq!(query().text(), "B\ntea\n");
+    shop.run_with("produce events --schema two.proto --message shop.A", br#"{"a":1}"#).ok();
+    query().failed(2, &["several types"]);
 }

@@ -3,10 +3,12 @@ use super::columns;
 use crate::{
     catalogue::{Format, FormatInfo},
     format::schema_codec,
+    registry::sql_type,
     text::{Error, SqlType, quoted_if_needed},
 };
 use schema::{
-    SchemaId,
+    Codec, SchemaId,
+    data::Schema,
     registry::{self, Registry},
 };
 use std::sync::Arc;
@@ -24,7 +26,7 @@ pub(super) fn of(
             sample.iter().filter_map(|it| if is_key { it.key.as_deref() } else { it.value.as_deref() });
         let parts: Vec<&[u8]> = parts.collect();
         if let Some(registry) = registry
-            && let Some(found) = registered(registry, topic, is_key, &parts)?
+            && let Some(found) = registered(registry, topic, is_key, &parts, &mut columns)?
         {
             properties += &found;
             continue;
@@ -54,12 +56,13 @@ pub(super) fn of(
 
 const UNWRAPPED: &str = ", WRAP_SINGLE_VALUE=false";
 
-/// Returns the properties for keys or values that have a schema in the registry.
+/// Returns the properties for keys or values that have a schema in the registry. Adds columns if CREATE STREAM would infer others.
 fn registered(
     registry: &Arc<dyn Registry>,
     topic: &str,
     is_key: bool,
     sample: &[&[u8]],
+    columns: &mut Vec<String>,
 ) -> Result<Option<String>, Error> {
     let ids = sample.iter().rev().filter_map(|bytes| SchemaId::split(bytes)).map(|(id, _)| id);
     let named = { ids }.find(|id| id.number().is_none_or(|number| number > 0));
@@ -78,14 +81,54 @@ fn registered(
         registry::Format::Protobuf => Format::Protobuf,
     };
     let mut properties = format!(", {part}_FORMAT='{format}'");
+    let codec = schema_codec(&FormatInfo::plain(format), definition.format, registry, is_key);
+    let first = codec.schema(id)?;
+    // One file of Protobuf has several messages, and a topic without a subject may have several records.
+    if format == Format::Protobuf || latest.is_none() {
+        match &record_types(&codec, sample)?[..] {
+            [only] if only.name() != first.name() => {
+                let Some(SqlType::Struct(fields)) = sql_type(only, true) else { return Ok(None) };
+                let role = if is_key { " KEY" } else { "" };
+                columns.extend(
+                    fields.iter().map(|it| format!("{} {}{role}", quoted_if_needed(&it.name), it.kind)),
+                );
+                return Ok(Some(properties));
+            }
+            [one, other, ..] => {
+                let [one, other] = [one, other].map(|schema| schema.name().unwrap_or_default());
+                return Err(Error::new(format!(
+                    "The topic '{topic}' has records of several types, such as {one} and {other}. Declare the columns that you want with CREATE STREAM."
+                )));
+            }
+            _ => {}
+        }
+    }
     if latest.is_none() {
         properties += &format!(", {part}_SCHEMA_ID={id}");
     }
-    let codec = schema_codec(&FormatInfo::plain(format), definition.format, registry, is_key);
-    if !is_key && codec.schema(id)?.fields().is_none() {
+    if !is_key && first.fields().is_none() {
         properties += UNWRAPPED;
     }
     Ok(Some(properties))
+}
+
+/// Returns the last schema of each record type in the sample. The query reports what cannot be read.
+fn record_types(codec: &Codec, sample: &[&[u8]]) -> Result<Vec<Arc<Schema>>, schema::Error> {
+    let mut types: Vec<Arc<Schema>> = Vec::new();
+    for bytes in sample.iter().rev() {
+        match codec.decode(&bytes.to_vec().into()) {
+            Ok(data) => {
+                let new =
+                    data.schema.filter(|schema| types.iter().all(|known| known.name() != schema.name()));
+                types.extend(new);
+            }
+            Err(error @ schema::Error::Unreachable { .. }) => return Err(error),
+            Err(schema::Error::Data(_)) => {}
+            // Each further unknown id would be a request.
+            Err(_) => break,
+        }
+    }
+    Ok(types)
 }
 
 /// An outage of the registry is an error, and not a topic without a schema.
