@@ -29,7 +29,7 @@ impl BatchSizes {
             _ if self.width == 0 => {}
             Page::DictionaryPage { .. } => {}
             Page::DataPage { buf, rep_level_encoding: Encoding::RLE, .. } => {
-                self.add_runs(buf.get(4..)?, count)?
+                self.add_runs(buf.get(4..)?, count)?;
             }
             Page::DataPage { buf, .. } => self.add_packed(buf, count)?,
             Page::DataPageV2 { buf, .. } => self.add_runs(buf, count)?,
