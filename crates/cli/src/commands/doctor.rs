@@ -1,5 +1,5 @@
 //! `mainstem doctor`: prints the findings of [`inspect::health`].
-use super::platform::PlatformArguments;
+use super::{platform::PlatformArguments, rest};
 use crate::{
     cluster::ClusterArguments,
     failure::{Exit, Failure},
@@ -9,7 +9,7 @@ use crate::{
 use clap::Args;
 use inspect::{
     doctor::{Finding, Severity},
-    health::{self, Monitor, Problem},
+    health::{self, Monitor, Part, Platform, Problem, Report, Status},
 };
 use std::{
     fmt::Write as _,
@@ -18,26 +18,39 @@ use std::{
     time::Duration,
 };
 use terminal::{counted, visible};
+use tokio::time::{Instant, timeout_at};
 
-/// What has no result by then is reported as unknown.
-const MAX_WAIT: Duration = Duration::from_secs(120);
+/// How much longer the command waits for the parts that do not decide its exit code.
+const EXTRA_WAIT: Duration = Duration::from_secs(2);
+/// How long it waits for them all if the brokers are broken. Their requests would run into one timeout after another.
+const OUTAGE_WAIT: Duration = Duration::from_secs(5);
+const ADMIN_PORT: u16 = 9644;
 
 /// Find problems in a cluster, and show how to solve them.
 ///
 /// It checks brokers, disks, replicas, the controllers, features, transactions, groups, connectors, queries, the registry
 /// and mirrors. If a group is rebalancing, it waits 6 seconds to see whether the group is stuck.
 ///
-/// The exit code is 1 if something is broken, and 0 if there are only warnings and notes.
+/// The exit code is 1 if something is broken in the brokers, the groups, or a part whose server is on the command line.
+/// With `--parts all`, every part counts. Warnings and notes do not.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem doctor
   mainstem doctor --profile prod --sql http://sql:8088
-  mainstem doctor --bundle
+  mainstem doctor --parts all
+  mainstem doctor --bundle --broker-metrics localhost:9644
   mainstem doctor -o ndjson | grep '\"severity\":\"broken\"'")]
 pub(crate) struct Arguments {
     /// Also write a new file for support, with findings, settings, replicas, lags and metrics. It has no secrets and no records.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "mainstem-bundle.json")]
     bundle: Option<PathBuf>,
+    /// Admin port of a broker whose metrics go into the bundle. Repeatable.
+    #[arg(long, value_name = "URL", requires = "bundle")]
+    broker_metrics: Vec<String>,
+    /// Check only these comma-separated parts, and exit with 1 if one is broken or unknown.
+    #[arg(long, value_name = "PARTS", value_delimiter = ',')]
+    #[arg(value_parser = ["all", "brokers", "groups", "connectors", "queries", "registry", "mirrors"])]
+    parts: Vec<String>,
     #[command(flatten)]
     output: OutputArguments,
     #[command(flatten)]
@@ -59,31 +72,88 @@ impl Row for Problem {
     }
 }
 
+impl Arguments {
+    fn checked_parts(&self) -> Vec<Part> {
+        let is_checked = |part: &Part| {
+            self.parts.is_empty() || self.parts.iter().any(|it| it == "all" || it == part.name())
+        };
+        Part::ALL.iter().copied().filter(is_checked).collect()
+    }
+
+    /// Returns the parts that decide the exit code. The probe of a broker must not fail for somebody's connector.
+    fn required_parts(&self) -> Vec<Part> {
+        match self.parts.is_empty() {
+            true => [Part::Brokers, Part::Groups].into_iter().chain(self.platform.named_parts()).collect(),
+            false => self.checked_parts(),
+        }
+    }
+
+    fn verdict(&self, health: &Report) -> Result<(), Failure> {
+        let (required, fail) = (self.required_parts(), |what: String| Err(Failure::new(Exit::Other, what)));
+        let broken =
+            health.findings.iter().filter(|it| it.status == Status::Broken && required.contains(&it.part));
+        let is_unknown = |part: &&Part| match health.parts.get(*part) {
+            Some(status) => *status == Status::Unknown && !self.parts.is_empty(),
+            None => self.parts.iter().any(|it| it == part.name()),
+        };
+        match (broken.count(), required.iter().find(is_unknown)) {
+            (0, None) => Ok(()),
+            (0, Some(part)) => fail(format!("the {} cannot be found or checked", part.name())),
+            (1, _) => fail("1 finding is marked `broken`".to_owned()),
+            (count, _) => fail(format!("{count} findings are marked `broken`")),
+        }
+    }
+}
+
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let cluster = arguments.cluster.connect().await?;
-    let platform = arguments.platform.find(&cluster, &arguments.cluster).await?;
-    let health = Monitor::default().check(&platform, MAX_WAIT).await;
+    let (cluster, parts) = (arguments.cluster.connect().await?, arguments.checked_parts());
+    let platform = arguments.platform.find(&cluster, &arguments.cluster, &parts).await?;
+    let health = check(&platform, &arguments.required_parts()).await;
+    print(arguments.output.format, &health)?;
     if let Some(path) = &arguments.bundle {
-        write_bundle(path, &Box::pin(health::bundle(&platform, &health)).await)?;
+        let mut bundle = Box::pin(health::bundle(&platform, &health)).await;
+        for url in &arguments.broker_metrics {
+            let url = rest::url(Some(url.clone()), "", ADMIN_PORT)?;
+            let name = url.to_string();
+            bundle["broker_metrics"][name] = Box::pin(arguments.platform.broker_metrics(url)).await?;
+        }
+        write_bundle(path, &bundle)?;
+    }
+    if parts.contains(&Part::Brokers) && !health.counts.contains_key("topics") {
+        // A cluster that does not list its topics ends the command with the exit code of that error.
+        cluster.all_topics().await?;
+    }
+    arguments.verdict(&health)
+}
+
+async fn check(platform: &Platform, required: &[Part]) -> Report {
+    let (monitor, started) = (Monitor::default(), Instant::now());
+    monitor.start(platform);
+    monitor.wait_for(&[Part::Brokers]).await;
+    let deadline = if monitor.report().parts.get(&Part::Brokers) == Some(&Status::Broken) {
+        started + OUTAGE_WAIT
+    } else {
+        monitor.wait_for(required).await;
+        Instant::now() + EXTRA_WAIT
+    };
+    let _ = timeout_at(deadline, monitor.wait_for(Part::ALL)).await;
+    monitor.report()
+}
+
+fn print(format: Format, health: &Report) -> Result<(), Failure> {
+    if !matches!(format, Format::Table) {
+        return output::list(format, &health.findings);
     }
     let findings = Vec::from_iter(health.findings.iter().map(|problem| problem.finding.clone()));
-    match arguments.output.format {
-        Format::Table => {
-            let out = io::stdout();
-            let checked =
-                ["brokers", "topics", "groups"].map(|name| health.counts.get(name).copied().unwrap_or(0));
-            output::print(&report(&findings, checked, output::width(), output::is_colourful(&out)))?;
-            output::print(
-                &(wrapped(&health.summary(), output::width().unwrap_or(usize::MAX)).join("\n") + "\n"),
-            )?;
-        }
-        format => output::list(format, &health.findings)?,
-    }
-    match findings.iter().filter(|finding| finding.severity == Severity::Broken).count() {
-        0 => Ok(()),
-        1 => Err(Failure::new(Exit::Other, "1 finding is marked `broken`")),
-        count => Err(Failure::new(Exit::Other, format!("{count} findings are marked `broken`"))),
-    }
+    let checked = ["brokers", "topics", "groups"].map(|name| health.counts.get(name).copied().unwrap_or(0));
+    let mut text = report(&findings, checked, output::width(), output::is_colourful(&io::stdout()));
+    // Scripts read the last line.
+    let last_line = text.trim_end().rfind('\n').map_or(0, |end| end + 1);
+    text.insert_str(
+        last_line,
+        &(wrapped(&health.summary(), output::width().unwrap_or(usize::MAX)).join("\n") + "\n"),
+    );
+    output::print(&text)
 }
 
 fn write_bundle(path: &Path, bundle: &serde_json::Value) -> Result<(), Failure> {

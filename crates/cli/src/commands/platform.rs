@@ -7,13 +7,15 @@ use crate::{
 };
 use clap::Args;
 use client::Cluster;
-use inspect::health::{Endpoint, Origin, Part, Platform, RequestFuture, Server, server_groups};
+use inspect::health::{CheckError, Endpoint, Origin, Part, Platform, RequestFuture, Server, server_groups};
+use serde_json::{Value, json};
 use std::{env, sync::Arc, time::Duration};
 use tokio::time::timeout;
 use web::{Method, Url};
 
 /// A part that is not found in this time is reported as unknown.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
+const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Other parts")]
@@ -32,55 +34,110 @@ pub(crate) struct PlatformArguments {
 }
 
 impl PlatformArguments {
-    /// Only a server that the user has named gets the login.
+    /// Returns the parts that have a server on the command line.
+    pub(super) fn named_parts(&self) -> impl Iterator<Item = Part> {
+        self.options().into_iter().filter(|(_, urls, ..)| !urls.is_empty()).map(|(part, ..)| part)
+    }
+
+    /// Returns each part with its URLs, its variable and its default port.
+    fn options(&self) -> [(Part, &[String], &'static str, u16); 3] {
+        [
+            (Part::Connectors, &self.connect[..], "MAINSTEM_CONNECT_URL", node::connect::DEFAULT_PORT),
+            (Part::Queries, &self.sql[..], "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT),
+            (Part::Registry, &self.registry[..], "MAINSTEM_REGISTRY_URL", node::registry::DEFAULT_PORT),
+        ]
+    }
+
+    /// Finds the servers of these parts. Only a server that the user has named gets the login.
     pub(super) async fn find(
         &self,
         cluster: &Cluster,
         arguments: &ClusterArguments,
+        parts: &[Part],
     ) -> Result<Platform, Failure> {
-        let groups = timeout(DISCOVERY_TIMEOUT, Box::pin(server_groups(cluster))).await;
-        let groups = groups.ok().and_then(Result::ok).unwrap_or_default();
+        let mut options = Vec::from(self.options());
+        options.retain(|(part, ..)| parts.contains(part));
+        let (mut of_dev, mut groups) = (Vec::new(), Vec::new());
+        let discovery = async {
+            for (part, ..) in &options {
+                of_dev.push(schema_registry::announced(cluster, *part).await);
+            }
+            if !options.is_empty() {
+                groups = server_groups(cluster).await.unwrap_or_default();
+            }
+        };
+        let _ = timeout(DISCOVERY_TIMEOUT, Box::pin(discovery)).await;
+        of_dev.resize(options.len(), None);
         let (profile, mut servers) = (arguments.registry_properties()?, Vec::new());
-        for (part, named, variable, port) in [
-            (Part::Connectors, &self.connect, "MAINSTEM_CONNECT_URL", node::connect::DEFAULT_PORT),
-            (Part::Queries, &self.sql, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT),
-            (Part::Registry, &self.registry, "MAINSTEM_REGISTRY_URL", node::registry::DEFAULT_PORT),
-        ] {
-            let of_dev = timeout(DISCOVERY_TIMEOUT, Box::pin(schema_registry::announced(cluster, part)))
-                .await
-                .ok()
-                .flatten();
-            let mut add = |server: rest::Server, origin| {
+        for ((part, typed, variable, port), of_dev) in options.into_iter().zip(of_dev) {
+            let server = |server: rest::Server, origin| {
                 let name = server.url.to_string();
                 let is_dev = of_dev == Some(name.replace("//localhost:", "//127.0.0.1:"));
-                servers.push(Server::new(
-                    part,
-                    name,
-                    if is_dev { Origin::Dev } else { origin },
-                    Arc::new(server),
-                ));
+                Server::new(part, name, if is_dev { Origin::Dev } else { origin }, Arc::new(server))
             };
-            let named = [named.join(","), env::var(variable).unwrap_or_default()]
+            let named = [typed.join(","), env::var(variable).unwrap_or_default()]
                 .into_iter()
                 .find(|urls| !urls.trim().is_empty());
             let of_profile =
                 profile.get(schema_registry::URL).filter(|_| part == Part::Registry && named.is_none());
-            if let Some(urls) = named.as_ref().or(of_profile) {
-                for url in urls.split(',') {
-                    let url = rest::url(Some(url.to_owned()), variable, port)?;
-                    let defaults = of_profile.map(|_| client_settings(&profile)).unwrap_or_default();
-                    add(rest::Server::with_defaults(url, self.login.clone(), defaults)?, Origin::Setting);
+            let Some(urls) = named.as_ref().or(of_profile) else {
+                let groups = groups
+                    .iter()
+                    .filter(|it| it.part == part && (part != Part::Registry || of_dev.is_none()));
+                let found = of_dev.iter().chain(groups.flat_map(|group| &group.urls));
+                for url in found.filter_map(|url| Url::parse(url).ok()) {
+                    servers.push(server(
+                        rest::Server::new(url, self.login.clone())?.without_login(),
+                        Origin::Group,
+                    ));
                 }
                 continue;
-            }
-            let groups =
-                groups.iter().filter(|it| it.part == part && (part != Part::Registry || of_dev.is_none()));
-            let found = of_dev.iter().chain(groups.filter_map(|group| group.urls.first()));
-            for url in found.filter_map(|url| Url::parse(url).ok()) {
-                add(rest::Server::new(url, self.login.clone())?.without_login(), Origin::Group);
+            };
+            for url in urls.split(',') {
+                let defaults = of_profile.map(|_| client_settings(&profile)).unwrap_or_default();
+                let (url, login, settings) = (
+                    rest::url(Some(url.to_owned()), variable, port),
+                    self.login.clone(),
+                    arguments.merged()?,
+                );
+                let open = move || match defaults.is_empty() {
+                    true => rest::Server::with_cluster_settings(url?, login, settings),
+                    false => rest::Server::with_defaults(url?, login, defaults),
+                };
+                let opened = tokio::task::spawn_blocking(open).await.map_err(std::io::Error::from)?;
+                servers.push(match opened {
+                    // A setting that was meant for other commands must not prevent the check of the brokers.
+                    Err(failure) if typed.is_empty() => {
+                        let name = of_profile.map_or(variable, |_| schema_registry::URL).to_owned();
+                        Server::new(part, name, Origin::Setting, Arc::new(BadSetting(failure.line())))
+                    }
+                    opened => server(opened?, Origin::Setting),
+                });
             }
         }
-        Ok(Platform::new(cluster.clone(), servers, description_of))
+        Ok(Platform::new(cluster.clone(), servers, description_of).only(parts))
+    }
+
+    /// Returns the samples of a broker's admin port, or why they are missing.
+    pub(super) async fn broker_metrics(&self, url: Url) -> Result<Value, Failure> {
+        let mut server = rest::Server::new(url, self.login.clone())?;
+        server.client.timeout = Some(METRICS_TIMEOUT);
+        Ok(match server.request(Method::GET, "/metrics").send().await {
+            Ok(page) if page.status.is_success() => {
+                page.text().lines().filter(|line| !line.starts_with('#')).collect()
+            }
+            Ok(page) => json!({ "missing": format!("HTTP status {}", page.status) }),
+            Err(error) => json!({ "missing": error.to_string() }),
+        })
+    }
+}
+
+/// Why the address or the certificates of a server cannot be used.
+struct BadSetting(String);
+
+impl Endpoint for BadSetting {
+    fn request<'a>(&'a self, _: Method, _: &'a str) -> RequestFuture<'a> {
+        Box::pin(std::future::ready(Err(CheckError::Failed(self.0.trim_start_matches("error: ").to_owned()))))
     }
 }
 

@@ -16,7 +16,7 @@ use host::{
     signals::Signal,
 };
 use inspect::{
-    health::{Monitor, Platform},
+    health::{Monitor, Part, Platform, Status},
     top::{Sampler, open_transactions},
 };
 use std::{
@@ -53,10 +53,20 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect().await?;
     cluster::reach_brokers(&cluster).await?;
     let mut view = View::default();
-    let health = (Monitor::default(), arguments.platform.find(&cluster, &arguments.cluster).await?);
+    let health =
+        (Monitor::default(), arguments.platform.find(&cluster, &arguments.cluster, Part::ALL).await?);
     if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
-        view.set_health(health.0.check(&health.1, HEALTH_WAIT).await);
-        let sampled = Box::pin(sample_twice(&cluster, &mut view)).await;
+        let report = health.0.check(&health.1, HEALTH_WAIT).await;
+        let lacks_controller = report.parts.get(&Part::Brokers) == Some(&Status::Broken)
+            && report.findings.iter().any(|it| it.finding.subject == "metadata quorum");
+        // Dead brokers then stay the leaders of their partitions, and each request for them runs into its timeout.
+        let max_wait = if lacks_controller { HEALTH_WAIT } else { Duration::MAX };
+        let sampled = tokio::time::timeout(max_wait, Box::pin(sample_twice(&cluster, &mut view))).await;
+        let sampled = sampled.unwrap_or_else(|_| {
+            view.fail("rates and lags are unknown, because brokers do not respond".to_owned());
+            Ok(())
+        });
+        view.set_health(health.0.report());
         output::print(&(view.snapshot().join("\n") + "\n"))?;
         return Ok(sampled?);
     }

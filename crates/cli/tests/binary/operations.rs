@@ -177,7 +177,7 @@ fn the_doctor_names_what_is_wrong() {
 fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
     let (dev, folder) = (Dev::ephemeral(), tempfile::tempdir().unwrap());
     let at = |name: &str| folder.path().join(name).display().to_string();
-    let healthy = dev.run("doctor").text();
+    let healthy = dev.run("doctor --parts all").text();
     assert!(healthy.contains("connectors healthy") && !healthy.contains("metadata.version"), "{healthy}");
     dev.run("produce events bad").ok();
     let config = serde_json::json!({
@@ -196,10 +196,26 @@ fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
                 .then_some(())
         });
     }
-    dev.run(&format!("doctor --bundle {}", at("bundle")));
+    // The probe of a broker does not fail for a connector.
+    for (options, code) in [
+        ("", 0),
+        (" --parts brokers,registry", 0),
+        (" --parts all", 1),
+        (" --parts mirrors", 1),
+        (format!(" --connect {}", dev.connect).as_str(), 1),
+        (" -X schema.registry.url=ftp://127.0.0.1", 0),
+    ] {
+        let ended = dev.run(&format!("doctor{options}"));
+        assert_eq!(ended.code, Some(code), "{options}: {ended:?}");
+    }
+    dev.run(&format!("doctor --bundle {} --broker-metrics {}", at("bundle"), dev.admin));
     let bundle = std::fs::read_to_string(at("bundle")).unwrap();
     assert!(bundle.contains("FileStreamSink") && !bundle.contains("hunter2"), "{bundle}");
-    dev.run(&format!("doctor --bundle {}", at("bundle"))).failed(1, &["cannot write"]);
+    assert!(
+        ["free_bytes", "voters", "kafka_server_kafkaserver_brokerstate"].iter().all(|it| bundle.contains(it))
+    );
+    let again = dev.run(&format!("doctor --bundle {}", at("bundle")));
+    assert!(again.code == Some(1) && again.errors.contains("cannot write"), "{again:?}");
 }
 
 #[test]
