@@ -28,6 +28,7 @@ START = (int(time.time()) // 3600 - 48) * HOUR
 END, CLOSING = START + 6 * HOUR, START + 20 * HOUR
 RECORDS = 600
 TIMEOUT = 120
+EXIT_CONNECTION = 3
 
 
 def wait(obstacle: Callable[[], str | None]) -> None:
@@ -230,7 +231,13 @@ class Round:
         return [row for row in rows.values() if row and row[3] < END]
 
     def difference(self, expected: Counter) -> str | None:
-        found = Counter(self.results())
+        try:
+            found = Counter(self.results())
+        except subprocess.CalledProcessError as error:
+            # On a busy machine, the tool's short connection timeout can pass.
+            if error.returncode != EXIT_CONNECTION:
+                raise
+            return error.stderr
         if found == expected:
             return None
         missing, wrong = list(expected - found), list(found - expected)
