@@ -186,11 +186,15 @@ pub(crate) fn parse_stray_folder(name: &str) -> Option<i32> {
 
 /// Whether a server has named this folder so that it is not opened: as deleted, as a stray, or as the copy for a move.
 pub(crate) fn is_out_of_use(name: &str) -> bool {
-    ["-delete", "-stray", "-future"].iter().any(|end| name.ends_with(end))
+    ["-delete", "-stray", "-future"].iter().any(|end| ends_with_id_and(name, end))
 }
 
 pub(crate) fn is_deleted_folder(name: &str) -> bool {
-    name.strip_suffix("-delete")
+    ends_with_id_and(name, "-delete")
+}
+
+fn ends_with_id_and(name: &str, suffix: &str) -> bool {
+    name.strip_suffix(suffix)
         .and_then(|rest| rest.rsplit_once('.'))
         .is_some_and(|(_, unique)| unique.len() == 32 && unique.bytes().all(|b| b.is_ascii_hexdigit()))
 }

@@ -274,7 +274,7 @@ fn lost_segments_and_folders_are_gaps() {
             }
         }
         let rename = |fs: &MemoryFileSystem| {
-            fs.rename(Path::new("/data/orders-0"), Path::new("/data/orders-0.old")).unwrap();
+            fs.rename(Path::new("/data/orders-0"), Path::new("/data/orders-0.to-delete")).unwrap();
         };
         assert!(sample.check("the folder under another name", rename).is_some());
         assert!(sample.check("all segments", |fs| remove(fs, "0000")).is_some());
