@@ -26,6 +26,8 @@ use std::{
 use tokio::sync::{Mutex, OnceCell};
 use transport::{Address, Chain, Connection, Error, Sasl, Tls};
 
+const NO_DESCRIBE: &str =
+    "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the cluster";
 /// The type of a broker in DescribeConfigs.
 const BROKER: i8 = 4;
 /// How long a failure is remembered, so that callers do not wait for one timeout after another.
@@ -139,13 +141,15 @@ impl Shared {
         // A request without its right would be a denial in the audit log each time.
         let granted = super::Operations::from_bits(cluster.cluster_authorized_operations);
         if cluster.error_code == ErrorCode::NONE.0 && !granted.contains(super::Operation::Describe) {
-            let reason = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the cluster";
-            return Ok(Knowledge::Unreadable(reason.to_owned()));
+            return Ok(Knowledge::Unreadable(NO_DESCRIBE.to_owned()));
         }
         let response = broker.request(&all_acls()).await?;
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => {}
             ErrorCode::SECURITY_DISABLED => return Ok(Knowledge::NoAuthorizer),
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+                return Ok(Knowledge::Unreadable(NO_DESCRIBE.to_owned()));
+            }
             code => return Err(Error::Refused { subject: "DescribeAcls".to_owned(), code, message: None }),
         }
         let settings = match granted.contains(super::Operation::DescribeConfigs) {
