@@ -19,6 +19,7 @@ pub(super) async fn console(State(console): State<Shared>, caller: Caller, heade
     let user = caller.credentials().map(|credentials| match (&session, credentials) {
         (Some(session), _) => session.user().to_owned(),
         (None, Credentials::Password { user, .. }) => user.clone(),
+        (None, Credentials::Certificate(identity)) => identity.principal.clone(),
         (None, other) => other.to_string(),
     });
     Ok(Json(json!({

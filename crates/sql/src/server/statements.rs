@@ -325,6 +325,7 @@ impl Server {
             ExternalRequest::Connect(statement) => {
                 let url = self.setting("ksql.connect.url");
                 let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
+                worker.caller_address = self.1.address();
                 let of_port = self.security().client_tls();
                 worker.secure(&self.0.parts.settings, of_port, self.credentials_for_connect()?)?;
                 let mut response =
