@@ -109,7 +109,7 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<(Severity, 
         trace.map(trace_summary).or_else(awaited).unwrap_or_else(|| "its worker's log says why".to_owned());
     let repair = || "repair what it waits for; it then goes on by itself".to_owned();
     let start = || {
-        "start the worker again; otherwise another one takes over after `scheduled.rebalance.max.delay.ms`"
+        "start the worker if it is down; either way, the task starts again after `scheduled.rebalance.max.delay.ms`"
             .to_owned()
     };
     let workers = || groups.iter().filter(|group| group.part == Part::Connectors);
@@ -131,9 +131,7 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<(Severity, 
         "UNASSIGNED" if trace.is_some_and(|trace| trace.contains(" is gone; ")) => {
             (Broken, format!("has lost its worker: {worker}"), start())
         }
-        "UNASSIGNED" => {
-            (Warning, "waits for a worker".to_owned(), format!("if a worker is down, {}", start()))
-        }
+        "UNASSIGNED" => (Warning, "waits for a worker".to_owned(), start()),
         "RESTARTING" => {
             (Warning, "is restarting".to_owned(), "if this lasts, see the worker's log".to_owned())
         }

@@ -49,6 +49,9 @@ impl Actor {
                     leader = assignment.leader_url,
                     "joined the group"
                 );
+                if self.member.protocol().last_completed.is_none() && !assignment.delay.is_zero() {
+                    Box::pin(self.retract_statuses()).await;
+                }
                 let workers = self.member.protocol_mut();
                 workers.last_completed = Some(generation);
                 let stops = workers.membership.receive(Instant::now(), self.protocol, assignment);

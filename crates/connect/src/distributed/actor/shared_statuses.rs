@@ -51,6 +51,28 @@ impl Actor {
         }
     }
 
+    /// Marks the tasks that this worker ran before a crash as unassigned, since nobody runs them until the delay for lost
+    /// workers ends. With the next generation, they replace the old statuses, but not that of a worker that has taken over.
+    pub(super) async fn retract_statuses(&mut self) {
+        const TRACE: &str =
+            "its earlier process is gone; it starts again after `scheduled.rebalance.max.delay.ms`";
+        let mut records = Vec::new();
+        for (id, known) in self.known.all_tasks() {
+            if known.state == State::Running && known.worker_id == self.config.worker_id() {
+                let status = WorkerStatus {
+                    state: State::Unassigned,
+                    trace: Some(TRACE.to_owned()),
+                    generation: known.generation.saturating_add(1),
+                    ..known.clone()
+                };
+                records.push(StatusRecord::Task { id: id.clone(), status: Some(status) });
+            }
+        }
+        for record in records {
+            self.send_status(&record.encode()).await;
+        }
+    }
+
     /// Writes what others must know about this worker's connectors and tasks.
     pub(super) async fn publish(&mut self) {
         for updates in self.assigned.take_updates() {
