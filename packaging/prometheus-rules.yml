@@ -107,8 +107,12 @@ groups:
         expr: mainstem_connect_task_loss == 1
         annotations:
           summary: "{{ $labels.connector }} waits until somebody accepts a loss"
+      # A counter that is above 0 in its first scrape has no increase.
       - alert: MainstemConnectorSkipsRecords
-        expr: increase(kafka_connect_task_error_metrics_total_records_skipped[5m]) > 0
+        expr: >-
+          increase(kafka_connect_task_error_metrics_total_records_skipped[5m]) > 0
+          or kafka_connect_task_error_metrics_total_records_skipped > 0
+          unless kafka_connect_task_error_metrics_total_records_skipped offset 5m
         annotations:
           summary: "{{ $labels.connector }} skips records"
       - alert: MainstemQueryHasFailed
@@ -117,7 +121,10 @@ groups:
         annotations:
           summary: "A query has failed on {{ $labels.instance }}"
       - alert: MainstemQuerySkipsRecords
-        expr: increase(mainstem_sql_row_errors_total[5m]) > 0
+        expr: >-
+          increase(mainstem_sql_row_errors_total[5m]) > 0
+          or mainstem_sql_row_errors_total > 0
+          unless mainstem_sql_row_errors_total offset 5m
         annotations:
           summary: "{{ $labels.query_id }} has errors of the kind {{ $labels.kind }}"
       - alert: MainstemRegistryTopicIsLost
