@@ -1,17 +1,16 @@
 // Causes faults in every part. Each view must name the cause, and turn green when the advice has been followed.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { openBrowser } from "./browser.mjs";
-import { Client, eventually, freePort, mainstem, outcome, scratch, start, startConsole, startDev } from "./platform.mjs";
+import { GREEN, PROMPTLY, advice, openSite, ownSite } from "./health-views.mjs";
+import { Client, eventually, mainstem, scratch, startDev } from "./platform.mjs";
 import { panels, startPrometheus } from "./prometheus.mjs";
 
-const GREEN = "All parts are healthy.";
 const JSON_VALUES = {
   "value.converter": "org.apache.kafka.connect.json.JsonConverter",
   "value.converter.schemas.enable": "false",
@@ -22,61 +21,19 @@ const raised = new Set();
 
 before(async () => {
   dev = await startDev();
-  site = await openSite(dev.kafka, dev.console);
-  prometheus = await startPrometheus([`http://${dev.admin}`, dev.console, dev.connect, dev.sql, dev.registry]);
+  const servers = [`http://${dev.admin}`, dev.console, dev.connect, dev.sql, dev.registry];
+  await Promise.all([
+    openSite(dev.kafka, dev.console).then((opened) => (site = opened)),
+    startPrometheus(servers).then((started) => (prometheus = started)),
+  ]);
 });
 after(() => Promise.all([prometheus?.stop(), site?.close(), dev?.stop()]));
 
-/** Opens all views of a cluster: the overview on a phone, the flow on a laptop, two commands, and the metrics. */
-async function openSite(kafka, address, options = []) {
-  const [api, browser] = [new Client(address), await openBrowser(address, { viewport: { width: 360, height: 800 } })];
-  const flow = await browser.page.context().newPage();
-  await flow.setViewportSize({ width: 1360, height: 900 });
-  await Promise.all([browser.visit(""), flow.goto(`${address}/flow`)]);
-  const command = (name) => async () => (await outcome([name, "-b", kafka, ...options])).said;
-  const pageText = (page) => () => page.locator(".health").textContent();
-  const metrics = async () => (await (await api.fetch("GET", "metrics")).text()).match(/^mainstem_health.* 1$/gm).join();
-  const pages = { overview: pageText(browser.page), flow: pageText(flow) };
-  const views = Object.entries({ ...pages, doctor: command("doctor"), top: command("top"), metrics });
-  return {
-    ...browser,
-    api,
-    flow,
-    /** Waits until each view has the cause, and returns the finding. */
-    async shows(name, cause) {
-      const isIt = (it) => it.subject.includes(name) && it.what.includes(cause) && it.status !== "healthy";
-      const finding = await eventually(cause, async () => (await api.get("api/findings")).findings.find(isIt));
-      const hasIt = (shown) => shown.includes(name) && shown.includes(cause);
-      await Promise.all(views.map(([view, read]) => eventually(`${view}: ${cause}`, () => read().then(hasIt))));
-      return finding;
-    },
-    async turnsGreen() {
-      for (const [view, read] of views) {
-        await eventually(`${view} is green`, async () => {
-          const shown = await read();
-          assert.doesNotMatch(shown, /broken|warning|unknown/);
-          return shown.includes(view in pages ? GREEN : "healthy");
-        });
-      }
-    },
-  };
+function run(line) {
+  return mainstem([...line.split(" "), ...(/^connect (?!dlq)/.test(line) ? ["--url", dev.connect] : ["-b", dev.kafka])]);
 }
 
-/** Opens the views of a console of its own, until the test ends. */
-async function ownSite(t, kafka, options = []) {
-  const server = await startConsole(["-b", kafka, ...options]);
-  t.after(() => server.stop());
-  const own = await openSite(kafka, server.console, options);
-  t.after(own.close);
-  await own.turnsGreen();
-  return own;
-}
-
-function run(line, kafka = dev.kafka) {
-  return mainstem([...line.split(" "), ...(/^connect (?!dlq)/.test(line) ? ["--url", dev.connect] : ["-b", kafka])]);
-}
-
-const follow = ({ next_step }, kafka) => run(/`mainstem ([^`]*)`/.exec(next_step)[1], kafka);
+const follow = (finding) => run(advice(finding));
 const sql = (statements) => mainstem(["sql", "--url", dev.sql, "-e", statements]);
 const lines = (name) => readFileSync(join(scratch, name), "utf8");
 const fault = (name, body) => test(name, (t) => body(t).then(() => site.turnsGreen()));
@@ -138,7 +95,7 @@ for (const [topic, setting, cause] of [
 
 for (const [name, cause, prepare, rest] of [
   ["idle", "has no members", () => {}, "b\nc\n"],
-  ["overtaken", "has missed records", () => deleteRecords("overtaken", 2), "c\n"],
+  ["overtaken", "has missed records", () => run("produce overtaken d").then(() => deleteRecords("overtaken", 3)), "d\n"],
   ["ahead", "beyond the end", () => commit("ahead", "ahead", 500).then(() => alerts("OffsetIsBeyondTheEnd")), "a\nb\nc\n"],
 ]) {
   fault(`a group that is ${name}`, async () => {
@@ -153,8 +110,7 @@ for (const [name, cause, prepare, rest] of [
 
 fault("committed offsets that are deleted by age", async () => {
   await run("config set topic __consumer_offsets cleanup.policy=delete");
-  await site.shows("__consumer_offsets", "deleted by age");
-  await run("config set topic __consumer_offsets cleanup.policy=compact");
+  await follow(await site.shows("__consumer_offsets", "deleted by age"));
 });
 
 for (const [what, name, config, repair] of [
@@ -174,6 +130,24 @@ for (const [what, name, config, repair] of [
     await eventually("each record is there once", () => lines(config.file ? "new/out" : name) === "a\nb\n");
   });
 }
+
+fault("a source whose file is missing, beside one that only detects its format", async () => {
+  const create = (name, config) => new Client(dev.connect).send("PUT", `connectors/${name}/config`, { topic: name, ...config });
+  mkdirSync(join(scratch, "tables"));
+  writeFileSync(join(scratch, "tables/a.csv"), "id;name\n1;Ada\n2;Alan\n");
+  utimesSync(join(scratch, "tables/a.csv"), 1e9, 1e9);
+  await create("tables", {
+    "connector.class": "FsSource",
+    "fs.uris": `file://${scratch}/tables`,
+    "file_reader.class": "CsvFileReader",
+    "file_reader.delimited.settings.header": "true",
+  });
+  await create("early", { "connector.class": "FileStreamSource", file: join(scratch, "early") });
+  await site.shows("early", "cannot read all of its input");
+  await eventually("the guess is a note", async () => /note +connector `tables`/.test(await run("doctor")));
+  writeFileSync(join(scratch, "early"), "once\n");
+  assert.equal((await eventually("it is read", () => run("consume early -e"))).match(/once/g).length, 1);
+});
 
 fault("a sink whose service is down", async (t) => {
   const received = [];
@@ -222,7 +196,6 @@ fault("dead letters", async () => {
     "errors.deadletterqueue.topic.replication.factor": "1",
     "errors.deadletterqueue.context.headers.enable": "true",
   });
-  await prometheus.has('kafka_connect_task_error_total_records_skipped{connector="letters"}');
   await run("produce letters bad");
   await site.shows("letters", "has skipped records");
   await alerts("ConnectorSkipsRecords");
@@ -260,82 +233,12 @@ fault("a query that skips records", async () => {
   await sql("TERMINATE ALL;");
 });
 
-for (const [option, command, prefix] of [
-  ["--connect", "connect run", ""],
-  ["--sql", "sql server --override ksql.service.id=second_", ""],
-  ["--registry", "registry server", "kafkastore."],
-]) {
-  test(`the server of ${option} is killed`, async (t) => {
-    const [cluster, url] = [await startDev(), `http://127.0.0.1:${await freePort()}`];
-    t.after(() => cluster.stop());
-    const settings = [`${prefix}bootstrap.servers=${cluster.kafka}`, `listeners=${url}`];
-    if (option === "--sql") settings.push(`ksql.streams.state.dir=${scratch}/second`);
-    const words = [...command.split(" "), ...settings.flatMap((setting) => ["--override", setting])];
-    let server = await start(words);
-    t.after(() => server.stop());
-    const own = await ownSite(t, cluster.kafka, [option, url]);
-    await server.stop();
-    await own.shows("", "does not respond");
-    server = await start(words);
-    await own.turnsGreen();
-  });
-}
-
-fault("a mirror is killed, and then stopped for good", async (t) => {
-  const source = await startDev();
-  t.after(() => source.stop());
-  const words = ["mirror", "--from", source.kafka, "--to", dev.kafka, "--topics", "moved"];
-  const has = (all) => async () => (await run("consume moved -e -X isolation.level=read_committed")) === all;
-  await run("produce moved a", source.kafka);
-  let mirror = await start(words);
-  t.after(() => mirror.stop());
-  await eventually("it has begun", has("a\n"));
-  await mirror.stop();
-  await site.shows("mirror", "does not run");
-  await run("produce moved b", source.kafka);
-  mirror = await start(words);
-  await eventually("each record is there once", has("a\nb\n"));
-  await site.turnsGreen();
-  await mirror.stop("SIGTERM");
-  await follow(await site.shows("mirror", "does not run"));
-});
-
-for (const [what, lost, name, cause] of [
-  ["a broker is in maintenance", 0, "broker 3", "is in maintenance"],
-  ["one node of three is killed", 1, "broker 3", "does not serve clients"],
-  ["two nodes of three are killed", 2, "metadata quorum", "has no leader"],
-]) {
-  test(what, async (t) => {
-    const words = ["cluster", "local", "--json", "--data-dir", join(scratch, `cluster-${lost}`)];
-    let cluster = await start(words, /\n/);
-    t.after(() => cluster.stop());
-    const { nodes } = JSON.parse(cluster.said);
-    const [{ kafka }] = nodes;
-    await run("topic create kept -r 3", kafka);
-    await run("produce kept a", kafka);
-    const own = await ownSite(t, kafka);
-    if (lost === 0) {
-      await run("cluster maintenance 3", kafka);
-      await follow(await own.shows(name, cause), kafka);
-    } else {
-      nodes.slice(-lost).forEach(({ pid }) => process.kill(pid, "SIGKILL"));
-      await own.page.getByText("Brokers: broken").waitFor({ timeout: 5000 });
-      await own.seen(`${3 - lost} of 3`, own.page.locator(".figures"));
-      await own.shows(name, cause);
-      await cluster.stop("SIGTERM");
-      cluster = await start(words, /\n/);
-    }
-    await own.turnsGreen();
-    assert.equal(await run("consume kept -e", kafka), "a\n");
-  });
-}
-
 test("a platform that is frozen is not called healthy", async (t) => {
   const own = await ownSite(t, dev.kafka, ["--connect", dev.connect, "--sql", dev.sql, "--registry", dev.registry]);
   await prometheus.add(own.api.address);
   process.kill(dev.pid, "SIGSTOP");
   try {
-    await Promise.all([own, site].map(({ page }) => page.getByText(GREEN).waitFor({ state: "hidden", timeout: 6000 })));
+    await Promise.all([own, site].map(({ page }) => page.getByText(GREEN).waitFor({ state: "hidden", ...PROMPTLY })));
     await alerts("HealthIsUnknown", "Down");
   } finally {
     process.kill(dev.pid, "SIGCONT");
@@ -358,9 +261,14 @@ test("each rule was raised, and each panel has had data", async () => {
       assert.ok(group.name === "mainstem" || raised.has(name), name);
     }
   }
+  // The earlier queries may have ended between two scrapes.
+  await copyingQuery("steady");
+  await run('produce steady {"a":"x"} bad');
   for (const { expr } of panels.flatMap(({ targets }) => targets ?? [])) {
     const filled = expr.replaceAll("$instance", ".*").replaceAll("$__rate_interval", "1m");
-    assert.notDeepEqual(await prometheus.query(`count_over_time((${filled})[30m:2s])`), [], expr);
+    await prometheus.has(`count_over_time((${filled})[30m:1s])`);
   }
   await prometheus.has("ksql_ksql_engine_query_stats_liveness_indicator and on () kafka_schema_registry_schemas");
+  await prometheus.has("kafka_schema_registry_jersey_metrics_request_latency_99 > 0");
+  await prometheus.has("kafka_connect_connector_status * on (connector) kafka_connect_connector_connector_class");
 });

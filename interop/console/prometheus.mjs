@@ -13,10 +13,12 @@ export const { panels } = JSON.parse(readFileSync(shipped("grafana-dashboard.jso
 export async function startPrometheus(urls) {
   const [file, address] = [join(scratch, "prometheus.yml"), `127.0.0.1:${await freePort()}`];
   const targets = urls.map((url) => new URL(url).host);
+  // A console needs longer while its cluster does not respond.
+  const slow = { targets: [], labels: { __scrape_interval__: "6s", __scrape_timeout__: "6s" } };
   const config = {
-    global: { scrape_interval: "5s", evaluation_interval: "1s" },
+    global: { scrape_interval: "2s", evaluation_interval: "1s" },
     rule_files: [shipped("prometheus-rules.yml")],
-    scrape_configs: [{ job_name: "mainstem", static_configs: [{ targets }] }],
+    scrape_configs: [{ job_name: "mainstem", static_configs: [{ targets }, slow] }],
   };
   writeFileSync(file, JSON.stringify(config));
   const options = [`--config.file=${file}`, `--storage.tsdb.path=${scratch}/tsdb`, `--web.listen-address=${address}`];
@@ -28,10 +30,10 @@ export async function startPrometheus(urls) {
   const has = (text) => eventually(`Prometheus has ${text}`, async () => (await query(text)).length > 0);
   await has(`sum(up) == ${urls.length}`).catch((error) => (child.kill(), assert.fail(error)));
   const add = (url) => {
-    targets.push(new URL(url).host);
+    slow.targets.push(new URL(url).host);
     writeFileSync(file, JSON.stringify(config));
     child.kill("SIGHUP");
-    return has(`sum(up) == ${targets.length}`);
+    return has(`sum(up) == ${targets.length + slow.targets.length}`);
   };
-  return { query, has, add, groups: async () => (await api.get("rules")).data.groups, stop: () => child.kill() };
+  return { has, add, groups: async () => (await api.get("rules")).data.groups, stop: () => child.kill() };
 }

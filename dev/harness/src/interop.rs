@@ -378,9 +378,9 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "health",
         about: "faults of every part in each view of health, the advice for them, and the alerts in Prometheus",
-        always: false,
+        always: true,
         needs: &[Need::Browser, Need::Prometheus],
-        minutes: 20,
+        minutes: 8,
         waits: true,
         run: page::run_health,
     },

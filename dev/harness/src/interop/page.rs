@@ -7,7 +7,7 @@ use super::{
 };
 use crate::workspace;
 use anyhow::{Result, anyhow, ensure};
-use std::time::Duration;
+use std::{process::Command, thread, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(170);
 const LONG_TIMEOUT: Duration = Duration::from_secs(480);
@@ -44,7 +44,13 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
-    run_files(session, &["console/health"], &[], Duration::from_secs(18 * 60))
+    // The data is in memory, because a disk that is nearly full would be a finding. The files mostly wait.
+    let nodes = ["console/health", "console/health-servers", "console/health-clusters"]
+        .map(|file| node(session, file, &[("TMPDIR", "/dev/shm")]));
+    for run in nodes.map(|mut node| thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT))) {
+        report(session, &run.join().expect("waiting for a process does not panic")?)?;
+    }
+    Ok(())
 }
 
 fn run_files(
@@ -54,12 +60,18 @@ fn run_files(
     timeout: Duration,
 ) -> Result<()> {
     for file in files {
-        let mut node = process::command("node");
-        node.args(["--test-reporter", "tap"]).arg(workspace::root().join(format!("interop/{file}.test.mjs")));
-        node.env("MAINSTEM", broker::binary()).env("PACKAGES", session.tools.browser_tools());
-        report(session, &process::capture(node.envs(variables.iter().copied()), b"", timeout)?)?;
+        let mut node = node(session, file, variables);
+        report(session, &process::capture(&mut node, b"", timeout)?)?;
     }
     Ok(())
+}
+
+fn node(session: &Session<'_>, file: &str, variables: &[(&str, &str)]) -> Command {
+    let mut node = process::command("node");
+    node.args(["--test-reporter", "tap"]).arg(workspace::root().join(format!("interop/{file}.test.mjs")));
+    node.env("MAINSTEM", broker::binary()).env("PACKAGES", session.tools.browser_tools());
+    node.envs(variables.iter().copied());
+    node
 }
 
 /// Makes a check of each test in Node's answer: `ok 1 - NAME`, or `not ok 1 - NAME` and the reason in the lines below.
