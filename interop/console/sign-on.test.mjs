@@ -22,7 +22,7 @@ const proxy = createServer((request, response) => {
   request.pipe(inner.on("error", () => response.destroy()));
 });
 const words = (/** @type {string[]} */ settings) => settings.flatMap((setting) => ["-X", setting]);
-let provider, broker, admin, tokens, origin, ui;
+let provider, broker, sql, admin, tokens, origin, ui;
 
 /** @param {"console" | "public"} id @param {string[]} more */
 async function startBehindProxy(id, more) {
@@ -47,8 +47,8 @@ async function signOut() {
 async function copyOfSession() {
   const cookies = await ui.page.context().cookies(`${origin}/console/`);
   const Cookie = cookies.map(({ name, value }) => `${name}=${value}`).join("; ");
-  return (/** @type {string} */ path, method = "GET", more = {}) =>
-    fetch(`${origin}/console/${path}`, { method, headers: { Cookie, ...more } });
+  return (/** @type {string} */ path, method = "GET", more = {}, body = undefined) =>
+    fetch(`${origin}/console/${path}`, { method, headers: { Cookie, ...more }, body });
 }
 
 /** @param {...RegExp} more */
@@ -80,6 +80,7 @@ before(async () => {
     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     super.users=User:admin;User:console
     offsets.topic.num.partitions=1
+    transaction.state.log.num.partitions=1
     offsets.topic.replication.factor=1`,
   );
   broker = await start(["server", settings]);
@@ -96,13 +97,28 @@ before(async () => {
   await mainstem(["acl", "allow", "alice", "read", "--topic", "orders", ...admin]);
   const own = [`client.secret=${SECRET}`, `parameter.resource=${RESOURCE}`];
   const file = join(scratch, "console.properties");
-  writeFileSync(file, own.map((setting) => `mainstem.console.oidc.${setting}\r\n`).join(""));
-  await startBehindProxy("console", [...tokens, "-f", file]);
+  const oidc = (setting) => `mainstem.console.oidc.${setting}`;
+  const second = [
+    ...[...own, `issuer=${provider.issuer}`, "client.id=console", `console.url=${origin}/console/clusters/b`].map(oidc),
+    ...[`bootstrap.servers=${tokens[1]}`, sasl, "sasl.mechanism=OAUTHBEARER"],
+  ];
+  writeFileSync(file, [...own.map(oidc), ...second.map((it) => `mainstem.console.cluster.b.${it}`)].join("\r\n"));
+  const [sqlUrl, sqlFile] = [`http://127.0.0.1:${await freePort()}`, join(scratch, "sql.properties")];
+  const login = admin.filter((word) => word.includes("=")).join("\n");
+  writeFileSync(
+    sqlFile,
+    `bootstrap.servers=127.0.0.1:${inside}\n${login}\nlisteners=${sqlUrl}
+    mainstem.http.authentication=cluster
+    ksql.streams.state.dir=${join(scratch, "state")}`,
+  );
+  sql = await start(["sql", "server", sqlFile]);
+  await eventually("SQL serves", async () => (await fetch(`${sqlUrl}/chc/ready`)).ok);
+  await startBehindProxy("console", [...tokens, "-f", file, "--sql", sqlUrl]);
   ui = await openBrowser(`${origin}/console`);
 });
 
 after(async () => {
-  await Promise.all([ui?.close(), broker?.stop(), ...Object.values(servers).map((server) => server.stop())]);
+  await Promise.all([ui?.close(), ...[sql, broker, ...Object.values(servers)].map((server) => server?.stop())]);
   provider?.stop();
   proxy.close().closeAllConnections();
 });
@@ -134,6 +150,17 @@ test("single sign-on leads to the view that was asked for, with the rights of th
   assertQuiet();
 });
 
+test("a further cluster has a single sign-on of its own", async () => {
+  const first = ui.page.url();
+  await ui.visit("clusters/b/topics/orders");
+  await ui.follow("Sign in with single sign-on");
+  await ui.seen("the first order");
+  assert.equal(ui.page.url(), `${origin}/console/clusters/b/topics/orders`);
+  await ui.page.goto(first);
+  await ui.seen("the first order");
+  assertQuiet();
+});
+
 test("signing out ends the session here and at the provider", async () => {
   const alice = await copyOfSession();
   await signOut();
@@ -157,6 +184,26 @@ test("a callback counts only in the browser that began the sign-in", async () =>
     assert.match(decodeURIComponent(await response.text()), new RegExp(reason));
     assert.doesNotMatch(response.headers.get("Set-Cookie") ?? "", /session/);
   }
+});
+
+test("a push query outlives its token", { skip: !LONG }, async () => {
+  provider.lifetime = 20;
+  await ui.visit("topics/orders");
+  await signOn("alice");
+  await ui.seen("the first order");
+  const alice = await copyOfSession();
+  const body = JSON.stringify({ sql: "PRINT 'orders' FROM BEGINNING LIMIT 2;" });
+  const rows = (await alice("sql/query-stream", "POST", { "Content-Type": "application/json" }, body)).text();
+  // By then, the SQL server has checked the login again, and the broker's allowance for clocks has passed.
+  const end = Date.now() + 75_000;
+  for (let count = provider.renewals; Date.now() < end; count++) {
+    await eventually("the token is renewed", () => provider.renewals > count);
+  }
+  await mainstem(["produce", "orders", "a late order", ...admin]);
+  assert.match(await rows, /a late order/);
+  await signOut();
+  provider.renewals = 0;
+  assertQuiet(/ERR_INCOMPLETE_CHUNKED/);
 });
 
 test("a session outlives its tokens and an outage of the provider, and ends with the account", async () => {
