@@ -6,6 +6,7 @@ import { connectorFindings } from "../health.js";
 import { address, go } from "../router.js";
 import { ask, attempt } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
+import { field, input } from "../ui/form.js";
 import { UNKNOWN, count, duration, rate, words } from "../ui/format.js";
 import { members, parse, print } from "../ui/json.js";
 import {
@@ -46,6 +47,7 @@ export function connectorView(visit) {
   const operate = (/** @type {string} */ method, /** @type {string} */ verb, /** @type {string} */ outcome) => () =>
     attempt(() => send(method, `${path}/${verb}`).then(() => `${name} ${outcome}.`));
   const owner = h("span", { class: "quiet wraps" });
+  const handOver = action("Hand over", () => changeOwner(path, name), { hidden: true });
   let isPaused = false;
   /** @type {Details} */
   let latest;
@@ -75,11 +77,11 @@ export function connectorView(visit) {
       ["State", words(state), stateTone(state)],
       ["Type", words(type)],
       ["Plugin", pluginName(config["connector.class"]) || UNKNOWN],
-      ["Owner", details.status.owner ?? UNKNOWN],
       ["Running tasks", `${tasks.filter((task) => task.state === "RUNNING").length} of ${tasks.length}`],
     ]);
     isPaused = ["PAUSED", "STOPPED"].includes(connector.state);
     if (toggle) fill(toggle, isPaused ? "Resume" : "Pause");
+    for (const element of [owner, handOver]) if (element) element.hidden = !details.status.owner;
     fill(owner, details.status.owner && `Owned by ${details.status.owner}`);
     status.update(details);
     if (tab.hasChildNodes()) return;
@@ -100,6 +102,7 @@ export function connectorView(visit) {
   };
   const actions = [
     owner,
+    handOver,
     toggle,
     action("Restart", operate("POST", "restart?includeTasks=true", "is restarting")),
     action("Delete", () => deleteConnector(path, name), { class: "danger" }),
@@ -109,6 +112,17 @@ export function connectorView(visit) {
     actions,
     live(signal, load, draw, [numbers.element, tabBar, tab], 2000),
   );
+}
+
+/** @param {string} path @param {string} name */
+function changeOwner(path, name) {
+  const owner = input({ required: true, placeholder: "User:alice" });
+  ask({
+    title: `Hand over ${name}`,
+    body: field("New owner", owner, "The connector then runs with the rights of this principal."),
+    confirm: "Hand over",
+    run: () => send("PUT", `${path}/owner`, { owner: owner.value.trim() }).then(() => `${name} has a new owner.`),
+  });
 }
 
 /** Lag, rate, dead letters and offsets. They need the brokers, so the status does not wait for them. @param {() => Details} details @param {AbortSignal} signal */
@@ -135,7 +149,7 @@ function progressView(details, signal) {
       ["Lag", count(progressOf(status, "lag_records") ?? pace?.lag)],
       status.type === "sink" ? ["Committed", rate(pace?.rate)] : ["Written to its topics", rate(total)],
       ["Skipped", count(skipped), Boolean(skipped) && "warning"],
-      ["Records in its dead letter queue", count(letters), Boolean(letters) && "warning"],
+      ["Dead letters in queue", count(letters), Boolean(letters) && "warning"],
     ]);
     const list = members(parse(offsets))?.get("offsets");
     const lines = typeof list === "object" && list.entries.map(({ value }) => print(value));
@@ -167,12 +181,8 @@ function statusView(path) {
   return {
     content: [
       errors,
-      h(
-        "div",
-        { class: "halves" },
-        card("Tasks", [], tasks.element),
-        card("Topics", [], h("div", { class: "card-body" }, topics)),
-      ),
+      card("Tasks", [], tasks.element),
+      card("Topics", [], h("div", { class: "card-body" }, topics)),
     ],
     /** @param {Details} details */
     update({ status, topics: names }) {

@@ -29,7 +29,10 @@ export function build({ topics, groups, connectors, queries }) {
 
   /** @param {Vertex} vertex @param {string[]} inputs @param {string[]} outputs @param {GroupRow | undefined} group */
   const add = (vertex, inputs, outputs, group) => {
-    vertices.set(vertex.id, { ...vertex, pace: group?.pace });
+    // A query reads each record again from its repartition topic, which is not drawn.
+    const rates = group?.topics.filter(({ name }) => inputs.includes(name)).flatMap(({ pace }) => pace.rate ?? []);
+    const pace = group && rates?.length ? { ...group.pace, rate: rates.reduce((sum, it) => sum + it) } : group?.pace;
+    vertices.set(vertex.id, { ...vertex, pace });
     if (group) unclaimed.delete(group.id);
     const isRunning = vertex.kind === "group" || vertex.state === "RUNNING";
     const connect = (/** @type {string} */ name, /** @type {boolean} */ isInput) => {

@@ -58,7 +58,10 @@ export function view({ query, signal }) {
   function draw() {
     const shown = filter.value.trim() ? lineage(graph, filter.value) : graph;
     const { places, routes, columns, rows, omitted } = layOut(shown, MAX_VERTICES);
-    const width = Math.floor(Math.min(MAX_WIDTH, Math.max(MIN_WIDTH, (board.clientWidth - 32 + GAP) / columns - GAP)));
+    const room = (board.clientWidth - 32 + GAP) / columns - GAP;
+    // A graph that scrolls anyway need not cut its names.
+    const scrolls = room + GAP < (MIN_WIDTH + GAP) * MIN_ZOOM;
+    const width = scrolls ? (MIN_WIDTH + MAX_WIDTH) / 2 : Math.floor(Math.min(MAX_WIDTH, Math.max(MIN_WIDTH, room)));
     const point = (/** @type {Place} */ { column, row }) => ({ x: column * (width + GAP), y: row * ROW });
     const fit = (board.clientWidth - 32) / (columns * (width + GAP) - GAP);
     Object.assign(canvas.style, {
