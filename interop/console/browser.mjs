@@ -24,7 +24,7 @@ export async function openBrowser(address, options = {}) {
   );
 
   const dialog = page.getByRole("dialog");
-  return {
+  const ui = {
     page,
     dialog,
     close: () => chromium.close(),
@@ -54,6 +54,17 @@ export async function openBrowser(address, options = {}) {
         [],
       );
     },
+    /** Checks the present view at two widths. `SCREENSHOTS` names a folder for pictures. @param {string} name */
+    async look(name) {
+      const [size, { LONG, SCREENSHOTS }] = [page.viewportSize(), process.env];
+      for (const width of [1360, 360]) {
+        await page.setViewportSize({ width, height: 900 });
+        if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${name}-${width}.png`, fullPage: true });
+        assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} at ${width}`);
+      }
+      await page.setViewportSize(size);
+      if (LONG) await ui.assertUsable();
+    },
     /** Fails if axe finds something serious, or the page is wider than the screen. */
     async assertUsable() {
       if (await page.evaluate(() => !window.axe)) await page.evaluate(axe);
@@ -70,4 +81,5 @@ export async function openBrowser(address, options = {}) {
       );
     },
   };
+  return ui;
 }

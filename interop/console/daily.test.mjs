@@ -1,4 +1,4 @@
-// Daily work with records in a real Chromium, on a desktop and on a phone. `SCREENSHOTS` names a folder for pictures.
+// Daily work with records in a real Chromium, on a desktop and on a phone.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -7,11 +7,11 @@ import { after, afterEach, before, test } from "node:test";
 import { openBrowser } from "./browser.mjs";
 import { Client, eventually, mainstem, scratch, startConsole, startDev } from "./platform.mjs";
 
-const { LONG, SCREENSHOTS } = process.env;
+const { LONG } = process.env;
 const BIG = "9007199254740993";
 /** The id `ORD-4711`, and a price of 150 cents. */
 const ORDER = "0a084f52442d343731311203089601";
-let dev, staging, ruled, api, ui, page, dialog, visit, seen, press, follow, confirm;
+let dev, staging, ruled, api, ui, page, dialog, visit, seen, press, follow, confirm, look;
 
 before(async () => {
   [dev, staging] = await Promise.all([startDev(), startDev()]);
@@ -19,11 +19,11 @@ before(async () => {
   const proto = join(scratch, "order.proto");
   writeFileSync(proto, 'syntax = "proto3"; import "money.proto"; message Order { string id = 1; Money price = 2; }');
   ruled = await startConsole([
-    ...["-b", dev.kafka, "--sql", dev.sql, "--cluster", `staging=${staging.kafka}`],
+    ...["-b", dev.kafka, "--sql", dev.sql, "--connect", dev.connect, "--cluster", `staging=${staging.kafka}`],
     ...["--mask", "people*=email,headers.token", "--proto", `binary*=${proto}`],
   ]);
   api = new Client(dev.console);
-  ({ page, dialog, visit, seen, press, follow, confirm } = ui = await openBrowser(dev.console));
+  ({ page, dialog, visit, seen, press, follow, confirm, look } = ui = await openBrowser(dev.console));
 });
 afterEach(() => ui.assertQuiet(new RegExp(`^a request to (blob:)?${ruled.console}/`), /status of 40[49]/));
 after(() => Promise.all([ui?.close(), ...[ruled, dev, staging].map((server) => server?.stop())]));
@@ -40,22 +40,18 @@ async function create(name, records, partitions = 1) {
   assert.deepEqual((await api.send("POST", `api/topics/${name}/import`, records)).failed, []);
 }
 
+/** A condition finds the same records in whichever form they are shown. */
+async function assertFinds(topic, conditions, count) {
+  for (const where of conditions) {
+    for (const form of ["stored", "readable"])
+      assert.equal((await api.records(topic, { where, form })).length, count, `${where}, ${form}`);
+  }
+}
+
 async function exported() {
   await press("Export");
   const [download] = await Promise.all([page.waitForEvent("download"), confirm("Export")]);
   return download.path();
-}
-
-/** Checks the present view at both widths. */
-async function look(name) {
-  const size = page.viewportSize();
-  for (const width of [1360, 360]) {
-    await page.setViewportSize({ width, height: 900 });
-    if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}-${width}.png`), fullPage: true });
-    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} at ${width}`);
-  }
-  await page.setViewportSize(size);
-  if (LONG) await ui.assertUsable();
 }
 
 let count = 0;
@@ -166,6 +162,66 @@ scenario("masked fields are in no list, search or export", async (width) => {
   assert.equal(await masked.status("POST", "sql/query-stream", { sql: `PRINT ${topic};` }), 403);
 });
 
+test("masks hold in dead letters, errors and internal topics", async () => {
+  const masked = new Client(ruled.console);
+  const value = text('{"name":"Ada","email":"private"}');
+  const from = (origin, prefix) => ({
+    value,
+    headers: [
+      [`${prefix}.errors.topic`, origin],
+      [`${prefix}.errors.message`, "private"],
+    ],
+  });
+  await create("unlisted", [from("people", "__connect"), from("cars", "__connect"), from("people", "__streams")]);
+  for (const valueFormat of ["auto", "text", "hex"]) {
+    const shown = await masked.records("unlisted", { valueFormat });
+    const open = shown.filter((record) => /private|70726976/.test(JSON.stringify(record)));
+    for (const records of [open, await masked.records("unlisted", { valueFormat, text: "private" })])
+      assert.equal(records.map(({ offset }) => offset).join(), "1");
+  }
+  await create("people-cast", [{ value }]);
+  await api.send("PUT", "connect/default/connectors/cast/config", {
+    "connector.class": "FileStreamSink",
+    topics: "people-cast",
+    file: join(scratch, "cast"),
+    "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+    "value.converter.schemas.enable": "false",
+    transforms: "a",
+    "transforms.a.type": "org.apache.kafka.connect.transforms.Cast$Value",
+    "transforms.a.spec": "email:int32",
+  });
+  await run(["produce", "_confluent-ksql-other-repartition", "private"]);
+  for (const read of [
+    (client) => client.get("connect/default/connectors?expand=status"),
+    (client) => client.get("api/findings"),
+    (client) => client.send("POST", "sql/ksql", { ksql: "DESCRIBE CONNECTOR `cast`;" }),
+    (client) => client.records("_confluent-ksql-other-repartition"),
+  ]) {
+    await eventually(`${read} quotes the record`, async () => /private/.test(JSON.stringify(await read(api))));
+    assert.doesNotMatch(JSON.stringify(await read(masked)), /private/);
+  }
+  await api.send("DELETE", "connect/default/connectors/cast");
+});
+
+test("a slash in a subject survives a proxy that decodes it", async () => {
+  await api.send("POST", "registry/subjects/a%2Fb/versions", { schema: '"int"' });
+  const status = async (meant) =>
+    (await fetch(`${dev.console}/registry/subjects/a/b/versions`, { headers: { "Mainstem-Path": meant } })).status;
+  assert.equal(await status("/registry/subjects/a%2Fb/versions"), 200);
+  assert.equal(await status("/registry/subjects"), 404);
+});
+
+scenario("the record format of a new connector is chosen in its form", async (width) => {
+  const topic = `generated${width}`;
+  await visit("connectors/default");
+  await page.locator('a.plugin[href*="Datagen"]').press("Enter");
+  await page.getByLabel(/^name \(/).fill(topic);
+  await page.getByLabel("Other settings").fill(`kafka.topic=${topic}\nquickstart=users\niterations=1`);
+  await page.getByLabel("Record format").selectOption("Avro, with a schema registry");
+  await press("Create connector");
+  assert.equal(await eventually("a record arrives", async () => (await api.records(topic))[0]?.value.format), "avro");
+});
+
 scenario("one console shows two clusters", async (width) => {
   await mainstem(["produce", `people-staged${width}`, '{"email":"private"}', "-b", staging.kafka]);
   await page.goto(`${ruled.console}/topics`);
@@ -204,11 +260,12 @@ scenario("a dead letter is edited and replayed, and no later replay repeats it",
   await open("second mistake");
   assert.equal(await rows().count(), 2);
   await seen("Error:");
-  await look("dead-letters");
   await press("Replay this record");
   await dialog.getByLabel("Value", { exact: true }).fill("corrected");
   await look("replay");
   await confirm("Replay");
+  await open("Replayed");
+  await look("dead-letters");
   await press("Replay this record");
   await seen("was replayed or skipped before", dialog);
   await press("Cancel", dialog);
@@ -221,11 +278,11 @@ scenario("a dead letter is edited and replayed, and no later replay repeats it",
 });
 
 scenario("a table of a database becomes a running total, with defaults", async (width) => {
-  const [database, topic] = [join(scratch, `shop${width}.db`), `sales${width}`];
+  const [database, table, topic] = [join(scratch, `shop${width}.db`), `sales${width}`, `db_sales${width}`];
   const program = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(sys.argv[2])";
   const execute = (script) => execFileSync("python3", ["-c", program, database, script]);
-  execute(`CREATE TABLE ${topic} (id INTEGER NOT NULL PRIMARY KEY, name TEXT, amount INTEGER);
-    INSERT INTO ${topic} VALUES (1, 'Ada', 300), (2, 'Ada', 45), (3, 'Max', 1);`);
+  execute(`CREATE TABLE ${table} (id INTEGER PRIMARY KEY, name TEXT, amount INTEGER);
+    INSERT INTO ${table} VALUES (1, 'Ada', 300), (2, 'Ada', 45), (3, 'Max', 1);`);
   await visit("connectors/default");
   await seen("Polls tables");
   assert.equal(await page.locator("a.plugin > span:empty").count(), 0, "each plugin has a description");
@@ -235,11 +292,12 @@ scenario("a table of a database becomes a running total, with defaults", async (
   await page.getByLabel("Record format").waitFor();
   await page.getByLabel(/^name \(/).fill(topic);
   await page.getByLabel(/^connection\.url/).fill(`jdbc:sqlite:${database}`);
-  await page.getByLabel("Other settings").fill("mode=incrementing\nincrementing.column.name=id");
   await press("Create connector");
   await eventually("the rows arrive", async () => (await api.records(topic)).length === 3);
   await visit(`topics/${topic}?where=name='Ada'`);
   await seen("2 records · 3 searched");
+  assert.match((await api.records(topic))[0].value.text, /^\{"schema"/);
+  await assertFinds(topic, ["name = 'Ada'", "payload.name = 'Ada'", "payload.id IS NOT NULL AND amount > 1"], 2);
   await follow("Query");
   await seen("Max", page.getByRole("grid"));
   await look("query");
@@ -249,7 +307,7 @@ scenario("a table of a database becomes a running total, with defaults", async (
   await seen("345", page.getByRole("grid"));
   // The connector polls every five seconds.
   if (!LONG) return;
-  execute(`INSERT INTO ${topic} VALUES (4, 'Ada', 111);`);
+  execute(`INSERT INTO ${table} VALUES (4, 'Ada', 111);`);
   await seen("456", page.getByRole("grid"));
 });
 
@@ -265,6 +323,11 @@ scenario("dates are readable, and a refused schema says only why", async (width)
   await visit(`topics/${topic}?where=due>'2024-02-28'`);
   await seen("1 record · 2 searched");
   await seen("2024-02-29");
+  assert.equal((await api.records(topic))[0].value.text, '{"due":19782}');
+  await assertFinds(topic, ["due > 19781", "due = '2024-02-29'"], 1);
+  await press("Options");
+  await page.getByLabel("as stored").check();
+  await seen("19782");
   await press("Produce record");
   await dialog.getByLabel("Value format").selectOption("json");
   await seen("values have a schema", dialog);

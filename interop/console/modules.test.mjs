@@ -77,6 +77,14 @@ test("a flow has a place for each vertex, also with a cycle", () => {
   assert.deepEqual([omitted, layOut(graph, 3).omitted], [0, 4]);
 });
 
+test("the rate of a query leaves out its repartition topic", () => {
+  const topics = ["in", "repartition"].map((name) => ({ name, pace: { rate: 9 } }));
+  const groups = [{ id: "_confluent-ksql-a_query_Q", pace: { rate: 18 }, topics }];
+  const queries = [{ id: "Q", state: "RUNNING", sources: ["in"], sinks: [] }];
+  const { vertices } = build({ topics, groups, connectors: [], queries });
+  assert.equal(vertices.find(({ kind }) => kind === "query").pace.rate, 9);
+});
+
 test("a setting takes the units that are shown, and no guess", () => {
   for (const [name, text, expected] of [
     ["retention.ms", "7 days", "604800000"],

@@ -139,6 +139,9 @@ test("records are filtered and exported", async () => {
   await press("Export");
   await dialog.getByLabel("Records").selectOption("all");
   assert.equal(JSON.parse(await downloaded(() => confirm("Export"))).value, `{"id": ${BIG}, "note": "${SCRIPT}"}`);
+  await press("Export");
+  await dialog.getByLabel("File format").selectOption("decoded");
+  assert.match(await downloaded(() => confirm("Export")), new RegExp(`^\\{.*"value":\\{"id":${BIG},.*\\}\\n$`));
 });
 
 test("a record of 1 MiB opens whole", async () => {

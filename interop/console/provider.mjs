@@ -36,7 +36,7 @@ export async function startProvider(consoles) {
   };
   const client = (/** @type {"console" | "public"} */ id) => ({
     client_id: id,
-    redirect_uris: [`${consoles[id]}/oidc-callback`],
+    redirect_uris: [`${consoles[id]}/oidc-callback`, `${consoles[id]}/clusters/b/oidc-callback`],
     post_logout_redirect_uris: [`${consoles[id]}/`],
   });
   const grants = ["authorization_code", "refresh_token"];

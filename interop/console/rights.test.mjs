@@ -141,10 +141,12 @@ test("an administrator creates a user, ACLs and a quota", async () => {
   await confirm("Save");
   await seen("Produce 1 MiB/s");
   assert.match(await mainstem(["quota", "list", ...cluster]), /alice.*producer_byte_rate.*1048576/);
+  await eventually("it is logged", async () => (await admin.get("api/audit?text=PREFIXED:shop-")).matches > 0);
   await follow("Audit");
   await page.getByLabel("Contains").fill("CreateAcls");
   await press("Search");
   await page.getByRole("cell", { name: /TOPIC:PREFIXED:shop-; ALLOW User:alice/ }).first().waitFor();
+  await ui.look("audit");
   await ui.assertUsable();
   ui.assertQuiet();
 });
@@ -267,6 +269,33 @@ test("an administrator deletes an ACL and a user", async () => {
     ["shop-"],
   );
   ui.assertQuiet();
+});
+
+test("an administrator hands a connector over", async (context) => {
+  const [file, address] = [join(scratch, "worker.properties"), `http://127.0.0.1:${await freePort()}`];
+  const login = cluster.filter((word) => word.includes("="));
+  const lines = ["", "producer.", "consumer.", "admin."].flatMap((prefix) => login.map((it) => prefix + it));
+  lines.push(`bootstrap.servers=${cluster[1]}`, `listeners=${address}`, "mainstem.http.authentication=cluster");
+  lines.push(`offset.storage.file.filename=${file}.offsets`);
+  lines.push(...["key", "value"].map((side) => `${side}.converter=org.apache.kafka.connect.json.JsonConverter`));
+  writeFileSync(file, lines.join("\n"));
+  await mainstem(["acl", "allow", "bob", "all", "--topic", "shop-*", "--group", "connect-shop-*", ...cluster]);
+  const servers = [await start(["connect", "run", file]), await startConsole([...cluster, "--connect", address])];
+  context.after(() => Promise.all(servers.map((it) => it.stop())));
+  const config = { "connector.class": "Datagen", "kafka.topic": "shop-orders", quickstart: "users" };
+  const connector = { name: "shop-users", config, initial_state: "STOPPED" };
+  await eventually("it is created", () => new Client(address, "admin:secret").send("POST", "connectors", connector));
+  const previous = ui.page.url();
+  await ui.page.goto(`${servers[1].console}/connectors/default/shop-users`);
+  await signIn("admin", "secret");
+  await ui.seen("Owned by User:admin");
+  await ui.press("Hand over");
+  await ui.dialog.getByLabel("New owner").fill("User:bob");
+  await ui.confirm("Hand over");
+  await ui.seen("Owned by User:bob");
+  await ui.look("owner");
+  await ui.page.goto(previous);
+  ui.assertQuiet(new RegExp(`^a request to ${servers[1].console}/`), /status of 401/);
 });
 
 // It waits for timeouts.
