@@ -99,7 +99,9 @@ impl Settings {
         for (key, value) in self.of_cluster.iter().filter(|(key, _)| key.starts_with("ssl.")) {
             self.properties.insert(format!("schema.registry.{key}"), value.clone());
         }
-        if !self.properties.keys().any(|key| is_login(key))
+        // Whoever may join the registry's group chooses a discovered address, so only a named one gets the password.
+        if self.url().is_some()
+            && !self.properties.keys().any(|key| is_login(key))
             && let Ok(Some(credentials)) = http_login::credentials_of(&self.of_cluster)
         {
             self.properties.insert(AUTHORIZATION.to_owned(), credentials.to_header());
