@@ -21,9 +21,11 @@ const ERROR_HEADERS: [&str; 4] = [
     "headers.errors.source.offset",
 ];
 /// Where SQL and Connect keep state, errors and offsets, which have parts of any record without their names.
-const QUOTING_TOPICS: [&str; 6] = [
+const QUOTING_TOPICS: [&str; 8] = [
     "_confluent-ksql-*",
     "*ksql_processing_log",
+    "*connect-cluster-status",
+    "*connect-cluster-offsets",
     "*connect-status*",
     "*connect_status*",
     "*connect-offsets",
