@@ -110,7 +110,7 @@ pub(crate) fn counter_query(select: &Select) -> Option<Statement> {
 [mysql_names(table), mysql_names(table), vec![column]].concat(),
         ),
         Dialect::Sqlite => {
-            ("SELECT seq FROM sqlite_sequence WHERE name = ? AND EXISTS (SELECT 1 FROM pragma_table_info(?) c WHERE c.name = ? AND c.pk)".to_owned(), vec![text(&table.name), text(&table.name), column])
+            ("SELECT seq FROM sqlite_sequence WHERE name = ? AND EXISTS (SELECT 1 FROM pragma_table_info(?) c WHERE c.name = ? COLLATE NOCASE AND c.pk)".to_owned(), vec![text(&table.name), text(&table.name), column])
         }
     };
     Some(Statement { sql, parameters })
