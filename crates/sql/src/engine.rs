@@ -13,6 +13,7 @@ mod apply;
 mod command;
 mod describe;
 mod error;
+mod functions;
 mod insert;
 mod memory;
 mod ownership;
@@ -23,13 +24,14 @@ mod select;
 mod settings;
 mod stored_settings;
 mod topics;
+mod views;
 
 pub use command::{Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write};
 pub use error::StatementError;
 pub use insert::{Insertion, insertion, insertions, row_from_json};
 pub(crate) use ownership::{Ownership, SinkOrigin};
 pub use pull::LookupKey;
-pub(crate) use pull::{KeyFilter, KeySpan, row_of_no_input};
+pub(crate) use pull::{KeyCondition, KeyFilter, KeySpan, row_of_no_input};
 pub use response::{
     ConnectorPlugin, ConnectorSummary, Outcome, PartitionOffsets, PropertyValue, QueryDescription,
     QueryOffsets, QueryStatus, QuerySummary, Response, SourceDescription, Statistic,
@@ -183,6 +185,7 @@ pub(crate) const TERMINATE_CLUSTER: &str = "TERMINATE CLUSTER;";
 #[derive(Clone, Debug, Default)]
 pub struct Engine {
     catalogue: Catalogue,
+    functions: functions::UserFunctions,
     /// Of the server. ALTER SYSTEM changes them.
     settings: Settings,
     /// The statement that made each source.

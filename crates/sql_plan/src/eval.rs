@@ -9,6 +9,7 @@ mod budget;
 mod cast;
 mod coerce;
 mod compile;
+mod conform;
 mod dates;
 mod number;
 mod operators;
@@ -18,8 +19,9 @@ pub use budget::{OVER_BUDGET, budget_bytes, cost, memory_of, set_budget_bytes};
 pub(crate) use budget::{TEXT_COPIES, VALUE_BYTES, max_text_bytes};
 pub use cast::{Cast, cast};
 pub use coerce::{common_type, widened};
-pub(crate) use compile::Lambda;
+pub(crate) use compile::{Lambda, compile_body, compile_definition};
 pub use compile::{Program, Scope, compile};
+pub use conform::conform;
 pub use dates::{DatePattern, parse_date, parse_time, parse_timestamp};
 pub(crate) use dates::{days, zone};
 pub use number::{Rounding, fit, from_f64, rounded};
@@ -36,6 +38,26 @@ use std::{borrow::Cow, collections::HashMap, fmt, sync::Arc};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct RowError(pub Cow<'static, str>);
+
+/// Begins the errors that must stop a query.
+const FATAL: &str = "cannot run the function ";
+
+impl RowError {
+    /// Returns an error that must not become NULL, because the same row may have a value in another run.
+    pub fn fatal(function: &str, reason: &str) -> Self {
+        format!("{FATAL}{function}: {reason}").into()
+    }
+
+    /// Whether [`RowError::fatal`] has made it.
+    pub fn is_fatal(&self) -> bool {
+        self.0.starts_with(FATAL)
+    }
+
+    /// Whether it fails the whole expression.
+    fn is_limit(&self) -> bool {
+        self.0 == OVER_BUDGET || self.is_fatal()
+    }
+}
 
 impl From<String> for RowError {
     fn from(message: String) -> Self {
@@ -58,6 +80,13 @@ pub struct LogEntry {
     pub cause: String,
 }
 
+impl LogEntry {
+    /// Returns the error if it is [fatal](RowError::fatal).
+    pub fn fatal_error(&self) -> Option<RowError> {
+        self.cause.starts_with(FATAL).then(|| self.cause.clone().into())
+    }
+}
+
 /// What an expression needs besides the row. One for each thread is enough.
 #[derive(Debug)]
 pub struct Scratch {
@@ -70,6 +99,8 @@ pub struct Scratch {
     pub(crate) budget: Budget,
     /// Whether several programs run on one budget.
     shares_budget: bool,
+    /// Whether the error of a part fails the whole expression.
+    is_strict: bool,
     /// How many parts have failed since the budget began.
     failed_parts: usize,
     spent: u64,
@@ -87,6 +118,7 @@ impl Scratch {
             parameters: Vec::new(),
             budget: Budget::default(),
             shares_budget: false,
+            is_strict: false,
             failed_parts: 0,
             spent: 0,
             random: seed,
@@ -98,6 +130,17 @@ impl Scratch {
     /// Sets how many bytes an expression may hold at a time. The default is [`budget_bytes`], and text counts three times.
     pub fn with_budget(self, bytes: usize) -> Self {
         Self { budget: Budget::new(bytes), ..self }
+    }
+
+    /// Lets the error of a call or an element fail the whole expression, instead of being NULL.
+    #[must_use]
+    pub fn strict(self) -> Self {
+        Self { is_strict: true, ..self }
+    }
+
+    /// Counts work against the budget of the row, in bytes or steps.
+    pub fn count_work(&mut self, amount: usize) -> Result<(), RowError> {
+        self.budget.count_work(amount)
     }
 
     /// Runs programs whose results are kept together, such as the columns of a row, on one budget.
@@ -125,7 +168,7 @@ impl Scratch {
     /// Makes a part of an expression that has failed NULL. A lack of budget fails the whole expression.
     #[cold]
     fn recover(&mut self, what: &dyn fmt::Display, error: RowError) -> Result<Value, RowError> {
-        if error.0 == OVER_BUDGET {
+        if self.is_strict || error.is_limit() {
             return Err(error);
         }
         self.failed_parts += 1;

@@ -1,11 +1,13 @@
 //! Pure: the functions of SQL, in one table.
 //!
 //! The same table resolves calls, compiles them, and serves DESCRIBE FUNCTION; [`reference()`] writes the page about
-//! all functions from it. Functions of users join it by [`Functions::add`].
+//! all functions from it. Functions of users join it by [`Functions::add`], or by [`Functions::changed_by`] for a statement.
 mod aggregate;
 mod array;
 mod bytes;
+pub(crate) mod calendar;
 mod date;
+mod guest;
 mod json;
 mod lambda;
 mod map;
@@ -13,23 +15,33 @@ mod math;
 mod reference;
 mod regex;
 mod signature;
+mod standard;
 mod string;
 mod table;
 mod url;
+mod user;
 
+pub(crate) use aggregate::of_user;
 pub use aggregate::{Aggregation, DistinctEntry, MakeAggregation};
+pub(crate) use guest::new_linker;
+pub use guest::{GuestFunction, Linker, set_runtime};
 pub use reference::{describe, reference};
 pub use signature::{Argument, Generics, Parameter, ParameterType, Signature};
+pub(crate) use standard::CATEGORY as STANDARD;
 
 // Earlier names.
 pub use self::{Overload as FoundForm, OverloadMatch as Found};
 
 use crate::{
     eval::{RowError, Scratch, TEXT_COPIES, VALUE_BYTES, widened},
-    text::{Error, SqlType, nearest},
+    text::{Definition, Error, FILTERED, SqlType, nearest, split_pinned},
 };
 use schema::data::{Decimal, Value};
-use std::{collections::BTreeMap, fmt, sync::LazyLock};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, LazyLock},
+};
 
 /// Computes one call of a scalar function.
 pub type Scalar = fn(&mut Call<'_>) -> Result<Value, RowError>;
@@ -159,7 +171,22 @@ pub struct Form {
     /// Whether the function wants to see NULLs. Others return NULL for them.
     lenient: bool,
     rule: Option<Rule>,
+    pub(crate) origin: Origin,
 }
+
+/// What a call is compiled from.
+#[derive(Clone, Debug)]
+pub(crate) enum Origin {
+    /// The [`Body`]. With any other origin, that only tells the kind of the function.
+    Rust,
+    /// An expression in which the arguments replace the parameters.
+    Template(&'static str),
+    /// The argument, whose errors are caught.
+    Try,
+    User(Arc<Definition>),
+}
+
+const NEEDS_COMPILING: &str = "this function runs only in a compiled expression";
 
 /// A function with all its overloads.
 #[derive(Clone, Debug)]
@@ -179,7 +206,13 @@ impl Form {
     ///
     /// A signature that cannot be read is a mistake of the program, and panics.
     pub fn scalar(signature: &str, body: Scalar) -> Self {
-        Self { signature: Signature::parse(signature), body: Body::Scalar(body), lenient: true, rule: None }
+        Self {
+            signature: Signature::parse(signature),
+            body: Body::Scalar(body),
+            lenient: true,
+            rule: None,
+            origin: Origin::Rust,
+        }
     }
 }
 
@@ -320,28 +353,22 @@ fn listed(arguments: &[Argument]) -> String {
 
 /// What other databases call a function that is here, too.
 const NAMES_IN_OTHER_DIALECTS: &[(&str, &str)] = &[
-    ("CEILING", "CEIL"),
-    ("CHAR_LENGTH", "LEN"),
     ("DATE_ADD", "DATEADD"),
     ("DATE_SUB", "DATESUB"),
     ("JSON_EXTRACT", "EXTRACTJSONFIELD"),
-    ("LENGTH", "LEN"),
-    ("LOWER", "LCASE"),
-    ("NOW", "UNIX_TIMESTAMP"),
-    ("NVL", "IFNULL"),
-    ("POW", "POWER"),
-    ("STRPOS", "INSTR"),
-    ("SUBSTR", "SUBSTRING"),
     ("UNNEST", "EXPLODE"),
-    ("UPPER", "UCASE"),
 ];
 
 /// Functions by their name in upper case.
 #[derive(Clone, Debug, Default)]
-pub struct Functions(BTreeMap<String, Function>);
+pub struct Functions {
+    own: BTreeMap<String, Function>,
+    /// Has the functions that `own` lacks.
+    base: Option<&'static Functions>,
+}
 
 impl Functions {
-    /// The functions that ksqlDB has.
+    /// The functions that ksqlDB has, and those of standard SQL.
     pub fn built_in() -> &'static Self {
         static BUILT_IN: LazyLock<Functions> = LazyLock::new(|| {
             let mut functions = Functions::default();
@@ -360,6 +387,7 @@ impl Functions {
                 aggregate::functions(),
             ];
             modules.into_iter().flatten().for_each(|function| functions.add(function));
+            standard::add_to(&mut functions);
             functions
         });
         &BUILT_IN
@@ -367,22 +395,29 @@ impl Functions {
 
     /// Adds a function. One of the same name is replaced.
     pub fn add(&mut self, function: Function) {
-        self.0.insert(function.name.to_uppercase(), function);
+        self.own.insert(function.name.to_uppercase(), function);
     }
 
     /// Returns all functions, ordered by name.
     pub fn iter(&self) -> impl Iterator<Item = &Function> {
-        self.0.values()
+        let mut all = BTreeMap::new();
+        all.extend(self.base.iter().flat_map(|base| &base.own));
+        all.extend(&self.own);
+        all.into_values()
     }
 
     /// Returns the function with this name, in upper or lower case.
     pub fn get(&self, name: &str) -> Option<&Function> {
-        self.0.get(name).or_else(|| self.0.get(&name.to_uppercase()))
+        let name = name.strip_suffix(FILTERED).unwrap_or(name);
+        self.own.get(name).or_else(|| self.own.get(&name.to_uppercase())).or_else(|| self.base?.get(name))
     }
 
     /// Whether there is an aggregate function with this name.
     pub fn is_aggregate(&self, name: &str) -> bool {
-        self.get(name).is_some_and(Function::is_aggregate)
+        match split_pinned(name) {
+            Some((_, definitions)) => definitions.starts_with("CREATE AGGREGATE"),
+            None => self.get(name).is_some_and(Function::is_aggregate),
+        }
     }
 
     /// A function by name, whatever its kind.
@@ -395,8 +430,9 @@ impl Functions {
                     .map(|(_, own)| *own)
             };
             let names = self
-                .0
+                .own
                 .keys()
+                .chain(self.base.iter().flat_map(|base| base.own.keys()))
                 .map(String::as_str)
                 .chain(NAMES_IN_OTHER_DIALECTS.iter().map(|(other, _)| *other));
             let near = here(name).or_else(|| nearest(name, names).map(|near| here(near).unwrap_or(near)));
@@ -410,6 +446,12 @@ impl Functions {
         if function.is_aggregate() || function.is_table() {
             let kind = if function.is_table() { "table" } else { "aggregate" };
             return Err(Error::new(format!("The {kind} function {name} cannot be used here.")));
+        }
+        if name.ends_with(FILTERED) {
+            return Err(Error::new(format!(
+                "FILTER needs an aggregate function, and {} is none.",
+                function.name
+            )));
         }
         Ok(function)
     }
@@ -428,7 +470,7 @@ fn each(types: &str, signature: &str, body: Scalar) -> Vec<Form> {
 
 fn form(signature: &str, body: Scalar) -> Vec<Form> {
     let signature = Signature::parse(signature);
-    vec![Form { signature, body: Body::Scalar(body), lenient: false, rule: None }]
+    vec![Form { signature, body: Body::Scalar(body), lenient: false, rule: None, origin: Origin::Rust }]
 }
 
 /// A form that is called with NULLs as well.

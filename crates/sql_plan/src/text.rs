@@ -9,8 +9,10 @@
 //!
 //! [`Display`]: std::fmt::Display
 mod complete;
+mod definition;
 mod expression;
 mod format;
+pub mod fragments;
 mod lexer;
 mod masking;
 mod messages;
@@ -18,18 +20,23 @@ mod parser;
 mod query;
 mod script;
 mod sql_type;
+mod standard;
 mod statement;
+mod streaming;
 mod subquery;
 mod tree;
 mod type_syntax;
 mod unsupported;
 
 pub use complete::{SourceNames, complete};
+pub use definition::{Definition, Export, FunctionStatement};
+pub(crate) use definition::{Implementation, pinned_name, split_pinned};
 pub use lexer::Position;
 pub use masking::without_literals;
 pub use messages::{Error, nearest};
 pub use script::{Script, line_of, split, substitute};
 pub use sql_type::{Field, SqlType};
+pub(crate) use standard::{FILTERED, Interval};
 pub use tree::*;
 
 // Earlier names.

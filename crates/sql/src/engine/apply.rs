@@ -201,8 +201,16 @@ impl Engine {
             let actions = ids.into_iter().map(Action::Stop).collect();
             return Ok(CommandResult { actions, ..CommandResult::new("Cluster terminated.") });
         }
+        if let Some(applied) = self.apply_function(command) {
+            return applied.map(CommandResult::new);
+        }
         let parsed =
             text::parse(statement)?.pop().ok_or_else(|| Error::new("the command has no statement"))?;
+        if let Some(statement) = parsed.statement.as_view() {
+            self.catalogue.apply_view(&statement)?;
+            let is_dropped = matches!(statement, text::ViewStatement::Drop { .. });
+            return Ok(CommandResult::new(if is_dropped { "View dropped" } else { "View created" }));
+        }
         if let Some((id, _)) = parsed.statement.as_owner_change() {
             return self.change_owner(id, command);
         }

@@ -9,7 +9,10 @@ use crate::{
     catalogue::{Schema, Source},
     functions::Functions,
     plan::{Reads, Step},
-    text::{Description, Error, Listing, ParsedStatement, Position, SourceKind, Statement, nearest},
+    text::{
+        Description, Error, Listing, ParsedStatement, Position, SourceKind, Statement, nearest,
+        quoted_if_needed,
+    },
     topology::{Host, topology, transient},
 };
 use base::CollectOrdered;
@@ -40,7 +43,7 @@ impl Engine {
                 Response::Topics { topics, extended }
             }
             Listing::Properties => Response::Properties(self.list_properties(session)),
-            Listing::Functions => Response::Functions(Functions::built_in().iter().collect()),
+            Listing::Functions => self.list_functions(),
             Listing::Types => Response::Types(
                 self.catalogue.types().map(|(name, kind)| (name.to_owned(), kind.clone())).collect_map(),
             ),
@@ -53,6 +56,16 @@ impl Engine {
 
     pub(super) fn describe(&self, description: &Description, topics: &Topics) -> Result<Outcome> {
         Ok(Outcome::Response(match description {
+            Description::Source { name, .. } if let Some(query) = self.catalogue.view(name) => {
+                let plan = self.planner(&self.settings).view(query)?;
+                let text = format!("CREATE VIEW {} AS {query};", quoted_if_needed(name));
+                Response::QueryDescription(Box::new(explanation(
+                    text,
+                    plan.schema,
+                    plan.sources,
+                    &plan.physical_plan,
+                )))
+            }
             Description::Source { name, extended } => {
                 let Some(source) = self.catalogue.source(name) else {
                     let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore");
@@ -64,9 +77,7 @@ impl Engine {
             }
             Description::Streams { .. } => self.describe_sources(SourceKind::Stream, topics),
             Description::Tables { .. } => self.describe_sources(SourceKind::Table, topics),
-            Description::Function(name) => {
-                Response::Function(Functions::built_in().find(name).map_err(StatementError::NotFound)?)
-            }
+            Description::Function(name) => self.describe_function(name).map_err(StatementError::NotFound)?,
             Description::Connector(_) => {
                 let statement = Box::new(Statement::Describe(description.clone()));
                 return Ok(Outcome::External(ExternalRequest::Connect(statement)));
@@ -110,20 +121,10 @@ impl Engine {
             }
         };
         Ok(Response::QueryDescription(Box::new(QueryDescription {
-            id: String::new(),
-            statement: text.to_owned(),
-            owner: None,
-            window: None,
-            schema: Some(schema),
-            sources,
             sink,
             topology: topology.describe(),
-            execution_plan: execution_plan(&step),
             properties: to_json_map(&session.properties),
-            state: None,
-            status: QueryStatus::default(),
-            notices: Vec::new(),
-            error: None,
+            ..explanation(text.to_owned(), schema, sources, &step)
         })))
     }
 
@@ -215,6 +216,26 @@ impl Engine {
     }
 }
 
+/// Describes a query that does not run.
+fn explanation(statement: String, schema: Schema, sources: Vec<String>, step: &Step) -> QueryDescription {
+    QueryDescription {
+        id: String::new(),
+        statement,
+        owner: None,
+        window: None,
+        schema: Some(schema),
+        sources,
+        sink: None,
+        topology: String::new(),
+        execution_plan: execution_plan(step),
+        properties: serde_json::Map::new(),
+        state: None,
+        status: QueryStatus::default(),
+        notices: Vec::new(),
+        error: None,
+    }
+}
+
 /// A host for topologies that are only described.
 fn inert_host() -> Arc<Host> {
     Arc::new(Host { now: Box::new(|| 0), log: Box::new(|_| {}), registry: Some(Arc::new(Memory::default())) })
@@ -228,7 +249,8 @@ fn execution_plan(step: &Step) -> String {
 }
 
 fn write_step(text: &mut String, step: &Step, depth: usize) {
-    let (kind, context) = (step.kind(), &step.properties().query_context);
-    text.push_str(&format!("{:depth$}> [ {kind} ] | {context}\n", ""));
-    step.inputs().into_iter().for_each(|input| write_step(text, input, depth + 2));
+    let (kind, context) = (step.label(), &step.properties().query_context);
+    let state = step.state().map_or(String::new(), |state| format!(" | state: {state}"));
+    text.push_str(&format!("{:depth$}> [ {kind} ] | {context}{state}\n", ""));
+    step.operands().into_iter().for_each(|input| write_step(text, input, depth + 2));
 }

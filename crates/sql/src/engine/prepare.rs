@@ -5,7 +5,6 @@ use super::{
 };
 use crate::{
     eval::Scratch,
-    functions::Functions,
     plan::{DdlCommand, Plan, Planner, Settings, upgraded},
     registry::{check_schema_ids, note_reader_schemas, with_columns},
     text::{CreateAs, CreateSource, Error, ParsedStatement, QuerySelection, Statement, quoted},
@@ -35,6 +34,12 @@ impl Engine {
             let command = self.command(text, session, None);
             Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
         };
+        if parsed.statement.as_function_text().is_some() {
+            return Ok(self.prepare_function(text, session)?);
+        }
+        if let Some(statement) = parsed.statement.as_view() {
+            return Ok(self.prepare_view(&statement, text, session)?);
+        }
         if let Some((id, _)) = parsed.statement.as_owner_change() {
             self.chosen(&QuerySelection::Id(id.to_owned())).map_err(StatementError::NotFound)?;
             return write(CommandId::new("cluster", id, "alter"));
@@ -102,7 +107,7 @@ impl Engine {
                 let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
                 let scratch = Scratch::new(now_ms, self.next_seed.fetch_add(1, Ordering::Relaxed));
                 let records =
-                    insertions_with(source, insert, Functions::built_in(), scratch, self.registry.as_ref())?;
+                    insertions_with(source, insert, self.functions(), scratch, self.registry.as_ref())?;
                 Ok(records.try_into().map_or_else(Outcome::InsertAll, |[only]: [_; 1]| Outcome::Insert(only)))
             }
             Statement::AssertTopic { exists, topic, properties, timeout } => {
@@ -124,7 +129,7 @@ impl Engine {
     }
 
     pub(super) fn planner<'a>(&'a self, settings: &'a Settings) -> Planner<'a> {
-        Planner { catalogue: &self.catalogue, functions: Functions::built_in(), settings }
+        Planner { catalogue: &self.catalogue, functions: self.functions(), settings }
     }
 
     pub(super) fn command(&self, statement: &str, session: &Session, plan: Option<Plan>) -> Command {

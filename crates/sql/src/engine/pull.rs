@@ -1,7 +1,7 @@
 //! The rules for pull queries.
 mod keys;
 
-pub(crate) use keys::{KeyFilter, KeySpan};
+pub(crate) use keys::{KeyCondition, KeyFilter, KeySpan};
 
 use super::{Engine, Result, Session, insert::fitted};
 use crate::{
@@ -81,8 +81,12 @@ impl Engine {
 }
 
 /// Returns the row of a query with aggregates and without GROUP BY if it finds no rows: counts are 0, and other aggregates NULL.
-pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Option<ResultRow> {
-    let functions = Functions::built_in();
+pub(crate) fn row_of_no_input(
+    query: &Query,
+    schema: &Schema,
+    functions: &Functions,
+    now_ms: i64,
+) -> Option<std::result::Result<ResultRow, crate::eval::RowError>> {
     let aggregate = |part: &Expression| match part {
         Expression::Call(call) if functions.is_aggregate(&call.name) => {
             Some(if is_count(&call.name) { Expression::Bigint(0) } else { Expression::Null })
@@ -99,19 +103,22 @@ pub(crate) fn row_of_no_input(query: &Query, schema: &Schema, now_ms: i64) -> Op
     {
         return None;
     }
+    let fatal = std::cell::OnceCell::new();
     let compute = |value: &Expression, kind: &SqlType| {
         let program =
             compile(&value.rewrite(&mut |part| aggregate(part)), &Scope::new(&[], functions)).ok()?;
-        let value = program.run(&[], &mut Scratch::new(now_ms, now_ms.unsigned_abs())).ok()?;
+        let value = program.run(&[], &mut Scratch::new(now_ms, now_ms.unsigned_abs()));
+        let value = value.map_err(|error| error.is_fatal().then(|| fatal.set(error))).ok()?;
         fitted(value, program.kind.as_ref()?, kind).ok()?
     };
     let rejects = |having| compute(having, &SqlType::Boolean) != Some(Value::Boolean(true));
     if query.having.as_ref().is_some_and(rejects) {
-        return None;
+        return fatal.into_inner().map(Err);
     }
     let columns =
         selected.zip(&schema.0).map(|(value, column)| compute(value, &column.kind).unwrap_or(Value::Null));
-    Some(ResultRow { columns: columns.collect(), is_tombstone: false })
+    let row = ResultRow { columns: columns.collect(), is_tombstone: false };
+    Some(fatal.into_inner().map_or(Ok(row), Err))
 }
 
 /// A row of a table stands for many records, so it has no partition and offset.

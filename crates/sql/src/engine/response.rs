@@ -41,6 +41,8 @@ pub enum Response {
         /// Its offset in the command topic.
         offset: i64,
     },
+    /// SHOW VIEWS: the name and the query of each.
+    Views(Vec<(String, String)>),
     /// SHOW STREAMS or SHOW TABLES.
     Sources(SourceKind, Vec<Arc<Source>>),
     /// DESCRIBE of one stream or table.
@@ -66,6 +68,10 @@ pub enum Response {
     Functions(Vec<&'static Function>),
     /// DESCRIBE FUNCTION.
     Function(&'static Function),
+    /// SHOW FUNCTIONS, once users have created some.
+    FunctionTable(Arc<crate::functions::Functions>),
+    /// DESCRIBE FUNCTION for the function of a user.
+    UserFunction(Function),
     /// SHOW TYPES.
     Types(BTreeMap<String, SqlType>),
     /// SHOW VARIABLES.

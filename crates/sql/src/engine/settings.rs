@@ -142,11 +142,30 @@ settings! {
     Session "ksql.variable.substitution.enable": Type::Boolean, "true", "Whether `${name}` is replaced by a variable.";
     File "listeners": Type::Text, "http://localhost:8088",
         "Address of the REST API, with `http://` or `https://`; `http://:8088` listens on every interface.";
+    File "mainstem.postgres.listeners": Type::Text, "",
+        "`HOST:PORT` for PostgreSQL's protocol; `:15432` listens on every interface. It has the TLS and the login of the REST API.";
+    File "mainstem.postgres.max.connections": COUNT, "100", "Maximum number of sessions on that port. Each has a thread.";
+    File "mainstem.postgres.user.max.connections": COUNT, "", "Maximum number of such sessions of one user.";
+    File "mainstem.sql.adhoc.max.read.bytes": Type::Integer(1, i64::MAX as u64), "17179869184",
+        "Maximum size of the keys and values that one ad-hoc query reads.";
+    File "mainstem.sql.adhoc.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
+        "Memory budget of one ad-hoc query.";
+    File "mainstem.sql.adhoc.threads": Type::Integer(1, 4096), "",
+        "Number of long ad-hoc queries that compute at a time. If empty, half of the processors.";
+    File "mainstem.sql.adhoc.timeout.ms": Type::Integer(1, i64::MAX as u64), "300000",
+        "Maximum time of an ad-hoc query, or of one FETCH from its cursor.";
     File "mainstem.sql.connect.checks.rights": Type::Boolean, "false",
         "Whether Connect has the cluster's users and ACLs, so that CREATE CONNECTOR needs no right on the cluster here.";
     File "mainstem.sql.expression.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of the expressions of one row. It must be equal on all servers.";
+    File "mainstem.wasm.fuel": Type::Integer(1000, i64::MAX as u64), "10000000", "Fuel for one call of a function in WebAssembly. An instruction takes about one unit.";
+    File "mainstem.wasm.instance.memory.bytes": Type::Integer(1 << 16, i64::MAX as u64), "67108864", "Maximum memory of one instance of a module.";
+    File "mainstem.wasm.memory.bytes": Type::Integer(1 << 16, i64::MAX as u64), "536870912", "Memory budget of all instances in this process.";
+    Session "mainstem.sql.fail.on.gap": Type::Boolean, "",
+        "Whether a push query or PRINT fails if retention deletes records before it has read them. If empty, only on the PostgreSQL port.";
     Session "mainstem.sql.fail.on.late.record": Type::Boolean, "false", "Whether a query stops at a record whose window has closed.";
+    Session "mainstem.sql.grace.period.ms": Type::Integer(0, 1 << 52), "",
+        "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",
         "Whether only its owner, and users with Alter on its topic, may change or end a query, stream or table.";
     Session "mainstem.sql.reopen.sessions": Type::Boolean, "false",
@@ -155,6 +174,8 @@ settings! {
         "Memory for the rows that all push and pull queries keep. If empty, half of what the process may use.";
     File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of the state of all queries together.";
+    Session "mainstem.sql.state.retention.ms": Type::Limit, "",
+        "For how much event time deduplication, OVER, and joins without a time range remember rows. -1 is for ever.";
     File "mainstem.sql.user.max.persistent.queries": COUNT, "",
         "Maximum number of persistent queries that one user owns.";
     File "mainstem.sql.user.max.pull.queries": COUNT, "",

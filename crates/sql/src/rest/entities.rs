@@ -109,10 +109,17 @@ fn entity(statement: &str, response: &Response) -> Value {
             ("function_names", json!({ "functions": array(all, |it| function_name(it)) }))
         }
         Response::Function(it) => ("describe_function", function_description(it)),
+        Response::FunctionTable(all) => {
+            ("function_names", json!({ "functions": array(all.iter(), function_name) }))
+        }
+        Response::UserFunction(it) => ("describe_function", function_description(it)),
         Response::Types(types) => {
             let types: Map<String, Value> =
                 types.iter().map(|(name, kind)| (name.clone(), type_info(kind))).collect();
             ("type_list", json!({ "types": types }))
+        }
+        Response::Views(all) => {
+            ("views", json!({ "views": array(all, |(name, query)| json!({ "name": name, "query": query })) }))
         }
         Response::Variables(all) => {
             let variables = array(all, |(name, value)| json!({ "name": name, "value": value }));

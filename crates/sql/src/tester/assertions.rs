@@ -132,7 +132,7 @@ impl Bench {
             let pairs = row.columns.into_iter().zip(row.values);
             (row.columns, row.values) = pairs.filter(|(name, _)| !Bounds::has(name)).unzip();
         }
-        let inserted = insertion(source, &row, Functions::built_in(), 0, Some(&registry))?;
+        let inserted = insertion(source, &row, self.engine.functions(), 0, Some(&registry))?;
         let Some(found) = self.records(&source.topic).nth(seen) else {
             return Err(Error::new(format!(
                 "Expected another record, but all records have already been read: {} has only {seen} records",

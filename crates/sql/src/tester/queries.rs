@@ -84,7 +84,8 @@ impl Bench {
             state: state.clone(),
             errors: ErrorPolicy::new(move |failed| {
                 note(failed.error.to_string());
-                Decision::Skip
+                let is_fatal = failed.error.downcast_ref().is_some_and(crate::eval::RowError::is_fatal);
+                if is_fatal { Decision::Fail } else { Decision::Skip }
             }),
             emit_interval: Duration::ZERO,
             ..TaskOptions::new(application_id)

@@ -1,5 +1,6 @@
 mod beyond_ksqldb;
 mod distinct;
+mod functions;
 mod language;
 mod mutations;
 mod replacing;

@@ -3,8 +3,8 @@ use super::names::{Names, SelectedColumn};
 use crate::{
     catalogue::WINDOW_BOUNDS,
     eval::{Scope, Scratch, compile},
-    functions::{Aggregation, Argument, Body, Functions},
-    text::{Call, Error, Expression, Field, SqlType},
+    functions::{Aggregation, Argument, Body, Functions, of_user},
+    text::{Call, Error, Expression, FILTERED, Field, SqlType, Window, WindowShape, split_pinned},
 };
 use schema::data::Value;
 
@@ -42,6 +42,18 @@ impl Aggregates {
         })
     }
 
+    /// Checks that states can be merged, if the window needs that.
+    pub(crate) fn check_window(&self, window: Option<&Window>) -> Result<()> {
+        let is_session = window.is_some_and(|it| matches!(it.shape, WindowShape::Session { .. }));
+        match self.calls.iter().zip(&self.kinds).find(|(_, kind)| is_session && !kind.can_merge()) {
+            Some((call, _)) => Err(Error::new(format!(
+                "The aggregate {} has no MERGE, which a session window needs.",
+                call.name
+            ))),
+            None => Ok(()),
+        }
+    }
+
     fn add(&mut self, call: &Call, names: &Names, columns: &[Field], functions: &Functions) -> Result<usize> {
         let mut call = call.clone();
         if call.arguments.is_empty() {
@@ -69,16 +81,43 @@ impl Aggregates {
 /// Finds the overload of an aggregate function, and reads its literal arguments. Also tells how many arguments are
 /// before those.
 pub fn aggregation(call: &Call, columns: &[Field], functions: &Functions) -> Result<(Aggregation, usize)> {
-    let function = functions.find(&call.name)?;
     let scope = Scope::new(columns, functions);
+    let (name, pinned) = match split_pinned(&call.name) {
+        Some((name, definitions)) => (name, Some(Functions::pinned(definitions)?)),
+        None => (call.name.as_str(), None),
+    };
+    let functions = pinned.as_ref().unwrap_or(functions);
+    let plain = |name: &str, arguments: &[Expression]| {
+        unfiltered(
+            &Call { name: name.to_owned(), arguments: arguments.to_vec(), at: call.at },
+            functions,
+            &scope,
+        )
+    };
+    let (Some(name), [condition, arguments @ ..]) = (name.strip_suffix(FILTERED), &call.arguments[..]) else {
+        return plain(name, &call.arguments);
+    };
+    if scope.kind_of(condition)? != Some(SqlType::Boolean) {
+        return Err(Error::new(format!("The condition of FILTER must be a BOOLEAN: {condition}")).at(call.at));
+    }
+    plain(name, arguments).map(|(aggregation, varying)| (aggregation.filtered(), varying + 1))
+}
+
+/// The aggregate is one of `functions`, and its arguments use those of `scope`.
+fn unfiltered(call: &Call, functions: &Functions, scope: &Scope<'_>) -> Result<(Aggregation, usize)> {
+    let function = functions.find(&call.name)?;
     let (mut arguments, mut values) = (Vec::new(), Vec::new());
     for argument in &call.arguments {
-        let program = compile(argument, &scope)?;
+        let program = compile(argument, scope)?;
         arguments.push(program.kind.clone().map_or(Argument::Null, Argument::Value));
         let literal = !argument.has_column();
         values.push(if literal { program.run(&[], &mut Scratch::new(0, 0)).ok() } else { None });
     }
     let found = function.overload(&arguments).map_err(|message| Error::new(message).at(call.at))?;
+    if let Some(definition) = found.form.form().definition() {
+        let kinds: Vec<_> = arguments.into_iter().map(Argument::kind).collect();
+        return Ok((of_user(definition, &kinds, &Scope::new(&[], functions))?, kinds.len()));
+    }
     let signature = &found.form.form().signature;
     // The first argument changes from row to row, and so do others of free type. The rest must be literals.
     let fixed = signature.parameters.iter().filter(|parameter| is_constant(&parameter.name)).count();

@@ -49,6 +49,24 @@ pub(crate) struct Names {
     pub shows_windows: bool,
     /// How many queries stand around this one.
     pub depth: usize,
+    pub options: QueryOptions,
+}
+
+/// What the settings and the queries around it say about a query.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct QueryOptions {
+    pub grace_ms: Option<i64>,
+    /// Whether somebody has chosen `retention_ms`, in which `None` is for ever.
+    pub has_retention: bool,
+    pub retention_ms: Option<i64>,
+    /// Whether windows send only their final results.
+    pub is_final: bool,
+    /// Whether its rows become those of CREATE TABLE.
+    pub wants_table: bool,
+    /// Whether it is only checked, as the definition of a view.
+    pub is_view: bool,
+    /// The largest values of its columns that the query around it keeps.
+    pub limits: Vec<(String, i64)>,
 }
 
 /// A column of the result.
@@ -141,6 +159,9 @@ impl Names {
             [] => {
                 if let Some(unit) = TimeUnit::named(name).filter(|_| source.is_none()) {
                     return Ok(Expression::Unit(unit));
+                }
+                if let Some(call) = Expression::column(name).as_clock().filter(|_| source.is_none()) {
+                    return Ok(call);
                 }
                 let full = source.map_or(name.to_owned(), |source| format!("{source}.{name}"));
                 let known = self.sources.iter().flat_map(|alias| alias.source.schema.0.iter());

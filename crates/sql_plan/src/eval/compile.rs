@@ -2,8 +2,11 @@
 mod calls;
 mod conditions;
 mod containers;
+mod standard;
+mod user;
 
 pub(crate) use calls::Lambda;
+pub(crate) use user::{compile_body, compile_definition};
 
 use super::{RowError, Scratch, cast, coerce, common_type, operators};
 use crate::{
@@ -93,6 +96,7 @@ pub struct Scope<'a> {
     pub columns: &'a [Field],
     /// The functions that can be called.
     pub functions: &'a Functions,
+    expansion: user::Expansion,
     /// Parameters of the lambdas around the expression, outermost first.
     parameters: Vec<(String, SqlType)>,
     /// How many expressions were compiled in this scope and those inside it.
@@ -102,7 +106,13 @@ pub struct Scope<'a> {
 impl<'a> Scope<'a> {
     /// Returns the scope of an expression outside any lambda.
     pub fn new(columns: &'a [Field], functions: &'a Functions) -> Self {
-        Self { columns, functions, parameters: Vec::new(), steps: Arc::default() }
+        Self {
+            columns,
+            functions,
+            expansion: user::Expansion::default(),
+            parameters: Vec::new(),
+            steps: Arc::default(),
+        }
     }
 
     /// The type of an expression; `None` for NULL.
@@ -129,7 +139,8 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
             let value: Decimal = digits.parse().map_err(|error| Error::new(format!("{error}")))?;
             Ok(literal(Some(coerce::decimal_kind(&value)), value.into()))
         }
-        Expression::Column { source, name, at } => column(source.as_deref(), name, *at, scope),
+        Expression::Column { source, name, at } => column(source.as_deref(), name, *at, scope)
+            .or_else(|error| compile(&expression.as_clock().ok_or(error)?, scope)),
         Expression::Parameter(name) => parameter(name, scope),
         Expression::Unit(unit) => {
             Err(Error::new(format!("{} can only be the argument of a function", unit.name())))
@@ -292,6 +303,9 @@ fn arithmetic(
     at: Location,
     scope: &Scope<'_>,
 ) -> Result<Program> {
+    if let Some(shifted) = standard::shift(operator, left, right, scope) {
+        return shifted.map_err(|error| error.at(at));
+    }
     let (left, right) = (compile(left, scope)?, compile(right, scope)?);
     let fail = |reason: String| Error::new(format!("Error processing expression: {whole}. {reason}")).at(at);
     let (Some(left_kind), Some(right_kind)) = (&left.kind, &right.kind) else {

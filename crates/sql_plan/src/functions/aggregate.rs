@@ -6,6 +6,7 @@ mod distinct;
 mod exact;
 mod numbers;
 mod sketch;
+mod user;
 
 use super::{Body, Form, Function, Signature, function};
 use crate::{
@@ -19,6 +20,7 @@ use numbers::{average, correlation, count, deviation, sum};
 use schema::data::Value;
 use sketch::count_distinct;
 use std::{cmp::Ordering, fmt};
+pub(crate) use user::of_user;
 
 type Result<T> = std::result::Result<T, RowError>;
 type Step = Box<dyn Fn(Value, &[Value], i64) -> Result<Value> + Send + Sync>;
@@ -39,6 +41,7 @@ pub struct Aggregation {
     /// Takes a row away again. Without it, the function cannot be used on tables.
     undo: Option<Step>,
     merge: Merge,
+    can_merge: bool,
     finish: Finish,
 }
 
@@ -79,6 +82,11 @@ impl Aggregation {
             Some(undo) => undo(state, arguments, 0),
             None => Err("this function cannot be applied to a table".into()),
         }
+    }
+
+    /// Whether two states can become one, as session windows need it.
+    pub fn can_merge(&self) -> bool {
+        self.can_merge
     }
 
     /// The state of two groups of rows that have become one.
@@ -222,6 +230,7 @@ fn form(signature: &str, make: MakeAggregation) -> Vec<Form> {
         body: Body::Aggregate(make),
         lenient: true,
         rule: None,
+        origin: super::Origin::Rust,
     }]
 }
 
@@ -240,6 +249,7 @@ fn extreme(kind: &SqlType, wanted: Ordering) -> Aggregation {
         start: Value::Null,
         add: Box::new(move |state, arguments, _| Ok(better(state, &arguments[0]))),
         undo: None,
+        can_merge: true,
         merge: Box::new(move |left, right| Ok(better(left, &right))),
         finish: Box::new(|state| Ok(state.clone())),
     }

@@ -39,7 +39,13 @@ pub(super) fn functions() -> Vec<Function> {
 }
 
 fn form(signature: &str, body: Table) -> Vec<Form> {
-    vec![Form { signature: Signature::parse(signature), body: Body::Table(body), lenient: true, rule: None }]
+    vec![Form {
+        signature: Signature::parse(signature),
+        body: Body::Table(body),
+        lenient: true,
+        rule: None,
+        origin: super::Origin::Rust,
+    }]
 }
 
 /// The rows begin with all NULL and end with all elements. An element that is NULL is no choice.

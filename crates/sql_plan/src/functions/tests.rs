@@ -17,8 +17,11 @@ fn gives(expression: &str, json: &str) {
 
 #[test]
 fn the_table_has_all_functions_and_signatures_of_ksqldb() {
-    let functions =
-        || Functions::built_in().iter().filter(|function| function.name != "COUNT_DISTINCT_EXACT");
+    let functions = || {
+        Functions::built_in().iter().filter(|function| {
+            function.name != "COUNT_DISTINCT_EXACT" && function.category != super::STANDARD
+        })
+    };
     assert_eq!(functions().count(), 149);
     assert_eq!(functions().map(|function| function.forms.len()).sum::<usize>(), 316);
 }
@@ -115,8 +118,8 @@ fn errors_name_what_would_fit() {
         compile(&parsed, &Scope::new(&[], Functions::built_in())).unwrap_err().to_string()
     };
     assert_eq!(error("LENN('a')"), "Can't find any functions with the name 'LENN'\nDid you mean LEN?");
-    assert!(error("UPPER('a')").ends_with("Did you mean UCASE?"));
-    assert!(error("UPER('a')").ends_with("Did you mean UCASE?"));
+    assert!(error("JSON_EXTRACT('a')").ends_with("Did you mean EXTRACTJSONFIELD?"));
+    assert!(error("UPER('a')").ends_with("Did you mean UPPER?"));
     let rejected = error("LEN(1)");
     assert!(
         rejected

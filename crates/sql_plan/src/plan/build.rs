@@ -106,11 +106,14 @@ impl Planner<'_> {
             Statement::AlterSource { kind, name, added } => (Some(self.alter(*kind, name, added)?), None),
             _ => return Ok(None),
         };
-        let plan = Plan { statement_text: parsed.statement.to_string(), ddl_command, query_plan };
+        let mut plan = Plan { statement_text: parsed.statement.to_string(), ddl_command, query_plan };
         if let Some(command) = &plan.ddl_command {
             self.catalogue.clone().apply(command)?;
         }
         self.check_replacement(&plan)?;
+        if let Some(query) = &mut plan.query_plan {
+            query.physical_plan.pin(self.functions)?;
+        }
         Ok(Some(plan))
     }
 
@@ -147,7 +150,14 @@ impl Planner<'_> {
 
     /// The plan of a push query or pull query.
     pub fn transient(&self, query: &Query, reads: Reads) -> Result<TransientPlan> {
-        query::transient(self, query, reads)
+        let mut plan = query::transient(self, query, reads)?;
+        plan.physical_plan.pin(self.functions)?;
+        Ok(plan)
+    }
+
+    /// Checks the definition of a view, and returns its columns and steps.
+    pub fn view(&self, query: &Query) -> Result<TransientPlan> {
+        query::view(self, query)
     }
 
     fn create_source(&self, create: &CreateSource) -> Result<DdlCommand> {
@@ -225,7 +235,15 @@ impl Planner<'_> {
         }
         check_wrapping(&properties, value_format.format, &schema)?;
         let feature = properties.value_feature.or(self.settings.wrapping(value_format.format, &schema));
-        let formats = Formats::new(key_format, value_format, &schema, feature);
+        let mut formats = Formats::new(key_format, value_format, &schema, feature);
+        if formats.value_format.is_debezium() {
+            if create.kind == SourceKind::Stream || properties.value_feature.is_some() {
+                return Err(Error::new("ENVELOPE needs CREATE TABLE, without WRAP_SINGLE_VALUE.")
+                    .advise("A stream can declare the fields op, before and after as its columns."));
+            }
+            (formats.key_features, formats.value_features) = (Vec::new(), Vec::new());
+        }
+        let is_source = create.read_only || formats.value_format.is_debezium();
         formats.check(&schema)?;
         let formats = formats.continuing(self.catalogue.source(&create.name).filter(|_| create.or_replace));
         let command = CreateSourceCommand {
@@ -236,7 +254,7 @@ impl Planner<'_> {
             formats,
             window_info: properties.window,
             or_replace: create.or_replace,
-            is_source: create.read_only,
+            is_source,
             derived: false,
         };
         Ok(match create.kind {

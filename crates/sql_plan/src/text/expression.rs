@@ -5,6 +5,8 @@ use super::{
     Arithmetic, Branch, Call, Comparison, Error, Expression, Location, Result, SqlType, TimeUnit,
     lexer::{Kind, Token},
     parser::{MAX_EXPRESSION_HEIGHT, Parser},
+    split_pinned,
+    standard::begins_match,
 };
 
 const OR: u8 = 1;
@@ -133,7 +135,12 @@ impl Parser<'_> {
         }
         let is = self.take("IS");
         let not = self.take("NOT");
-        let predicate = if is {
+        let words = if is { ["TRUE", "FALSE"] } else { ["ILIKE", "SIMILAR"] };
+        let predicate = if words.iter().any(|word| self.peek().is(word)) {
+            let predicate = self.standard_predicate(*value, at)?;
+            height = self.height + 1;
+            predicate
+        } else if is {
             if self.take("NULL") {
                 self.grow(height)?;
                 return Ok(Expression::IsNull { value, not });
@@ -166,7 +173,7 @@ impl Parser<'_> {
         Ok(if not { Expression::Not(Box::new(predicate)) } else { predicate })
     }
 
-    fn escape(&mut self) -> Result<char> {
+    pub(super) fn escape(&mut self) -> Result<char> {
         let at = self.peek().at;
         let text = self.string()?;
         let mut characters = text.chars();
@@ -196,6 +203,11 @@ impl Parser<'_> {
                 let name = self.name()?;
                 self.grow(height)?;
                 base = Expression::Field { base: Box::new(base), name, at };
+            } else if self.peek_at(1).is(":") && self.take_extension(":") {
+                self.advance();
+                let height = self.height;
+                base = Expression::Cast { value: Box::new(base), kind: self.sql_type()? };
+                self.grow(height)?;
             } else {
                 break;
             }
@@ -230,6 +242,14 @@ impl Parser<'_> {
             "TRUE" => Ok(self.constant(Expression::Boolean(true))),
             "FALSE" => Ok(self.constant(Expression::Boolean(false))),
             "DECIMAL" if self.peek_at(1).kind == Kind::String => self.decimal(),
+            "INTERVAL" if matches!(self.peek_at(1).kind, Kind::String | Kind::Integer) => {
+                self.interval_literal()
+            }
+            name @ ("LEFT" | "RIGHT") if self.peek_at(1).is("(") => {
+                self.advance();
+                self.advance();
+                self.call(name.to_owned(), Location(token.at))
+            }
             "CASE" => self.case(),
             "CAST" => self.cast(),
             "ARRAY" if self.peek_at(1).is("[") => self.array(),
@@ -360,7 +380,7 @@ impl Parser<'_> {
         let name = self.name()?;
         if self.peek().is("(") {
             self.advance();
-            return self.call(name, at);
+            return self.call(name, at).and_then(|call| self.over(call));
         }
         if self.peek().kind == Kind::String {
             let kind = match name.as_str() {
@@ -384,6 +404,9 @@ impl Parser<'_> {
     }
 
     fn call(&mut self, mut name: String, at: Location) -> Result<Expression> {
+        if !self.is_stored() && split_pinned(&name).is_some() {
+            return Err(self.wrong(at.0, "The name of a function cannot contain a definition.".to_owned()));
+        }
         if matches!(name.as_str(), "COUNT" | "MIN" | "MAX") && self.peek().is("DISTINCT") {
             self.advance();
             if name == "COUNT" {
@@ -393,12 +416,10 @@ impl Parser<'_> {
         if self.peek().is("*") && self.peek_at(1).is(")") {
             self.advance();
         }
-        let arguments = self.optional_list(")", Self::argument)?;
-        self.grow(self.height)?;
-        Ok(Expression::Call(Call { name, arguments, at }))
+        self.arguments_of(&name, at)
     }
 
-    fn argument(&mut self) -> Result<Expression> {
+    pub(super) fn argument(&mut self) -> Result<Expression> {
         let (token, behind) = (self.peek(), self.peek_at(1));
         if token.kind == Kind::Word
             && !Self::is_name(token)
@@ -487,6 +508,7 @@ fn level(token: Token<'_>, behind: Token<'_>) -> Option<u8> {
             () if is(&["OR"]) => Some(OR),
             () if is(&["AND"]) => Some(AND),
             () if is(&["IS", "BETWEEN", "IN", "LIKE"]) || (is(&["NOT"]) && negated()) => Some(PREDICATE),
+            () if begins_match(token, behind) => Some(PREDICATE),
             () => None,
         };
     }

@@ -13,6 +13,12 @@ pub(super) fn statement(statement: &Statement) -> String {
 }
 
 fn without_semicolon(statement: &Statement) -> String {
+    if let Some(text) = statement.as_function_text() {
+        return text.trim_end_matches(';').to_owned();
+    }
+    if let Some(view) = statement.as_view() {
+        return view.to_string();
+    }
     if let Some((id, principal)) = statement.as_owner_change() {
         return format!("ALTER QUERY {} OWNER TO {}", quoted_if_needed(id), string(principal));
     }
@@ -248,9 +254,7 @@ pub(super) fn query(query: &Query) -> String {
     optional(&mut text, "\nHAVING ", query.having.as_ref());
     for (position, key) in query.order_by().iter().enumerate() {
         let start = if position == 0 { "\nORDER BY" } else { "," };
-        let direction = if key.descending { "DESC" } else { "ASC" };
-        let nulls = if key.nulls_first { "FIRST" } else { "LAST" };
-        let _ = write!(text, "{start} {} {direction} NULLS {nulls}", key.value);
+        let _ = write!(text, "{start} {key}");
     }
     match query.emit {
         Some(Emit::Changes) => text.push_str("\nEMIT CHANGES"),
@@ -288,6 +292,7 @@ fn relation(relation: &Relation) -> String {
 
 fn join_clause(text: &mut String, join: &Join) {
     let _ = write!(text, "\n{} JOIN {}", join.kind, relation(&join.right));
+    optional(text, " FOR SYSTEM_TIME AS OF ", join.system_time());
     if let Some(within) = &join.within {
         let _ = match within.before == within.after {
             true => write!(text, " WITHIN {}", within.before),
@@ -296,7 +301,7 @@ fn join_clause(text: &mut String, join: &Join) {
         optional(text, " GRACE PERIOD ", within.grace);
     }
     text.push_str(" ON (");
-    expression(text, &join.on);
+    expression(text, join.condition());
     text.push(')');
 }
 
@@ -317,6 +322,7 @@ pub(super) fn window(window: &Window) -> String {
 pub(super) fn expression(text: &mut String, it: &Expression) {
     match it {
         Expression::Null => text.push_str("null"),
+        Expression::Call(_) if let Some(over) = super::Over::of(it) => text.push_str(&over.to_string()),
         Expression::Boolean(value) => text.push_str(if *value { "true" } else { "false" }),
         Expression::Integer(value) => optional(text, "", Some(value)),
         Expression::Bigint(value) => optional(text, "", Some(value)),
@@ -364,6 +370,9 @@ pub(super) fn expression(text: &mut String, it: &Expression) {
                 expression(text, value);
             }
             text.push(')');
+        }
+        Expression::Call(_) if it.interval().is_some() => {
+            optional(text, "INTERVAL ", it.interval_text().map(string));
         }
         Expression::Call(call) => {
             let _ = write!(text, "{}(", quoted_if_needed(&call.name));

@@ -36,6 +36,8 @@ pub(super) struct Parser<'a> {
     /// Height of the expression or type that was read last.
     pub(super) height: usize,
     pub(super) script: bool,
+    /// Whether only the names of functions and types are put into upper case.
+    pub(super) keeps_case: bool,
     /// Parameters of the lambdas around the current place.
     pub(super) parameters: HashSet<String>,
     /// Sources that columns are qualified with, and those that the statement reads.
@@ -75,6 +77,11 @@ impl<'a> Parser<'a> {
         Self { max_depth: MAX_STORED_DEPTH, ..Self::with_tokens(text, lexer::tokens(text).collect(), false) }
     }
 
+    /// Whether the text comes from a plan.
+    pub(super) fn is_stored(&self) -> bool {
+        self.max_depth == MAX_STORED_DEPTH
+    }
+
     /// Gives all tokens this position.
     pub(super) fn located(mut self, at: Position) -> Self {
         self.tokens.iter_mut().for_each(|token| token.at = at);
@@ -93,6 +100,7 @@ impl<'a> Parser<'a> {
             max_depth: MAX_DEPTH,
             height: 0,
             script,
+            keeps_case: false,
             parameters: HashSet::new(),
             qualifiers: Vec::new(),
             sources: Vec::new(),
@@ -237,6 +245,8 @@ impl<'a> Parser<'a> {
             self.advance();
             return Ok(if token.kind == Kind::QuotedName {
                 token.unquoted()
+            } else if self.keeps_case && !self.peek().is("(") && self.peek().kind != Kind::String {
+                token.text.to_owned()
             } else {
                 token.text.to_ascii_uppercase()
             });

@@ -15,7 +15,11 @@ impl Parser<'_> {
         if self.at_query() {
             return self.query(false).map(Statement::Query);
         }
+        if let Some(statement) = self.view_statement()? {
+            return Ok(Statement::of_view(&statement));
+        }
         match () {
+            () if self.at_function_statement() => self.function_as_statement(),
             () if self.take("CREATE") => self.create(),
             () if self.take("INSERT") => self.insert(),
             () if self.take("DELETE") => self.delete(),

@@ -161,7 +161,7 @@ fn by_value(change: impl Fn(&Key, &Row, &mut Row)) -> impl Fn(&Key, &Row, Row) -
     }
 }
 
-fn logged(result: std::result::Result<Value, RowError>, scratch: &mut Scratch) -> Option<Value> {
+pub(super) fn logged(result: std::result::Result<Value, RowError>, scratch: &mut Scratch) -> Option<Value> {
     let log = |error: RowError| {
         let message = format!("Error computing an aggregate function: {error}");
         scratch.log.push(LogEntry { message, cause: error.0.into_owned() });
@@ -390,6 +390,37 @@ impl TopologyBuilder<'_> {
         Ok(Relation { flow, key, columns, window: Some(window_info(&window)) })
     }
 
+    /// Returns the function of a call with the limits of the query's settings, and its arguments.
+    pub(super) fn aggregation(
+        &self,
+        call: &crate::text::Call,
+        scope: &Scope<'_>,
+        removes_rows: bool,
+    ) -> Result<(Aggregation, Vec<Program>)> {
+        let (aggregation, varying) = aggregation(call, scope.columns, self.functions)?;
+
+        let programs = call.arguments[..varying].iter().map(|argument| compile(argument, scope));
+        let programs: Vec<Program> = programs.collect::<Result<_>>()?;
+        let AggregateOptions { list_limit: list, set_limit: set, .. } = self.state.layout.aggregate_options;
+        let aggregation = match (&aggregation.result, call.name.to_ascii_uppercase().as_str(), list, set) {
+            (SqlType::Array(kind), "COLLECT_LIST", Some(limit), _) => {
+                Aggregation::collecting(kind, false, limit)
+            }
+            (SqlType::Array(kind), name @ "COLLECT_LIST FILTER", Some(limit), _)
+            | (SqlType::Array(kind), name @ "COLLECT_SET FILTER", _, Some(limit)) => {
+                Aggregation::collecting(kind, name.contains("SET"), limit).filtered()
+            }
+            (SqlType::Array(kind), "COLLECT_SET", _, Some(limit)) => {
+                Aggregation::collecting(kind, true, limit)
+            }
+            (_, name, ..) if removes_rows => {
+                aggregation.for_table(name, &programs.iter().map(|it| it.kind.clone()).collect::<Vec<_>>())
+            }
+            _ => aggregation,
+        };
+        Ok((aggregation, programs))
+    }
+
     fn aggregators(
         &self,
         step: &AggregateStep,
@@ -415,27 +446,10 @@ impl TopologyBuilder<'_> {
             let Expression::Call(call) = function else {
                 return Err(Error::new(format!("{function} is not a function")));
             };
-            let (aggregation, varying) = aggregation(call, scope.columns, self.functions)?;
+            let is_table = matches!(*step.source, Step::TableGroupBy(_) | Step::TableGroupByV1(_));
+            let (aggregation, programs) = self.aggregation(call, scope, is_table)?;
             arguments.extend(&call.arguments);
-            let programs = call.arguments[..varying].iter().map(|argument| compile(argument, scope));
-            let programs: Vec<Program> = programs.collect::<Result<_>>()?;
             let argument = programs.first().and_then(|first| first.kind.clone()).unwrap_or(SqlType::String);
-            let AggregateOptions { list_limit: list, set_limit: set, .. } =
-                self.state.layout.aggregate_options;
-            let aggregation = match (&aggregation.result, call.name.to_ascii_uppercase().as_str(), list, set)
-            {
-                (SqlType::Array(kind), "COLLECT_LIST", Some(limit), _) => {
-                    Aggregation::collecting(kind, false, limit)
-                }
-                (SqlType::Array(kind), "COLLECT_SET", _, Some(limit)) => {
-                    Aggregation::collecting(kind, true, limit)
-                }
-                (_, name, ..) if matches!(*step.source, Step::TableGroupBy(_) | Step::TableGroupByV1(_)) => {
-                    aggregation
-                        .for_table(name, &programs.iter().map(|it| it.kind.clone()).collect::<Vec<_>>())
-                }
-                _ => aggregation,
-            };
             let name = format!("KSQL_AGG_VARIABLE_{index}");
             columns.states.push(Field { name: format!("STATE_{index}"), kind: aggregation.state.clone() });
             columns.stored.push(StoredColumn::state(name.clone(), call, &argument, &aggregation));
@@ -444,7 +458,7 @@ impl TopologyBuilder<'_> {
         }
         let sequence = AtomicI64::new(sequence_now(&self.host));
         let window = step.window_expression.as_deref().map(parse_window).transpose()?;
-        let is_ordered = |function: &Expression| matches!(function, Expression::Call(call) if call.name.to_ascii_uppercase().ends_with("_BY_OFFSET"));
+        let is_ordered = |function: &Expression| matches!(function, Expression::Call(call) if call.name.to_ascii_uppercase().contains("_BY_OFFSET"));
         let follows_clock = window.is_some_and(|window| matches!(window.shape, WindowShape::Session { .. }))
             && step.aggregation_functions.iter().any(is_ordered);
         let evaluator = Evaluator::new(&self.host, arguments);

@@ -83,8 +83,13 @@ impl Evaluator {
         })
     }
 
+    /// The operators of `streams` take closures that cannot fail, and catch what unwinds from them.
     #[cold]
     fn report(&self, scratch: &mut Scratch) {
+        if let Some(error) = scratch.log.iter().find_map(LogEntry::fatal_error) {
+            scratch.log.clear();
+            std::panic::resume_unwind(Box::new(streams::BoxError::from(error)));
+        }
         scratch.log.drain(..).filter(|_| !is_reading_state()).for_each(&self.host.log);
     }
 }

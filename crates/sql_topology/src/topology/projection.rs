@@ -18,7 +18,7 @@ pub struct Projection {
 }
 
 impl Projection {
-    /// `None` if the plan has other steps.
+    /// `None` if the plan has other steps, or calls a module, whose limits only a topology reports.
     pub fn new(plan: &Step, host: &Arc<Host>) -> Result<Option<Self>> {
         let Step::StreamSelect(select) = plan else { return Ok(None) };
         let (source, condition) = match &*select.source {
@@ -28,16 +28,17 @@ impl Projection {
         let (Step::StreamSource(source) | Step::WindowedStreamSource(source)) = source else {
             return Ok(None);
         };
+        let expressions = || select.select_expressions.iter().map(|it| &it.expression).chain(condition);
+        if expressions().flat_map(|it| it.definitions()).any(|it| it.export().is_some()) {
+            return Ok(None);
+        }
         let columns = source.source_schema.processing(source.window_info.is_some()).fields();
         let scope = Scope::new(&columns, Functions::built_in());
         Ok(Some(Self {
             reader: SourceReader::of_step(source, host)?,
             filter: condition.map(|condition| Filter::new(condition, &scope)).transpose()?,
             select: Select::new(&select.select_expressions, &scope)?,
-            evaluator: Evaluator::new(
-                host,
-                select.select_expressions.iter().map(|it| &it.expression).chain(condition),
-            ),
+            evaluator: Evaluator::new(host, expressions()),
         }))
     }
 

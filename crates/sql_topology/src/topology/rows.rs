@@ -57,7 +57,7 @@ pub(super) struct Filter {
 
 impl Filter {
     pub(super) fn new(condition: &Expression, scope: &Scope<'_>) -> Result<Self> {
-        let what = format!("Error evaluating predicate {condition}");
+        let what = format!("Error evaluating predicate {}", condition.without_definitions());
         Ok(Self { condition: compile(condition, scope)?, what })
     }
 
@@ -87,6 +87,7 @@ impl Select {
         for SelectExpression { expression, name } in selected {
             let program = compile(expression, scope)?;
             columns.push(Field { name: name.clone(), kind: kind_of(&program) });
+            let expression = expression.without_definitions();
             programs.push((program, format!("Error computing expression {expression} for column {name}")));
         }
         let index = |selected: &SelectExpression| match &selected.expression {
@@ -144,7 +145,8 @@ impl NewKey {
             if is_new_column {
                 columns.push(field.clone());
             }
-            let what = format!("Error computing new key from expression {expression}");
+            let what =
+                format!("Error computing new key from expression {}", expression.without_definitions());
             parts.push(KeyPart { program, what, is_new_column, needs_only_key: !expression.any(&is_value) });
             key.push(field);
         }
@@ -238,7 +240,12 @@ impl TableCall {
             return Err(Error::new(format!("{} is not a table function", call.name)));
         };
         let site = Site::new(kinds, result);
-        Ok(Self { arguments, body, site, what: format!("Table function {function} threw an exception") })
+        Ok(Self {
+            arguments,
+            body,
+            site,
+            what: format!("Table function {} threw an exception", function.without_definitions()),
+        })
     }
 
     fn run(&self, row: &[Value], scratch: &mut Scratch) -> Vec<Value> {

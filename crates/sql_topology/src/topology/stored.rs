@@ -41,10 +41,7 @@ fn reading_state<R>(read: impl FnOnce() -> R) -> R {
 
 /// Whether an expression can have another value each time that it is computed.
 pub fn is_volatile(expression: &Expression) -> bool {
-    expression.any(&|part| {
-        matches!(part, Expression::Call(call) if call.arguments.is_empty()
-            && ["RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"].iter().any(|name| call.name.eq_ignore_ascii_case(name)))
-    })
+    expression.is_volatile()
 }
 
 /// The table that a persistent query writes, as it follows from one of the query's state stores.
@@ -74,6 +71,11 @@ impl StoredTable {
                 Step::TableFilter(it) if is_volatile(&it.filter_expression) => return None,
                 Step::TableSelect(it) => &it.source,
                 Step::TableFilter(it) => &it.source,
+                Step::StreamAggregate(it) | Step::TableAggregate(it)
+                    if it.aggregation_functions.iter().any(is_volatile) =>
+                {
+                    return None;
+                }
                 _ => break,
             };
         }

@@ -1,9 +1,9 @@
 //! Calls of functions, and their lambdas.
-use super::{Program, Result, Row, Scope, compile, literal};
+use super::{Program, Result, Row, Scope, compile, literal, standard, user};
 use crate::{
     eval::{RowError, Scratch},
-    functions::{Argument, Site},
-    text::{Call, Error, Expression, SqlType, TimeUnit},
+    functions::{Argument, Function, Functions, Site},
+    text::{Call, Error, Expression, SqlType, TimeUnit, split_pinned},
 };
 use schema::data::Value;
 use std::{fmt, sync::Arc};
@@ -42,7 +42,18 @@ impl Lambda {
 }
 
 pub(super) fn call(call: &Call, scope: &Scope<'_>) -> Result<Program> {
+    if let Some((name, definitions)) = split_pinned(&call.name) {
+        let functions = Functions::pinned(definitions)?;
+        return user::call(call, functions.scalar(name)?, &functions, scope);
+    }
     let function = scope.functions.scalar(&call.name).map_err(|error| error.at(call.at))?;
+    if function.definitions().next().is_some() {
+        return user::call(call, function, scope.functions, scope);
+    }
+    standard::call(call, function, scope).unwrap_or_else(|| in_rust(call, function, scope))
+}
+
+fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Program> {
     let mut programs: Vec<Option<Program>> = Vec::with_capacity(call.arguments.len());
     let mut arguments = Vec::with_capacity(call.arguments.len());
     for expression in &call.arguments {

@@ -40,6 +40,7 @@ pub(super) fn collect(kind: &SqlType, distinct: bool, limit: usize) -> Aggregati
             Ok(Value::Array(items.into()))
         }),
         undo: (!distinct).then_some(undo),
+        can_merge: true,
         merge: Box::new(move |left, right| {
             let mut all = items(left);
             items(right).into_iter().for_each(|value| push(&mut all, value));
@@ -75,6 +76,7 @@ pub(super) fn histogram() -> Aggregation {
         start: Value::Map([].into()),
         add: Box::new(|state, arguments, _| Ok(change(state, &arguments[0], 1))),
         undo: Some(Box::new(|state, arguments, _| Ok(change(state, &arguments[0], -1)))),
+        can_merge: true,
         merge: Box::new(|left, right| {
             let entries = right.as_map().unwrap_or_default().iter();
             Ok(entries
@@ -108,6 +110,7 @@ pub(super) fn attr(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Aggreg
         start: Value::Array([].into()),
         add: Box::new(|state, arguments, _| Ok(change(state, &arguments[0], 1))),
         undo: Some(Box::new(|state, arguments, _| Ok(change(state, &arguments[0], -1)))),
+        can_merge: true,
         merge: Box::new(|left, right| {
             Ok(items(right)
                 .iter()
@@ -186,6 +189,7 @@ pub(super) fn by_order(
             Ok(trimmed(entries))
         }),
         undo: None,
+        can_merge: true,
         merge: Box::new(move |left, right| {
             Ok(trimmed(items(left).into_iter().chain(items(right)).collect()))
         }),
@@ -240,6 +244,7 @@ pub(super) fn top(
             Ok(Value::Array(entries.into()))
         }),
         undo: None,
+        can_merge: true,
         merge: Box::new(move |left, right| {
             let mut entries = items(left);
             items(right).into_iter().for_each(|value| insert(&mut entries, value));

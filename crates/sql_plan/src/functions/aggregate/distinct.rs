@@ -81,6 +81,7 @@ pub(super) fn count_distinct_exact(kinds: &[SqlType], _: &[Value]) -> Result<Agg
         start: Value::Array([].into()),
         add: step(1),
         undo: Some(step(-1)),
+        can_merge: true,
         merge: Box::new(|left, right| {
             Ok(match left.as_array() {
                 Some([]) => right,

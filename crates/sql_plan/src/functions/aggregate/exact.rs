@@ -41,6 +41,7 @@ impl Aggregation {
             start: joined(&usual.start, Sums::default()),
             add: step(1),
             undo: Some(step(-1)),
+            can_merge: false,
             merge: Box::new(|_, _| Err("a table has no sessions".into())),
             finish: Box::new(move |state| match split(state, width) {
                 (_, Some(sums)) => Ok(Value::Float64(result(&sums))),

@@ -20,6 +20,7 @@ pub(super) fn count(all_rows: bool) -> Aggregation {
         start: Value::Int64(0),
         add: step(1),
         undo: Some(step(-1)),
+        can_merge: true,
         merge: Box::new(move |left, right| Ok(Value::Int64(number(&left) + number(&right)))),
         finish: Box::new(|state| Ok(state.clone())),
     }
@@ -87,6 +88,7 @@ pub(super) fn sum(result: &SqlType, of_lists: bool) -> Aggregation {
         start: zero(&kind),
         add: step(1),
         undo: Some(step(-1)),
+        can_merge: true,
         merge: Box::new(move |left, right| match right {
             Value::Null => Ok(Value::Null),
             right => combined(&merged, &left, &right, 1),
@@ -139,6 +141,7 @@ fn moments(
         start: structure(vec![0.0; names.len()]),
         add: step(1.0),
         undo: Some(step(-1.0)),
+        can_merge: true,
         merge: Box::new(move |left, right| {
             Ok(structure(
                 numbers(&left).iter().zip(numbers(&right)).map(|(left, right)| left + right).collect(),
@@ -173,6 +176,7 @@ fn integer_average() -> Aggregation {
         start: plus(&Value::Null, (0, 0)),
         add: step(1),
         undo: Some(step(-1)),
+        can_merge: true,
         merge: Box::new(move |left, right| Ok(plus(&left, parts(&right)))),
         finish: Box::new(move |state| {
             let (sum, count) = parts(state);
@@ -240,6 +244,7 @@ pub(super) fn deviation(root: bool) -> Aggregation {
             let before = (count * mean - value) / (count - 1.0);
             Ok(state(count - 1.0, before, squares - (value - mean) * (value - before)))
         })),
+        can_merge: true,
         merge: Box::new(move |left, right| {
             let ((left_count, left_mean, left_squares), (right_count, right_mean, right_squares)) =
                 (numbers(&left), numbers(&right));

@@ -32,6 +32,7 @@ pub(super) fn count_distinct(kind: &SqlType) -> Aggregation {
             Ok(registers.into())
         }),
         undo: None,
+        can_merge: true,
         merge: Box::new(move |left, right| {
             let pairs = registers(&left).into_iter().zip(registers(&right));
             Ok(pairs.map(|(left, right)| left.max(right)).collect::<Vec<u8>>().into())

@@ -1,9 +1,12 @@
 //! GROUP BY: aggregates, their windows, and HAVING.
 use super::{
     Key, KeyOrigin, Outcome, Result, Stage,
-    aggregate::{Grouping, aggregated},
-    check_bounds, column_of, filtered, is_aggregate, key_name, kind_of, own_bounds,
+    aggregate::{Grouping, aggregated, aggregated_by_operator},
+    check_bounds, column_of, filtered,
+    input::has_window,
+    is_aggregate, key_name, kind_of, own_bounds,
     project::{missing_key, projected},
+    times::{time_columns, time_of},
     without_repetitions,
 };
 use crate::{
@@ -66,11 +69,9 @@ pub(super) fn grouped(
         return Err(Error::new("Windowing not supported for table aggregations."));
     }
     query.window.iter().try_for_each(check_window)?;
-    if stage.kind == SourceKind::Table && stage.window.is_some() {
-        return Err(Error::new("The result of a windowed subquery cannot be aggregated again.")
-            .advise("Store it with CREATE TABLE ... AS SELECT, and read its topic with CREATE STREAM."));
-    }
+
     check_aggregates(&aggregates, &stage)?;
+    aggregates.check_window(query.window.as_ref())?;
 
     let mut keys: Vec<(Expression, String)> = Vec::new();
     let mut key_schema = Schema::default();
@@ -109,7 +110,14 @@ pub(super) fn grouped(
         // The plan names this default, because stored plans without a grace period have one of a day.
         window.grace.get_or_insert(Span { count: 0, unit: TimeUnit::Milliseconds });
     }
-    let stage = aggregated(stage, grouping, &aggregates, window.as_ref(), names);
+    let is_by_bound = window.is_none() && has_window(&stage, &grouping.expressions);
+    let is_sorted = stage.kind == SourceKind::Table && !aggregates.kinds.iter().all(|kind| kind.can_undo());
+    let times = time_columns(&stage.step);
+    let stage = if is_by_bound || is_sorted {
+        aggregated_by_operator(stage, &grouping, &aggregates, names, functions)?
+    } else {
+        aggregated(stage, grouping, &aggregates, window.as_ref(), names)
+    };
     let stage = match having {
         Some((condition, shown)) => {
             let internal = names.internal(&grouped_columns(&condition, &keys));
@@ -135,10 +143,14 @@ pub(super) fn grouped(
             SelectedColumn { expression, ..column }
         })
         .collect();
-    let key =
-        Key { origin: KeyOrigin::GroupBy, columns: group_by.iter().map(|it| vec![it.clone()]).collect() };
+    let is_key =
+        |it: &&Expression| stage.kind == SourceKind::Table || time_of(&names.internal(it), &times).is_none();
+    let key = Key {
+        origin: KeyOrigin::GroupBy,
+        columns: group_by.iter().filter(is_key).map(|it| vec![it.clone()]).collect(),
+    };
     let mut outcome = projected_group(stage, &columns, &key, &keys, names, sink, functions)?;
-    if query.emit == Some(Emit::Final) {
+    if query.emit == Some(Emit::Final) && !is_by_bound {
         if query.window.is_none() {
             return Err(Error::new("EMIT FINAL is only supported for windowed aggregations."));
         }
@@ -272,7 +284,7 @@ fn projected_group(
     };
     let missing: Vec<&Vec<Expression>> =
         key.columns.iter().filter(|viable| selected.iter().all(|it| it.expression != viable[0])).collect();
-    if let Some(sink) = sink.filter(|_| !missing.is_empty()) {
+    if let Some(sink) = sink.filter(|_| !missing.is_empty() && stage.kind == SourceKind::Table) {
         return Err(missing_key(key, &missing, names, sink, &|expression| names.shown(expression)));
     }
     let columns: Vec<SelectedColumn> = selected
@@ -281,7 +293,7 @@ fn projected_group(
         .collect();
     let by_name = Key {
         origin: KeyOrigin::GroupBy,
-        columns: keys.iter().map(|(_, name)| vec![Expression::column(name)]).collect(),
+        columns: key.columns.iter().map(|viable| vec![as_columns(&viable[0])]).collect(),
     };
     projected(stage, "Aggregate/Project", &columns, &by_name, names, sink, functions)
 }
@@ -299,11 +311,10 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage) -> Result<()> {
         let mut fixed: Vec<String> =
             pairs.filter(|(_, kind)| !kind.can_undo()).map(|(call, _)| call.name.clone()).collect();
         fixed.dedup();
-        if !fixed.is_empty() {
+        if fixed.iter().any(|name| !["MIN", "MAX", "TOPK", "TOPKDISTINCT"].contains(&name.as_str())) {
             let (names, plural) = (listed(&fixed, "and"), if fixed.len() > 1 { "s" } else { "" });
             return Err(Error::new(format!(
-                "The aggregation function{plural} {names} cannot be applied to a table source, only to a stream source."
-            )));
+                "The aggregation function{plural} {names} cannot be applied to a table source, only to a stream source.")).advise("Without the others, MIN, MAX, TOPK and TOPKDISTINCT can."));
         }
     }
     let nested = |kind: &SqlType| matches!(kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));

@@ -1,0 +1,117 @@
+//! Validates and applies CREATE FUNCTION, CREATE AGGREGATE and DROP FUNCTION.
+//!
+//! Their commands have no plan. Their statement has all types written out, and the hash of its module.
+use super::{Command, CommandId, Engine, Outcome, Response, Result, Session, Write, ownership::OWNER};
+use crate::{
+    functions::Functions,
+    text::{Definition, Error, FunctionStatement},
+};
+use std::sync::Arc;
+
+/// The functions of an engine, and where their modules are.
+#[derive(Clone, Debug)]
+pub(super) struct UserFunctions {
+    table: Arc<Functions>,
+    library: Option<Arc<wasm::Library>>,
+}
+
+impl Default for UserFunctions {
+    fn default() -> Self {
+        wasm::install();
+        Self { table: Arc::new(Functions::over_built_in()), library: None }
+    }
+}
+
+impl Engine {
+    /// Returns the built-in functions, and those of users.
+    pub fn functions(&self) -> &Functions {
+        &self.functions.table
+    }
+
+    pub(crate) fn library(&self) -> Option<&Arc<wasm::Library>> {
+        self.functions.library.as_ref()
+    }
+
+    pub(crate) fn with_library(mut self, library: Option<Arc<wasm::Library>>) -> Self {
+        self.functions.library = library;
+        self
+    }
+
+    pub(super) fn list_functions(&self) -> Response {
+        if self.functions().iter().all(|function| function.definitions().next().is_none()) {
+            return Response::Functions(Functions::built_in().iter().collect());
+        }
+        Response::FunctionTable(Arc::clone(&self.functions.table))
+    }
+
+    pub(super) fn describe_function(&self, name: &str) -> Result<Response> {
+        match self.functions().find(name)? {
+            own if own.definitions().next().is_some() => Ok(Response::UserFunction(own.clone())),
+            _ => Functions::built_in().find(name).map(Response::Function),
+        }
+    }
+
+    pub(super) fn prepare_function(&self, text: &str, session: &Session) -> Result<Outcome> {
+        let mut statement =
+            FunctionStatement::parse_all(text)?.pop().ok_or_else(|| Error::new("there is no statement"))?;
+        let name = statement.name().to_owned();
+        let (mut action, mut unchanged) = ("create", "already exists");
+        if let FunctionStatement::Create { definition, .. } = &mut statement {
+            definition.resolve_types(&|kind| self.catalogue.resolved(kind))?;
+            wasm::resolve(definition, self.functions.library.as_deref())
+                .map_err(|error| Error::new(format!("Cannot create the function {name}: {error}")))?;
+        } else if let FunctionStatement::Drop { parameters, .. } = &mut statement {
+            (action, unchanged) = ("drop", "does not exist");
+            for kind in parameters.iter_mut().flatten() {
+                *kind = self.catalogue.resolved(kind)?;
+            }
+        }
+        if self.functions().changed_by(&statement)?.is_none() {
+            return Ok(Outcome::Response(Response::Warning(format!("The function {name} {unchanged}."))));
+        }
+        if action == "drop"
+            && let Some(ids) = self.queries_with(&|it| it.name == name)
+        {
+            let message = format!("Cannot drop the function {name}. These queries use it: {ids}.");
+            return Err(Error::new(message).advise("Terminate or replace them first."));
+        }
+        let stored = statement.to_string();
+        FunctionStatement::parse_stored(&stored)?;
+        let (id, command) = (CommandId::new("function", &name, action), self.command(&stored, session, None));
+        Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
+    }
+
+    /// Applies a command if it is about a function, and returns its message.
+    pub(super) fn apply_function(&mut self, command: &Command) -> Option<Result<String>> {
+        let mut statement = FunctionStatement::parse_stored(&command.statement).ok()?.pop()?;
+        let mut message = format!("Function {} dropped.", statement.name());
+        if let FunctionStatement::Create { definition, or_replace, .. } = &mut statement {
+            definition.owner =
+                command.stored(OWNER).and_then(|it| Some(web::Owner::parse(&it)?.principal().to_owned()));
+            message = format!("Function {} created.", definition.name);
+            if *or_replace && let Some(ids) = self.queries_with(&|it| it.name == definition.name) {
+                message +=
+                    &format!(" These queries keep the earlier definition until they are replaced: {ids}.");
+            }
+        }
+        Some(Arc::make_mut(&mut self.functions.table).apply(statement).map(|_| message))
+    }
+
+    /// Returns the function or the queries that need a version of a module.
+    pub(crate) fn user_of(&self, version: &wasm::Version) -> Option<String> {
+        let uses = |it: &Definition| {
+            it.export().is_some_and(|it| it.module == version.name && it.hash.as_ref() == Some(&version.hash))
+        };
+        match self.functions().iter().find(|function| function.definitions().any(|it| uses(it))) {
+            Some(function) => Some(format!("the function {}", function.name)),
+            None => self.queries_with(&uses).map(|ids| format!("the query {ids}")),
+        }
+    }
+
+    /// Lists the queries whose plans have such a definition, if there are any.
+    fn queries_with(&self, is_wanted: &dyn Fn(&Definition) -> bool) -> Option<String> {
+        let found =
+            self.queries().filter(|(_, query)| query.plan.physical_plan.definitions().iter().any(is_wanted));
+        Some(found.map(|(id, _)| id).collect::<Vec<_>>().join(", ")).filter(|ids| !ids.is_empty())
+    }
+}
