@@ -89,7 +89,10 @@ impl Settings {
 }
 
 fn catalogue() -> Catalogue {
-    Catalogue::new([connectors::all(), files::all()].concat())
+    let mut catalogue = Catalogue::new([connectors::all(), files::all()].concat());
+    catalogue.transformations.extend(connect_sql::transformations());
+    catalogue.predicates.extend(connect_sql::predicates());
+    catalogue
 }
 
 /// A running worker.

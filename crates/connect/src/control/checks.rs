@@ -3,8 +3,8 @@
 use super::connect::Connect;
 use crate::{
     Error, Result,
-    catalogue::Kind,
-    config_def::{ConfigInfos, Settings},
+    catalogue::{Catalogue, Kind},
+    config_def::{ConfigInfos, Settings, with_prefix},
     connector::Finding,
     herder::{Connector, NewConnector},
     plugins::lookup,
@@ -33,6 +33,22 @@ struct Validation {
     /// The configuration with its references looked up.
     resolved: Settings,
     secrets: Secrets,
+}
+
+/// Compiles the transformations and predicates that have SQL. A module that is unavailable now is tried again by the task.
+fn sql_findings(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
+    let finding = |(key, class): (&String, &String)| {
+        let (prefix, class) = (key.strip_suffix("type")?, class.trim());
+        catalogue.definition(class)?.get("functions")?;
+        let own = with_prefix(settings, prefix);
+        let error = match prefix.split_once('.')?.0 {
+            "transforms" => catalogue.transformation(class).ok()?.create(&own).err()?,
+            "predicates" => catalogue.predicate(class).ok()?.create(&own).err()?,
+            _ => return None,
+        };
+        (!error.is_unrelated_to_record()).then(|| Finding { key: key.clone(), message: error.to_string() })
+    };
+    settings.iter().filter_map(finding).collect()
 }
 
 impl Connect {
@@ -112,15 +128,18 @@ impl Connect {
                 let plugin = lookup::connector(&shared.catalogue, &settings)?;
                 admit(&shared, &written).await?;
                 let connector = shared.connector(&settings)?;
-                if plugin.kind() != Kind::Source {
-                    return Ok::<_, Error>(Vec::new());
+                let of_sql = sql_findings(&shared.catalogue, &settings);
+                if plugin.kind() != Kind::Source || !of_sql.is_empty() {
+                    return Ok::<_, Error>(of_sql);
                 }
                 let config = shared.parse(&settings)?;
                 Ok(exactly_once::findings(shared.defaults.exactly_once, &config, &*connector))
             };
             match isolated(Box::pin(create)).await {
                 Ok(findings) => {
-                    findings.into_iter().for_each(|finding| infos.add_error(&finding.key, finding.message));
+                    findings
+                        .into_iter()
+                        .for_each(|finding| infos.add_error(&finding.key, secrets.hide(&finding.message)));
                 }
                 Err(error) => {
                     // The response to a request shows errors without their keys.
