@@ -1,9 +1,9 @@
 use crate::cluster::ClusterArguments;
 use crate::{
     commands::{
-        acl, audit, cluster, completion, config, connect, console, consume, container, dev, doctor, dump,
-        group, link, log_dirs, mirror, perf, produce, profile, quota, registry, schema, security, server,
-        sql, storage, streams, token, top, topic, txn, user,
+        acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev, doctor,
+        dump, group, link, log_dirs, mirror, module, perf, produce, profile, quota, registry, restore,
+        schema, security, server, sql, storage, streams, token, top, topic, txn, user,
     },
     output,
 };
@@ -55,6 +55,8 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Schema(schema::Command),
     #[command(subcommand)]
+    Module(module::Command),
+    #[command(subcommand)]
     Connect(connect::Command),
     Mirror(mirror::Arguments),
     Sql(sql::Arguments),
@@ -75,6 +77,9 @@ pub(crate) enum Command {
     Token(token::Command),
     #[command(subcommand)]
     Storage(storage::Command),
+    #[command(subcommand)]
+    Backup(backup::Command),
+    Restore(restore::Arguments),
     Dump(dump::Arguments),
     #[command(subcommand)]
     Perf(perf::Command),
@@ -101,6 +106,7 @@ const OTHER_NAMES: &[(&str, &[&str])] = &[
     ("cluster", &["clusters"]),
     ("log-dirs", &["log-dir", "logdirs"]),
     ("txn", &["txns", "tx", "transaction", "transactions"]),
+    ("module", &["modules"]),
     ("schema", &["schemas", "subject", "subjects"]),
     ("user", &["users"]),
     ("acl", &["acls"]),

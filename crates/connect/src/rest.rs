@@ -13,6 +13,7 @@ mod api;
 mod connectors;
 mod group;
 mod loggers;
+mod modules;
 mod owners;
 mod plugins;
 mod redaction;
@@ -49,6 +50,7 @@ pub async fn serve(
 
 fn options(config: &Config) -> web::ServerOptions {
     let mut options = web::ServerOptions::new("Connect");
+    options.uploads = Some(("/modules/", wasm::MAX_MODULE_BYTES));
     let listener =
         web::Listener::parse(&config.list("listeners").join(",")).ok().map(|(first, _)| first.host);
     let advertised = config.optional_string("rest.advertised.host.name").map(str::to_owned);
@@ -70,6 +72,7 @@ fn routes(has_admin: bool) -> Routes<Api> {
         .get("/health", Need::Nothing, endpoint(health))
         .get("/metrics", Need::Cluster(Operation::Describe), endpoint(metrics));
     let routes = plugins::add_routes(group::add_routes(connectors::add_routes(routes)));
+    let routes = modules::add_routes(routes);
     if has_admin { loggers::add_routes(routes) } else { routes }
 }
 
@@ -112,6 +115,6 @@ async fn health(Call { api, .. }: Call) -> Response {
 }
 
 async fn metrics(Call { api, .. }: Call) -> ApiResult<Response> {
-    let text = api.connect.metrics().await? + &api.connect.security().metrics("connect");
+    let text = api.connect.metrics().await? + &api.connect.security().metrics("connect") + &wasm::metrics();
     Ok(([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text).into_response())
 }

@@ -20,7 +20,7 @@ use axum::{
     Json,
     body::{Body, Bytes},
     extract::Path,
-    http::{HeaderMap, StatusCode, Version, header},
+    http::{HeaderMap, StatusCode, Uri, Version, header},
     response::{IntoResponse, Response},
 };
 use rows::Form;
@@ -129,7 +129,7 @@ fn routes() -> Routes<Server> {
         .get("/chc/ready", Need::Nothing, ready)
         .get(STATUS_PATH, MONITORING, own_status)
         .post(PAGES_ROUTE, Need::Login, store_page);
-    page::add_routes(routes)
+    page::add_routes(crate::server::modules::add_routes(routes))
 }
 
 fn router(server: Server) -> Routes {
@@ -218,11 +218,18 @@ async fn query(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<R
 async fn query_stream(
     server: Server,
     version: Version,
+    uri: Uri,
     headers: HeaderMap,
     bytes: Bytes,
 ) -> RestResult<Response> {
     let request: Statements = body(&headers, &bytes)?;
-    let rows = server.select_as(&request.ksql, &request.session(), &caller(&headers)).await?;
+    let (session, caller) = (request.session(), caller(&headers));
+    // ksqlDB's clients get ksqlDB's refusals, and know no warnings among rows.
+    let rows = if uri.query() == Some("adhoc=true") && !accepts_json(&headers) {
+        Box::pin(server.select_or_adhoc(&request.ksql, &session, &caller)).await?
+    } else {
+        server.select_as(&request.ksql, &session, &caller).await?
+    };
     let (form, kind) = match &rows.schema {
         None => (Form::Text, "text/plain; charset=utf-8"),
         Some(_) if accepts_json(&headers) => (Form::Array, JSON),
@@ -362,7 +369,7 @@ async fn store_page(server: Server, Path(application): Path<String>, bytes: Byte
 }
 
 async fn metrics(server: Server) -> Response {
-    let text = server.metrics() + &server.security().metrics("sql");
+    let text = server.metrics() + &server.security().metrics("sql") + &wasm::metrics();
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }
 

@@ -5,6 +5,7 @@
 //! | `commands`, `statements` | follow the command topic, and write to it |
 //! | `applications` | runs the persistent queries |
 //! | `select`, `ordered`, `runner` | run push queries and pull queries in this process |
+//! | `adhoc`, `postgres` | run ad-hoc queries, and serve PostgreSQL's protocol |
 //! | `tables`, `views`, `peers` | find the rows of a table: in a query's state, on any server, or in a view |
 //! | `access`, `rights`, `owner`, `user_limits` | decide what a caller, or the owner of a query, may do |
 //! | `storage` | has the state of all of them, under one memory budget |
@@ -13,6 +14,7 @@
 //! The cluster and the queries are behind the traits [`Cluster`] and [`Queries`]: [`KafkaCluster`] and [`Applications`] in
 //! production, and [`MemoryCluster`] in tests, which is both.
 mod access;
+mod adhoc;
 mod applications;
 mod assertions;
 mod cluster;
@@ -29,11 +31,14 @@ mod info;
 mod kafka;
 mod memory;
 mod metrics;
+pub(crate) mod modules;
+mod new_features;
 mod observer;
 mod ordered;
 mod outage;
 mod owner;
 mod peers;
+mod postgres;
 mod print;
 mod processing_log;
 mod query_status;
@@ -69,6 +74,7 @@ pub use failure::{ExecutionError, Failure, FailureKind};
 pub use kafka::KafkaCluster;
 pub use memory::MemoryCluster;
 pub(crate) use peers::{Caller, PAGES_ROUTE, STATUS_PATH};
+pub use postgres_wire::is_query as is_adhoc_query;
 pub use runner::Runner;
 pub use select::{Item, Rows};
 pub use statements::StatementResponse;
@@ -138,6 +144,7 @@ struct Inner {
     known_peers: Mutex<BTreeMap<streams::Host, i64>>,
     readers: SharedReaders,
     views: Views,
+    adhoc: adhoc::AdHocQueries,
     pulls: Arc<Semaphore>,
     pushes: Arc<Semaphore>,
     user_limits: user_limits::UserLimits,
@@ -156,7 +163,7 @@ impl fmt::Debug for Server {
 impl Server {
     async fn new(parts: Parts, commands: Option<String>) -> Self {
         let engine = Engine::new(parts.settings.clone()).with_registry(parts.host.registry.clone());
-        let engine = engine.with_seed(crate::topology::random_seed());
+        let engine = engine.with_seed(crate::topology::random_seed()).with_library(modules::open(&parts));
         let session = Session::default();
         let limit = |name: &str| {
             let limit = engine.number::<usize>(&session, name);
@@ -174,6 +181,7 @@ impl Server {
             readers: SharedReaders::new(Arc::clone(&parts.cluster)),
             views: Views::new(Arc::clone(&parts.cluster), Arc::clone(&parts.host), Arc::clone(&services)),
             services,
+            adhoc: adhoc::AdHocQueries::new(&engine),
             metrics: Metrics::default(),
             known_peers: Mutex::default(),
             engine: Mutex::new(Arc::new(engine)),

@@ -7,6 +7,7 @@
 //! Two suites run at a time: one that mostly waits beside one that keeps the processor busy.
 
 mod acls;
+pub(crate) mod backup;
 mod batches;
 pub(crate) mod broker;
 pub(crate) mod built;
@@ -26,6 +27,7 @@ mod disks;
 mod dist;
 mod files;
 mod folder;
+mod functions;
 mod java;
 mod kcat;
 pub mod librdkafka;
@@ -223,6 +225,30 @@ const SUITES: &[Suite] = &[
         run: schemas::run_avro,
     },
     Suite {
+        name: "backup",
+        about: "a whole platform is restored from SeaweedFS; drills, outages and damage",
+        always: true,
+        needs: &[Need::PythonClient, Need::FileJudges],
+        minutes: 1,
+        waits: true,
+        run: backup::run,
+    },
+    Suite {
+        name: "tiering",
+        about: "tiered storage beside Kafka's own, on all stores, and with faults",
+        always: true,
+        needs: &[
+            Need::Kafka,
+            Need::TieredStorage,
+            Need::PythonClient,
+            Need::FileJudges,
+            Need::CloudEmulators,
+        ],
+        minutes: 2,
+        waits: true,
+        run: backup::run_tiering,
+    },
+    Suite {
         name: "files",
         about: "the connectors for files on a folder and S3, with pyarrow, DuckDB and fastavro",
         always: true,
@@ -257,6 +283,24 @@ const SUITES: &[Suite] = &[
         minutes: 3,
         waits: true,
         run: sql::run,
+    },
+    Suite {
+        name: "functions",
+        about: "functions in SQL and WebAssembly, in queries and Connect, beside DuckDB and Node",
+        always: true,
+        needs: &[Need::FileJudges],
+        minutes: 6,
+        waits: true,
+        run: functions::run,
+    },
+    Suite {
+        name: "functions-rust",
+        about: "the template for functions in Rust",
+        always: false,
+        needs: &[Need::FileJudges],
+        minutes: 6,
+        waits: true,
+        run: functions::run_rust,
     },
     Suite {
         name: "sql-chains",

@@ -52,6 +52,7 @@ pub struct Connect {
     changes: watch::Receiver<u64>,
     /// `None` in standalone mode.
     pub(crate) group: Option<Arc<GroupLink>>,
+    pub(crate) library: Option<Arc<wasm::Library>>,
 }
 
 impl Connect {
@@ -78,6 +79,12 @@ impl Connect {
         let clients = Clients::new(&config);
         // Invalid settings of the clients are reported when one connects. They leave no users.
         let security = security::open(&config, clients.connection_config().ok())?;
+        let library = clients.connection_config().ok().map(wasm::open);
+        // A SQL server in this process shares the limits, so a default must not replace its setting.
+        let given = |key: &str| settings.contains_key(key).then(|| config.int(key).unsigned_abs());
+        wasm::FUEL.set(given("mainstem.wasm.fuel"));
+        wasm::INSTANCE_MEMORY.set(given("mainstem.wasm.instance.memory.bytes"));
+        wasm::MEMORY.set(given("mainstem.wasm.memory.bytes"));
         let (to_group, requests) = mpsc::channel(64);
         let (messages, inbox) = mpsc::channel(64);
         let (group_view, seen) = watch::channel(GroupView::default());
@@ -118,7 +125,7 @@ impl Connect {
                 ConnectorFile::open(shared.config.optional_string(connector_file::SETTING).map(Into::into))?;
             spawn(standalone::run(shared.clone(), file, inbox, changed));
         }
-        Ok(Self { shared, messages, changes, group })
+        Ok(Self { shared, messages, changes, group, library })
     }
 
     /// Returns the plug-ins of the worker.

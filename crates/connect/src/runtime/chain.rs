@@ -46,7 +46,9 @@ struct Step {
 
 /// Whether a setting of a transformation names fields that nobody may see.
 fn hides(class: &str, setting: &str) -> bool {
-    class.contains(".MaskField") || class.contains(".ReplaceField") && setting == "exclude"
+    class.contains(".MaskField")
+        || class.contains(".ReplaceField") && setting == "exclude"
+        || class.ends_with(".Sql") && setting == "drop"
 }
 
 impl Step {

@@ -104,6 +104,9 @@ fn standalone() -> ConfigDef {
             false,
             "Whether an owner with Alter on the cluster also needs the rights on the topics and the group of a connector.",
         ),
+        keys::long("mainstem.wasm.fuel", 10_000_000, "Fuel for one call of a function in WebAssembly. An instruction takes about one unit.").at_least(1000),
+        keys::long("mainstem.wasm.instance.memory.bytes", 64 << 20, "Maximum memory of one instance of a module.").at_least(1 << 16),
+        keys::long("mainstem.wasm.memory.bytes", 512 << 20, "Memory budget of all instances in this process.").at_least(1 << 16),
         keys::int("mainstem.teams.max.connectors", 50, "Maximum number of connectors of an owner without Alter on the cluster.").at_least(0),
         keys::int("mainstem.teams.max.tasks", 16, "Maximum `tasks.max` of such a connector.").at_least(1),
     ])

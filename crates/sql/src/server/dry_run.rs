@@ -70,6 +70,13 @@ impl DryRun {
             Statement::InsertValues(_) if self.unchecked_right(&parsed.statement).is_some() => {
                 return Ok(false);
             }
+            // Nor does it load modules.
+            other
+                if other.as_function_text().is_some_and(|text| text.contains("LANGUAGE WASM"))
+                    && self.unchecked_right(other).is_some() =>
+            {
+                return Ok(false);
+            }
             other => self.declarations.check_declared(other, &self.engine)?,
         }
         let outcome = self.engine.prepare(parsed, &mut self.session, &self.topics, self.now)?;

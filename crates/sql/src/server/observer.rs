@@ -222,7 +222,9 @@ fn without_values(LogEntry { message, cause }: &LogEntry) -> LogEntry {
 
 /// Returns what is wrong with a record. `None` if its bytes are not to blame, as when an internal topic is damaged.
 fn problem(failed: &FailedRecord<'_>, sources: &[String]) -> Option<Problem> {
-    if failed.error.is::<MisplacedKey>() {
+    if failed.error.is::<MisplacedKey>()
+        || failed.error.downcast_ref().is_some_and(crate::eval::RowError::is_fatal)
+    {
         return None;
     }
     let topic = || failed.partition.map_or_else(String::new, |at| at.topic.to_string());

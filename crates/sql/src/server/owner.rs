@@ -10,11 +10,11 @@ use web::{Denial, Judgement, Owner, Owners, Right};
 pub(super) const STOPPED: &str = "stopped until its owner's rights are confirmed";
 
 impl Server {
-    /// Stores the owner in a command: the caller for a new query, and the named one for ALTER QUERY.
+    /// Stores the owner in a command: the caller for a new query or function, and the named one for ALTER QUERY.
     pub(super) async fn set_owner(&self, statement: &Statement, write: &mut Write) -> Result<(), Failure> {
         if let Some((id, principal)) = statement.as_owner_change() {
             write.command.set_owner(&self.new_owner(id, principal).await?);
-        } else if write.query().is_some()
+        } else if (write.query().is_some() || statement.as_function_text().is_some())
             && let Some(owner) = self.1.owner().await?
         {
             write.command.set_owner(&owner);

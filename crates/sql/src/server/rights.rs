@@ -10,7 +10,7 @@ use crate::{
         Response, Selection, Session, SourceDescription, Write, find_setting, to_text,
     },
     plan::{DdlCommand, Step},
-    text::{Description, Query, QuerySelection, Statement, quoted},
+    text::{Description, Query, QuerySelection, Statement, ViewStatement, quoted},
 };
 use web::{
     Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read},
@@ -20,6 +20,7 @@ use web::{
 /// Returns what a statement needs before the engine prepares it, which computes values and asks the schema registry.
 pub(super) fn before_preparing(engine: &Engine, statement: &Statement) -> Option<Right> {
     match statement {
+        _ if statement.as_function_text().is_some() => Some(Alter.on_cluster()),
         Statement::InsertValues(insert) => on_source(engine, Operation::Write, &insert.target),
         Statement::CreateSource(create) if engine.registry().is_some() => {
             Some(Read.on_topic(SourceProperties::read(&create.properties, false).ok()?.topic?))
@@ -30,7 +31,7 @@ pub(super) fn before_preparing(engine: &Engine, statement: &Statement) -> Option
 
 /// Returns what a SELECT needs before it is planned, which computes its keys.
 pub(super) fn before_selecting(engine: &Engine, query: &Query) -> Vec<Right> {
-    query.sources().iter().filter_map(|name| on_source(engine, Read, name)).collect()
+    engine.sources_behind(query).iter().filter_map(|name| on_source(engine, Read, name)).collect()
 }
 
 /// Returns what a persistent query needs for as long as it runs.
@@ -67,6 +68,9 @@ pub(super) fn of_protection(
         Statement::DropSource { name, .. } | Statement::AlterSource { name, .. } => name,
         Statement::CreateSource(create) => &create.name,
         Statement::CreateAs(create) => &create.name,
+        _ if let Some(view) = statement.as_view() => {
+            return on_view(engine, Alter, view.name().unwrap_or_default());
+        }
         _ => return Vec::new(),
     };
     // Any writer can add an INSERT INTO, so only the query that has made a source counts.
@@ -120,6 +124,12 @@ pub(super) fn on_source(engine: &Engine, operation: Operation, name: &str) -> Op
     engine.catalogue().source(name).map(|source| operation.on_topic(&source.topic))
 }
 
+/// Returns the rights on the topics that a view reads, if there is one with this name.
+fn on_view(engine: &Engine, operation: Operation, name: &str) -> Vec<Right> {
+    let sources = engine.catalogue().view(name).map(|query| engine.sources_behind(query)).unwrap_or_default();
+    sources.iter().filter_map(|source| on_source(engine, operation, source)).collect()
+}
+
 /// Returns what a caller needs to see the status of a command. Its id is `KIND/NAME/ACTION`.
 pub(super) fn of_status(engine: &Engine, command_id: &str) -> Right {
     let name = command_id.split_once('/').and_then(|(_, rest)| rest.rsplit_once('/')).map(|(name, _)| name);
@@ -141,6 +151,7 @@ pub(super) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> 
             }
             items
         }
+        Response::Views(views) => views.iter().map(|(name, _)| on_view(engine, Describe, name)).collect(),
         Response::Topics { topics, .. } => topics.keys().map(topic).collect(),
         Response::Queries(queries) => queries.iter().map(|query| of_summary(engine, query)).collect(),
         Response::QueryDescriptions(queries) => {
@@ -162,6 +173,7 @@ pub(super) fn retain_items(response: &mut Response, mut stays: impl FnMut() -> b
             retain_statements(described, &mut stays);
             stays()
         }),
+        Response::Views(views) => views.retain(|_| stays()),
         Response::Topics { topics, .. } => topics.retain(|_, _| stays()),
         Response::Queries(queries) => queries.retain(|_| stays()),
         Response::QueryDescriptions(queries) => queries.retain(|_| stays()),
@@ -213,6 +225,13 @@ fn of_query<'a>(engine: &Engine, names: impl Iterator<Item = &'a String>) -> Vec
 fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Right> {
     let Some(plan) = &write.command.plan else {
         return match statement {
+            _ if let Some(view) = statement.as_view() => {
+                let mut rights = on_view(engine, Operation::Write, view.name().unwrap_or_default());
+                if let ViewStatement::Create { query, .. } = view {
+                    rights.extend(before_selecting(engine, &query));
+                }
+                rights
+            }
             Statement::Resume(queries) => [on_sinks(engine, queries), of_selected(engine, queries)].concat(),
             Statement::Terminate(queries) | Statement::Pause(queries) => on_sinks(engine, queries),
             _ => vec![Alter.on_cluster()],

@@ -28,12 +28,13 @@ fn the_list_of_functions_is_fresh() {
     );
 }
 
-const PAGES: [&str; 8] = [
+const PAGES: [&str; 9] = [
     "README.md",
     "statements.md",
     "queries.md",
     "types.md",
     "formats.md",
+    "functions.md",
     "joins.md",
     "windows.md",
     "../reference/sql-settings.md",

@@ -307,7 +307,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Calls a user's function. A panic becomes the failure of the current record.
+/// Calls a user's function. A panic becomes the failure of the current record, and keeps its type if it is a [`BoxError`].
 #[inline]
 pub(crate) fn guard<R>(kind: ErrorKind, call: impl FnOnce() -> R) -> Result<R, Failure> {
     match panic::catch_unwind(AssertUnwindSafe(call)) {
@@ -318,6 +318,10 @@ pub(crate) fn guard<R>(kind: ErrorKind, call: impl FnOnce() -> R) -> Result<R, F
 
 #[cold]
 fn panicked(kind: ErrorKind, payload: Box<dyn Any + Send>) -> Failure {
+    let payload = match payload.downcast::<BoxError>() {
+        Ok(error) => return Failure::Record(kind, *error),
+        Err(other) => other,
+    };
     let text = match payload.downcast::<String>() {
         Ok(text) => *text,
         Err(other) => other.downcast_ref::<&str>().copied().unwrap_or_default().to_owned(),

@@ -248,7 +248,7 @@ impl Connection {
         if options.streaming_paths.contains(&parts.uri.path()) {
             parts.extensions.insert((self.clone(), holder.clone()));
         } else if !body.is_end_stream() {
-            body = request_body::read(body, options, active, holder).await?.into();
+            body = request_body::read(body, parts.uri.path(), options, active, holder).await?.into();
         }
         if !active.try_become_busy(holder, if is_probe { Priority::High } else { Priority::Normal }) {
             let limit = options.capacity.max_connections();

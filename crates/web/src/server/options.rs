@@ -16,6 +16,8 @@ pub struct ServerOptions {
     pub name: &'static str,
     /// Maximum size of a request body. A larger one gets 413. Default: 2 MiB.
     pub max_body_bytes: usize,
+    /// The prefix of paths with another maximum, and that maximum.
+    pub uploads: Option<(&'static str, usize)>,
     /// Paths whose request bodies may be endless. Their handlers read them with [`BodyLines`](crate::BodyLines).
     pub streaming_paths: Vec<&'static str>,
     /// Further host names under which a port on loopback responds. Other ports respond under any name.
@@ -48,6 +50,7 @@ impl ServerOptions {
         Self {
             name,
             max_body_bytes: 2 << 20,
+            uploads: None,
             streaming_paths: Vec::new(),
             allowed_hosts: Vec::new(),
             allowed_origins: Vec::new(),

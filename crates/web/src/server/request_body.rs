@@ -73,15 +73,18 @@ impl From<BodyError> for Refusal {
 /// Reads a whole body. It counts against the budget until the last clone of the result is dropped.
 pub(super) async fn read(
     mut body: Body,
+    path: &str,
     options: &ServerOptions,
     request: &ActiveRequest,
     holder: &Holder,
 ) -> Result<Bytes, BodyError> {
-    let too_large = || BodyError::TooLarge(options.max_body_bytes);
+    let upload = options.uploads.filter(|(prefix, _)| path.starts_with(prefix));
+    let limit = upload.map_or(options.max_body_bytes, |(_, bytes)| bytes);
+    let too_large = || BodyError::TooLarge(limit);
     let max_bytes = match body.size_hint().exact() {
-        Some(length) if length > options.max_body_bytes as u64 => return Err(too_large()),
+        Some(length) if length > limit as u64 => return Err(too_large()),
         Some(length) => length as usize,
-        None => options.max_body_bytes,
+        None => limit,
     };
     let mut buffer = Buffer::new(options, holder);
     while let Some(chunk) = buffer.within_timeout(next_chunk(&mut body)).await? {

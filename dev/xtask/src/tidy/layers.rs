@@ -54,18 +54,24 @@ const PLACES: &[Place] = &[
     place("web", 6, Kind::Shell),
     place("bucket", 6, Kind::Shell),
     place("quorum", 6, Kind::Shell),
-    place("broker", 7, Kind::Shell),
+    place("tier", 7, Kind::Shell),
+    place("backup", 8, Kind::Shell),
+    place("broker", 9, Kind::Shell),
     place("client", 7, Kind::Part),
     place("schema", 8, Kind::Part),
     place("registry", 9, Kind::Part),
     place("streams", 9, Kind::Part),
     place("connect_api", 9, Kind::Part),
-    place("connect", 10, Kind::Part),
+    place("wasm", 10, Kind::Part),
+    place("connect", 11, Kind::Part),
+    place("connect_sql", 11, Kind::Part),
     place("sql_plan", 9, Kind::Part),
+    place("query", 9, Kind::Part),
     place("sql_topology", 10, Kind::Part),
     place("connectors", 10, Kind::Part),
     place("files", 10, Kind::Part),
-    place("sql", 11, Kind::Part),
+    place("postgres_wire", 11, Kind::Part),
+    place("sql", 12, Kind::Part),
     place("inspect", 11, Kind::Part),
     place("console", 12, Kind::Part),
     place("terminal", 1, Kind::Foundation),
@@ -87,7 +93,7 @@ const PLACES: &[Place] = &[
 
 /// What a part must not see, because it would then not run on a cluster that is not ours.
 const CLUSTER_INTERNALS: &[&str] =
-    &["broker", "quorum", "storage", "metadata", "coordinator", "group", "txn", "replication"];
+    &["broker", "quorum", "storage", "tier", "metadata", "coordinator", "group", "txn", "replication"];
 
 /// Packages that bring a runtime, sockets or randomness into whoever depends on them.
 const RUNTIMES: &[&str] = &["tokio", "mio", "async-std", "smol", "openraft"];

@@ -30,12 +30,15 @@ pub(crate) struct Arguments {
     /// File with the records that must come out, as `{"outputs": [...]}`.
     #[arg(short, long, value_name = "FILE", requires = "sql_file")]
     output_file: Option<PathBuf>,
+    /// WebAssembly module for CREATE FUNCTION, named after its file. Repeatable. Each test then runs again, with a new instance for each call.
+    #[arg(long = "module", value_name = "FILE")]
+    modules: Vec<PathBuf>,
 }
 
 /// The name of a test, and what is not as expected.
 type Outcome = (String, Result<(), String>);
 
-pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
+fn run_all(arguments: &Arguments) -> Result<Vec<Outcome>, Failure> {
     let mut outcomes = Vec::new();
     if let Some(statements) = &arguments.sql_file {
         let case = case(statements, arguments.input_file.as_deref(), arguments.output_file.as_deref())?;
@@ -43,6 +46,26 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
     for path in &arguments.files {
         outcomes.extend(run_file(path)?);
+    }
+    Ok(outcomes)
+}
+
+pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    for path in &arguments.modules {
+        let (name, bytes) = crate::commands::module::read(path)?;
+        wasm::add_local(&name, &bytes).map_err(|error| unreadable(path, &error.to_string()))?;
+    }
+    let mut outcomes = run_all(arguments)?;
+    if !arguments.modules.is_empty() {
+        for ((_, first), (_, second)) in
+            outcomes.iter_mut().zip(wasm::with_new_instances(|| run_all(arguments))?)
+        {
+            if let (Ok(()), Err(reason)) | (Err(reason), Ok(())) = (&*first, &second) {
+                *first = Err(format!(
+                    "the result differs with a new instance for each call, so a module keeps state between rows: {reason}"
+                ));
+            }
+        }
     }
     let failed = outcomes.iter().filter(|(_, result)| result.is_err()).count();
     for (name, result) in &outcomes {

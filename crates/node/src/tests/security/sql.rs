@@ -51,6 +51,12 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let insert = r#"resource="Write on the topic `shop`" detail="INSERT INTO shop VALUES (?, ?);""#;
     assert!(lines[3].contains(insert) && lines[3].contains("User:admin"), "{}", lines[3]);
 
+    let create = "CREATE FUNCTION salt() RETURNS STRING RETURN 'secret';";
+    assert_eq!((run("nobody", create).await.0, run("admin", create).await.0), (403, 200));
+    assert_eq!(run("nobody", "DROP FUNCTION salt;").await.0, 403);
+    assert_eq!(fixture.audit_lines("CREATE FUNCTION salt() RETURNS STRING RETURN ?;").len(), 1);
+    assert!(run("admin", "DESCRIBE FUNCTION salt;").await.1.contains("owner: User:admin"));
+
     // Handlers check what a body names. The pages of a query that does not run are 503 for every user, and `/` redirects.
     let mut routes = sql::rest::route_table();
     routes.retain(|route| !["/", "/_sql/v1/pages/{application}"].contains(&route.path));

@@ -77,7 +77,13 @@ impl Server {
         let wait = self.registry_wait(&id, is_push, &sender);
         let (host, settings) = (observer.host(&wait), engine.settings_for(session).0);
         let errors = observer.policy(&wait, FailurePolicy::new(&settings, &selection.plan.physical_plan));
-        let if_empty = if is_push { None } else { row_of_no_input(query, &selection.schema, self.now()) };
+        let if_empty = if is_push {
+            None
+        } else {
+            row_of_no_input(query, &selection.schema, self.engine().functions(), self.now())
+                .transpose()
+                .map_err(Failure::bad_request)?
+        };
         let results = Results::new(
             sender.clone(),
             limit,
@@ -219,6 +225,10 @@ impl Server {
         let commit_interval = options.caches.then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
         let mut runner = Runner::partitioned(&topology, &options, inputs)
             .map_err(|error| Failure::internal(explain(&error)))?;
+        if selection.scope != Scope::Changes && crate::server::watermarks::sorts_by_time(&plan.physical_plan)
+        {
+            runner.wait_for_end();
+        }
         let start = InputRecord { value: Some(bytes::Bytes::new()), ..InputRecord::default() };
         runner.process(START_TOPIC, start, self.now()).map_err(|error| Failure::internal(explain(&error)))?;
         Ok(Run {
@@ -248,6 +258,8 @@ impl Server {
         }
         // A join or an aggregate needs all rows of a table. `latest` can only hide them from a query that shows them.
         let hides_rows = starts_at_latest(settings) == Some(true) && only_shows_rows(&plan.physical_plan);
+        let fails_on_gap =
+            find_setting(settings, ordered::FAILS_ON_GAP).is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let mut inputs: Vec<Input> = Vec::new();
         for source in plan.sources.iter().filter_map(|name| engine.catalogue().source(name)) {
             let is_table = source.kind == SourceKind::Table;
@@ -256,7 +268,7 @@ impl Server {
             let times = times.map_err(|error| Failure::bad_request(error.message))?;
             let from = if from_beginning { StartAt::Beginning } else { StartAt::End };
             if inputs.iter().all(|input| input.topic != source.topic) {
-                inputs.push(Input { topic: source.topic.clone(), from, is_table, times });
+                inputs.push(Input { topic: source.topic.clone(), from, is_table, times, fails_on_gap });
             }
         }
         let until_end = selection.scope != Scope::Changes;

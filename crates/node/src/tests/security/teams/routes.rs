@@ -134,6 +134,7 @@ const STATEMENTS: &[(Access, &str)] = &[
     (Access::Team, "CREATE OR REPLACE STREAM $ (v STRING) WITH (KAFKA_TOPIC='$-data', FORMAT='KAFKA');"),
     (Access::Team, "DROP STREAM $;"),
     (Access::Administrator, "CREATE TYPE $_type AS INT;"),
+    (Access::Administrator, "CREATE FUNCTION $_one() RETURNS INT RETURN 1;"),
 ];
 
 fn statements(platform: &Platform<'_>, team: &str) -> Vec<Action> {

@@ -1,0 +1,52 @@
+//! Standard functions beside DuckDB, and users' functions in SQL and Connect. The checks are in `interop/functions`.
+
+use super::{
+    broker::{self, Kind},
+    files, process, provision,
+    session::Session,
+};
+use crate::{steps, workspace};
+use anyhow::Result;
+use std::{env, process::Command};
+
+const COMPILERS: [&str; 2] = ["wabt@1.0.39", "assemblyscript@0.28.20"];
+const RUST: [&str; 2] = ["rust=1.96.0", "rust-std-wasm32-unknown-unknown=1.96.0"];
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    run_script(session, "checks")
+}
+
+pub(super) fn run_rust(session: &mut Session<'_>) -> Result<()> {
+    provision::conda(session.tools, "rust-wasm", &RUST)?;
+    if !session.tools.root.join("rust-wasm").exists() {
+        session.skip("the template for Rust", "there is no micromamba to install its target");
+        return Ok(());
+    }
+    run_script(session, "rust")
+}
+
+fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
+    let (tools, compilers) = (session.tools, session.tools.root.join("wasm-compilers"));
+    provision::debian_packages(&[("/usr/bin/npm", "npm")])?;
+    provision::piece(&compilers, &COMPILERS.join(" "), || {
+        let mut install = Command::new("npm");
+        install.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
+        steps::quiet(install.arg(&compilers).args(COMPILERS))?;
+        Ok(())
+    })?;
+    let mut path = vec![compilers.join("node_modules/.bin"), tools.root.join("rust-wasm/bin")];
+    path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
+    // Readers wait for the transactions of a killed server.
+    let settings = [("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000")];
+    let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
+    let mut python = process::command("python3");
+    python.arg("-B").arg(workspace::root().join("interop/functions/run.py")).arg(broker::binary());
+    python.arg(&broker.address).arg(session.folder("servers")).arg(set).args(session.only);
+    python.env("PATH", env::join_paths(path)?).env("PYTHONPATH", files::libraries(tools));
+    if let Some(go) = provision::go(tools)? {
+        python.env("GO", go);
+    } else {
+        session.skip("the template for Go", "there is no `go`, and no micromamba to install it");
+    }
+    files::run_checks(session, &mut python)
+}
