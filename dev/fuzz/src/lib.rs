@@ -13,6 +13,7 @@ mod codecs;
 mod file_formats;
 mod input;
 mod messages;
+mod postgres;
 mod recovery;
 mod schemas;
 pub mod seeds;
@@ -25,6 +26,7 @@ pub use file_formats::{file_avro, file_csv, file_json, file_orc};
 pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
 };
+pub use postgres::postgres_connection;
 pub use recovery::log_recovery;
 pub use schemas::{avro_record, avro_schema, json_record, json_schema, protobuf_record, protobuf_schema};
 pub use statements::{sql_record, sql_statement};
@@ -62,6 +64,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "log_recovery", run: log_recovery, seeds: recovery::seeds },
     Target { name: "lz4", run: lz4, seeds: || seeds::frames("lz4") },
     Target { name: "pgoutput", run: pgoutput, seeds: capture::pgoutput_seeds },
+    Target { name: "postgres_connection", run: postgres_connection, seeds: postgres::seeds },
     Target { name: "primitives", run: primitives, seeds: seeds::none },
     Target { name: "produce", run: produce, seeds: seeds::batches },
     Target { name: "protobuf_record", run: protobuf_record, seeds: schemas::protobuf_records },

@@ -1,0 +1,144 @@
+//! What a connection needs of its server. All methods may block.
+use query::{Column, Error, Options, Result, Scan, ScanRequest, Table, Value};
+use std::{fmt, sync::Arc, time::Duration};
+
+/// The server, as one connection sees it.
+pub trait Backend {
+    /// Writes to the client.
+    fn send(&mut self, bytes: &[u8]) -> Result<()>;
+
+    /// Whether the connection can change to TLS.
+    fn offers_tls(&self) -> bool;
+
+    /// Checks a user. The first call has no password, and returns `None` to ask for one.
+    fn log_in(&mut self, user: &str, password: Option<&str>) -> Result<Option<Login>>;
+
+    /// Cancels the running statement of the connection with this key, if there is one.
+    fn cancel(&mut self, key: CancelKey);
+
+    /// Returns the time in microseconds since 1970.
+    fn now_micros(&self) -> i64;
+
+    /// Starts the timers of a statement. `timeout` is the session's `statement_timeout`.
+    fn start_statement(&mut self, timeout: Option<Duration>) -> Result<()>;
+
+    /// Returns the tables for one execution of a query.
+    fn database(&mut self) -> Result<Arc<dyn Database>>;
+
+    /// Describes a statement of ksqlDB's dialect, without running it.
+    fn describe(&mut self, statement: &str) -> Result<Description>;
+
+    /// Runs a statement of ksqlDB's dialect.
+    fn run(&mut self, statement: &str) -> Result<Rows>;
+
+    /// Whether `${name}` is a variable in such statements.
+    fn has_variables(&self) -> bool;
+
+    /// Forgets the settings and variables of such statements.
+    fn reset(&mut self);
+
+    /// Returns the notices and warnings since the previous call.
+    fn take_notices(&mut self) -> Vec<Error>;
+
+    /// Counts an error that the client gets.
+    fn count_error(&mut self, error: &Error);
+}
+
+/// The tables of the schema `public`, for one execution of a query.
+pub trait Database: Send + Sync {
+    /// Returns the table of this name. It need not be one of the [`relations`](Self::relations).
+    fn table(&self, name: &str) -> Result<Option<Arc<Table>>>;
+
+    /// Returns what the catalog lists.
+    fn relations(&self) -> Result<Vec<Relation>>;
+
+    /// Returns the time, the seed and the memory limit.
+    fn options(&self) -> Options;
+
+    /// Admits a query that reads these tables.
+    fn open(&self, tables: &[&Table]) -> Result<()>;
+
+    /// Starts to read one of them.
+    fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>>;
+
+    /// Fails if the query must end.
+    fn check_interrupt(&self) -> Result<()>;
+
+    /// Fails unless the server has room for the query to hold so many bytes.
+    fn reserve_memory(&self, bytes: usize) -> Result<()>;
+
+    /// Waits, unless the query must end.
+    fn sleep(&self, time: Duration) -> Result<()>;
+}
+
+/// A table in the catalog.
+#[derive(Clone, Debug)]
+pub struct Relation {
+    /// Its name, columns and key.
+    pub table: Arc<Table>,
+    /// How many of its first columns the catalog lists.
+    pub listed_columns: usize,
+    /// Whether the catalog calls it a view.
+    pub is_view: bool,
+    /// The result of `obj_description`.
+    pub comment: String,
+    /// Whether the user has the privilege SELECT.
+    pub may_select: bool,
+    /// Whether the user has the privilege INSERT.
+    pub may_insert: bool,
+}
+
+/// A login that has succeeded.
+#[derive(Debug)]
+pub struct Login {
+    /// The result of `current_user`.
+    pub user: String,
+    /// What a cancel request for this connection must have.
+    pub key: CancelKey,
+}
+
+/// Identifies a connection in a cancel request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CancelKey {
+    /// The result of `pg_backend_pid()`.
+    pub process_id: i32,
+    /// A random number.
+    pub secret: i32,
+}
+
+/// What a statement of ksqlDB's dialect returns and does.
+#[derive(Debug)]
+pub struct Description {
+    /// `None` if it returns no rows.
+    pub columns: Option<Vec<Column>>,
+    /// Whether it changes anything outside the session.
+    pub is_write: bool,
+}
+
+/// The result of a statement of ksqlDB's dialect.
+#[derive(Debug)]
+pub enum Rows {
+    /// All rows, if it has any.
+    Complete(Vec<Vec<Value>>),
+    /// INSERT or DELETE has written so many.
+    Written(u64),
+    /// Rows with these columns that arrive over time.
+    Subscription(Vec<Column>, Box<dyn Subscription>),
+}
+
+/// A push query. Dropping it ends the query.
+pub trait Subscription: fmt::Debug {
+    /// Waits for the next row.
+    fn next(&mut self, timeout: Duration) -> Result<Event>;
+}
+
+/// The result of waiting for a row.
+#[derive(Debug)]
+pub enum Event {
+    /// The next row.
+    Row(Vec<Value>),
+    /// No row has arrived in time.
+    Timeout,
+    /// There are no more rows.
+    End,
+}

@@ -1,0 +1,209 @@
+//! What a query sees: the tables of a [`Database`], and the system relations and functions that describe them.
+mod functions;
+mod information_schema;
+mod objects;
+mod pg_catalog;
+mod relations;
+mod rows;
+
+use crate::{Database, Relation, command::Tokens, settings::Settings};
+use parking_lot::Mutex;
+use query::{
+    Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, Statement, Table, Type, Value,
+};
+use relations::system_relations;
+use rows::{CatalogScan, RowBuilder, SharedRows};
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+};
+
+/// The name of the database, unless the client chooses another.
+pub const DATABASE: &str = "mainstem";
+/// The schema of streams, tables and topics.
+pub const PUBLIC: &str = "public";
+const PG_CATALOG: &str = "pg_catalog";
+const NAMESPACES: [(u32, &str); 3] = [(11, PG_CATALOG), (2200, PUBLIC), (13_000, "information_schema")];
+/// The only role is the session's user.
+const ROLE_OID: u32 = 10;
+/// The OIDs of a table's index and primary key are so far behind its own.
+const INDEX: u32 = 1;
+const CONSTRAINT: u32 = 2;
+
+/// Returns the OID of the table with this name, which is the same on all servers. If two collide, one takes the next `attempt`.
+pub fn table_oid(name: &str, attempt: u32) -> u32 {
+    const FIRST: u32 = 20_000;
+    // FNV-1a. The result stays below 2^31, because some clients read it as a signed number.
+    let hash =
+        name.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    FIRST + hash.wrapping_add(attempt) % (1 << 28) * 4
+}
+
+/// What functions can see of a session.
+pub(crate) struct SessionState {
+    user: String,
+    database: String,
+    process_id: i32,
+    pub settings: Mutex<Settings>,
+}
+
+impl SessionState {
+    pub(crate) fn new(user: &str, database: &str, process_id: i32) -> Self {
+        Self {
+            user: user.to_owned(),
+            database: database.to_owned(),
+            process_id,
+            settings: Mutex::new(Settings::new(user)),
+        }
+    }
+
+    pub(crate) fn settings(&self) -> Settings {
+        self.settings.lock().clone()
+    }
+}
+
+/// Prepares queries, and executes one.
+pub struct Context {
+    database: Arc<dyn Database>,
+    session: Arc<SessionState>,
+    now_micros: i64,
+    relations: OnceLock<Result<Vec<Relation>>>,
+    /// The rows of the system relations that were read, by OID.
+    rows: Mutex<Vec<(u32, SharedRows)>>,
+}
+
+impl fmt::Debug for Context {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Context")
+    }
+}
+
+impl Context {
+    /// Returns the context of a query that has no connection, and so the default settings.
+    pub fn new(database: Arc<dyn Database>, user: &str) -> Arc<Self> {
+        let now_micros = database.options().now_micros;
+        Self::of_session(database, Arc::new(SessionState::new(user, DATABASE, 0)), now_micros)
+    }
+
+    pub(crate) fn of_session(
+        database: Arc<dyn Database>,
+        session: Arc<SessionState>,
+        now_micros: i64,
+    ) -> Arc<Self> {
+        Arc::new(Self { database, session, now_micros, relations: OnceLock::new(), rows: Mutex::default() })
+    }
+
+    /// Plans a query.
+    pub fn prepare(&self, text: &str, parameters: &[Type]) -> Result<Statement> {
+        query::prepare(text, parameters, self, &self.options())
+    }
+
+    /// Starts a query, if the database admits it.
+    pub fn execute(self: &Arc<Self>, statement: &Statement, parameters: Vec<Value>) -> Result<Cursor> {
+        self.database.open(&Vec::from_iter(public_tables(statement).map(|table| &**table)))?;
+        statement.execute(parameters, Arc::clone(self) as Arc<dyn Environment>, &self.options())
+    }
+
+    /// Whether all tables of a query are as they were when it was planned.
+    pub(crate) fn is_current(&self, statement: &Statement) -> Result<bool> {
+        for table in public_tables(statement) {
+            if !self.database.table(&table.name)?.is_some_and(|it| Arc::ptr_eq(&it, table) || it == *table) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn options(&self) -> Options {
+        Options {
+            zone: self.session.settings().zone(),
+            now_micros: self.now_micros,
+            ..self.database.options()
+        }
+    }
+
+    fn public_relations(&self) -> Result<&[Relation]> {
+        self.relations.get_or_init(|| self.database.relations()).as_deref().map_err(Clone::clone)
+    }
+
+    fn all_relations(&self) -> Result<impl Iterator<Item = &Relation>> {
+        Ok(self.public_relations()?.iter().chain(system_relations()))
+    }
+
+    /// Returns the schemas in `search_path` that exist.
+    fn search_path(&self, with_implicit: bool) -> Vec<&'static str> {
+        let mut path = Vec::new();
+        for token in Tokens::new(self.session.settings().get("search_path")) {
+            let found = NAMESPACES
+                .iter()
+                .find(|(_, name)| token.eq_ignore_ascii_case(name) || token.trim_matches('"') == *name);
+            path.extend(found.map(|(_, name)| *name).filter(|name| !path.contains(name)));
+        }
+        if with_implicit && !path.contains(&PG_CATALOG) {
+            path.insert(0, PG_CATALOG);
+        }
+        path
+    }
+
+    fn system_rows(&self, table: &Table) -> Result<SharedRows> {
+        if let Some((_, rows)) = self.rows.lock().iter().find(|(oid, _)| *oid == table.oid) {
+            return Ok(Arc::clone(rows));
+        }
+        let mut builder = RowBuilder::new(table);
+        let fill = if table.schema == PG_CATALOG { pg_catalog::fill } else { information_schema::fill };
+        fill(&table.name, self, &mut builder)?;
+        let rows = builder.finish();
+        self.rows.lock().push((table.oid, Arc::clone(&rows)));
+        Ok(rows)
+    }
+}
+
+fn public_tables(statement: &Statement) -> impl Iterator<Item = &Arc<Table>> {
+    statement.tables().iter().filter(|table| table.schema == PUBLIC)
+}
+
+impl Catalog for Context {
+    fn table(&self, schema: Option<&str>, name: &str) -> Result<Option<Arc<Table>>> {
+        match schema {
+            None => self
+                .search_path(true)
+                .into_iter()
+                .find_map(|it| self.table(Some(it), name).transpose())
+                .transpose(),
+            Some(PUBLIC) => self.database.table(name),
+            Some(schema) => {
+                let mut tables = system_relations().iter().map(|relation| &relation.table);
+                Ok(tables.find(|table| table.name == name && table.schema == schema).cloned())
+            }
+        }
+    }
+
+    fn functions(&self, name: &str) -> Vec<&'static str> {
+        functions::signatures(name)
+    }
+}
+
+impl Environment for Context {
+    fn scan(&self, request: &ScanRequest) -> Result<Box<dyn Scan>> {
+        if request.table.schema == PUBLIC {
+            return Arc::clone(&self.database).scan(request);
+        }
+        Ok(Box::new(CatalogScan::new(self.system_rows(&request.table)?, request)))
+    }
+
+    fn call(&self, name: &str, arguments: &[Value]) -> Result<Value> {
+        functions::call(self, name, arguments)
+    }
+
+    fn resolve_object(&self, kind: Type, key: &Value) -> Result<Value> {
+        self.object(kind, key)
+    }
+
+    fn check_interrupt(&self) -> Result<()> {
+        self.database.check_interrupt()
+    }
+
+    fn reserve_memory(&self, bytes: usize) -> Result<()> {
+        self.database.reserve_memory(bytes)
+    }
+}

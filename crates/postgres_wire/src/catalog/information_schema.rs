@@ -1,0 +1,120 @@
+//! The rows of `information_schema`. A view that is not named here is empty.
+use super::{Context, NAMESPACES, SessionState, rows::RowBuilder};
+use crate::Relation;
+use query::{Column, Result, Type};
+
+pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> Result<()> {
+    let SessionState { user, database, .. } = &*context.session;
+    if name == "schemata" {
+        rows.columns("catalog_name schema_name schema_owner");
+        NAMESPACES.iter().for_each(|(_, schema)| rows.add(&[database, schema, user]));
+        return Ok(());
+    }
+    for relation in context.all_relations()? {
+        let table = &*relation.table;
+        match name {
+            "columns" => add_columns(relation, database, rows),
+            "tables" => {
+                let kind = if relation.is_view { "VIEW" } else { "BASE TABLE" };
+                rows.columns(
+                    "table_catalog table_schema table_name table_type is_insertable_into is_typed=NO",
+                );
+                rows.add(&[database, &table.schema, &table.name, &kind, &yes_or_no(relation.may_insert)]);
+            }
+            "table_privileges" | "role_table_grants" => {
+                rows.columns(
+                    "grantor grantee table_catalog table_schema table_name privilege_type is_grantable=NO",
+                );
+                let privileges =
+                    [relation.may_select.then_some("SELECT"), relation.may_insert.then_some("INSERT")];
+                for privilege in privileges.iter().flatten() {
+                    rows.add(&[user, user, database, &table.schema, &table.name, privilege]);
+                }
+            }
+            "views" if relation.is_view => rows.columns("table_catalog table_schema table_name").add(&[
+                database,
+                &table.schema,
+                &table.name,
+            ]),
+            _ if relation.has_key() => add_key(name, relation, database, rows),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
+    const NAMES: &str = "constraint_catalog constraint_schema=public constraint_name table_catalog table_schema=public table_name";
+    let (key, table) = (relation.key_name(), &relation.table.name);
+    for (index, column) in relation.key_columns().enumerate() {
+        match name {
+            "table_constraints" if index == 0 => {
+                rows.columns(&format!(
+                    "{NAMES} constraint_type is_deferrable=NO initially_deferred=NO enforced=YES"
+                ));
+                rows.add(&[&database, &key, &database, table, &"PRIMARY KEY"]);
+            }
+            "key_column_usage" => {
+                rows.columns(&format!("{NAMES} column_name ordinal_position"));
+                rows.add(&[&database, &key, &database, table, &column.name, &(index + 1)]);
+            }
+            "constraint_column_usage" => {
+                rows.columns(&format!("{NAMES} column_name")).add(&[
+                    &database,
+                    &key,
+                    &database,
+                    table,
+                    &column.name,
+                ]);
+            }
+            _ => {}
+        }
+    }
+}
+
+fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
+    let table = &*relation.table;
+    rows.columns(
+        "table_catalog table_schema table_name column_name ordinal_position is_nullable data_type character_octet_length \
+         numeric_precision numeric_precision_radix numeric_scale datetime_precision udt_catalog udt_name dtd_identifier \
+         udt_schema=pg_catalog is_self_referencing=NO is_identity=NO identity_cycle=NO is_generated=NEVER is_updatable=NO",
+    );
+    for (index, Column { name, kind, modifier, .. }) in relation.columns().iter().enumerate() {
+        let (precision, radix, scale) = match kind {
+            Type::Int2 | Type::Int4 | Type::Int8 => {
+                (Some(8 * i32::from(kind.length())), Some(2_i32), Some(0_i32))
+            }
+            Type::Float4 => (Some(24), Some(2), None),
+            Type::Float8 => (Some(53), Some(2), None),
+            Type::Numeric if *modifier >= 0 => {
+                (Some((modifier - 4) >> 16), Some(10), Some((modifier - 4) & 0xffff))
+            }
+            _ => (None, None, None),
+        };
+        let second_digits = (kind.category() == 'D').then_some(if *kind == Type::Date { 0_i32 } else { 6 });
+        let octets = matches!(kind, Type::Text | Type::Varchar).then_some(1_i32 << 30);
+        let data_type = if kind.element().is_some() { "ARRAY".to_owned() } else { kind.to_string() };
+        let (number, is_nullable) = (index + 1, yes_or_no(!table.key.contains(&index)));
+        rows.add(&[
+            &database,
+            &table.schema,
+            &table.name,
+            name,
+            &number,
+            &is_nullable,
+            &data_type,
+            &octets,
+            &precision,
+            &radix,
+            &scale,
+            &second_digits,
+            &database,
+            &kind.name(),
+            &number.to_string(),
+        ]);
+    }
+}
+
+fn yes_or_no(is_true: bool) -> &'static str {
+    if is_true { "YES" } else { "NO" }
+}

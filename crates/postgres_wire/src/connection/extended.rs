@@ -1,0 +1,161 @@
+//! The messages of extended queries: Parse, Bind, Describe, Execute and Close.
+use super::{
+    Link,
+    prepare::PreparedStatement,
+    session::{Session, check_room},
+};
+use crate::{
+    binary,
+    command::{self, Tokens},
+    error::{codes, missing, unsupported, violation},
+    message::{Formats, Reader, utf8},
+};
+use bytes::BufMut;
+use query::{Error, Result, SqlState, Type, Value};
+use std::rc::Rc;
+
+const MAX_STATEMENTS: usize = 2000;
+
+impl Session {
+    pub(super) fn parse(
+        &mut self,
+        name: &str,
+        text: &str,
+        body: &mut Reader<'_>,
+        link: &mut Link<'_>,
+    ) -> Result<()> {
+        self.start_statement(link)?;
+        if name.is_empty() {
+            self.statements.remove(name);
+        }
+        let kind = |oid: u32| match oid {
+            0 => Ok(Type::Unknown),
+            _ => Type::from_oid(oid)
+                .ok_or_else(|| unsupported(&format!("a parameter with the type OID {oid}"))),
+        };
+        let types =
+            (0..body.u16()?).map(|_| kind(body.i32()?.cast_unsigned())).collect::<Result<Vec<_>>>()?;
+        body.end()?;
+        let mut statements = command::split(text);
+        let tokens = statements.next().unwrap_or_else(|| Tokens::new(""));
+        if statements.next().is_some() {
+            return Err(Error::new(
+                SqlState::SYNTAX_ERROR,
+                "cannot insert multiple commands into a prepared statement",
+            ));
+        }
+        let mut statement = self.prepare(tokens, &types, link)?;
+        statement.size_bytes += name.len();
+        if self.statements.contains_key(name) {
+            return Err(Error::new(
+                codes::DUPLICATE_STATEMENT,
+                format!("prepared statement \"{name}\" already exists"),
+            ));
+        }
+        if !name.is_empty() {
+            let sizes = self.statements.values().map(|it| it.size_bytes);
+            check_room("prepared statements", MAX_STATEMENTS, &mut sizes.chain([statement.size_bytes]))?;
+        }
+        self.statements.insert(name.to_owned(), Rc::new(statement));
+        link.output.message(b'1', &[]);
+        Ok(())
+    }
+
+    pub(super) fn bind(&mut self, body: &mut Reader<'_>, link: &mut Link<'_>) -> Result<()> {
+        self.start_statement(link)?;
+        let (size_bytes, name) = (body.0.len(), body.string()?);
+        let statement = self.statement(body.string()?)?;
+        self.check_not_failed(&statement.command)?;
+        let (parameters, formats) = (self.read_parameters(body, &statement.parameters)?, body.formats()?);
+        body.end()?;
+        if let Some(columns) = self.columns_of(&statement) {
+            formats.check_count(columns.len(), "columns")?;
+        }
+        self.revalidate(&statement, link)?;
+        let mut portal = self.new_portal(statement, parameters, formats);
+        portal.size_bytes += size_bytes;
+        self.add_portal(name, portal)?;
+        link.output.message(b'2', &[]);
+        Ok(())
+    }
+
+    fn read_parameters(&self, body: &mut Reader<'_>, types: &[Type]) -> Result<Vec<Value>> {
+        let (formats, count, zone) =
+            (body.formats()?, usize::from(body.u16()?), self.state.settings().zone());
+        formats.check_count(count, "parameters")?;
+        if count != types.len() {
+            return Err(violation(&format!(
+                "bind message supplies {count} parameters, but the statement requires {}",
+                types.len()
+            )));
+        }
+        let read = |(index, kind): (usize, &Type)| match body.value()? {
+            None => Ok(Value::Null),
+            Some(bytes) if formats.is_binary(index) => binary::read(bytes, *kind),
+            Some(bytes) => Value::parse(utf8(bytes)?, *kind, &zone),
+        };
+        types.iter().enumerate().map(read).collect()
+    }
+
+    pub(super) fn describe(&mut self, body: &mut Reader<'_>, link: &mut Link<'_>) -> Result<()> {
+        match target(body)? {
+            Target::Portal(name) => {
+                let portal = self
+                    .portals
+                    .get(name)
+                    .ok_or_else(|| missing(codes::INVALID_CURSOR_NAME, "portal", name))?;
+                let statement = &portal.statement;
+                let columns =
+                    if portal.is_cursor { statement.columns.as_deref() } else { self.columns_of(statement) };
+                link.output.describe_rows(columns, &portal.formats);
+            }
+            Target::Statement(name) => {
+                let statement = self.statement(name)?;
+                let start = link.output.start(b't');
+                link.output.0.put_u16(statement.parameters.len() as u16);
+                statement.parameters.iter().for_each(|kind| link.output.0.put_u32(kind.oid()));
+                link.output.finish(start);
+                link.output.describe_rows(self.columns_of(&statement), &Formats::default());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn execute_portal(&mut self, body: &mut Reader<'_>, link: &mut Link<'_>) -> Result<()> {
+        self.start_statement(link)?;
+        let (name, max_rows) = (body.string()?, u64::try_from(body.i32()?).ok().filter(|rows| *rows > 0));
+        body.end()?;
+        self.with_portal(name, &mut |session, portal| session.execute(portal, max_rows, link))
+    }
+
+    pub(super) fn close(&mut self, body: &mut Reader<'_>, link: &mut Link<'_>) -> Result<()> {
+        match target(body)? {
+            Target::Portal(name) => drop(self.portals.remove(name)),
+            Target::Statement(name) => drop(self.statements.remove(name)),
+        }
+        link.output.message(b'3', &[]);
+        Ok(())
+    }
+
+    pub(super) fn statement(&self, name: &str) -> Result<Rc<PreparedStatement>> {
+        self.statements
+            .get(name)
+            .cloned()
+            .ok_or_else(|| missing(codes::INVALID_STATEMENT_NAME, "prepared statement", name))
+    }
+}
+
+enum Target<'a> {
+    Statement(&'a str),
+    Portal(&'a str),
+}
+
+fn target<'a>(body: &mut Reader<'a>) -> Result<Target<'a>> {
+    let ([kind], name) = (body.array()?, body.string()?);
+    body.end()?;
+    match kind {
+        b'S' => Ok(Target::Statement(name)),
+        b'P' => Ok(Target::Portal(name)),
+        _ => Err(violation(&format!("invalid message subtype {kind}"))),
+    }
+}

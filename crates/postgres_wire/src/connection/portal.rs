@@ -1,0 +1,262 @@
+//! Portals: statements with their parameters, and with the rows that they have yet to send.
+use super::{
+    Link,
+    prepare::{Plan, PreparedStatement},
+    session::{Session, check_room},
+};
+use crate::{
+    Context, Event, Rows, Subscription,
+    command::Command,
+    copy::CopyFormat,
+    error::{codes, missing},
+    message::{Formats, RowEncoder},
+};
+use query::{Cursor, Environment, Error, Result, Value};
+use std::{rc::Rc, sync::Arc, time::Duration};
+
+const MAX_PORTALS: usize = 100;
+/// A busy subscription always has a row ready. A request whose time is over takes at most so many of them.
+const MAX_READY_ROWS: u64 = 10_000;
+/// How often a silent subscription sends its notices.
+const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Portal {
+    pub statement: Rc<PreparedStatement>,
+    pub formats: Formats,
+    pub source: Source,
+    /// How many rows it has sent or written.
+    pub position: u64,
+    /// Whether DECLARE has made it. It then sends the rows of that statement's query.
+    pub is_cursor: bool,
+    pub has_hold: bool,
+    /// The step of the session that has made it.
+    pub step: u64,
+    pub size_bytes: usize,
+}
+
+pub(super) enum Source {
+    /// The statement has not run yet.
+    Parameters(Vec<Value>),
+    Query(Box<Cursor>, Arc<Context>),
+    List(std::vec::IntoIter<Vec<Value>>),
+    Subscription(Box<dyn Subscription>),
+    /// It has failed, or it has run and has no rows.
+    Unusable,
+}
+
+impl Source {
+    pub(super) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Unusable)
+    }
+
+    fn next(&mut self, timeout: Duration) -> Result<Event> {
+        let row = match self {
+            Self::Query(cursor, _) => cursor.next_row()?,
+            Self::List(rows) => rows.next(),
+            Self::Subscription(rows) => return rows.next(timeout),
+            Self::Parameters(_) | Self::Unusable => return Err(unusable()),
+        };
+        Ok(row.map_or(Event::End, Event::Row))
+    }
+}
+
+pub(super) fn unusable() -> Error {
+    Error::new(codes::NOT_IN_PREREQUISITE_STATE, "the portal cannot be run again")
+}
+
+/// How long to wait for the rows of a subscription.
+#[derive(Clone, Copy)]
+pub(super) enum Wait {
+    ForAll,
+    ForFirst,
+    /// Until this time, in microseconds since 1970.
+    Until(i64),
+}
+
+pub(super) enum Destination<'a> {
+    DataRows,
+    Copy(&'a CopyFormat),
+    Nowhere,
+}
+
+/// Which rows of a portal to send, and how.
+pub(super) struct RowRequest<'a> {
+    pub max_rows: u64,
+    pub wait: Wait,
+    pub formats: &'a Formats,
+    pub destination: Destination<'a>,
+}
+
+impl Session {
+    pub(super) fn new_portal(
+        &self,
+        statement: Rc<PreparedStatement>,
+        parameters: Vec<Value>,
+        formats: Formats,
+    ) -> Portal {
+        let (source, step, size_bytes) =
+            (Source::Parameters(parameters), self.transaction.step, statement.size_bytes);
+        Portal {
+            statement,
+            formats,
+            source,
+            position: 0,
+            is_cursor: false,
+            has_hold: false,
+            step,
+            size_bytes,
+        }
+    }
+
+    pub(super) fn add_portal(&mut self, name: &str, portal: Portal) -> Result<()> {
+        if !name.is_empty() {
+            if self.portals.contains_key(name) {
+                return Err(Error::new(codes::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
+            }
+            let sizes = self.portals.values().map(|it| it.size_bytes);
+            check_room("portals and cursors", MAX_PORTALS, &mut sizes.chain([portal.size_bytes]))?;
+        }
+        self.portals.insert(name.to_owned(), portal);
+        Ok(())
+    }
+
+    pub(super) fn with_portal(
+        &mut self,
+        name: &str,
+        work: &mut dyn FnMut(&mut Self, &mut Portal) -> Result<()>,
+    ) -> Result<()> {
+        let found = self.portals.remove_entry(name);
+        let (name, mut portal) = found.ok_or_else(|| missing(codes::INVALID_CURSOR_NAME, "cursor", name))?;
+        let outcome = work(self, &mut portal);
+        self.portals.entry(name).or_insert(portal);
+        outcome
+    }
+
+    /// Takes the source out of a portal, and starts its statement if that has not run yet.
+    pub(super) fn open(&mut self, portal: &mut Portal, link: &mut Link<'_>) -> Result<Source> {
+        let (statement, settings) = (&*portal.statement, self.state.settings());
+        let parameters = match portal.source.take() {
+            Source::Parameters(parameters) => parameters,
+            // The user may have lost a right since the last rows.
+            Source::Query(cursor, context) => {
+                return context.check_interrupt().map(|()| Source::Query(cursor, context));
+            }
+            Source::Unusable => return Err(unusable()),
+            open => return Ok(open),
+        };
+        self.revalidate(statement, link)?;
+        let rows = match (&statement.plan, &statement.command) {
+            (Plan::Query(query), Command::Explain) => {
+                query.borrow().explain().into_iter().map(|line| vec![line.into()]).collect()
+            }
+            (Plan::Query(query), _) => {
+                let context = self.context(link)?;
+                self.context = None;
+                return Ok(Source::Query(Box::new(context.execute(&query.borrow(), parameters)?), context));
+            }
+            (Plan::Engine { is_write: true }, _) if settings.get("transaction_read_only") == "on" => {
+                return Err(Error::new(
+                    codes::READ_ONLY_TRANSACTION,
+                    "cannot write in a read-only transaction",
+                ));
+            }
+            (Plan::Engine { is_write }, _) => {
+                self.context = None;
+                let bound = self.literals(link).bind(&statement.text, &statement.parameters, &parameters)?;
+                let rows = link.backend.run(&bound)?;
+                if *is_write {
+                    self.transaction.last_write_step = self.transaction.step;
+                }
+                match rows {
+                    Rows::Complete(rows) => rows,
+                    Rows::Written(count) => {
+                        portal.position = count;
+                        Vec::new()
+                    }
+                    Rows::Subscription(columns, rows) => {
+                        return statement.check_columns(&columns).map(|()| Source::Subscription(rows));
+                    }
+                }
+            }
+            (Plan::None, Command::Show(Some(name))) => vec![vec![settings.get(name).into()]],
+            (Plan::None, _) => {
+                settings.all().map(|(name, value)| vec![name.into(), value.into(), Value::Null]).collect()
+            }
+        };
+        Ok(Source::List(rows.into_iter()))
+    }
+
+    /// Returns how many rows it has sent, and whether it has found their end. After an error, the portal is unusable.
+    pub(super) fn send_rows(
+        &mut self,
+        portal: &mut Portal,
+        request: &RowRequest<'_>,
+        link: &mut Link<'_>,
+    ) -> Result<(u64, bool)> {
+        if portal.statement.columns.is_none() {
+            return Err(unusable());
+        }
+        let mut source = self.open(portal, link)?;
+        let (columns, zone) =
+            (portal.statement.columns.as_deref().unwrap_or_default(), self.state.settings().zone());
+        let mut encoder = RowEncoder { columns, formats: request.formats, zone, text: String::new() };
+        let (mut count, mut ready_rows, mut has_ended) = (0, 0, false);
+        while count < request.max_rows && ready_rows < MAX_READY_ROWS && !has_ended {
+            let timeout = match (request.wait, &source) {
+                (Wait::ForFirst, Source::Subscription(_)) if count > 0 => Duration::ZERO,
+                (Wait::Until(deadline), Source::Subscription(_)) => {
+                    Duration::from_micros((deadline - link.backend.now_micros()).max(0).unsigned_abs())
+                }
+                _ => Duration::MAX,
+            };
+            match self.next_event(&mut source, timeout, link)? {
+                Event::Row(row) => {
+                    write_row(&row, count, &request.destination, &mut encoder, link)?;
+                    count += 1;
+                    ready_rows += u64::from(timeout.is_zero());
+                }
+                Event::Timeout if timeout.is_zero() => break,
+                Event::Timeout => {}
+                Event::End => has_ended = true,
+            }
+        }
+        portal.source = if has_ended { Source::List(Default::default()) } else { source };
+        portal.position += count;
+        Ok((count, has_ended))
+    }
+
+    /// Sends all earlier rows before it waits.
+    fn next_event(&self, source: &mut Source, timeout: Duration, link: &mut Link<'_>) -> Result<Event> {
+        match source.next(Duration::ZERO)? {
+            Event::Timeout if !timeout.is_zero() => {
+                self.send_notices(link);
+                link.flush()?;
+                source.next(timeout.min(NOTICE_INTERVAL))
+            }
+            event => Ok(event),
+        }
+    }
+}
+
+fn write_row(
+    row: &[Value],
+    rows_before: u64,
+    destination: &Destination<'_>,
+    encoder: &mut RowEncoder<'_>,
+    link: &mut Link<'_>,
+) -> Result<()> {
+    match destination {
+        Destination::DataRows => {
+            let start = link.output.start(b'D');
+            encoder.write(row, link.output, start)?;
+            link.output.finish(start);
+        }
+        Destination::Copy(format) => {
+            let start = format.start_row(rows_before, link.output);
+            format.write_row(row, encoder, link.output, start)?;
+            link.output.finish(start);
+        }
+        Destination::Nowhere => {}
+    }
+    link.flush_if_full()
+}

@@ -1,0 +1,126 @@
+//! Finds the types of a statement's parameters and results, without running it.
+use super::{Link, session::Session};
+use crate::{
+    Description,
+    command::{self, Command, Tokens, is_query},
+    error::{CHANGED_RESULT, shifted, unsupported, without_offset},
+    literals,
+    settings::Settings,
+};
+use query::{Column, Error, Result, SqlState, Type};
+use std::cell::RefCell;
+
+pub(super) struct PreparedStatement {
+    pub command: Command,
+    pub plan: Plan,
+    /// The text of the plan.
+    pub text: String,
+    pub parameters: Vec<Type>,
+    /// The columns of its rows, also if they go to COPY or to a cursor.
+    pub columns: Option<Vec<Column>>,
+    /// What it counts against the limit of its connection.
+    pub size_bytes: usize,
+}
+
+pub(super) enum Plan {
+    None,
+    /// It is replaced when one of its tables has changed.
+    Query(RefCell<query::Statement>),
+    /// A statement of ksqlDB's dialect.
+    Engine {
+        is_write: bool,
+    },
+}
+
+impl PreparedStatement {
+    /// Fails if the client would read rows of these columns with the wrong types.
+    pub(super) fn check_columns(&self, present: &[Column]) -> Result<()> {
+        fn shape(column: &Column) -> (&str, Type, i32) {
+            (&column.name, column.kind, column.modifier)
+        }
+        if self.columns.iter().flatten().map(shape).eq(present.iter().map(shape)) {
+            return Ok(());
+        }
+        Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, CHANGED_RESULT)
+            .with_hint("Prepare the statement again."))
+    }
+}
+
+impl Session {
+    pub(super) fn prepare(
+        &mut self,
+        tokens: Tokens<'_>,
+        types: &[Type],
+        link: &mut Link<'_>,
+    ) -> Result<PreparedStatement> {
+        let size_bytes = tokens.text.len() - tokens.offset;
+        let (command, body) = command::parse(tokens)?;
+        self.check_not_failed(&command)?;
+        let (plan, text, parameters) = (Plan::None, String::new(), types.to_vec());
+        let mut statement = PreparedStatement { command, plan, text, parameters, columns: None, size_bytes };
+        if let Some(body) = body {
+            statement.text = body.text;
+            self.plan(&mut statement, link).map_err(|error| match body.start {
+                Some(start) => shifted(error, start),
+                None => without_offset(&error),
+            })?;
+        }
+        statement.size_bytes += size_of_val(&statement.parameters[..]);
+        let names = match &statement.command {
+            Command::Explain => vec!["QUERY PLAN"],
+            Command::Show(Some(name)) => vec![Settings::spelling(name)?],
+            Command::Show(None) => vec!["name", "setting", "description"],
+            Command::Copy(_) | Command::Declare(_) if statement.columns.is_none() => {
+                return Err(unsupported("COPY or a cursor for a statement without rows"));
+            }
+            _ => return Ok(statement),
+        };
+        statement.columns = Some(names.into_iter().map(|name| Column::new(name, Type::Text)).collect());
+        Ok(statement)
+    }
+
+    fn plan(&mut self, statement: &mut PreparedStatement, link: &mut Link<'_>) -> Result<()> {
+        let (context, PreparedStatement { plan, text, parameters, columns, .. }) =
+            (self.context(link)?, statement);
+        if is_query(text) {
+            let query = context.prepare(text, parameters)?;
+            (*parameters, *columns) = (query.parameters().to_vec(), Some(query.columns().to_vec()));
+            *plan = Plan::Query(RefCell::new(query));
+            return Ok(());
+        }
+        *parameters = literals::infer_types(text, parameters, &context);
+        let examples: Vec<_> = parameters.iter().copied().map(literals::example).collect();
+        let bound = self.literals(link).bind(text, parameters, &examples)?;
+        let Description { columns: described, is_write } = link
+            .backend
+            .describe(&bound)
+            .map_err(|error| if examples.is_empty() { error } else { without_offset(&error) })?;
+        (*plan, *columns) = (Plan::Engine { is_write }, described);
+        Ok(())
+    }
+
+    /// Plans a query again if one of its tables has changed.
+    pub(super) fn revalidate(&mut self, statement: &PreparedStatement, link: &mut Link<'_>) -> Result<()> {
+        let Plan::Query(query) = &statement.plan else { return Ok(()) };
+        let context = self.context(link)?;
+        if !context.is_current(&query.borrow())? {
+            let fresh = context.prepare(&statement.text, &statement.parameters)?;
+            if !matches!(statement.command, Command::Explain) {
+                statement.check_columns(fresh.columns())?;
+            }
+            query.replace(fresh);
+        }
+        Ok(())
+    }
+
+    /// Returns the columns of the DataRows that a statement sends.
+    pub(super) fn columns_of<'a>(&'a self, statement: &'a PreparedStatement) -> Option<&'a [Column]> {
+        match &statement.command {
+            Command::Fetch(fetch) if !fetch.is_move => {
+                self.portals.get(&fetch.cursor)?.statement.columns.as_deref()
+            }
+            Command::Copy(_) | Command::Declare(_) => None,
+            _ => statement.columns.as_deref(),
+        }
+    }
+}

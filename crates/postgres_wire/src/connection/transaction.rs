@@ -1,0 +1,176 @@
+//! Transactions limit the life of portals and settings. They isolate nothing, and undo no write.
+use super::{
+    Link,
+    session::{Session, check_room},
+};
+use crate::{
+    command::{Command, Transaction},
+    error::{codes, missing},
+    settings::{Settings, is_of_transaction},
+};
+use query::{Error, Result};
+
+const MAX_SAVEPOINTS: usize = 1000;
+
+/// The values are those of ReadyForQuery.
+#[derive(Clone, Copy, Default, PartialEq)]
+#[repr(u8)]
+pub(super) enum Status {
+    #[default]
+    Idle = b'I',
+    InBlock = b'T',
+    Failed = b'E',
+}
+
+#[derive(Default)]
+pub(super) struct TransactionState {
+    pub status: Status,
+    /// The result of `now()`.
+    pub start_micros: i64,
+    /// Whether a simple query has several statements, which are an implicit block.
+    pub has_several_statements: bool,
+    /// Counts the statements of the session.
+    pub step: u64,
+    pub last_write_step: u64,
+    /// The first one has no name, and is the start of the transaction.
+    savepoints: Vec<Savepoint>,
+}
+
+struct Savepoint {
+    name: String,
+    step: u64,
+    settings: Settings,
+}
+
+impl Session {
+    /// Starts the timers, and an implicit transaction if there is none.
+    pub(super) fn start_statement(&mut self, link: &mut Link<'_>) -> Result<()> {
+        if self.transaction.savepoints.is_empty() {
+            self.transaction.start_micros = link.backend.now_micros();
+            self.add_savepoint("");
+        }
+        self.transaction.step += 1;
+        link.backend.start_statement(self.state.settings().statement_timeout())
+    }
+
+    /// In a failed transaction, refuses all but the commands that end the failure.
+    pub(super) fn check_not_failed(&self, command: &Command) -> Result<()> {
+        let is_exit = matches!(
+            command,
+            Command::Empty | Command::Transaction(Transaction::End { .. } | Transaction::RollbackTo(_))
+        );
+        if is_exit || self.transaction.status != Status::Failed {
+            return Ok(());
+        }
+        let message = "current transaction is aborted, commands ignored until end of transaction block";
+        Err(Error::new(codes::IN_FAILED_TRANSACTION, message))
+    }
+
+    pub(super) fn require_block(&self, what: &str) -> Result<()> {
+        if self.transaction.status != Status::Idle {
+            return Ok(());
+        }
+        let error = Error::new(
+            codes::NO_ACTIVE_TRANSACTION,
+            format!("{what} can only be used in transaction blocks"),
+        );
+        Err(error.with_hint("Run BEGIN first."))
+    }
+
+    /// Returns the command tag.
+    pub(super) fn run_transaction(
+        &mut self,
+        command: &Transaction,
+        link: &mut Link<'_>,
+    ) -> Result<&'static str> {
+        match command {
+            Transaction::Begin { tag, modes } => {
+                if std::mem::replace(&mut self.transaction.status, Status::InBlock) != Status::Idle {
+                    self.warn(codes::ACTIVE_TRANSACTION, "there is already a transaction in progress", link);
+                }
+                self.assign(modes, link).map(|()| *tag)
+            }
+            Transaction::End { is_commit, is_chained: false } => Ok(self.end_block(*is_commit, link)),
+            Transaction::End { is_commit, is_chained: true } => {
+                self.require_block("AND CHAIN")?;
+                let (before, tag) = (self.state.settings(), self.end_block(*is_commit, link));
+                self.start_statement(link)?;
+                self.transaction.status = Status::InBlock;
+                for (name, value) in before.all().filter(|(name, _)| is_of_transaction(name)) {
+                    self.state.settings.lock().set(name, Some(value), true)?;
+                }
+                Ok(tag)
+            }
+            Transaction::Savepoint(name) => {
+                self.require_block("SAVEPOINT")?;
+                let sizes = self.transaction.savepoints.iter().skip(1).map(|it| it.name.len());
+                check_room("savepoints", MAX_SAVEPOINTS, &mut sizes.chain([name.len()]))?;
+                self.add_savepoint(name);
+                Ok("SAVEPOINT")
+            }
+            Transaction::Release(name) => {
+                let index = self.find_savepoint(name)?;
+                self.transaction.savepoints.truncate(index);
+                Ok("RELEASE")
+            }
+            Transaction::RollbackTo(name) => {
+                self.roll_back(self.find_savepoint(name)?, link);
+                self.transaction.status = Status::InBlock;
+                Ok("ROLLBACK")
+            }
+        }
+    }
+
+    fn end_block(&mut self, is_commit: bool, link: &mut Link<'_>) -> &'static str {
+        if self.transaction.status == Status::Idle {
+            self.warn(codes::NO_ACTIVE_TRANSACTION, "there is no transaction in progress", link);
+        }
+        let is_commit = is_commit && self.transaction.status != Status::Failed;
+        if !is_commit {
+            self.roll_back(0, link);
+        }
+        self.end_transaction();
+        if is_commit { "COMMIT" } else { "ROLLBACK" }
+    }
+
+    pub(super) fn fail_transaction(&mut self, link: &mut Link<'_>) {
+        match self.transaction.status {
+            Status::Idle => self.roll_back(0, link),
+            Status::InBlock | Status::Failed => self.transaction.status = Status::Failed,
+        }
+    }
+
+    pub(super) fn end_transaction(&mut self) {
+        self.transaction.savepoints.clear();
+        (self.transaction.status, self.transaction.has_several_statements) = (Status::Idle, false);
+        self.context = None;
+        self.portals.retain(|_, portal| portal.has_hold);
+        self.state.settings.lock().end_transaction();
+    }
+
+    fn add_savepoint(&mut self, name: &str) {
+        let savepoint =
+            Savepoint { name: name.to_owned(), step: self.transaction.step, settings: self.state.settings() };
+        self.transaction.savepoints.push(savepoint);
+    }
+
+    fn find_savepoint(&self, name: &str) -> Result<usize> {
+        self.require_block("a savepoint")?;
+        let found = self.transaction.savepoints.iter().rposition(|it| it.name == name);
+        found.ok_or_else(|| missing(codes::INVALID_SAVEPOINT, "savepoint", name))
+    }
+
+    fn roll_back(&mut self, savepoint: usize, link: &mut Link<'_>) {
+        self.transaction.savepoints.truncate(savepoint + 1);
+        let Some(Savepoint { step, settings, .. }) = self.transaction.savepoints.last() else { return };
+        *self.state.settings.lock() = settings.clone();
+        self.portals.retain(|_, portal| portal.step <= *step);
+        if self.transaction.last_write_step > *step {
+            self.warn(
+                codes::WARNING,
+                "nothing was undone: each write of this transaction took effect when it ran",
+                link,
+            );
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Pure: the server's side of PostgreSQL's protocol, version 3.0, and PostgreSQL's system catalog.
+//!
+//! A [`Connection`] takes the bytes of one client. It runs queries with `query`, and has settings, transaction status, cursors
+//! and `COPY`. Its [`Backend`] has the socket, the logins, the clock, and the engine for statements of ksqlDB's dialect.
+//! A [`Context`] adds `pg_catalog` and `information_schema` to the tables of a [`Database`].
+//!
+//! Invariants: the length of a message is checked before its body is kept. What a client can make a connection keep has a
+//! limit. Describe runs nothing. Queries of the catalog are ordinary queries: none is recognized by its text.
+//!
+//! Not here: `COPY FROM`, replication, notifications, and cursors that move backward.
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod backend;
+mod binary;
+mod catalog;
+mod command;
+mod connection;
+mod copy;
+mod error;
+mod literals;
+mod message;
+mod settings;
+
+pub use backend::{Backend, CancelKey, Database, Description, Event, Login, Relation, Rows, Subscription};
+pub use catalog::{Context, DATABASE, PUBLIC, table_oid};
+pub use command::is_query;
+pub use connection::{Connection, Next};
+pub use error::codes;
