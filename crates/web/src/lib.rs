@@ -37,8 +37,8 @@ pub use page::{page_file, wants_document};
 pub use routes::{Need, Route, Routes};
 pub use security::{Dialect, Security, SecuritySettings};
 pub use server::{
-    BodyError, BodyLines, Capacity, ErrorFormat, FORWARDED_FOR, ServerOptions, ServerTls, matches_wildcards,
-    serve, serve_routes,
+    BlockingConnection, BlockingSocket, BodyError, BodyLines, Capacity, ErrorFormat, FORWARDED_FOR,
+    ServerOptions, ServerTls, matches_wildcards, serve, serve_routes,
 };
 pub use transport::http::{Client, Error, ErrorKind, Request, Response, StreamingResponse};
 pub use transport::tls::{Algorithms, ClientAuth};

@@ -81,7 +81,7 @@ impl Security {
     }
 
     /// Logs what a port lacks that other machines can reach.
-    pub(crate) fn report(&self, port: &str, address: SocketAddr) {
+    pub fn report(&self, port: &str, address: SocketAddr) {
         let has_certificates = self.tls.as_ref().is_some_and(ServerTls::requires_certificate);
         match (&self.login, &self.tls) {
             _ if !is_on_network(address) => {}

@@ -13,6 +13,7 @@
 //! Only waiting for the client has a timeout. A handler, a streaming response and a web socket may be silent for hours.
 //! TCP keep-alive detects a client that has vanished meanwhile. `log` reports whatever is refused or closed.
 
+mod blocking;
 mod capacity;
 mod connection;
 mod gate;
@@ -27,6 +28,7 @@ mod shares;
 mod socket;
 mod tls;
 
+pub use blocking::{BlockingConnection, BlockingSocket};
 pub use capacity::Capacity;
 pub use gate::matches_wildcards;
 pub(crate) use mount::Mount;

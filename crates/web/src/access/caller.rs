@@ -286,7 +286,7 @@ impl Caller {
     }
 
     /// Waits until the caller no longer has what the request has required.
-    pub(crate) async fn revoked(&self) -> Denial {
+    pub async fn revoked(&self) -> Denial {
         let Some(request) = &self.0 else { return std::future::pending().await };
         let mut missed = 0;
         loop {

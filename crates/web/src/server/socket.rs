@@ -18,7 +18,7 @@ use tokio::{
 };
 
 /// Silence after which the kernel asks whether the client still exists, and the interval of further probes.
-const KEEPALIVE: TcpKeepalive =
+pub(super) const KEEPALIVE: TcpKeepalive =
     TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(15));
 
 /// Maximum time for which the rest of a refused body is discarded before the socket closes.

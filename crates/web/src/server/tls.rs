@@ -20,7 +20,7 @@ use transport::{
 /// Minimum time between two looks at the files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The first byte of a TLS handshake.
-const HANDSHAKE: u8 = 22;
+pub(super) const HANDSHAKE: u8 = 22;
 const USE_HTTPS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 38\r\n\
                            Connection: close\r\n\r\nthis port has TLS; use https:// for it";
 
@@ -79,8 +79,19 @@ impl ServerTls {
         self.0.client_auth == ClientAuth::Required
     }
 
+    fn is_check_due(&self) -> bool {
+        self.0.last_check.try_lock().is_some_and(|last| last.1.elapsed() >= CHECK_INTERVAL)
+    }
+
+    pub(super) fn blocking_config(&self) -> rustls::ServerConfig {
+        if self.is_check_due() {
+            self.0.renew();
+        }
+        rustls::ServerConfig::clone(self.0.current.lock().acceptor.config())
+    }
+
     async fn acceptor(&self) -> TlsAcceptor {
-        if self.0.last_check.try_lock().is_some_and(|last| last.1.elapsed() >= CHECK_INTERVAL) {
+        if self.is_check_due() {
             let shared = self.0.clone();
             // It fails only when the runtime stops.
             let _ = tokio::task::spawn_blocking(move || shared.renew()).await;
