@@ -1,6 +1,7 @@
 //! Pure: reads and writes the keys and values of records.
 //!
 //! A [`Codec`] knows the columns that a key or a value consists of. What cannot be read is an error of the record.
+mod debezium;
 mod delimited;
 mod envelopes;
 mod examples;
@@ -48,6 +49,8 @@ pub struct Codec {
     objects: Option<Arc<Objects>>,
     /// For records of Avro and Protobuf.
     fields: Option<Arc<Fields>>,
+    /// Reads Debezium's change events, if the columns are in those.
+    events: Option<Arc<Codec>>,
 }
 
 impl Codec {
@@ -63,6 +66,9 @@ impl Codec {
         columns: Vec<Field>,
         topic: Topic<'_>,
     ) -> Result<Self, Error> {
+        if info.is_debezium() {
+            return debezium::codec(info, columns, topic);
+        }
         let delimiter = match info.properties.get("delimiter").map(String::as_str) {
             None => ',',
             Some("TAB") => '\t',
@@ -88,18 +94,22 @@ impl Codec {
             registered,
             objects: None,
             fields: None,
+            events: None,
         }
         .with_readers(&|_| true))
     }
 
     fn with_readers(self, wanted: &dyn Fn(&Field) -> bool) -> Self {
+        if self.events.is_some() {
+            return self;
+        }
         let is_json =
             self.format == Format::Json || self.registered.as_ref().is_some_and(|it| it.is_plain_json);
         let has_objects = is_json && !self.bare;
         let has_fields =
             matches!(self.format, Format::Avro | Format::Protobuf | Format::ProtobufNosr) && !self.bare;
         Self {
-            objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted))),
+            objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted, self.is_sampled))),
             fields: has_fields.then(|| Arc::new(Fields::new(&self.columns, wanted))),
             ..self
         }
@@ -133,6 +143,7 @@ impl Codec {
             registered: None,
             objects: None,
             fields: None,
+            events: None,
         }
         .with_readers(&|_| true)
     }
@@ -178,6 +189,19 @@ impl Codec {
         Ok(Some(row))
     }
 
+    /// As [`read`](Self::read), into a row that exists. Returns whether the record has columns.
+    pub(crate) fn read_into(&self, bytes: Option<&[u8]>, row: &mut [Value]) -> Result<bool, RowError> {
+        row.fill_with(|| Value::Null);
+        let Some(bytes) = bytes else { return Ok(false) };
+        if let (Format::Kafka, [column]) = (self.format, &self.columns[..]) {
+            row[0] = from_kafka(bytes, &column.kind)?;
+        } else if !self.read_quickly(bytes, row) {
+            let Some(values) = self.read_slowly(bytes)? else { return Ok(false) };
+            row.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+        }
+        Ok(true)
+    }
+
     /// Reads a DELIMITED record that lacks some of the columns right before the index `end`.
     pub(crate) fn read_shorter(&self, bytes: &[u8], end: usize) -> Option<Vec<Value>> {
         let text = std::str::from_utf8(bytes).ok().filter(|_| self.format == Format::Delimited)?;
@@ -189,7 +213,7 @@ impl Codec {
             return fields.read(registered, bytes, &self.columns, row);
         }
         let Some(objects) = &self.objects else { return false };
-        if self.is_sampled || (self.payload.is_some() && Envelope::may_be(bytes)) {
+        if self.payload.is_some() && Envelope::may_be(bytes) {
             return false;
         }
         let json =
@@ -198,6 +222,9 @@ impl Codec {
     }
 
     fn read_slowly(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, RowError> {
+        if let Some(events) = &self.events {
+            return debezium::read(events, bytes);
+        }
         let text = || std::str::from_utf8(bytes).map_err(|_| RowError::from("this is not UTF-8"));
         match (&self.registered, self.format) {
             (Some(registered), _) if registered.is_plain_json => {

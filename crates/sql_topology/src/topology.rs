@@ -12,9 +12,11 @@ mod host;
 mod internal;
 mod join;
 mod layout;
+mod operators;
 mod placement;
 mod projection;
 mod rows;
+mod scan;
 mod states;
 mod stored;
 mod survey;
@@ -31,6 +33,7 @@ pub use internal::{ForeignState, SchemaId};
 pub use layout::{AggregateOptions, Inventory, Layout, Naming, StateTopic};
 pub use placement::{MisplacedKey, PartitionCheck};
 pub use projection::Projection;
+pub use scan::RowScanner;
 pub use stored::{SourceReader, StoredTable, TableChange, is_reading_state, is_volatile};
 pub use totals::{START_TOPIC, is_count};
 
@@ -146,6 +149,8 @@ struct TopologyBuilder<'a> {
     only_final: bool,
     /// Whether the next aggregate must have a row without any input.
     is_total: bool,
+    /// Whether the next table must send each version of its rows, to a temporal join.
+    keeps_versions: bool,
     /// The only columns that the next join must have.
     joined_columns: Option<Vec<String>>,
     state: StatePlan,
@@ -164,6 +169,7 @@ impl<'a> TopologyBuilder<'a> {
             readers,
             only_final: false,
             is_total: false,
+            keeps_versions: false,
             joined_columns: None,
             state,
         }
@@ -195,6 +201,14 @@ impl<'a> TopologyBuilder<'a> {
     fn build(&mut self, step: &Step) -> Result<Relation> {
         match step {
             _ if step.union_inputs().is_some() => self.union(step),
+            _ if let Some((operator, expressions)) = step.operator() => {
+                self.operator(step, operator, expressions)
+            }
+            Step::TableSource(source) if self.keeps_versions => {
+                self.keeps_versions = false;
+                let changes = self.source(source)?;
+                self.table_of_changes(step, changes, false)
+            }
             Step::StreamSource(source) | Step::WindowedStreamSource(source) => {
                 self.stream_source(step, source)
             }
@@ -215,7 +229,11 @@ impl<'a> TopologyBuilder<'a> {
                 let columns = select.columns.clone();
                 let evaluator =
                     Evaluator::new(&self.host, it.select_expressions.iter().map(|it| &it.expression));
-                let is_exploded = it.source.steps().iter().any(|step| matches!(step, Step::StreamFlatMap(_)));
+                let is_exploded = it
+                    .source
+                    .steps()
+                    .iter()
+                    .any(|step| matches!(step, Step::StreamFlatMap(_)) && step.operator().is_none());
                 let run = move |row: &Row| {
                     let Some(copy) = select.pick(row) else {
                         return evaluator.run(|scratch| select.run(row, scratch));
@@ -250,11 +268,8 @@ impl<'a> TopologyBuilder<'a> {
             Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => self.select_key(step, it),
             Step::TableSelectKey(it) => self.select_table_key(step, it),
             Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => {
-                if std::mem::take(&mut self.is_total) {
-                    self.total(step, it)
-                } else {
-                    self.aggregate(step, it)
-                }
+                let (is_total, relation) = (std::mem::take(&mut self.is_total), self.aggregate(step, it)?);
+                Ok(if is_total { self.total(step, relation, &it.aggregation_functions) } else { relation })
             }
             Step::StreamStreamJoin(it) => self.join_streams(step, it),
             Step::StreamTableJoin(it) | Step::TableTableJoin(it) => self.join_table(step, it),

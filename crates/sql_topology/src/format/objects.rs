@@ -2,6 +2,7 @@
 use super::{
     from_json,
     json::{self, Dates, Json},
+    sampled,
 };
 use crate::{
     eval::RowError,
@@ -22,8 +23,8 @@ pub(super) struct Objects {
 
 impl Objects {
     /// A column that is not `wanted` is checked, but may be read as NULL.
-    pub(super) fn new(columns: &[Field], wanted: &dyn Fn(&Field) -> bool) -> Self {
-        let mut reader = row_reader(columns);
+    pub(super) fn new(columns: &[Field], wanted: &dyn Fn(&Field) -> bool, is_sampled: bool) -> Self {
+        let mut reader = row_reader(columns, is_sampled);
         if let Some(reader) = &mut reader {
             (0..columns.len())
                 .filter(|index| !wanted(&columns[*index]))
@@ -47,26 +48,34 @@ impl Objects {
     }
 }
 
-fn row_reader(columns: &[Field]) -> Option<RowReader> {
-    RowReader::new(columns.iter().map(|column| (&*column.name, value_reader(&column.kind))))
+fn row_reader(columns: &[Field], is_sampled: bool) -> Option<RowReader> {
+    RowReader::new(columns.iter().map(|column| (&*column.name, value_reader(&column.kind, is_sampled))))
 }
 
-fn value_reader(kind: &SqlType) -> ValueReader {
+fn value_reader(kind: &SqlType, is_sampled: bool) -> ValueReader {
     let shape = match kind {
         SqlType::Boolean => Shape::Boolean,
         SqlType::Integer => Shape::Int32,
         SqlType::Bigint => Shape::Int64,
-        SqlType::Double => Shape::Float64,
+        SqlType::Double if !is_sampled => Shape::Float64,
         SqlType::String => Shape::String,
         SqlType::Date => Shape::Date,
         SqlType::Timestamp => Shape::Timestamp,
-        SqlType::Array(element) => Shape::Array(Box::new(value_reader(element))),
-        SqlType::Map(key, value) if **key == SqlType::String => Shape::Map(Box::new(value_reader(value))),
-        SqlType::Struct(fields) => row_reader(fields).map_or(Shape::Other, Shape::Struct),
+        SqlType::Array(element) => Shape::Array(Box::new(value_reader(element, is_sampled))),
+        SqlType::Map(key, value) if **key == SqlType::String => {
+            Shape::Map(Box::new(value_reader(value, is_sampled)))
+        }
+        SqlType::Struct(fields) => row_reader(fields, is_sampled).map_or(Shape::Other, Shape::Struct),
         _ => Shape::Other,
     };
     let kind = kind.clone();
-    ValueReader::new(shape, move |text| from_json(&Json::parse(text).ok()?, &kind).ok())
+    ValueReader::new(shape, move |text| {
+        let mut json = Json::parse(text).ok()?;
+        if is_sampled {
+            sampled::fit(&mut json, &kind).ok()?;
+        }
+        from_json(&json, &kind).ok()
+    })
 }
 
 #[cfg(test)]
