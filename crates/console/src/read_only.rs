@@ -22,22 +22,25 @@ struct Statements {
 }
 
 pub(crate) fn allows_sql_post(path: &str, body: &[u8]) -> bool {
-    has_only(path, body, |it| {
-        matches!(it, Statement::Query(_) | Statement::Print(_)) || is_about_metadata(it)
+    let reads =
+        |it: &Statement| matches!(it, Statement::Query(_) | Statement::Print(_)) || is_about_metadata(it);
+    has_only(path, body, &|text| {
+        are_all(text, reads) || (path == "/query-stream" && postgres_wire::is_query(text))
     })
 }
 
 /// Whether a request to SQL neither returns records nor copies them to another topic.
 pub(crate) fn sql_post_reads_no_records(path: &str, body: &[u8]) -> bool {
-    has_only(path, body, is_about_metadata)
+    has_only(path, body, &|text| are_all(text, is_about_metadata))
 }
 
-fn has_only(path: &str, body: &[u8], is_allowed: fn(&Statement) -> bool) -> bool {
+fn are_all(statements: &str, is_allowed: fn(&Statement) -> bool) -> bool {
+    text::parse(statements).is_ok_and(|all| all.iter().all(|one| is_allowed(&one.statement)))
+}
+
+fn has_only(path: &str, body: &[u8], is_allowed: &dyn Fn(&str) -> bool) -> bool {
     // The server replaces variables before it parses, so one could stand for any statement.
-    let passes = |text: &String| {
-        !text.contains("${")
-            && text::parse(text).is_ok_and(|all| all.iter().all(|one| is_allowed(&one.statement)))
-    };
+    let passes = |text: &String| !text.contains("${") && is_allowed(text);
     match path {
         "/console/check" | "/console/complete" => true,
         "/ksql" | "/query-stream" => serde_json::from_slice::<Statements>(body).is_ok_and(|request| {
@@ -57,7 +60,7 @@ fn is_about_metadata(statement: &Statement) -> bool {
             | Statement::ExplainQuery(_)
             | Statement::SetProperty { .. }
             | Statement::UnsetProperty(_)
-    )
+    ) || statement.as_view().is_some_and(|it| it.name().is_none())
 }
 
 #[cfg(test)]
@@ -79,6 +82,10 @@ mod tests {
         ] {
             assert_eq!(allows_sql_post("/ksql", body.to_string().as_bytes()), expected, "{body}");
         }
+        let adhoc = br#"{"sql":"WITH a AS (SELECT 1::int) TABLE a;"}"#;
+        assert!(
+            allows_sql_post("/query-stream", adhoc) && !sql_post_reads_no_records("/query-stream", adhoc)
+        );
         assert!(!allows_sql_post("/ksql/terminate", br#"{"ksql":"LIST STREAMS;"}"#));
     }
 }

@@ -4,7 +4,10 @@ use crate::{
     service::{Service, Shutdown, Threads},
 };
 use client::{Admin, Cluster};
-use config::{Properties, policy::Notice};
+use config::{
+    Properties,
+    policy::{Notice, Refusal, Refusals},
+};
 use sql::{
     server::{Applications, KafkaCluster, Parts, Server},
     topology::Host,
@@ -18,6 +21,8 @@ use tokio::sync::watch;
 
 /// The name of the role in messages.
 pub const NAME: &str = "SQL";
+/// The name of its port for PostgreSQL's protocol in messages.
+pub const POSTGRES_NAME: &str = "SQL's PostgreSQL port";
 /// The port of the REST API without the setting `listeners`.
 pub const DEFAULT_PORT: u16 = 8088;
 /// Threads of a server that starts on demand. It shares the machine with a broker, and is often idle.
@@ -30,6 +35,8 @@ pub struct Settings {
     address: SocketAddr,
     notices: Vec<Notice>,
     scheme: &'static str,
+    postgres_address: Option<SocketAddr>,
+    postgres_listener: Option<Listener>,
 }
 
 /// Leaves the values out, because they can be secrets.
@@ -46,8 +53,22 @@ impl Settings {
         let client = sql::server::client_config(&properties)?;
         let address = listener::address(&properties, DEFAULT_PORT, &mut notices)?;
         let security = sql::server::open_security(&properties)?;
-        security.check(address).map_err(|refusal| config::policy::Refusals(vec![refusal]))?;
-        Ok(Self { properties, client, address, notices, scheme: security.scheme() })
+        let refused = |refusal| Refusals(vec![refusal]);
+        let postgres_address = postgres_address(&properties).map_err(refused)?;
+        postgres_address
+            .into_iter()
+            .chain([address])
+            .try_for_each(|it| security.check(it))
+            .map_err(refused)?;
+        Ok(Self {
+            properties,
+            client,
+            address,
+            notices,
+            scheme: security.scheme(),
+            postgres_address,
+            postgres_listener: None,
+        })
     }
 
     /// Returns the settings for a broker and a Connect worker in the same process. They are constant, so a test reviews them
@@ -64,6 +85,8 @@ impl Settings {
             address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
             notices: Vec::new(),
             scheme: "http",
+            postgres_address: None,
+            postgres_listener: None,
         })
     }
 
@@ -81,13 +104,19 @@ impl Settings {
         self
     }
 
+    /// Serves PostgreSQL's protocol on this port.
+    #[must_use]
+    pub fn with_postgres(self, listener: Listener) -> Self {
+        Self { postgres_listener: Some(listener), ..self }
+    }
+
     /// Adds settings to those of an embedded server, and checks them.
     pub fn with_overrides(mut self, overrides: Properties) -> Result<Self, Error> {
         if overrides.is_empty() {
             return Ok(self);
         }
         self.properties.extend(overrides);
-        Self::review(self.properties)
+        Ok(Self { postgres_listener: self.postgres_listener, ..Self::review(self.properties)? })
     }
 
     /// Returns the settings without effect, which the caller must show.
@@ -104,6 +133,25 @@ impl Settings {
     pub fn bind(&self) -> Result<Listener, Error> {
         Listener::bind(NAME, self.address)
     }
+}
+
+fn postgres_address(properties: &Properties) -> Result<Option<SocketAddr>, Refusal> {
+    const KEY: &str = "mainstem.postgres.listeners";
+    let Some(value) = properties.get(KEY).map(|it| it.trim()).filter(|it| !it.is_empty()) else {
+        return Ok(None);
+    };
+    let address = value.trim_start_matches("postgresql://").trim_start_matches("postgres://");
+    let parsed =
+        web::Listener::parse(&format!("http://{address}")).ok().filter(|(_, others)| others.is_empty());
+    let resolved = parsed.and_then(|(listener, _)| listener.resolve().ok());
+    resolved
+        .map(Some)
+        .ok_or_else(|| Refusal::new(KEY, value, "expected one address such as `localhost:15432`"))
+}
+
+/// Returns the URL that clients of PostgreSQL take for this address.
+pub fn postgres_url(address: SocketAddr) -> String {
+    format!("postgresql://{address}/mainstem")
 }
 
 /// When a server starts, and where its statements come from.
@@ -124,10 +172,22 @@ pub struct Handle {
     address: SocketAddr,
     is_ready: watch::Receiver<bool>,
     service: Service,
+    postgres_address: Option<SocketAddr>,
+}
+
+impl Handle {
+    /// Returns the address of the port for PostgreSQL's protocol, if the server has one.
+    pub fn postgres_address(&self) -> Option<SocketAddr> {
+        self.postgres_address
+    }
 }
 
 /// Starts a server in the background. [`Role::ready`] fails if it cannot reach its cluster.
-pub fn start(settings: Settings, listener: Listener, mode: Mode) -> Result<Handle, Error> {
+pub fn start(mut settings: Settings, listener: Listener, mode: Mode) -> Result<Handle, Error> {
+    if let (None, Some(address)) = (&settings.postgres_listener, settings.postgres_address) {
+        settings.postgres_listener = Some(Listener::bind(POSTGRES_NAME, address)?);
+    }
+    let postgres_address = settings.postgres_listener.as_ref().map(Listener::address);
     // Each query has connections of its own.
     storage::raise_open_file_limit();
     let is_on_demand = mode == Mode::OnDemand;
@@ -135,29 +195,42 @@ pub fn start(settings: Settings, listener: Listener, mode: Mode) -> Result<Handl
     let (address, (ready, is_ready)) = (listener.address(), watch::channel(is_on_demand));
     let service =
         Service::spawn(NAME, threads, |shutdown| Box::pin(run(settings, listener, mode, ready, shutdown)));
-    Ok(Handle { address, is_ready, service })
+    Ok(Handle { address, is_ready, service, postgres_address })
 }
 
 async fn run(
-    settings: Settings,
+    mut settings: Settings,
     listener: Listener,
     mode: Mode,
     ready: watch::Sender<bool>,
     shutdown: Shutdown,
 ) -> Result<(), Error> {
+    let postgres = settings.postgres_listener.take();
     let server = tokio::select! {
-        server = Box::pin(start_server(settings, &listener, mode)) => server?,
+        server = Box::pin(start_server(settings, (&listener, postgres.as_ref()), mode)) => server?,
         () = shutdown.clone().requested() => return Ok(()),
     };
     let listener = listener.into_tokio().map_err(cannot_serve)?;
+    let postgres = postgres.map(Listener::into_tokio).transpose().map_err(cannot_serve)?;
+    let postgres =
+        postgres.map(|it| server.clone().serve_postgres(it, Box::pin(shutdown.clone().requested())));
+    let postgres = postgres.unwrap_or_else(|| Box::pin(std::future::ready(Ok(()))));
     ready.send_replace(true);
-    sql::rest::serve(server, listener, shutdown.requested()).await.map_err(cannot_serve)
+    let rest = Box::pin(sql::rest::serve(server, listener, shutdown.requested()));
+    tokio::try_join!(biased; postgres, rest).map(drop).map_err(cannot_serve)
 }
 
-async fn start_server(settings: Settings, listener: &Listener, mode: Mode) -> Result<Server, Error> {
+async fn start_server(
+    settings: Settings,
+    (rest, postgres): (&Listener, Option<&Listener>),
+    mode: Mode,
+) -> Result<Server, Error> {
     let Settings { properties, client, .. } = settings;
     if mode == Mode::OnDemand && !has_queries(client.clone()).await? {
-        listener.wait_for_client().await.map_err(cannot_serve)?;
+        tokio::select! {
+            waited = rest.wait_for_client() => waited.map_err(cannot_serve)?,
+            Some(waited) = async { Some(postgres?.wait_for_client().await) } => waited.map_err(cannot_serve)?,
+        }
     }
     let cluster = Cluster::connect(client).await?;
     let host = Host::of_this_machine().with_registry(&properties);

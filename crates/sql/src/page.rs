@@ -12,8 +12,10 @@ use crate::{
     text,
 };
 use axum::{Json, body::Bytes, http::HeaderMap};
+use check::CheckResult;
 pub(crate) use files::home;
 use serde_json::{Value, json};
+use std::sync::Arc;
 use web::{Need, Routes};
 
 pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
@@ -33,7 +35,26 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
     let complete = format!("{}\n;", request.ksql);
     dry_run.declarations = server.declarations(&text::split(&complete).statements, &dry_run.session).await?;
     let checked = server.compute(move || check::check(&request.ksql, dry_run)).await?;
-    Ok(Json(json!({ "statements": checked })))
+    Ok(Json(json!({ "statements": check_adhoc_queries(&server, checked).await })))
+}
+
+/// Plans the pull queries that the engine refuses as ad-hoc queries, and ends the list at its first mistake.
+async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> Vec<CheckResult> {
+    for (index, CheckResult { text, problem, adhoc, .. }) in checked.iter_mut().enumerate() {
+        let (Some(adhoc), Some(refusal)) = (adhoc, &problem) else { continue };
+        let message = refusal.advice.iter().fold(refusal.message.clone(), |all, advice| all + "\n" + advice);
+        let Err(better) = server.check_adhoc(text, &adhoc.session, Arc::clone(&adhoc.engine), &message).await
+        else {
+            *problem = None;
+            continue;
+        };
+        if let Some((explanation, offset)) = better {
+            *problem = Some(adhoc.problem(text, &explanation, offset));
+        }
+        checked.truncate(index + 1);
+        break;
+    }
+    checked
 }
 
 /// Completes the word at the end of a text: how many of its characters are typed, and the candidates.

@@ -72,10 +72,13 @@ pub(crate) struct Arguments {
     /// Port for SQL, with ksqlDB's REST interface. 0 uses any free port. Default: 8088, or the next free port.
     #[arg(long, value_name = "PORT")]
     sql_port: Option<u16>,
+    /// Port for psql and other clients of PostgreSQL. 0 uses any free port. Default: 15432, or the next free port.
+    #[arg(long, value_name = "PORT")]
+    postgres_port: Option<u16>,
     /// Port for the console in a browser. 0 uses any free port. Default: 8080, or the next free port.
     #[arg(long, value_name = "PORT")]
     console_port: Option<u16>,
-    /// Setting of the broker, of SQL if it begins with `ksql.`, or of the Connect worker behind `connect.`. Repeatable.
+    /// Setting of the broker, of SQL if it begins with `ksql.`, `mainstem.sql.` or `mainstem.postgres.`, or of the Connect worker behind `connect.`. Repeatable.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::text::key_value)]
     overrides: Vec<(String, String)>,
     /// Print log lines on the terminal instead of writing them to a file in the data directory.
@@ -148,6 +151,10 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
             listener(registry::NAME, arguments.registry_port, registry::DEFAULT_PORT, "--registry-port")?;
         let console =
             listener(console::NAME, arguments.console_port, console::DEFAULT_PORT, "--console-port")?;
+        let postgres_port =
+            requested(arguments.postgres_port).or(arguments.sql_port.filter(|port| *port == 0));
+        let postgres_listener = network.postgres_listener(postgres_port)?;
+        let postgres = local(postgres_listener.address());
         let registry = local(node.add(registry::start(registry_settings(kafka, &network)?, registry)?));
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
         let settings = settings.with_registry(registry).with_overrides(overrides.connect)?;
@@ -156,6 +163,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
         let settings = sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
         let settings = settings.with_registry(registry).with_overrides(overrides.sql)?;
         roles::warn(settings.notices());
+        let settings = settings.with_postgres(postgres_listener);
         let sql = local(node.add(sql::start(settings, sql, sql::Mode::OnDemand)?));
         for (part, address) in [(Part::Registry, registry), (Part::Connectors, connect), (Part::Queries, sql)]
         {
@@ -170,6 +178,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
             registry,
             connect,
             sql,
+            postgres,
             console,
             data_dir: data_dir.path(),
             is_kept: !arguments.ephemeral,
@@ -299,12 +308,17 @@ fn server_config(
     is_ephemeral: bool,
     settings: Properties,
 ) -> Result<ServerConfig, Failure> {
+    let remote = format!("file://{}/remote", setting_of(directory)?);
     let mut defaults = vec![
         ("log.dirs", setting_of(directory)?),
         // A developer starts one consumer and wants it to read at once.
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.streams.initial.rebalance.delay.ms", "0"),
     ];
+    if !settings.keys().any(|key| key.starts_with("rsm.config.storage.")) {
+        // The folder is made when a topic is tiered.
+        defaults.push(("mainstem.remote.url", &remote));
+    }
     if is_ephemeral {
         // The data is deleted at the end, so it need not be safe on the disk.
         defaults.push(("mainstem.durability", "os"));
@@ -319,6 +333,7 @@ struct Banner<'a> {
     registry: SocketAddr,
     connect: SocketAddr,
     sql: SocketAddr,
+    postgres: SocketAddr,
     console: SocketAddr,
     data_dir: &'a Path,
     is_kept: bool,
@@ -337,6 +352,7 @@ impl Banner<'_> {
             "registry": format!("http://{}", self.registry),
             "console": format!("http://{}", self.console),
             "data_dir": self.data_dir.to_string_lossy(),
+            "postgres": sql::postgres_url(self.postgres),
         });
         format!("{line}\n")
     }
@@ -354,6 +370,7 @@ impl Banner<'_> {
         lines.push(format!("  Schemas  http://{}", self.registry));
         lines.push(format!("  Connect  http://{}", self.connect));
         lines.push(format!("  SQL      http://{}", self.sql));
+        lines.push(format!("  psql     {}", sql::postgres_url(self.postgres)));
         let fate = if self.is_kept { "" } else { "  (deleted at the end)" };
         lines.push(format!("  Data     {}{fate}", in_home(self.data_dir, tilde_folder().as_deref())));
         if self.has_log_file {
@@ -396,6 +413,7 @@ mod tests {
             registry: SocketAddr::from(([127, 0, 0, 1], 8081)),
             connect: SocketAddr::from(([127, 0, 0, 1], 8083)),
             sql: SocketAddr::from(([127, 0, 0, 1], 8088)),
+            postgres: SocketAddr::from(([127, 0, 0, 1], 15432)),
             console: SocketAddr::from(([127, 0, 0, 1], 8080)),
             data_dir: Path::new("/d"),
             is_kept: true,
@@ -416,7 +434,7 @@ mod tests {
 
     #[test]
     fn json_is_one_line_of_addresses() {
-        let expected = r#"{"kafka":"127.0.0.1:9092","admin":"127.0.0.1:9644","connect":"http://127.0.0.1:8083","sql":"http://127.0.0.1:8088","registry":"http://127.0.0.1:8081","console":"http://127.0.0.1:8080","data_dir":"/d"}"#;
+        let expected = r#"{"kafka":"127.0.0.1:9092","admin":"127.0.0.1:9644","connect":"http://127.0.0.1:8083","sql":"http://127.0.0.1:8088","registry":"http://127.0.0.1:8081","console":"http://127.0.0.1:8080","data_dir":"/d","postgres":"postgresql://127.0.0.1:15432/mainstem"}"#;
         assert_eq!(banner(9092).json().trim_end(), expected);
     }
 

@@ -61,8 +61,10 @@ pub(super) fn add_sql(
 ) -> Result<String, Error> {
     warn(settings.notices());
     let (listener, scheme) = (settings.bind()?, settings.scheme());
-    let address = node.add(node::sql::start(settings, listener, mode)?);
-    Ok(format!("SQL is ready at {scheme}://{address}\n"))
+    let server = node::sql::start(settings, listener, mode)?;
+    let postgres =
+        server.postgres_address().map(|it| format!("psql can connect to {}\n", node::sql::postgres_url(it)));
+    Ok(format!("SQL is ready at {scheme}://{}\n{}", node.add(server), postgres.unwrap_or_default()))
 }
 
 /// `started` is `None` if a signal came during the start.

@@ -116,7 +116,7 @@ export class Runner {
   /** Reads rows up to their end. Returns false if the server went away before. */
   async #read(table, signal) {
     try {
-      await this.#take(await askSql("/query-stream", table.statement.text, signal), table);
+      await this.#take(await askSql("/query-stream?adhoc=true", table.statement.text, signal), table);
     } catch (error) {
       if (error instanceof Unreachable) return false;
       throw error;
@@ -144,8 +144,10 @@ export class Runner {
         this.#show(table);
         isHeader = false;
       } else if (line.startsWith("{")) {
-        // An error comes in the place of a row.
-        return table.end("failed", JSON.parse(line).message);
+        // An error or a warning comes in the place of a row.
+        const { "@type": type, message } = JSON.parse(line);
+        if (type !== "warning") return table.end("failed", message);
+        table.status.value = { state: "running", note: `Warning: ${message}` };
       } else {
         table.rows.add(line);
       }

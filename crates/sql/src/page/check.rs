@@ -1,10 +1,14 @@
 //! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
 use crate::{
-    server::DryRun,
+    engine::{Engine, Session},
+    server::{DryRun, is_adhoc_query},
     text::{self, Emit, Error, ParsedStatement, Position, Statement},
 };
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Maximum number of ad-hoc queries in a text. Each keeps a copy of the engine.
+const MAX_ADHOC_QUERIES: usize = 100;
 
 /// A statement as the page runs it.
 #[derive(Debug, Default, Serialize)]
@@ -20,6 +24,26 @@ pub(super) struct CheckResult {
     sets: Option<SessionChanges>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) problem: Option<Problem>,
+    /// Set if the problem does not count when the statement is a valid ad-hoc query.
+    #[serde(skip)]
+    pub(super) adhoc: Option<AdHocCheck>,
+}
+
+/// What a query sees after the statements before it.
+#[derive(Debug)]
+pub(super) struct AdHocCheck {
+    pub(super) engine: Arc<Engine>,
+    pub(super) session: Session,
+    /// Where it begins in the whole text, in JavaScript's units.
+    start: usize,
+}
+
+impl AdHocCheck {
+    pub(super) fn problem(&self, statement: &str, explanation: &str, offset: usize) -> Problem {
+        let mut parts = explanation.splitn(2, '\n').map(str::to_owned);
+        let at = self.start + utf16_length(statement.get(..offset).unwrap_or_default());
+        Problem { message: parts.next().unwrap_or_default(), advice: parts.next(), at }
+    }
 }
 
 /// New values by name; without a value, the name is forgotten.
@@ -31,13 +55,13 @@ struct SessionChanges {
 
 #[derive(Debug, Serialize)]
 pub(super) struct Problem {
-    message: String,
+    pub(super) message: String,
     pub(super) advice: Option<String>,
     /// Where it is in the whole text, in JavaScript's units.
     pub(super) at: usize,
 }
 
-/// Validates statements up to the first mistake. Each is tried with all before it.
+/// Validates statements up to the first certain mistake. Each is tried with all before it.
 pub(super) fn check(text: &str, mut dry_run: DryRun) -> Vec<CheckResult> {
     let script = text::split(text);
     // At an editor, the last semicolon may be missing. It must not become a part of a comment.
@@ -46,7 +70,7 @@ pub(super) fn check(text: &str, mut dry_run: DryRun) -> Vec<CheckResult> {
         (piece, format!("{piece}{}", if has_comment { "\n;" } else { ";" }))
     });
     let pieces = script.statements.into_iter().map(|piece| (piece, piece.to_owned())).chain(last);
-    let (mut checked, mut start) = (Vec::new(), 0);
+    let (mut checked, mut start, mut adhoc_queries) = (Vec::new(), 0, 0);
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
         match judge(&statement, &mut dry_run) {
@@ -54,12 +78,23 @@ pub(super) fn check(text: &str, mut dry_run: DryRun) -> Vec<CheckResult> {
             Err(error) => {
                 let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);
                 let problem = Problem { message: error.message, advice: error.hint, at };
+                let has_rows = is_adhoc_query(piece) && adhoc_queries < MAX_ADHOC_QUERIES;
+                let adhoc = has_rows.then(|| AdHocCheck {
+                    engine: Arc::new(dry_run.engine.clone()),
+                    session: dry_run.session.clone(),
+                    start: utf16_length(&text[..start]),
+                });
                 checked.push(CheckResult {
+                    has_rows,
+                    adhoc,
                     text: statement,
                     problem: Some(problem),
                     ..CheckResult::default()
                 });
-                break;
+                if !has_rows {
+                    break;
+                }
+                adhoc_queries += 1;
             }
         }
         start += piece.len();
@@ -99,7 +134,7 @@ fn described(text: String, statement: &Statement) -> CheckResult {
         _ => {}
     }
     let sets = (!sets.properties.is_empty() || !sets.variables.is_empty()).then_some(sets);
-    CheckResult { text, has_rows, is_endless, sets, problem: None }
+    CheckResult { text, has_rows, is_endless, sets, problem: None, adhoc: None }
 }
 
 /// Where a position is in a text. One that is not known is the beginning.

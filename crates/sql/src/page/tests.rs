@@ -21,7 +21,8 @@ async fn server() -> Server {
 
 async fn checked(text: &str) -> Vec<check::CheckResult> {
     let server = server().await;
-    check::check(text, server.dry_run(Session::default()).await.unwrap())
+    super::check_adhoc_queries(&server, check::check(text, server.dry_run(Session::default()).await.unwrap()))
+        .await
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ use super::{
     statements::read,
 };
 use crate::{
-    catalogue::Format,
+    catalogue::{Format, Source},
     engine::{Engine, Outcome, Session, Topics},
     format::SAMPLED,
     plan::DdlCommand,
@@ -29,7 +29,7 @@ const SAMPLE_BYTES: usize = 2 << 20;
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most topics that one request samples.
 const MAX_TOPICS: usize = 16;
-const FAILS_ON_BAD_RECORD: &str = "ksql.fail.on.deserialization.error";
+pub(super) const FAILS_ON_BAD_RECORD: &str = "ksql.fail.on.deserialization.error";
 
 /// What to do when a record ends a query over inferred columns.
 pub(super) const HOW_TO_SKIP: &str =
@@ -47,8 +47,12 @@ impl Declarations {
         engine: &Engine,
         topics: &Topics,
     ) -> Result<Engine, Error> {
+        self.engine_with(&unknown_sources(query, engine), engine, topics)
+    }
+
+    fn engine_with(&self, names: &[String], engine: &Engine, topics: &Topics) -> Result<Engine, Error> {
         let mut copy = engine.clone();
-        for declaration in unknown_sources(query, engine).iter().filter_map(|name| self.0.get(name)) {
+        for declaration in names.iter().filter_map(|name| self.0.get(name)) {
             for parsed in text::parse(&declaration.clone()?)? {
                 let outcome =
                     copy.prepare(&parsed, &mut Session::default(), topics, 0).map_err(Error::from)?;
@@ -98,6 +102,21 @@ impl Server {
         let mut session = session.clone();
         session.properties.entry(FAILS_ON_BAD_RECORD.to_owned()).or_insert_with(|| "true".to_owned());
         Ok(Some((Arc::new(engine.map_err(|error| Failure::statement(piece, &error))?), session)))
+    }
+
+    /// Returns a stream over a topic, which is in no catalogue.
+    pub(super) async fn infer_source(
+        &self,
+        topic: &str,
+        topics: &Topics,
+    ) -> Result<Option<Arc<Source>>, Failure> {
+        let (engine, names, topics) = (self.engine(), [topic.to_owned()], topics.clone());
+        let declarations = self.infer(names.to_vec(), &topics).await?;
+        if declarations.0.is_empty() {
+            return Ok(None);
+        }
+        let engine = self.compute(move || declarations.engine_with(&names, &engine, &topics)).await?;
+        Ok(engine.map_err(Failure::bad_request)?.catalogue().source(topic).cloned())
     }
 
     /// Infers the streams that statements read, and that neither exist nor are created by them.
@@ -198,7 +217,7 @@ impl Sample {
 /// Returns the names in a query that are neither streams nor tables.
 pub(super) fn unknown_sources(query: &Query, engine: &Engine) -> Vec<String> {
     let mut names = query.sources();
-    names.retain(|name| engine.catalogue().source(name).is_none());
+    names.retain(|name| engine.catalogue().source(name).is_none() && engine.catalogue().view(name).is_none());
     names
 }
 
@@ -212,7 +231,7 @@ fn query_of(statement: &Statement) -> Option<&Query> {
 }
 
 /// Returns the topic with this name, or else the only one that has it in upper case, as names without quotes are.
-fn topic_named<'a>(name: &str, topics: &'a Topics) -> Option<&'a String> {
+pub(super) fn topic_named<'a>(name: &str, topics: &'a Topics) -> Option<&'a String> {
     let mut similar = topics.keys().filter(|topic| topic.to_ascii_uppercase() == name);
     let only = similar.next().filter(|_| similar.next().is_none());
     topics.get_key_value(name).map(|(exact, _)| exact).or(only)

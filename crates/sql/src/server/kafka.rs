@@ -258,7 +258,15 @@ pub(super) fn committed_reader(cluster: &client::Cluster) -> Consumer {
 
 /// The same for one that fetches at most so many bytes ahead, or else one batch.
 pub(super) fn buffered_reader(cluster: &client::Cluster, bytes: usize) -> Consumer {
-    let (isolation, on_out_of_range) = (IsolationLevel::ReadCommitted, OnOutOfRange::Earliest);
+    reader_with(cluster, bytes, OnOutOfRange::Earliest)
+}
+
+pub(super) fn reader_with(
+    cluster: &client::Cluster,
+    bytes: usize,
+    on_out_of_range: OnOutOfRange,
+) -> Consumer {
+    let isolation = IsolationLevel::ReadCommitted;
     let mut config = ConsumerConfig { isolation, on_out_of_range, ..ConsumerConfig::default() };
     config.prefetch = config.prefetch.min(bytes);
     config.max_partition_bytes = config.max_partition_bytes.min(bytes.try_into().unwrap_or(i32::MAX));

@@ -64,6 +64,7 @@ impl Server {
         let mut page = Encoder::default();
         self.encode_queries(&mut page);
         self.encode_as_ksqldb(&mut page);
+        self.0.adhoc.counters.encode(&mut page);
         page.gauge(
             "mainstem_sql_transient_queries",
             "Push queries, pull queries and PRINTs that run.",

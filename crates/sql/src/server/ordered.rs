@@ -5,14 +5,14 @@
 use super::{
     Cluster,
     cluster::{ClusterError, READ_AHEAD, Read, Reader, StartAt, TopicRecord},
-    kafka::{buffered_reader, offsets, partitions_of, received},
+    kafka::{offsets, partitions_of, reader_with, received},
 };
 use crate::topology::SourceReader;
 use base::{ColdSort, CollectOrdered};
 use client::{
     Consumer, TopicPartition,
     admin::OffsetSpec,
-    consumer::{ConsumedRecord, End, Start},
+    consumer::{ConsumedRecord, End, OnOutOfRange, Start},
 };
 use std::{
     cmp::Reverse,
@@ -31,6 +31,8 @@ const RECORD_OVERHEAD: usize = size_of::<TopicRecord>();
 const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
+pub(super) const FAILS_ON_GAP: &str = "mainstem.sql.fail.on.gap";
+
 /// A topic that a query reads.
 pub(super) struct Input {
     pub topic: String,
@@ -39,11 +41,13 @@ pub(super) struct Input {
     pub is_table: bool,
     /// Set if the time is in a column.
     pub times: Option<SourceReader>,
+    /// Whether it is an error if retention deletes records before they are read.
+    pub fails_on_gap: bool,
 }
 
 impl Input {
     pub(super) fn stream(topic: &str, from: StartAt) -> Self {
-        Self { topic: topic.to_owned(), from, is_table: false, times: None }
+        Self { topic: topic.to_owned(), from, is_table: false, times: None, fails_on_gap: false }
     }
 }
 
@@ -93,7 +97,12 @@ pub(super) async fn read(
         StartAt::Beginning => (partition.at.clone(), Start::Earliest),
         StartAt::End => (partition.at.clone(), Start::Offset(partition.end)),
     };
-    let mut consumer = buffered_reader(client, buffer_bytes);
+    let on_gap = if inputs.iter().any(|input| input.fails_on_gap) {
+        OnOutOfRange::Fail
+    } else {
+        OnOutOfRange::Earliest
+    };
+    let mut consumer = reader_with(client, buffer_bytes, on_gap);
     let starts: Vec<_> = partitions.iter().map(start).collect();
     consumer.assign(&starts, End::Never).await?;
     let (sender, reader) = mpsc::channel(READ_AHEAD);

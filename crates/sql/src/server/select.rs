@@ -4,6 +4,8 @@ mod run;
 mod transient;
 mod workers;
 
+pub(super) use results::{LARGE_ROW_BYTES, memory_of_row};
+
 use super::{
     Caller, Failure, Server,
     cluster::StartAt,
@@ -143,13 +145,13 @@ impl Server {
         self.provide_log_stream(piece).await?;
         match read(&self.engine(), piece, session)?.statement {
             Statement::Query(query) => Box::pin(self.start_query(piece, &query, session, caller)).await,
-            Statement::Print(print) => Box::pin(self.start_print(piece, print)).await,
+            Statement::Print(print) => Box::pin(self.start_print(piece, print, session)).await,
             _ => Err(Failure::bad_request("Statement type not supported here: send it to '/ksql'")
                 .in_statement(piece)),
         }
     }
 
-    async fn start_print(&self, piece: &str, print: Print) -> Result<Rows, Failure> {
+    async fn start_print(&self, piece: &str, print: Print, session: &Session) -> Result<Rows, Failure> {
         self.require(vec![web::Operation::Read.on_topic(&print.topic)]).await?;
         let cluster = &self.0.parts.cluster;
         let topics = cluster.topics().await?;
@@ -164,9 +166,10 @@ impl Server {
         }
         let permit = self.admit(Activity::PushQuery).await?;
         let from = if print.from_beginning { StartAt::Beginning } else { StartAt::End };
+        let fails_on_gap = self.engine().is_enabled(session, ordered::FAILS_ON_GAP);
         let reader = ordered::read(
             cluster,
-            vec![Input::stream(&print.topic, from)],
+            vec![Input { fails_on_gap, ..Input::stream(&print.topic, from) }],
             false,
             self.engine().push_buffer_bytes(),
             None,
@@ -182,6 +185,22 @@ impl Server {
             Box::pin(printing.map(move |()| drop(permit))),
         );
         Ok(Rows { id, schema: None, items })
+    }
+
+    /// Gives the rows of an ad-hoc query an id, so that it can be closed like any other.
+    pub(super) fn forward_rows(&self, schema: Schema, mut source: mpsc::Receiver<Item>) -> Rows {
+        let (id, (sender, items)) = (self.new_id(PULL_QUERY, "adhoc"), mpsc::channel(MAX_BUFFERED_ROWS));
+        let target = sender.clone();
+        let forward = async move {
+            while let Some(item) = source.recv().await {
+                if matches!(&item, Item::Row(row) if memory_of_row(row) > LARGE_ROW_BYTES) {
+                    drop(target.reserve_many(MAX_BUFFERED_ROWS).await);
+                }
+                let _ = target.send(item).await;
+            }
+        };
+        self.0.selects.spawn(&Handle::current(), id.clone(), &self.1, sender, Box::pin(forward));
+        Rows { id, schema: Some(schema), items }
     }
 
     fn new_id(&self, kind: &str, of: &str) -> String {

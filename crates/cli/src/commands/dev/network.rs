@@ -13,6 +13,7 @@ use std::{
 
 const HTTP_PORTS: &[u16] =
     &[console::DEFAULT_PORT, registry::DEFAULT_PORT, connect::DEFAULT_PORT, sql::DEFAULT_PORT];
+const POSTGRES_PORT: u16 = 15432;
 /// Maximum number of ports that are tried if the user chose none.
 const MAX_PORT_ATTEMPTS: u16 = 100;
 /// The listener for the roles of this process, which may not be able to reach an advertised address.
@@ -154,6 +155,14 @@ impl Network<'_> {
             return Ok(listener);
         }
         Ok(first?)
+    }
+
+    /// Binds the port for PostgreSQL's protocol. Unless one is requested, any will do, without a note: scripts that choose all
+    /// other ports do not know this one.
+    pub(super) fn postgres_listener(&self, requested: Option<u16>) -> Result<Listener, node::Error> {
+        let bind = |port: u16| Listener::bind(sql::POSTGRES_NAME, (self.listen, port).into());
+        let mut usual = (POSTGRES_PORT..POSTGRES_PORT + MAX_PORT_ATTEMPTS).filter(|_| requested.is_none());
+        usual.find_map(|port| bind(port).ok()).map_or_else(|| bind(requested.unwrap_or(0)), Ok)
     }
 
     /// Returns the requested port. Without one, returns the first free port from the default on, and prints a note if that

@@ -34,7 +34,12 @@ impl Overrides {
             }
             let (role, key) = match key.strip_prefix("connect.") {
                 Some(key) => (&mut all.connect, key),
-                None if key.starts_with("ksql.") => (&mut all.sql, key.as_str()),
+                None if ["ksql.", "mainstem.sql.", "mainstem.postgres."]
+                    .iter()
+                    .any(|it| key.starts_with(it)) =>
+                {
+                    (&mut all.sql, key.as_str())
+                }
                 None => {
                     config::lookup(config::Scope::Broker, key).map_err(|error| {
                         Failure::new(Exit::Usage, error.to_string())

@@ -42,9 +42,20 @@ impl Response {
         self.0.status().is_success()
     }
 
-    /// Returns the next line of the body. It is cancel safe.
+    /// Returns the next line of the body, and prints the warnings before it. It is cancel safe.
     pub(super) async fn line(&mut self) -> Result<Option<String>, Failure> {
-        self.0.line().await.map_err(|error| broken(&error))
+        loop {
+            match self.0.line().await.map_err(|error| broken(&error))? {
+                Some(line) if line.starts_with(r#"{"@type":"warning""#) => {
+                    let warning: Value = serde_json::from_str(&line).unwrap_or_default();
+                    note!(
+                        "warning: {}",
+                        terminal::visible_lines(warning["message"].as_str().unwrap_or(&line))
+                    );
+                }
+                line => return Ok(line),
+            }
+        }
     }
 
     /// Returns the whole body as JSON.

@@ -95,7 +95,12 @@ impl Session {
         // The server reports the same syntax errors, but this needs no server.
         let substituted =
             text::substitute(statement, &self.variables).map_err(|error| syntax_error(&error))?;
-        let parsed = text::parse(&substituted).map_err(|error| syntax_error(&error))?;
+        let parsed = match text::parse(&substituted) {
+            Err(_) if sql::server::is_adhoc_query(&substituted) => {
+                return self.select(statement, false).await;
+            }
+            parsed => parsed.map_err(|error| syntax_error(&error))?,
+        };
         let Some(Parsed { statement: parsed, .. }) = parsed.into_iter().next() else { return Ok(()) };
         match parsed {
             Statement::Query(query) => return self.select(statement, query.emit.is_some()).await,
@@ -141,7 +146,7 @@ impl Session {
         let body = json!({
             "sql": statement, "properties": self.properties, "sessionVariables": self.variables,
         });
-        let mut response = self.api.post("/query-stream", &body).await?;
+        let mut response = self.api.post("/query-stream?adhoc=true", &body).await?;
         if !response.is_success() {
             return Err(server_error(&response.json().await?));
         }

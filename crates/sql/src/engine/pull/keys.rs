@@ -58,6 +58,14 @@ impl Bounds {
 /// Bounds for each key column.
 type Alternative = Vec<Bounds>;
 
+/// What an ad-hoc query says about the value of one key column.
+#[derive(Default)]
+pub(crate) struct KeyCondition {
+    pub one_of: Option<Vec<Value>>,
+    pub at_least: Option<Value>,
+    pub at_most: Option<Value>,
+}
+
 /// The keys that can meet a condition.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyFilter {
@@ -72,6 +80,31 @@ impl KeyFilter {
         let keys: Vec<&Column> = source.schema.key().collect();
         let kind = if let [key] = keys[..] { Some(key.kind.clone()) } else { None };
         Self { alternatives: condition.and_then(|condition| alternatives(condition, &keys)), kind }
+    }
+
+    pub(crate) fn of_columns(source: &Source, condition: &dyn Fn(&Column) -> KeyCondition) -> Self {
+        let mut all = vec![Alternative::new()];
+        for KeyCondition { one_of, at_least, at_most } in source.schema.key().map(condition) {
+            let choices =
+                match one_of.filter(|values| values.len().saturating_mul(all.len()) <= MAX_COMBINATIONS) {
+                    Some(values) => values
+                        .into_iter()
+                        .map(|value| Bounds { equal: Some(value), ..Bounds::default() })
+                        .collect(),
+                    None => vec![Bounds { at_least, at_most, ..Bounds::default() }],
+                };
+            for before in std::mem::take(&mut all) {
+                all.extend(choices.chunks(1).map(|choice| [&before[..], choice].concat()));
+            }
+        }
+        Self { alternatives: source.schema.key().next().map(|_| all), ..Self::new(None, source) }
+    }
+
+    /// Whether it names each key.
+    pub(crate) fn is_lookup(&self) -> bool {
+        self.alternatives
+            .as_ref()
+            .is_some_and(|all| all.iter().flatten().all(|bounds| bounds.equal.is_some()))
     }
 
     /// Returns what to read of a store whose keys `encode` writes, in order and without overlaps.

@@ -16,11 +16,11 @@ use tokio::sync::mpsc;
 /// Maximum number of rows that a pull query keeps until its end.
 const MAX_HELD_ROWS: usize = 1_000_000;
 /// A larger row is sent only when the client has taken all before it.
-const LARGE_ROW_BYTES: usize = 256 << 10;
+pub(in crate::server) const LARGE_ROW_BYTES: usize = 256 << 10;
 /// Such a row is then in this task, in the channel, and as text in the response.
 const LARGE_ROW_COPIES: usize = 4;
 
-pub(super) fn memory_of_row(row: &ResultRow) -> usize {
+pub(in crate::server) fn memory_of_row(row: &ResultRow) -> usize {
     size_of::<(String, ResultRow)>() + row.columns.iter().map(memory_of).sum::<usize>()
 }
 

@@ -1,0 +1,225 @@
+//! Makes rows of the records of a stream or table.
+use super::{
+    Execution,
+    pushdown::{StreamBounds, key_filter},
+    tables::{Origin, SourceTable},
+    topic_read::TopicRead,
+};
+use crate::{
+    eval::RowError,
+    server::{
+        ClusterError, Failure, Read, Reader, StartAt, TopicRecord,
+        inference::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
+        kafka::received,
+        outage::RegistryWait,
+        row_memory::Reservation,
+        tables::TableRead,
+    },
+    text::SourceKind,
+    topology::{Host, RowScanner},
+};
+use postgres_wire::{Database, codes};
+use query::{Error, Result, Scan, ScanRequest, SqlState, Value};
+use schema::data::Value as SqlValue;
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use streams::InputRecord;
+
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limits are checked after so many bytes, and after each batch.
+const CHECK_BYTES: u64 = 64 << 10;
+
+/// Records, each with its partition.
+type Batch = Box<dyn Iterator<Item = Result<(i32, InputRecord)>> + Send>;
+
+enum Input {
+    Topic(Box<TopicRead>),
+    Table(TableRead),
+    /// Of a cluster without a client, as the one in memory.
+    Reader(Reader),
+    Finished,
+}
+
+impl Input {
+    async fn next(&mut self, topic: &str) -> Result<Option<Batch>, Failure> {
+        let placed = |TopicRecord { partition, record, .. }| (partition, record);
+        Ok(match self {
+            Self::Topic(read) => read.next(topic).await?.map(|(batch, end)| {
+                let records =
+                    batch.into_records().take_while(move |it| !it.as_ref().is_ok_and(|it| it.offset >= end));
+                let failed = |error| Error::new(codes::SYSTEM_ERROR, ClusterError::from(error));
+                Box::new(records.map(move |record| record.map(received).map(placed).map_err(failed))) as Batch
+            }),
+            Self::Table(read) => {
+                let records = read.next().await.map_err(Failure::internal)?;
+                records.map(|all| Box::new(all.into_iter().map(|record| Ok((0, record)))) as Batch)
+            }
+            Self::Reader(reader) => match reader
+                .recv()
+                .await
+                .ok_or_else(|| Failure::internal("the reader of the topic has ended"))??
+            {
+                Read::Record(record) => Some(Box::new(std::iter::once(Ok(placed(record))))),
+                Read::End => None,
+            },
+            Self::Finished => None,
+        })
+    }
+}
+
+pub(super) struct RecordScan {
+    execution: Arc<Execution>,
+    table: Arc<SourceTable>,
+    columns: Vec<usize>,
+    input: Input,
+    batch: Batch,
+    scanner: RowScanner,
+    registry_wait: Arc<RegistryWait>,
+    uncounted_bytes: u64,
+    buffer: Reservation,
+}
+
+impl RecordScan {
+    pub(super) fn open(
+        table: Arc<SourceTable>,
+        request: &ScanRequest,
+        execution: Arc<Execution>,
+    ) -> Result<Self> {
+        let control = Arc::clone(&execution.control);
+        let may_wait = move |waited| {
+            control.end_turn();
+            waited < REGISTRY_TIMEOUT
+                && !control.is_canceled.load(Relaxed)
+                && !control.is_stopping.load(Relaxed)
+        };
+        let registry_wait = RegistryWait::new(may_wait, drop);
+        let registry = execution.server.0.parts.host.registry.as_ref().map(|it| registry_wait.around(it));
+        let host = Host { now: Box::new(|| 0), log: Box::new(drop), registry };
+        let is_wanted = |name: &str| request.columns.iter().any(|index| table.fields[*index].name == name);
+        let scanner = RowScanner::new(&table.source, &host, &is_wanted)
+            .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+        let (input, mut buffer) = (open_input(&table, request, &execution)?, Reservation::default());
+        if let Input::Topic(read) = &input {
+            execution.reserve(&mut buffer, read.buffer_bytes)?;
+        }
+        let (columns, batch) = (request.columns.clone(), Box::new(std::iter::empty()));
+        Ok(Self {
+            execution,
+            table,
+            columns,
+            input,
+            batch,
+            scanner,
+            registry_wait,
+            uncounted_bytes: 0,
+            buffer,
+        })
+    }
+
+    fn check_limits(&mut self) -> Result<()> {
+        self.execution.count_read(std::mem::take(&mut self.uncounted_bytes))?;
+        self.execution.check_interrupt()
+    }
+
+    /// Returns `false` at the end.
+    #[inline(never)]
+    fn next_batch(&mut self) -> Result<bool> {
+        self.check_limits()?;
+        let Some(batch) = self.execution.wait(pin!(self.input.next(&self.table.source.topic)))? else {
+            (self.input, self.batch) = (Input::Finished, Box::new(std::iter::empty()));
+            return self.execution.reserve(&mut self.buffer, 0).map(|()| false);
+        };
+        self.batch = batch;
+        Ok(true)
+    }
+
+    /// Counts a record that cannot be read, or fails.
+    #[cold]
+    fn skip(&self, partition: i32, offset: i64, error: &RowError) -> Result<()> {
+        let Execution { server, engine, session, control, .. } = &*self.execution;
+        if let Some(failure) = self.registry_wait.failure() {
+            control.check()?;
+            return Err(Error::new(
+                codes::SYSTEM_ERROR,
+                format!("the schema registry has failed: {failure}"),
+            ));
+        }
+        let reason = || format!("offset {offset} of {}-{partition}: {error}", self.table.source.topic);
+        // A record that does not fit inferred columns is not a bad one.
+        let may_be_good =
+            self.table.origin == Origin::Topic && !session.properties.contains_key(FAILS_ON_BAD_RECORD);
+        if may_be_good || engine.is_enabled(session, FAILS_ON_BAD_RECORD) {
+            return Err(Error::new(SqlState::DATA_EXCEPTION, format!("cannot read {}", reason()))
+                .with_hint(HOW_TO_SKIP));
+        }
+        server.0.adhoc.counters.skipped_records.fetch_add(1, Relaxed);
+        control.count_skipped(&reason);
+        Ok(())
+    }
+}
+
+fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
+    let (Execution { server, engine, session, .. }, source) = (execution, &table.source);
+    if source.kind == SourceKind::Table {
+        let (keys, caller) = (key_filter(table, &request.constraints), server.caller_for_peers());
+        if !keys.is_lookup() {
+            execution.require_setting("ksql.query.pull.table.scan.enabled")?;
+        }
+        return execution
+            .wait(pin!(server.read_table(engine, (source, &keys), (&**session, &caller))))
+            .map(Input::Table);
+    }
+    execution.require_setting("ksql.query.pull.stream.enabled")?;
+    let cluster = &server.0.parts.cluster;
+    let Some(client) = cluster.client() else {
+        return Ok(Input::Reader(cluster.read(vec![source.topic.clone()], StartAt::Beginning)));
+    };
+    let (ends, bounds) = (execution.ends(&source.topic), StreamBounds::new(table, &request.constraints));
+    execution.wait(pin!(async {
+        Ok(Input::Topic(Box::new(TopicRead::open(client, ends, &bounds, request.limit).await?)))
+    }))
+}
+
+impl Scan for RecordScan {
+    fn next(&mut self, row: &mut [Value]) -> Result<bool> {
+        loop {
+            let Some((partition, record)) = self.batch.next().transpose()? else {
+                if self.next_batch()? {
+                    continue;
+                }
+                return Ok(false);
+            };
+            let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
+            self.uncounted_bytes += length(&record.key) + length(&record.value);
+            if self.uncounted_bytes >= CHECK_BYTES {
+                self.check_limits()?;
+            }
+            let offset = record.offset;
+            match self.scanner.read(partition, record) {
+                Ok(Some(values)) => {
+                    for column in &self.columns {
+                        let field = &self.table.fields[*column];
+                        row[*column] = match std::mem::replace(&mut values[field.index], SqlValue::Null) {
+                            SqlValue::Int64(..0) if field.is_time => Value::Null,
+                            SqlValue::Int64(ms) if field.is_time => Value::Timestamp(ms.saturating_mul(1000)),
+                            value => Value::from_sql(value, &field.kind),
+                        };
+                    }
+                    return Ok(true);
+                }
+                Ok(None) => {}
+                Err(error) => self.skip(partition, offset, &error)?,
+            }
+        }
+    }
+}
+
+impl Drop for RecordScan {
+    fn drop(&mut self) {
+        // The next check of another scan finds a limit that this exceeds.
+        let _ = self.execution.count_read(self.uncounted_bytes);
+    }
+}

@@ -1,0 +1,200 @@
+//! Streams, tables and topics with PostgreSQL's names and types.
+use super::{topic_read::TopicEnds, view_scan::select_all};
+use crate::{
+    catalogue::{PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
+    engine::{Engine, Session},
+    server::{Failure, Server, inference::topic_named},
+    text::{self, SourceKind, SqlType, Statement},
+};
+use base::CollectOrdered;
+use parking_lot::Mutex;
+use postgres_wire::{PUBLIC, table_oid};
+use query::{Column, Table, Type};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::{Arc, Weak},
+};
+
+const MAX_CACHED_TOPICS: usize = 64;
+
+/// A stream or table, as a query sees it.
+pub(super) struct SourceTable {
+    pub source: Arc<Source>,
+    pub table: Arc<Table>,
+    /// One for each column of the table.
+    pub fields: Vec<SourceField>,
+    pub origin: Origin,
+    /// Those whose rights it has.
+    pub topics: Vec<String>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Origin {
+    Declaration,
+    /// Its columns come from a sample or from the schema registry.
+    Topic,
+    /// Only the name and the schema of its source mean anything, and it has no fields.
+    View,
+}
+
+pub(super) struct SourceField {
+    /// The name in ksqlDB's dialect.
+    pub name: String,
+    pub kind: SqlType,
+    /// Its index in the source's processing schema.
+    pub index: usize,
+    /// Whether it is milliseconds there, and a timestamp here.
+    pub is_time: bool,
+}
+
+pub(super) type SourceTables = BTreeMap<String, Arc<SourceTable>>;
+
+impl SourceTable {
+    fn new(name: &str, oid: u32, source: &Arc<Source>) -> Self {
+        let (is_table, declared) = (source.kind == SourceKind::Table, source.schema.0.len());
+        let mut names: Vec<&str> = source.schema.0.iter().map(|column| &*column.name).collect();
+        names.extend(WINDOW_BOUNDS.map(|(name, _)| name).into_iter().filter(|_| source.window.is_some()));
+        let visible = names.len();
+        // A row of a table stands for many records, so it has no partition and offset.
+        names.extend(PSEUDO_COLUMNS.map(|(name, _)| name).into_iter().take(if is_table { 1 } else { 3 }));
+        let processing = source.schema.processing(source.window.is_some()).fields();
+        let (mut fields, mut columns, mut key) = (Vec::new(), Vec::new(), Vec::new());
+        for (number, (name, shown)) in names.iter().zip(folded_names(&names)).enumerate() {
+            let index =
+                processing.iter().position(|it| it.name == *name).expect("a record has all these columns");
+            let (kind, is_time) = (processing[index].kind.clone(), (declared..=visible).contains(&number));
+            let column = column_of(&shown, if is_time { &SqlType::Timestamp } else { &kind });
+            columns.push(Column { is_hidden: number >= visible, ..column });
+            fields.push(SourceField { name: (*name).to_owned(), kind, index, is_time });
+            if is_table && (source.schema.is_key(name) || (declared..visible).contains(&number)) {
+                key.push(number);
+            }
+        }
+        let table = Arc::new(Table { oid, schema: PUBLIC.to_owned(), name: name.to_owned(), columns, key });
+        Self {
+            source: Arc::clone(source),
+            table,
+            fields,
+            origin: Origin::Declaration,
+            topics: vec![source.topic.clone()],
+        }
+    }
+
+    /// Returns `None` for a view that no pull query can read.
+    fn of_view(name: &str, oid: u32, view: &str, engine: &Engine) -> Option<Self> {
+        let Statement::Query(query) = text::parse(&select_all(view)).ok()?.pop()?.statement else {
+            return None;
+        };
+        let query = engine.catalogue().without_views(&query).ok()?;
+        let selection = engine.select_without_key(&query, &Session::default()).ok()?;
+        let first = Source::clone(engine.catalogue().source(selection.plan.sources.first()?)?);
+        let table = Table {
+            oid,
+            schema: PUBLIC.to_owned(),
+            name: name.to_owned(),
+            columns: columns_of(&selection.schema),
+            key: Vec::new(),
+        };
+        Some(Self {
+            source: Arc::new(Source {
+                name: view.to_owned(),
+                schema: selection.schema,
+                read_only: true,
+                ..first
+            }),
+            table: Arc::new(table),
+            fields: Vec::new(),
+            origin: Origin::View,
+            topics: selection.plan.physical_plan.topics().into_iter().map(str::to_owned).collect(),
+        })
+    }
+
+    pub(super) fn rights(&self, operation: web::Operation) -> Vec<web::Right> {
+        self.topics.iter().map(|topic| operation.on_topic(topic)).collect()
+    }
+}
+
+/// Returns the columns of a result of the engine.
+pub(in crate::server) fn columns_of(schema: &Schema) -> Vec<Column> {
+    let names = folded_names(&Vec::from_iter(schema.0.iter().map(|column| &*column.name)));
+    names.iter().zip(&schema.0).map(|(name, column)| column_of(name, &column.kind)).collect()
+}
+
+fn column_of(name: &str, kind: &SqlType) -> Column {
+    let (kind, modifier) = Type::of(kind);
+    Column { modifier, ..Column::new(name, kind) }
+}
+
+/// Puts the names that are in upper case into lower case, unless that is another of the names.
+fn folded_names(names: &[&str]) -> Vec<String> {
+    let all = names.iter().copied().collect_set();
+    let fold = |name: &&str| {
+        let lower = name.to_ascii_lowercase();
+        let stays = name.bytes().any(|byte| byte.is_ascii_lowercase()) || all.contains(lower.as_str());
+        if stays { (*name).to_owned() } else { lower }
+    };
+    names.iter().map(fold).collect()
+}
+
+#[derive(Default)]
+pub(super) struct TableCache {
+    /// Of the latest engine.
+    sources: Mutex<(Weak<Engine>, Arc<SourceTables>)>,
+    /// Inferred columns hold for as long as their topic gets no record.
+    topics: Mutex<VecDeque<(TopicEnds, Arc<SourceTable>)>>,
+}
+
+impl TableCache {
+    pub(super) fn of(&self, engine: &Arc<Engine>) -> Arc<SourceTables> {
+        let mut cached = self.sources.lock();
+        if cached.0.as_ptr() != Arc::as_ptr(engine) {
+            let mut names: Vec<&str> = engine.catalogue().sources().map(|source| &*source.name).collect();
+            names.extend(engine.catalogue().views().map(|(name, _)| name));
+            let (mut tables, mut oids) = (SourceTables::new(), BTreeSet::new());
+            for (name, shown) in names.iter().zip(folded_names(&names)) {
+                let oid = (0..)
+                    .map(|attempt| table_oid(name, attempt))
+                    .find(|oid| oids.insert(*oid))
+                    .expect("some OID is free");
+                let table = match engine.catalogue().source(name) {
+                    Some(source) => Some(SourceTable::new(&shown, oid, source)),
+                    None => SourceTable::of_view(&shown, oid, name, engine),
+                };
+                tables.extend(table.map(|table| (shown, Arc::new(table))));
+            }
+            *cached = (Arc::downgrade(engine), Arc::new(tables));
+        }
+        Arc::clone(&cached.1)
+    }
+}
+
+impl Server {
+    /// Returns the topic of this name as a stream, if the caller may read it.
+    pub(super) async fn topic_table(&self, name: &str) -> Result<Option<Arc<SourceTable>>, Failure> {
+        let (topics, cache) = (self.0.parts.cluster.topics().await?, &self.0.adhoc.tables.topics);
+        let topic = topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
+        let Some(topic) = topic else { return Ok(None) };
+        if self.1.has(&[web::Operation::Read.on_topic(topic)]).await? != [true] {
+            return Ok(None);
+        }
+        let ends = TopicEnds::look_up(&*self.0.parts.cluster, topic).await?;
+        if let Some((_, table)) =
+            cache.lock().iter().find(|(known, it)| it.table.name == name && *known == ends)
+        {
+            return Ok(Some(Arc::clone(table)));
+        }
+        let Some(source) = Box::pin(self.infer_source(topic, &topics)).await? else { return Ok(None) };
+        // No relation of the catalog has this OID.
+        let table = Arc::new(SourceTable {
+            origin: Origin::Topic,
+            ..SourceTable::new(name, table_oid(topic, 0) + 3, &source)
+        });
+        if ends.offsets.values().any(|end| *end > 0) {
+            let mut cache = cache.lock();
+            cache.retain(|(_, it)| it.table.name != name);
+            cache.push_front((ends, Arc::clone(&table)));
+            cache.truncate(MAX_CACHED_TOPICS);
+        }
+        Ok(Some(table))
+    }
+}

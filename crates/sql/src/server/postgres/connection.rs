@@ -1,0 +1,175 @@
+//! The thread of a connection: its socket, its login, and its way to the server.
+use super::{clients::Registration, statements::EngineCall};
+use crate::{
+    engine::Session,
+    server::{
+        Server,
+        adhoc::{Control, Execution, error_of, stopping},
+    },
+};
+use postgres_wire::{Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, codes};
+use query::{Error, Result};
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use web::{BlockingConnection, Credentials};
+
+const READ_BYTES: usize = 16 << 10;
+
+pub(super) struct ServerBackend {
+    server: Server,
+    transport: BlockingConnection,
+    control: Arc<Control>,
+    credentials: Option<Credentials>,
+    /// The settings and variables of ksqlDB's dialect.
+    session: Arc<Session>,
+    notices: Vec<Error>,
+    registration: Registration,
+}
+
+impl ServerBackend {
+    pub(super) fn new(
+        server: Server,
+        transport: BlockingConnection,
+        control: Arc<Control>,
+        registration: Registration,
+    ) -> Self {
+        let (credentials, session, notices) = Default::default();
+        Self { server, transport, control, credentials, session, notices, registration }
+    }
+
+    pub(super) fn serve(mut self) {
+        let mut connection = Connection::default();
+        let outcome = self.exchange(&mut connection);
+        if let Err(error) = outcome {
+            tracing::debug!("a PostgreSQL connection has ended: {error}");
+            if self.control.is_stopping.load(Relaxed) {
+                connection.abort(&stopping(), &mut self);
+            }
+        }
+        self.transport.close();
+    }
+
+    fn exchange(&mut self, connection: &mut Connection) -> io::Result<()> {
+        let mut buffer = vec![0; READ_BYTES];
+        let mut next = if self.transport.begins_with_tls() { Next::StartTls } else { Next::Read };
+        while next != Next::Close {
+            if next == Next::StartTls {
+                self.transport.start_tls("postgresql")?;
+            }
+            let length = self.transport.receive(&mut buffer)?;
+            if length == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            // A cancel request has no effect on an idle connection.
+            self.control.is_canceled.store(false, Relaxed);
+            next = connection.receive(&buffer[..length], self);
+            self.control.end_turn();
+        }
+        Ok(())
+    }
+
+    /// Returns the server with the user's rights, for one statement.
+    fn for_user(&self, call: &str) -> Server {
+        self.server.acting_for(self.transport.caller(self.credentials.as_ref(), call))
+    }
+
+    fn engine_call(&mut self) -> EngineCall<'_> {
+        EngineCall {
+            server: self.for_user("statement"),
+            control: &self.control,
+            session: &mut self.session,
+            notices: &mut self.notices,
+        }
+    }
+}
+
+impl Backend for ServerBackend {
+    fn send(&mut self, bytes: &[u8]) -> Result<()> {
+        self.control.end_turn();
+        self.transport.send(bytes).map_err(|error| Error::new(codes::CONNECTION_FAILURE, error))
+    }
+
+    fn offers_tls(&self) -> bool {
+        self.transport.lacks_tls()
+    }
+
+    fn log_in(&mut self, user: &str, password: Option<&str>) -> Result<Option<Login>> {
+        if self.transport.lacks_tls() {
+            return Err(Error::new(codes::INVALID_AUTHORIZATION, "this port needs TLS")
+                .with_hint("Connect with sslmode=verify-full."));
+        }
+        self.credentials = match password {
+            Some(token) if token.starts_with("Bearer ") => Credentials::parse(token),
+            Some(password) => {
+                Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() })
+            }
+            None => self
+                .transport
+                .certificate_user()
+                .map_err(|denial| Error::new(codes::INVALID_AUTHORIZATION, denial))?,
+        };
+        let server = self.for_user("login");
+        if !server.1.is_unrestricted() && self.credentials.is_none() && password.is_none() {
+            return Ok(None);
+        }
+        // Credentials are remembered, and passed on to other servers, as `USER:PASSWORD`.
+        if password.is_some() && user.contains(':') {
+            return Err(Error::new(codes::INVALID_AUTHORIZATION, "a user name cannot have a colon"));
+        }
+        self.control.wait(server.require(Vec::new()))?.map_err(|failure| error_of(&server, &failure))?;
+        self.registration.admit(server.1.principal())?;
+        Ok(Some(Login {
+            user: server.user_name().unwrap_or_else(|| user.to_owned()),
+            key: self.registration.key,
+        }))
+    }
+
+    fn cancel(&mut self, key: CancelKey) {
+        self.registration.clients.cancel(key);
+    }
+
+    fn now_micros(&self) -> i64 {
+        self.server.now().saturating_mul(1000)
+    }
+
+    fn start_statement(&mut self, timeout: Option<Duration>) -> Result<()> {
+        self.control.start_statement(timeout);
+        self.control.check().map(drop)
+    }
+
+    fn database(&mut self) -> Result<Arc<dyn Database>> {
+        Ok(Arc::new(Execution::new(
+            self.for_user("query"),
+            Arc::clone(&self.session),
+            Arc::clone(&self.control),
+        )?))
+    }
+
+    fn describe(&mut self, statement: &str) -> Result<Description> {
+        self.engine_call().describe(statement)
+    }
+
+    fn run(&mut self, statement: &str) -> Result<Rows> {
+        self.engine_call().run(statement)
+    }
+
+    fn has_variables(&self) -> bool {
+        self.server.engine().is_enabled(&self.session, "ksql.variable.substitution.enable")
+    }
+
+    fn reset(&mut self) {
+        self.session = Arc::default();
+    }
+
+    fn take_notices(&mut self) -> Vec<Error> {
+        self.notices.extend(self.control.take_warning());
+        std::mem::take(&mut self.notices)
+    }
+
+    fn count_error(&mut self, error: &Error) {
+        self.server.0.adhoc.counters.count_error(error);
+    }
+}

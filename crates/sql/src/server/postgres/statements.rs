@@ -1,0 +1,230 @@
+//! Describes and runs the statements of ksqlDB's dialect, subscriptions among them.
+use super::results;
+use crate::{
+    catalogue::Schema,
+    engine::{Response, Session, StatementError},
+    server::{
+        BoxFuture, ExecutionError, Failure, FailureKind, Item, Server,
+        adhoc::{Control, RightsWatch, columns_of, error_of},
+        inference::unknown_sources,
+        ordered::FAILS_ON_GAP,
+        rights,
+        statements::read,
+    },
+    text::{self, Query, Statement},
+};
+use postgres_wire::{Description, Event, Rows, Subscription, codes};
+use query::{Column, Error, Result, SqlState, Type, Value};
+use std::{fmt, sync::Arc, time::Duration};
+use tokio::{sync::mpsc::error::TryRecvError, time::timeout};
+
+/// Maximum size of the settings and variables of a connection.
+const MAX_SESSION_BYTES: usize = 1 << 20;
+
+/// One statement on its way to the engine.
+pub(super) struct EngineCall<'a> {
+    /// Acts for the user.
+    pub server: Server,
+    pub control: &'a Arc<Control>,
+    pub session: &'a mut Arc<Session>,
+    pub notices: &'a mut Vec<Error>,
+}
+
+impl EngineCall<'_> {
+    pub(super) fn describe(&self, text: &str) -> Result<Description> {
+        let (text, statement) = self.parse(text)?;
+        let columns = match &statement {
+            Statement::Query(query) => {
+                let (schema, is_table) = self.plan(&text, query)?;
+                Some(subscription_columns(&schema, is_table))
+            }
+            other => results::columns(other),
+        };
+        Ok(Description { is_write: columns.is_none() && results::is_write(&statement), columns })
+    }
+
+    pub(super) fn run(&mut self, text: &str) -> Result<Rows> {
+        let (text, statement) = self.parse(text)?;
+        if matches!(statement, Statement::Query(_) | Statement::Print(_)) {
+            return self.subscribe(&text, &statement);
+        }
+        let (server, mut session) = (&self.server, Session::clone(self.session));
+        server.1.describe_change(text::without_literals(&text));
+        let outcome = self.control.wait(Box::pin(server.run_statements(&text, &mut session)));
+        let has_failed = |outcome: &Result<_, ExecutionError>| {
+            outcome.as_ref().is_err_and(|it| it.failure.kind == FailureKind::ServerError)
+        };
+        if results::is_write(&statement) && outcome.as_ref().map_or(true, has_failed) {
+            server.1.report_interruption();
+            self.notices.push(Error::new(codes::WARNING, "the statement may have taken effect"));
+        }
+        let responses = outcome?.map_err(|error| self.error(&error, &text))?;
+        self.keep(session)?;
+        let mut rows = Vec::new();
+        for response in &responses {
+            self.notices.extend(response.warnings.iter().map(|warning| Error::new(codes::WARNING, warning)));
+            match &response.response {
+                Response::Warning(message) => self.notices.push(Error::new(codes::WARNING, message)),
+                Response::Command { status, .. } if status.status == crate::engine::Progress::Error => {
+                    return Err(Error::new(codes::INVALID_STATEMENT, &status.message));
+                }
+                Response::Command { status, .. } => {
+                    self.notices.push(Error::new(codes::SUCCESSFUL_COMPLETION, &status.message))
+                }
+                _ => rows.extend(results::rows(&statement, response)),
+            }
+        }
+        Ok(results::written_rows(&statement).map_or(Rows::Complete(rows), Rows::Written))
+    }
+
+    /// Takes over what a statement has set, and warns of new settings without effect.
+    fn keep(&mut self, session: Session) -> Result<()> {
+        let entries = session.properties.iter().chain(&session.variables);
+        if entries.map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_SESSION_BYTES {
+            let message =
+                format!("the settings and variables of a connection can have {MAX_SESSION_BYTES} bytes");
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        let notices = self
+            .server
+            .review_session(&session)
+            .map_err(|it| Error::new(SqlState::INVALID_PARAMETER_VALUE, it.message))?;
+        let new = notices
+            .iter()
+            .filter(|it| session.properties.get(&it.key) != self.session.properties.get(&it.key));
+        self.notices.extend(new.map(|notice| Error::new(codes::WARNING, notice)));
+        *self.session = Arc::new(session);
+        Ok(())
+    }
+
+    /// Returns the text with its semicolon, and the statement.
+    fn parse(&self, text: &str) -> Result<(String, Statement)> {
+        let ends_in_comment = text.lines().next_back().is_some_and(|line| line.contains("--"));
+        let text = format!("{}{}", text.trim_end(), if ends_in_comment { "\n;" } else { ";" });
+        // The dialects have different quotes and comments, so they can disagree about the end of a statement.
+        if text::split(&text).statements.len() > 1 {
+            return Err(Error::new(
+                SqlState::SYNTAX_ERROR,
+                "ksqlDB's dialect has no E'...', $$...$$ or nested comments",
+            ));
+        }
+        let parsed =
+            read(&self.server.engine(), &text, self.session).map_err(|error| self.error(&error, &text))?;
+        Ok((text, parsed.statement))
+    }
+
+    fn error(&self, error: &ExecutionError, text: &str) -> Error {
+        match error.rejection.as_deref() {
+            Some(StatementError::Syntax(cause)) => located(SqlState::SYNTAX_ERROR, cause, text),
+            Some(StatementError::NotFound(cause)) => located(SqlState::UNDEFINED_OBJECT, cause, text),
+            Some(StatementError::Setting(cause)) => located(SqlState::INVALID_PARAMETER_VALUE, cause, text),
+            _ => error_of(&self.server, &error.failure),
+        }
+    }
+
+    fn wait<T>(&self, future: BoxFuture<'_, Result<T, Failure>>) -> Result<T> {
+        self.control.wait(future)?.map_err(|failure| error_of(&self.server, &failure))
+    }
+
+    /// Returns the columns of a push query, and whether its result is a table.
+    fn plan(&self, text: &str, query: &Query) -> Result<(Schema, bool)> {
+        let (server, session) = (&self.server, &**self.session);
+        let engine = self.wait(Box::pin(async {
+            server.provide_log_stream(text).await?;
+            let mut engine = server.engine();
+            if !unknown_sources(query, &engine).is_empty() {
+                engine = server.with_topics(text, query, session).await?.map_or(engine, |(engine, _)| engine);
+            }
+            server.require(rights::before_selecting(&engine, query)).await.map(|()| engine)
+        }))?;
+        let code = if unknown_sources(query, &engine).is_empty() {
+            codes::INVALID_STATEMENT
+        } else {
+            SqlState::UNDEFINED_TABLE
+        };
+        let selection = engine
+            .select_without_key(query, session)
+            .map_err(|refusal| located(code, &refusal.error, text))?;
+        Ok((selection.schema, selection.plan.is_table))
+    }
+
+    fn subscribe(&self, text: &str, statement: &Statement) -> Result<Rows> {
+        let is_table =
+            if let Statement::Query(query) = statement { self.plan(text, query)?.1 } else { false };
+        let (server, mut session) = (&self.server, Session::clone(self.session));
+        if server.engine().setting(&session, FAILS_ON_GAP).is_none() {
+            session.properties.insert(FAILS_ON_GAP.to_owned(), "true".to_owned());
+        }
+        let rows = self.wait(Box::pin(server.select_as(text, &session, &server.caller_for_peers())))?;
+        let columns = rows.schema.as_ref().map(|schema| subscription_columns(schema, is_table));
+        let query = PushQuery {
+            rows,
+            is_table,
+            control: Arc::clone(self.control),
+            rights: RightsWatch::start(server),
+        };
+        Ok(Rows::Subscription(
+            columns.or_else(|| results::columns(statement)).unwrap_or_default(),
+            Box::new(query),
+        ))
+    }
+}
+
+fn subscription_columns(schema: &Schema, is_table: bool) -> Vec<Column> {
+    columns_of(schema).into_iter().chain(is_table.then(|| Column::new("_deleted", Type::Bool))).collect()
+}
+
+fn located(code: SqlState, cause: &text::Error, text: &str) -> Error {
+    let error = cause.hint.iter().fold(Error::new(code, &cause.message), Error::with_hint);
+    offset_of(cause, text).into_iter().fold(error, Error::at)
+}
+
+/// Returns where an error is in its text, in bytes.
+pub(in crate::server) fn offset_of(error: &text::Error, text: &str) -> Option<usize> {
+    let [line, column] =
+        [error.at.line, error.at.column].map(|number| usize::try_from(number).ok()?.checked_sub(1));
+    let start: usize = text.split_inclusive('\n').take(line?).map(str::len).sum();
+    Some(start + text[start..].chars().take(column?).map(char::len_utf8).sum::<usize>())
+}
+
+/// A push query or PRINT.
+struct PushQuery {
+    rows: crate::server::Rows,
+    is_table: bool,
+    control: Arc<Control>,
+    rights: RightsWatch,
+}
+
+impl fmt::Debug for PushQuery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.rows.id)
+    }
+}
+
+impl Subscription for PushQuery {
+    fn next(&mut self, limit: Duration) -> Result<Event> {
+        let items = &mut self.rows.items;
+        let received = match items.try_recv() {
+            Err(TryRecvError::Empty) if limit.is_zero() => None,
+            Err(TryRecvError::Empty) => self.control.wait(timeout(limit, items.recv()))?.ok(),
+            ready => Some(ready.ok()),
+        };
+        self.control.check()?;
+        self.rights.check()?;
+        let Some(item) = received else { return Ok(Event::Timeout) };
+        match item {
+            Some(Item::Row(row)) => {
+                let kinds = self.rows.schema.iter().flat_map(|schema| &schema.0).map(|column| &column.kind);
+                let values =
+                    row.columns.into_iter().zip(kinds).map(|(value, kind)| Value::from_sql(value, kind));
+                Ok(Event::Row(values.chain(self.is_table.then_some(Value::Bool(row.is_tombstone))).collect()))
+            }
+            Some(Item::Line(line)) => Ok(Event::Row(vec![results::text(&line)])),
+            Some(Item::Final(_)) => Ok(Event::End),
+            Some(Item::Failed(reason)) => Err(Error::new(codes::SYSTEM_ERROR, reason)),
+            // PRINT says nothing at its limit.
+            None if self.rows.schema.is_none() => Ok(Event::End),
+            None => Err(Error::new(SqlState::QUERY_CANCELED, "the server has ended the subscription")),
+        }
+    }
+}
