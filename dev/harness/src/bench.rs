@@ -8,6 +8,8 @@
 //! Not here: assertions. A metric that falls short is for a person to look at.
 
 mod acls;
+mod adhoc;
+mod buckets;
 mod capture;
 mod client;
 mod cluster;
@@ -228,7 +230,9 @@ impl Scoreboard {
 pub fn run(arguments: &[String]) -> Result<()> {
     match arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("acls", rest)) => acls::run(&Options::parse(rest)?),
+        Some(("adhoc", rest)) => adhoc::run(rest),
         Some(("broker", rest)) => peers::run(&peers::Options::parse(rest)?),
+        Some(("buckets", rest)) => buckets::run(rest),
         Some(("capture", rest)) => capture::run(rest),
         Some(("client", rest)) => client::run(&client::Options::parse(rest)?),
         Some(("cluster", rest)) => cluster::run(&cluster::Options::parse(rest)?),

@@ -37,6 +37,7 @@ mod mixed;
 pub(crate) mod nodes;
 mod page;
 mod pipeline;
+pub(crate) mod postgres_clients;
 pub(crate) mod process;
 mod programs;
 pub(crate) mod provision;
@@ -303,6 +304,24 @@ const SUITES: &[Suite] = &[
         run: functions::run_rust,
     },
     Suite {
+        name: "postgres-clients",
+        about: "psql and PostgreSQL's drivers on SQL's port, beside a real PostgreSQL",
+        always: true,
+        needs: &[Need::PostgresClients, Need::Openssl],
+        minutes: 5,
+        waits: true,
+        run: postgres_clients::run,
+    },
+    Suite {
+        name: "superset",
+        about: "a chart of a stream in Apache Superset",
+        always: false,
+        needs: &[Need::PostgresClients],
+        minutes: 15,
+        waits: false,
+        run: postgres_clients::run_superset,
+    },
+    Suite {
         name: "sql-chains",
         about: "random chains of queries under pauses and kills, against a batch computation",
         always: true,
@@ -310,6 +329,15 @@ const SUITES: &[Suite] = &[
         minutes: 4,
         waits: true,
         run: sql::run_chains,
+    },
+    Suite {
+        name: "sql-nexmark",
+        about: "the 22 queries of Nexmark on two servers that are killed, against DuckDB",
+        always: true,
+        needs: &[Need::DuckDb],
+        minutes: 4,
+        waits: true,
+        run: sql::run_nexmark,
     },
     Suite {
         name: "sql-chains-long",

@@ -56,6 +56,8 @@ cargo xtask COMMAND
   bench compaction       our cleaner beside Apache Kafka's
           --gib N  --codec none|gzip|snappy|lz4|zstd
   bench jdbc             the JDBC source and sink beside PostgreSQL's own COPY and INSERT
+  bench buckets          tiered storage beside Apache Kafka and a plain download; backup and restore
+          --runs N  --mib N  --only kafka|s3|latency|replica|backup
   bench capture          change data capture from PostgreSQL beside Debezium
   bench connect          our Connect worker beside Apache Kafka Connect's
           --runs N  --lines N
@@ -71,6 +73,8 @@ cargo xtask COMMAND
           --docs                    put them into docs/performance.md
   bench sql              a large table: its memory, a restart, and pull queries by key
           --keys N  --budget-mib N  --clients N  --seconds N
+  bench adhoc            lookups beside PostgreSQL, an aggregate beside DuckDB, and the time of a LIMIT
+          --records N  --seconds N
   bench sql-queries      six SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
           --format json|avro|protobuf

@@ -82,6 +82,8 @@ pub(crate) enum Need {
     SqlClients,
     /// Flink with its planner for SQL, and DuckDB.
     SqlPeers,
+    /// PostgreSQL, and its drivers for Python, Java, Node.js and Go.
+    PostgresClients,
     Openssl,
     Databases,
     /// Debezium's connectors, with the libraries of Kafka Connect.
@@ -132,6 +134,13 @@ impl Need {
             Self::SecurityClients | Self::CloudEmulators => {
                 &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
             }
+            Self::PostgresClients => &[
+                ("/usr/lib/postgresql/15/bin/postgres", "postgresql-15"),
+                ("/usr/bin/javac", "default-jdk-headless"),
+                ("/usr/bin/mvn", "maven"),
+                ("/usr/bin/pip3", "python3-pip"),
+                ("/usr/bin/npm", "npm"),
+            ],
             Self::SqlPeers => &[
                 ("/usr/bin/javac", "default-jdk-headless"),
                 ("/usr/bin/mvn", "maven"),
@@ -200,6 +209,7 @@ impl Need {
             Self::RegistryClients => super::registry::install(tools),
             Self::Avro => super::schemas::install_avro(tools),
             Self::SqlClients => sql_clients(tools),
+            Self::PostgresClients => super::postgres_clients::install(tools),
             Self::SqlPeers => super::sql_peers::install(tools),
             Self::Browser => browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),

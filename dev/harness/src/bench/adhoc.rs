@@ -1,0 +1,21 @@
+//! Ad-hoc queries on the PostgreSQL port, beside PostgreSQL and DuckDB. The measurements are in `interop/postgres-clients/bench.py`.
+
+use crate::{
+    interop::{
+        broker, postgres_clients,
+        provision::{self, Need},
+    },
+    steps,
+};
+use anyhow::Result;
+
+pub(crate) fn run(arguments: &[String]) -> Result<()> {
+    let tools = provision::provision(&[Need::PostgresClients])?;
+    let [clients, duckdb] = ["python", "duckdb"].map(|name| postgres_clients::packages(&tools).join(name));
+    provision::python_packages(&duckdb, &["duckdb==2.0.1"])?;
+    broker::build()?;
+    let mut python = postgres_clients::python(&tools);
+    steps::run(
+        python.env("PYTHONPATH", std::env::join_paths([clients, duckdb])?).arg("bench.py").args(arguments),
+    )
+}

@@ -1,0 +1,84 @@
+//! PostgreSQL's clients on the SQL server's port, beside a real PostgreSQL. The checks are in `interop/postgres-clients`.
+
+use super::{
+    broker, process,
+    provision::{self, Tools},
+    session::Session,
+};
+use crate::{steps, workspace};
+use anyhow::Result;
+use std::{fs, path::PathBuf, process::Command, time::Duration};
+
+const PYTHON: [&str; 6] = [
+    "psycopg[binary]==3.3.11",
+    "psycopg2-binary==2.9.13",
+    "asyncpg==0.32.0",
+    "sqlalchemy==2.1.10",
+    "pandas==3.1.2",
+    "django==5.2.20",
+];
+const NODE: &str = "pg@8.23.1";
+const JDBC: (&str, &str, &str) = ("org.postgresql", "postgresql", "42.7.15");
+const PGX: &str = "github.com/jackc/pgx/v5 v5.13.0";
+const SUPERSET: [&str; 2] = ["apache-superset==6.1.0", PYTHON[1]];
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+fn scripts() -> PathBuf {
+    workspace::root().join("interop/postgres-clients")
+}
+
+pub(crate) fn packages(tools: &Tools) -> PathBuf {
+    tools.root.join("postgres-clients")
+}
+
+pub(super) fn install(tools: &Tools) -> Result<()> {
+    let (folder, go, pom) = (packages(tools), provision::go(tools)?, provision::pom_of(&[JDBC]));
+    let source = fs::read_to_string(scripts().join("pgx.go"))?;
+    provision::piece(&folder, &format!("{NODE} {PGX} {go:?} {pom} {source}"), || {
+        provision::fetch_libraries(&folder, &pom)?;
+        steps::quiet(
+            Command::new("npm")
+                .args(["install", "--silent", "--no-audit", "--no-fund", NODE, "--prefix"])
+                .arg(&folder),
+        )?;
+        let Some(go) = &go else { return Ok(()) };
+        fs::write(folder.join("pgx.go"), &source)?;
+        fs::write(folder.join("go.mod"), format!("module pgx\n\ngo 1.26.0\n\nrequire {PGX}\n"))?;
+        steps::quiet(Command::new(go).args(["build", "-mod=mod", "pgx.go"]).current_dir(&folder)).map(drop)
+    })?;
+    provision::python_packages(&folder.join("python"), &PYTHON)
+}
+
+/// Returns a command for Python that has the clients.
+pub(crate) fn python(tools: &Tools) -> Command {
+    let mut python = process::command("python3");
+    python.arg("-B").current_dir(scripts()).env("MAINSTEM", broker::binary());
+    python.env("PACKAGES", packages(tools)).env("PYTHONPATH", packages(tools).join("python"));
+    python
+}
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    check(session, "messages are those of PostgreSQL", "test_protocol");
+    check(session, "psql, psycopg, asyncpg, SQLAlchemy, Django, JDBC and node's pg", "test_clients.Clients");
+    if packages(session.tools).join("pgx").exists() {
+        check(session, "pgx", "test_clients.Go");
+    } else {
+        session.skip("pgx", "there is no Go");
+    }
+    check(session, "topics, pushdown, subscriptions and limits", "test_streams");
+    check(session, "TLS, logins, ACLs and the audit log", "test_security");
+    Ok(())
+}
+
+pub(super) fn run_superset(session: &mut Session<'_>) -> Result<()> {
+    provision::python_packages(&session.tools.root.join("superset"), &SUPERSET)?;
+    check(session, "a chart has the same data as on PostgreSQL", "test_superset");
+    Ok(())
+}
+
+fn check(session: &mut Session<'_>, name: &str, tests: &str) {
+    let mut python = python(session.tools);
+    session.check(name, || {
+        process::capture(python.args(["-m", "unittest", tests]), b"", TIMEOUT)?.ok().map(drop)
+    });
+}

@@ -1,0 +1,186 @@
+"""Starts Mainstem and PostgreSQL, and gives both the same rows. All of them end with this process."""
+
+import atexit
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+import unittest
+import urllib.request
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import psycopg
+
+HERE = Path(__file__).parent
+MAINSTEM = os.environ["MAINSTEM"]
+PACKAGES = Path(os.environ["PACKAGES"])
+POSTGRES = Path("/usr/lib/postgresql/15/bin")
+TIMEOUT = 120
+os.environ.update(TZ="UTC", PGCLIENTENCODING="UTF8", PGGSSENCMODE="disable", XDG_CONFIG_HOME="/nonexistent")
+
+# The name of each column, and its type in both dialects.
+KINDS = [
+    ("id", "INT PRIMARY KEY", "int PRIMARY KEY"),
+    ("flag", "BOOLEAN", "bool"),
+    ("big", "BIGINT", "int8"),
+    ("ratio", "DOUBLE", "float8"),
+    ("amount", "DECIMAL(20, 5)", "numeric(20, 5)"),
+    ("label", "STRING", "text"),
+    ("raw", "BYTES", "bytea"),
+    ("born", "DATE", "date"),
+    ("alarm", "TIME", "time"),
+    ("moment", "TIMESTAMP", "timestamptz"),
+    ("numbers", "ARRAY<INT>", "int[]"),
+    ("words", "ARRAY<STRING>", "text[]"),
+    ("address", "STRUCT<city STRING, zip INT>", "jsonb"),
+]
+ROWS = [
+    (1, True, 2**63 - 1, 0.1, "12345.678", 'é\t"a",\\\n', "AP8=", "2026-02-28", "23:59:59.999", "2026-01-31T10:00:00.123",
+     [1, None, -3], ["a b", "", "NULL", None], {"city": "Bern", "zip": 3000}),
+    (2, False, -1, -1e300, "-0.00001", "", "", "1969-12-31", "00:00:00", "1969-12-31T23:59:59.999", [], [], {"city": None, "zip": 0}),
+    (3, *[None] * 12),
+    (4, True, 0, 0.0, "100000000", "\\.", "XA==", "2000-01-01", "12:00:00", "2000-01-01T00:00:00", [0], ["{"], None),
+]
+ORDERS = [
+    {"id": n, "country": ["CH", "FR", "PT"][n % 3], "price": n * 7 % 31, "placed": f"2026-01-{1 + n % 9:02}T{n % 24:02}:00:00"}
+    for n in range(100)
+]
+
+
+def run(*command: object, stdin: str = "", **options: Any) -> str:
+    done = subprocess.run(list(map(str, command)), input=stdin, capture_output=True, text=True, timeout=2 * TIMEOUT, check=False, **options)
+    assert done.returncode == 0, f"{command}: {done.stdout[-1000:]}{done.stderr[-3000:]}"
+    return done.stdout
+
+
+def start(*command: object, **options: Any) -> subprocess.Popen[str]:
+    process = subprocess.Popen(list(map(str, command)), text=True, **options)
+    atexit.register(stop, process)
+    return process
+
+
+def stop(process: subprocess.Popen[str]) -> None:
+    process.send_signal(signal.SIGINT)
+    try:
+        process.wait(30)
+    finally:
+        process.kill()
+
+
+def folder() -> Path:
+    path = tempfile.mkdtemp(prefix="postgres-clients-")
+    atexit.register(shutil.rmtree, path)
+    return Path(path)
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return listener.getsockname()[1]
+
+
+def until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        assert time.monotonic() < deadline, "the condition did not become true"
+        time.sleep(0.05)
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@dataclass
+class Server:
+    port: int
+
+    @property
+    def url(self) -> str:
+        return f"postgresql://ada@127.0.0.1:{self.port}/postgres"
+
+    def connect(self, **options: Any) -> psycopg.Connection:
+        return psycopg.connect(self.url, autocommit=True, **options)
+
+    def query(self, text: str, parameters: list[Any] | None = None) -> list[tuple[Any, ...]]:
+        with self.connect() as connection:
+            cursor = connection.execute(text, parameters)
+            return cursor.fetchall() if cursor.description else []
+
+    def psql(self, *commands: str) -> str:
+        return run(POSTGRES / "psql", "-X", "-v", "ON_ERROR_STOP=1", self.url, *(f"--command={it}" for it in commands))
+
+
+class Dev(Server):
+    def __init__(self, *settings: str) -> None:
+        overrides = (f"--override={it}" for it in settings)
+        self.process = start(MAINSTEM, "dev", "--ephemeral", "--json", "--free-ports", *overrides, stdout=subprocess.PIPE)
+        self.addresses = json.loads(self.process.stdout.readline())
+        super().__init__(int(psycopg.conninfo.conninfo_to_dict(self.addresses["postgres"])["port"]))
+
+    def command(self, *arguments: object, stdin: str = "") -> str:
+        return run(MAINSTEM, *arguments, "--bootstrap-server", self.addresses["kafka"], stdin=stdin)
+
+    def produce(self, topic: str, lines: Iterable[str], *options: str) -> None:
+        self.command("produce", topic, *options, stdin="\n".join(lines) + "\n")
+
+    def create(self, kind: str, name: str, columns: str, partitions: int = 3, more: str = "") -> None:
+        self.query(f"CREATE {kind} {name} ({columns}) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS={partitions}{more})")
+
+    def metric(self, name: str) -> float:
+        with urllib.request.urlopen(self.addresses["sql"] + "/metrics") as response:
+            return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(name))
+
+
+def start_postgres() -> Server:
+    data, server = folder(), Server(free_port())
+    options = {"cwd": data}
+    if os.geteuid() == 0:
+        shutil.chown(data, "postgres")
+        options["user"] = "postgres"
+    run(POSTGRES / "initdb", "--no-sync", "--locale=C", "--encoding=UTF8", "--auth=trust", "--username=ada", data, **options)
+    start(POSTGRES / "postgres", "-D", data, "-k", data, "-h", "127.0.0.1", "-p", server.port, "-F", stderr=subprocess.DEVNULL, **options)
+    until(lambda: psycopg.pq.PGconn.ping(server.url.encode()) == psycopg.pq.Ping.OK)
+    return server
+
+
+@cache
+def pair() -> tuple[Dev, Server]:
+    ours, theirs = Dev(), start_postgres()
+    rows = [dict(zip((name for name, *_ in KINDS), row, strict=True)) for row in ROWS]
+    ours.create("TABLE", "kinds", ", ".join(f"{name} {kind}" for name, kind, _ in KINDS))
+    ours.create("STREAM", "orders", "id INT, country STRING, price INT, placed TIMESTAMP")
+    ours.produce("kinds", (f"{row['id']}|{json.dumps(row)}" for row in rows), "-K", "|")
+    ours.produce("orders", map(json.dumps, ORDERS))
+    theirs.query(f"CREATE TABLE kinds ({', '.join(f'{name} {kind}' for name, _, kind in KINDS)})")
+    theirs.query("CREATE TABLE orders (id int, country text, price int, placed timestamptz)")
+    for kind, name, content in [("Table", "kinds", rows), ("Stream", "orders", ORDERS)]:
+        theirs.query(f"INSERT INTO {name} SELECT * FROM json_populate_recordset(NULL::{name}, %s)", [json.dumps(content)])
+        theirs.query(f"COMMENT ON TABLE {name} IS '{kind} of the topic {name}'")
+    theirs.query("UPDATE kinds SET raw = decode(encode(raw, 'escape'), 'base64')")
+    return ours, theirs
+
+
+class Case(unittest.TestCase):
+    maxDiff = 3000
+
+    def same(self, observe: Callable[..., object], *arguments: object) -> None:
+        """Checks that both servers give the same result, which must not be empty."""
+        ours, theirs = pair()
+        with self.subTest(repr(arguments)[:300]):
+            expected = observe(theirs, *arguments)
+            self.assertTrue(expected)
+            self.assertEqual(observe(ours, *arguments), expected)
+
+    def fails(self, code: str, part: str, call: Callable[..., object], *arguments: object) -> None:
+        with self.assertRaises(psycopg.Error) as caught:
+            call(*arguments)
+        self.assertEqual(caught.exception.sqlstate, code, caught.exception)
+        self.assertIn(part, str(caught.exception))

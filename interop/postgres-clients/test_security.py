@@ -1,0 +1,97 @@
+"""TLS, logins, ACLs and the audit log, on a cluster with SASL."""
+
+import socket
+import ssl
+import struct
+import subprocess
+
+import psycopg
+from servers import MAINSTEM, TIMEOUT, Case, Server, folder, free_port, is_listening, run, start, until
+from test_protocol import message, startup
+
+JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret"'
+
+
+class Security(Case):
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.home, cls.server, kafka = folder(), Server(free_port()), free_port()
+        home = cls.home
+        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=sql", "-addext", "subjectAltName=IP:127.0.0.1",
+            "-keyout", "key.pem", "-out", "ca.pem", cwd=home)
+        (home / "both.pem").write_text((home / "ca.pem").read_text() + (home / "key.pem").read_text())
+        (home / "broker").write_text(f"""
+            listeners=SASL_PLAINTEXT://127.0.0.1:{kafka}
+            log.dirs={home}/data
+            mainstem.admin.listener=127.0.0.1:0
+            sasl.enabled.mechanisms=PLAIN
+            sasl.mechanism.inter.broker.protocol=PLAIN
+            security.inter.broker.protocol=SASL_PLAINTEXT
+            listener.name.sasl_plaintext.plain.sasl.jaas.config={JAAS} user_admin="secret" user_ada="secret";
+            authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+            super.users=User:admin""")
+        client = f"bootstrap.servers=127.0.0.1:{kafka}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={JAAS};"
+        (home / "client").write_text(client)
+        (home / "sql").write_text(f"""{client}
+            listeners=https://127.0.0.1:{free_port()}
+            mainstem.postgres.listeners=127.0.0.1:{cls.server.port}
+            mainstem.http.authentication=cluster
+            ssl.keystore.location={home}/both.pem
+            state.dir={home}/state""")
+        cls.acls = [MAINSTEM, "kafka-acls", "--bootstrap-server", f"127.0.0.1:{kafka}", "--command-config", home / "client", "--force"]
+        with (home / "log").open("w") as log:
+            for role, file, port in [(["server"], "broker", kafka), (["sql", "server"], "sql", cls.server.port)]:
+                start(MAINSTEM, *role, home / file, stdout=log, stderr=log)
+                until(lambda port=port: is_listening(port))
+
+    def connect(self, user: str, password: str = "secret", mode: str = "verify-full") -> psycopg.Connection:
+        return self.enterContext(self.server.connect(user=user, password=password, sslmode=mode, sslrootcert=self.home / "ca.pem"))
+
+    def audited(self, *parts: str) -> None:
+        until(lambda: any(all(part in line for part in ["PostgreSQL", *parts]) for line in (self.home / "log").read_text().splitlines()))
+
+    def test_a_login_needs_tls_and_the_password(self) -> None:
+        self.assertRaisesRegex(psycopg.OperationalError, "needs TLS", self.connect, "ada", mode="disable")
+        self.assertRaisesRegex(psycopg.OperationalError, "are wrong", self.connect, "ada", "guess")
+        self.audited("User:ada", "wrong credentials")
+        self.assertEqual(self.connect("ada").execute("SELECT current_user").fetchall(), [("ada",)])
+
+    def test_bytes_before_the_handshake_are_dropped(self) -> None:
+        with socket.create_connection(("127.0.0.1", self.server.port), TIMEOUT) as plain:
+            plain.sendall(message("", struct.pack("!hh", 1234, 5679)) + startup(2))
+            self.assertEqual(plain.recv(100), b"S")
+            with ssl.create_default_context(cafile=self.home / "ca.pem").wrap_socket(plain, server_hostname="127.0.0.1") as secure:
+                secure.sendall(startup())
+                self.assertEqual(secure.recv(100), message("R", struct.pack("!i", 3)))
+
+    def test_passwords_cross_no_network_in_plain_text(self) -> None:
+        settings = ["listeners=http://127.0.0.1:0", "mainstem.postgres.listeners=:0", "mainstem.http.authentication=cluster"]
+        command = [MAINSTEM, "sql", "server", self.home / "client", *(f"--override={it}" for it in settings)]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("plain text", done.stderr)
+
+    def test_acls_decide_now_and_later(self) -> None:
+        def change(verb: str, operation: str, topic: str) -> None:
+            run(*self.acls, verb, "--allow-principal", "User:ada", "--operation", operation, "--topic", topic)
+
+        change("--add", "Read", "shop")
+        change("--add", "Describe", "wages")
+        admin, ada = self.connect("admin").execute, self.connect("ada").execute
+        for name in ["shop", "wages", "hidden", "plain"]:
+            admin(f"CREATE STREAM {name} (n INT) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS=1); INSERT INTO {name} VALUES (7)")
+        admin("DROP STREAM plain")
+        self.audited("User:admin", "INSERT INTO shop VALUES (?)")
+        visible = "SELECT tablename, has_table_privilege(tablename, 'select') FROM pg_tables WHERE schemaname = 'public' ORDER BY 1"
+        self.assertEqual(ada(visible).fetchall(), [("shop", True), ("wages", False)])
+        self.assertEqual([ada("TABLE shop").fetchall(), admin("SELECT n FROM plain").fetchall()], [[(7,)]] * 2)
+        for text in ["TABLE hidden", "TABLE plain", "SELECT 'hidden'::regclass"]:
+            self.fails("42P01", "does not exist", ada, text)
+        for text in ["SELECT (TABLE wages) FROM shop", "COPY wages TO STDOUT", "SELECT * FROM wages EMIT CHANGES", "INSERT INTO shop VALUES (1)"]:
+            self.fails("42501", "needs the right", ada, text)
+        self.audited("User:ada", "Read on the topic `wages`")
+        ada("DECLARE pull CURSOR WITH HOLD FOR SELECT pg_sleep(100) FROM shop")
+        ada("DECLARE push CURSOR WITH HOLD FOR SELECT * FROM shop EMIT CHANGES")
+        change("--remove", "Read", "shop")
+        for name in ["push", "pull"]:
+            self.fails("42501", "needs the right", ada, f"FETCH {name}")
