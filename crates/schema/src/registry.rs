@@ -6,6 +6,7 @@
 mod client;
 mod config;
 mod memory;
+pub mod subject;
 #[cfg(test)]
 mod tests;
 
@@ -132,6 +133,13 @@ pub trait Registry: fmt::Debug + Send + Sync {
     /// The default returns only the latest.
     fn versions(&self, subject: &str) -> Result<Vec<i32>, Error> {
         self.latest(subject).map(|latest| vec![latest.version])
+    }
+
+    /// Returns the subjects that have the schema with this id, also after a soft delete.
+    ///
+    /// The default is for registries that cannot tell, and finds none.
+    fn subjects_of(&self, id: i32) -> Result<Vec<String>, Error> {
+        self.schema(id).map(|_| Vec::new())
     }
 
     /// Returns the version that a schema is in a subject, also after a soft delete.

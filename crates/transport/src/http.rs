@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use proxy::Proxies;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use std::{
-    fmt,
+    fmt, io,
     pin::Pin,
     sync::Arc,
     thread,
@@ -160,6 +160,21 @@ impl fmt::Debug for Request {
 /// Boxed, so that reqwest's futures are compiled in this crate and not in every caller.
 type Exchange<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
+/// Runs requests on a thread and a runtime of their own.
+pub(crate) fn block_on<T: Send>(work: Pin<Box<dyn Future<Output = T> + Send + '_>>) -> io::Result<T> {
+    let run = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let result = runtime.block_on(work);
+        // Dropping the runtime would wait for a name lookup that has timed out.
+        runtime.shutdown_background();
+        Ok(result)
+    };
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().name("http-client".to_owned()).spawn_scoped(scope, run)?;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
 impl Request {
     pub(crate) fn server(&self) -> &Url {
         &self.0.url
@@ -198,20 +213,8 @@ impl Request {
     /// Like [`Request::send`], but blocks. It runs on its own thread, so the caller may be inside a runtime.
     pub fn send_blocking(self) -> Result<Response, Error> {
         let url = self.0.url.clone();
-        let no_resources =
-            |cause| Error::new(ErrorKind::Connect, &url, format!("cannot be reached: {cause}"));
-        let run = || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let runtime = runtime.map_err(no_resources)?;
-            let response = runtime.block_on(self.exchange());
-            // Dropping the runtime would wait for a name lookup that has timed out.
-            runtime.shutdown_background();
-            response
-        };
-        thread::scope(|scope| {
-            let thread = thread::Builder::new().name("http-client".to_owned()).spawn_scoped(scope, run);
-            thread.map_err(no_resources)?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        })
+        block_on(self.exchange())
+            .map_err(|cause| Error::new(ErrorKind::Connect, &url, format!("cannot be reached: {cause}")))?
     }
 
     /// Sends the request, and returns when the headers of the response have arrived. Its body has no timeout.

@@ -93,13 +93,19 @@ fn require_all(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Re
     plugin.create_connector(settings, shared.clients.settings(settings)).map(drop)
 }
 
-/// With the worker's login to a registry, a converter must keep to the subjects of its topics.
+/// With the worker's login to a registry, a converter must keep to the subjects of its topics, and show that login to no proxy.
 fn require_registry(shared: &WorkerContext, converter: &Settings) -> Result<()> {
     let of_worker = shared.config.optional_string(REGISTRY_URL).unwrap_or_default();
     let chooses_subject = |key: &String| key.ends_with("subject.name.strategy") || key == "use.schema.id";
+    let own = converter.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    // Settings that cannot be read fail when the converter is created.
+    let client =
+        schema::registry::Config::read([(REGISTRY_URL, of_worker)].into_iter().chain(own)).ok().flatten();
+    let other_urls = client.as_ref().map(schema::registry::Config::other_urls).unwrap_or_default();
+    other_urls.iter().try_for_each(|url| resources::require_url(url))?;
     match converter.get(REGISTRY_URL) {
         Some(urls) if urls.trim() != of_worker => urls.split(',').try_for_each(resources::require_url),
-        _ if of_worker.contains('@') && converter.keys().any(chooses_subject) => {
+        _ if of_worker.contains('@') && (!other_urls.is_empty() || converter.keys().any(chooses_subject)) => {
             resources::require_feature("registry.login")
         }
         _ => Ok(()),

@@ -4,6 +4,7 @@ use super::{Config, Definition, Format, Reference, Registry, Version};
 use crate::{Error, Guid, SchemaId, cache::Cache};
 use serde_json::{Value as Json, json};
 use std::{fmt, sync::Arc, thread, time::Instant};
+use transport::oauth::TokenSource;
 use web::{ErrorKind, Method, Response, Url, percent_encode};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
@@ -169,6 +170,9 @@ impl Client {
         if let Some(body) = body {
             request = request.header("Content-Type", CONTENT_TYPE).body(body.to_string());
         }
+        if let Some(tokens) = &self.config.tokens {
+            request = request.header("Authorization", &format!("Bearer {}", token(tokens, url)?));
+        }
         for (name, value) in &self.config.headers {
             request = request.header(name, value);
         }
@@ -229,6 +233,12 @@ impl Registry for Client {
             .collect())
     }
 
+    fn subjects_of(&self, id: i32) -> Result<Vec<String>, Error> {
+        let path = format!("/schemas/ids/{id}/subjects?deleted=true");
+        let json = self.request(&path, None, &|| format!("schema with the id {id}"))?;
+        Ok(json.as_array().into_iter().flatten().filter_map(Json::as_str).map(str::to_owned).collect())
+    }
+
     fn version_of(&self, subject: &str, definition: &Definition) -> Result<i32, Error> {
         let path = format!("/subjects/{}?deleted=true", percent_encode(subject));
         let what = || format!("such schema in the subject `{subject}`");
@@ -259,6 +269,21 @@ impl Registry for Client {
         self.versions.retain(|(known, _)| known != subject);
         result.map(drop)
     }
+}
+
+/// An outage of the identity provider counts as one of the registry, so that no record is skipped for it.
+fn token(tokens: &TokenSource, url: &Url) -> Result<String, Error> {
+    let outage = |cause: &dyn fmt::Display| Error::Unreachable {
+        url: url.to_string(),
+        reason: format!("needs a token, and there is none: {cause}"),
+    };
+    tokens.token_blocking().map_err(|error| outage(&error))?.map_err(|error| match error.is_outage() {
+        true => outage(&error),
+        false => Error::Refused {
+            code: 401,
+            message: format!("there is no token: {error}; check `bearer.auth.*`"),
+        },
+    })
 }
 
 fn request_body(definition: &Definition) -> Json {

@@ -3,11 +3,16 @@
 use crate::Error;
 use ::config::policy::{Notice, Policy};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
-use std::{collections::BTreeMap, fmt, time::Duration};
-use transport::Tls;
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use transport::{
+    Tls,
+    http::Proxy,
+    oauth::{self, TokenSource},
+};
 use web::Url;
 
 const PREFIX: &str = "schema.registry.";
+const ISSUER_URL: &str = "bearer.auth.issuer.endpoint.url";
 
 /// How to reach a registry.
 #[derive(Clone)]
@@ -15,6 +20,8 @@ pub struct Config {
     pub(super) urls: Vec<Url>,
     /// Sent with every request. They include the credentials.
     pub(super) headers: Vec<(String, String)>,
+    /// Provides the bearer tokens, if they come from an identity provider.
+    pub(super) tokens: Option<Arc<TokenSource>>,
     pub(super) http: web::Client,
     /// How often all URLs are tried again when none responds.
     pub(super) max_retries: u32,
@@ -25,6 +32,8 @@ pub struct Config {
     pub(super) missing_id_ttl: Duration,
     /// Whether the registry is asked to normalise the schemas that are registered and looked up.
     pub(super) normalizes: bool,
+    /// The proxy and the token endpoint.
+    other_urls: Vec<String>,
     notices: Vec<Notice>,
 }
 
@@ -46,6 +55,12 @@ fn common_policy() -> Policy {
             "bearer.auth.token",
             "bearer.auth.logical.cluster",
             "bearer.auth.identity.pool.id",
+            ISSUER_URL,
+            "bearer.auth.client.id",
+            "bearer.auth.client.secret",
+            "bearer.auth.scope",
+            "proxy.host",
+            "proxy.port",
             "request.header.*",
             "http.connect.timeout.ms",
             "http.read.timeout.ms",
@@ -55,9 +70,15 @@ fn common_policy() -> Policy {
             "missing.id.cache.ttl.sec",
             "normalize.schemas",
         ])
-        .refuse(["bearer.auth.*"], "tokens are not fetched from an issuer; set `bearer.auth.token` instead")
-        .refuse(["proxy.host"], "the registry is contacted without a proxy; remove it")
-        .without_effect(["proxy.port"], "the registry is contacted without a proxy")
+        .without_effect(
+            ["bearer.auth.scope.claim.name", "bearer.auth.sub.claim.name"],
+            "only the registry checks the claims of a token",
+        )
+        .without_effect(
+            ["bearer.auth.cache.expiry.buffer.seconds"],
+            "a token is replaced after about four fifths of its lifetime",
+        )
+        .refuse(["bearer.auth.*"], "tokens are fetched only with a client id and a secret; remove it")
         .refuse(
             ["rule.executors*", "rule.actions*"],
             "the rules of a schema, such as field encryption, are not executed; remove it",
@@ -99,6 +120,11 @@ impl Config {
         Settings::collect(&mut settings.into_iter())?.into_config()
     }
 
+    /// Returns the URLs that the client contacts besides the registry: its proxy and its token endpoint. They can have passwords.
+    pub fn other_urls(&self) -> &[String] {
+        &self.other_urls
+    }
+
     /// Returns the settings that have no effect beside the others, which a policy cannot know. The caller must show them.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
@@ -127,6 +153,12 @@ impl<'a> Settings<'a> {
     fn into_config(mut self) -> Result<Option<Config>, Error> {
         let Some(urls) = self.take("url") else { return Ok(None) };
         let urls: Vec<Url> = urls.split(',').map(parse_url).collect::<Result<_, _>>()?;
+        let (mut tokens, mut other_urls) = (None, Vec::new());
+        if self.get("bearer.auth.credentials.source") == Some("OAUTHBEARER") {
+            let url = self.require(ISSUER_URL)?;
+            tokens = Some(Arc::new(self.token_source(url)?));
+            other_urls.push(url.to_owned());
+        }
         let mut headers = self.authentication(&urls)?;
         let custom = |(name, (_, value)): (&&str, &(&str, &str))| {
             Some((name.strip_prefix("request.header.")?.to_owned(), value.trim().to_owned()))
@@ -138,6 +170,10 @@ impl<'a> Settings<'a> {
         let (tls, tls_notices) =
             Tls::from_settings(tls).map_err(|error| Error::Setting(format!("schema.registry: {error}")))?;
         let mut http = web::Client::new();
+        if let Some(proxy) = self.proxy()? {
+            other_urls.push(proxy.reveal().to_owned());
+            http = http.through(Some(proxy));
+        }
         http.tls = tls;
         // As in Java, 0 means no timeout.
         let finite = |timeout: Duration| Some(timeout).filter(|timeout| !timeout.is_zero());
@@ -150,13 +186,15 @@ impl<'a> Settings<'a> {
         Ok(Some(Config {
             urls,
             headers,
+            tokens,
             http,
+            other_urls,
             max_retries: self.number("max.retries", 2)?,
             retry_backoff: self.millis("retries.wait.ms", 400)?,
             max_retry_backoff: self.millis("retries.max.wait.ms", 20_000)?,
             missing_id_ttl: Duration::from_secs(self.number("missing.id.cache.ttl.sec", 0)?),
             normalizes: self.flag("normalize.schemas")?,
-            notices: self.unused_credentials().chain(tls_notices).collect(),
+            notices: self.unused().chain(tls_notices).collect(),
         }))
     }
 
@@ -166,8 +204,9 @@ impl<'a> Settings<'a> {
         match (self.take("bearer.auth.credentials.source"), self.get("basic.auth.credentials.source"), in_url)
         {
             (Some("STATIC_TOKEN"), ..) => self.bearer(),
+            (Some("OAUTHBEARER"), ..) => Ok(self.bearer_targets()),
             (Some(other), ..) => Err(Error::Setting(format!(
-                "`bearer.auth.credentials.source` can be STATIC_TOKEN, not {other}"
+                "`bearer.auth.credentials.source` can be STATIC_TOKEN or OAUTHBEARER, not {other}"
             ))),
             (None, Some("USER_INFO"), _) => Ok(basic(self.require("basic.auth.user.info")?)),
             (None, None | Some("URL"), Some(credentials)) => Ok(basic(credentials)),
@@ -186,24 +225,71 @@ impl<'a> Settings<'a> {
     fn bearer(&mut self) -> Result<Vec<(String, String)>, Error> {
         let token = self.require("bearer.auth.token")?;
         let mut headers = vec![("Authorization".to_owned(), format!("Bearer {token}"))];
+        headers.extend(self.bearer_targets());
+        Ok(headers)
+    }
+
+    /// Returns the headers that Confluent Cloud needs beside a token.
+    fn bearer_targets(&mut self) -> Vec<(String, String)> {
+        let mut headers = Vec::new();
         for (name, header) in [
             ("bearer.auth.logical.cluster", "target-sr-cluster"),
             ("bearer.auth.identity.pool.id", "Confluent-Identity-Pool-Id"),
         ] {
             headers.extend(self.take(name).map(|value| (header.to_owned(), value.to_owned())));
         }
-        Ok(headers)
+        headers
     }
 
-    /// Names the credentials that [`Self::authentication`] has not taken.
-    fn unused_credentials(&self) -> impl Iterator<Item = Notice> {
+    /// As in Confluent's client, the registry's TLS settings also count for the token endpoint.
+    fn token_source(&mut self, url: &str) -> Result<TokenSource, Error> {
+        // With a `file:` URL, whoever writes the settings of a connector could have any file sent to them.
+        if let Err(reason) = Url::parse_resource(url) {
+            let shown = web::without_credentials(url);
+            return Err(Error::Setting(format!(
+                "`{ISSUER_URL}` is `{shown}`; expected an HTTP URL: {reason}"
+            )));
+        }
+        let mut settings = oauth::Settings::default();
+        url.clone_into(&mut settings.url);
+        settings.client_id = Some(self.require("bearer.auth.client.id")?.to_owned());
+        settings.client_secret = Some(self.require("bearer.auth.client.secret")?.to_owned());
+        settings.scope = self.take("bearer.auth.scope").map(str::to_owned);
+        // The client repeats the whole request, as `max.retries` says.
+        settings.retry.max = settings.retry.initial;
+        let mut tls = BTreeMap::new();
+        for (name, (_, value)) in self.0.iter().filter(|(name, _)| name.starts_with("ssl.")) {
+            tls.insert((*name).to_owned(), (*value).to_owned());
+        }
+        TokenSource::new(settings, Some(&tls))
+            .map_err(|error| Error::Setting(format!("schema.registry: {error}")))
+    }
+
+    fn proxy(&mut self) -> Result<Option<Proxy>, Error> {
+        let Some(host) = self.take("proxy.host") else { return Ok(None) };
+        let invalid = |what: String| Error::Setting(format!("{what}; a proxy needs a host and a port"));
+        let port = self.require("proxy.port")?;
+        let port = port.parse().map_err(|_| invalid(format!("`proxy.port` is `{port}`")))?;
+        if host.contains('@') {
+            return Err(invalid("`proxy.host` has a login, which everybody could read".to_owned()));
+        }
+        let proxy = Proxy::parse(host, Some(port), ("", ""));
+        proxy.map(Some).ok_or_else(|| invalid(format!("`proxy.host` is `{host}`")))
+    }
+
+    /// Names the credentials and the settings of a proxy that were not taken.
+    fn unused(&self) -> impl Iterator<Item = Notice> {
         let given = self.0.iter().filter(|(_, (_, value))| !value.trim().is_empty());
         given.filter_map(|(&name, (key, _))| {
             let reason = match name {
                 "basic.auth.user.info" => {
                     "it needs `basic.auth.credentials.source=USER_INFO`, and no bearer token"
                 }
-                _ if name.starts_with("bearer.auth.") => {
+                "proxy.port" => "it needs `proxy.host`",
+                ISSUER_URL | "bearer.auth.client.id" | "bearer.auth.client.secret" | "bearer.auth.scope" => {
+                    "it needs `bearer.auth.credentials.source=OAUTHBEARER`"
+                }
+                "bearer.auth.token" | "bearer.auth.logical.cluster" | "bearer.auth.identity.pool.id" => {
                     "it needs `bearer.auth.credentials.source=STATIC_TOKEN`"
                 }
                 _ => return None,

@@ -197,6 +197,64 @@ fn credentials_are_sent_or_named_as_unused() {
     }
 }
 
+const OAUTH: (&str, &str) = ("bearer.auth.credentials.source", "OAUTHBEARER");
+const ISSUER: &str = "bearer.auth.issuer.endpoint.url";
+
+fn oauth_client(registry: SocketAddr, issuer: SocketAddr) -> Client {
+    let issuer = format!("http://{issuer}/token");
+    let settings = [
+        OAUTH,
+        (ISSUER, issuer.as_str()),
+        ("bearer.auth.client.id", "a"),
+        ("bearer.auth.client.secret", "b"),
+        ("bearer.auth.scope", "schemas"),
+        ("bearer.auth.logical.cluster", "c"),
+        ("bearer.auth.sub.claim.name", "sub"),
+        ("max.retries", "0"),
+    ];
+    let config = configured(&format!("http://{registry}"), &settings);
+    assert!(config.notices().is_empty());
+    Client::new(config)
+}
+
+#[test]
+fn a_token_is_fetched_and_kept_until_it_expires() {
+    let (issuer, grants) = server(vec![
+        (200, r#"{"access_token":"old","expires_in":0}"#),
+        (200, r#"{"access_token":"new","expires_in":3600}"#),
+    ]);
+    let (registry, requests) = server(vec![(200, INT); 3]);
+    let client = oauth_client(registry, issuer);
+    for (id, token) in [(1, "old"), (2, "new"), (3, "new")] {
+        client.schema(id).unwrap();
+        let request = requests.recv().unwrap();
+        assert!(request.contains(&format!("Authorization: Bearer {token}")), "{request}");
+        assert!(request.contains("Target-Sr-Cluster: c"), "{request}");
+    }
+    let grant = grants.recv().unwrap();
+    assert!(grant.contains("Basic YTpi") && grant.ends_with("client_credentials&scope=schemas"), "{grant}");
+}
+
+#[test]
+fn only_an_outage_of_the_identity_provider_is_retriable() {
+    for (status, is_retriable) in [(503, true), (401, false)] {
+        let (issuer, _grants) = server(vec![(status, r#"{"error":"not_now"}"#); 4]);
+        let error = oauth_client(issuer, issuer).schema(1).unwrap_err();
+        assert!(error.is_retriable() == is_retriable && error.to_string().contains("not_now"), "{error}");
+    }
+}
+
+#[test]
+fn requests_go_through_the_proxy() {
+    let (registry, _requests) = server(vec![(400, "")]);
+    let (proxy, requests) = server(vec![(200, INT)]);
+    let port = proxy.port().to_string();
+    let config =
+        configured(&format!("http://{registry}"), &[("proxy.host", "127.0.0.1"), ("proxy.port", &port)]);
+    Client::new(config).schema(1).unwrap();
+    assert!(requests.recv().unwrap().starts_with(&format!("GET http://{registry}/schemas/ids/1 ")));
+}
+
 #[test]
 fn a_schema_with_a_rule_for_writers_can_be_read_but_not_written() {
     for (rules, is_writable) in [
@@ -228,10 +286,13 @@ fn a_schema_with_a_rule_for_writers_can_be_read_but_not_written() {
 #[test]
 fn the_policies_judge_settings_with_and_without_the_prefix() {
     let (all, prefixed) = (Config::policy(), Config::prefixed_policy());
-    let notices =
-        all.review([("max.retries", "1"), ("schema.registry.ssl.ca.location", "a"), ("proxy.port", "1")]);
+    let notices = all.review([
+        ("max.retries", "1"),
+        ("schema.registry.ssl.ca.location", "a"),
+        ("url.randomize", "true"),
+    ]);
     assert_eq!(notices.unwrap().len(), 1);
-    for key in ["proxy.host", "bearer.auth.client.secret", "rule.executors", "rule.actions.dlq.class"] {
+    for key in ["bearer.auth.custom.provider.class", "rule.executors", "rule.actions.dlq.class"] {
         assert!(all.review([(key, "a")]).is_err() && !prefixed.knows(key), "{key}");
         assert!(prefixed.review([(format!("schema.registry.{key}"), "a")]).is_err(), "{key}");
     }
@@ -271,7 +332,12 @@ fn settings_have_confluents_names() {
         (&[url, (source, "SASL_INHERIT")], "can be URL or USER_INFO, not SASL_INHERIT"),
         (&[url, ("schema.registry.ssl.truststore.type", "JCEKS")], "JKS"),
         (&[url, ("max.retries", "-1")], "`max.retries` is `-1`; expected an integer"),
-        (&[url, ("proxy.host", "a")], "cannot use `proxy.host=a`"),
+        (&[url, ("proxy.host", "a")], "`proxy.port` is missing"),
+        (&[url, ("proxy.host", "a"), ("proxy.port", "-1")], "`proxy.port` is `-1`"),
+        (&[url, ("proxy.host", "u:secret@a"), ("proxy.port", "1")], "has a login"),
+        (&[url, OAUTH], "`bearer.auth.issuer.endpoint.url` is missing"),
+        (&[url, OAUTH, (ISSUER, "file:/token")], "expected an HTTP URL"),
+        (&[url, OAUTH, (ISSUER, "http://a")], "`bearer.auth.client.id` is missing"),
         (&[url, ("schema.registry.sasl.jaas.config", "secret")], "protects data"),
     ] {
         let error = read(settings).unwrap_err().to_string();

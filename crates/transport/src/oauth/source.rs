@@ -127,6 +127,11 @@ impl TokenSource {
         })
     }
 
+    /// Returns a token that is valid now, and blocks meanwhile. The outer error says that no thread could be started.
+    pub fn token_blocking(&self) -> std::io::Result<Result<String, Error>> {
+        crate::http::block_on(Box::pin(self.cache.get(Box::pin(self.fetch_with_retries()))))
+    }
+
     async fn fetch_with_retries(&self) -> Result<AccessToken, Error> {
         let deadline = Instant::now() + self.retry.max.min(crate::FOREVER);
         let mut failures = 0;

@@ -103,9 +103,10 @@ fn definition() -> ConfigDef {
         .define(optional(
             "bearer.auth.credentials.source",
             Type::String,
-            "`STATIC_TOKEN`, if the registry wants the token in `bearer.auth.token`.",
+            "`STATIC_TOKEN`, if the registry wants the token in `bearer.auth.token`, or `OAUTHBEARER` for tokens from `bearer.auth.issuer.endpoint.url`.",
         ))
         .define(optional("bearer.auth.token", Type::Password, "The token for the registry."))
+        .define(optional("bearer.auth.client.secret", Type::Password, "The secret of `bearer.auth.client.id`."))
 }
 
 fn flag(name: &str, default: bool, doc: &str) -> Key {
