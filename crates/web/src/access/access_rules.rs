@@ -132,13 +132,17 @@ impl AccessRules {
         };
         let has_more_on_probe = exceeds(on_probe, Resource::Topic(PROBE_TOPIC.to_owned()));
         let has_more = has_more_on_probe || exceeds(on_cluster, Resource::Cluster);
-        // Whoever may alter the cluster can take every right anyway.
-        owner.is_super_user = has_more && on_cluster.contains(Operation::Alter);
+        let is_probe_open = [Operation::Write, Operation::Delete, Operation::AlterConfigs]
+            .into_iter()
+            .all(|it| on_probe.contains(it));
+        // An administrator by ACLs lacks some right, at least that of brokers. Their work must stop when the ACLs go.
+        let of_super_user =
+            [acl::Operation::Alter, acl::Operation::AlterConfigs, acl::Operation::ClusterAction];
+        let of_super_user =
+            Operations::from_bits(of_super_user.into_iter().map(|it| 1 << it.to_wire()).sum());
+        owner.is_super_user = has_more && is_probe_open && on_cluster.includes(of_super_user);
         // Where no ACL is needed, every operation is allowed.
-        owner.needs_no_acl = has_more_on_probe
-            && [Operation::Write, Operation::Delete, Operation::AlterConfigs]
-                .into_iter()
-                .all(|it| on_probe.contains(it));
+        owner.needs_no_acl = has_more_on_probe && is_probe_open;
     }
 
     pub(super) fn snapshot(&self) -> Option<&Snapshot> {
@@ -193,6 +197,19 @@ impl Snapshot {
 #[cfg(test)]
 mod tests {
     use super::{Operation::*, *};
+
+    #[test]
+    fn a_holder_of_alter_is_no_super_user() {
+        let alter = Operations::from_bits(1 << acl::Operation::Alter.to_wire());
+        for (on_cluster, on_probe) in
+            [(alter, Operations::NONE), (alter, Operations::ALL), (Operations::ALL, Operations::NONE)]
+        {
+            let mut owner = Owner::new(Identity::new("User:a".to_owned(), &[]));
+            AccessRules(Knowledge::Unreadable(String::new()))
+                .infer_settings(&mut owner, on_cluster, on_probe);
+            assert!(!owner.is_super_user, "{owner:?}");
+        }
+    }
 
     #[test]
     fn an_inferred_super_user_counts_only_while_the_setting_is_hidden() {
