@@ -284,6 +284,10 @@ pub(super) struct Reservation {
 }
 
 impl Reservation {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Grows to `bytes`, or returns `false`. It never waits: bodies that wait for each other's memory would deadlock.
     pub(super) fn try_grow_to(&mut self, bytes: usize, priority: Priority) -> bool {
         let Shared { body_bytes, max_body_bytes, .. } = &*self.capacity.0;

@@ -2,7 +2,7 @@
 
 use super::{
     BoxFuture, Port,
-    capacity::{ActiveRequest, Idleness, Priority, Slot},
+    capacity::{ActiveRequest, Idleness, Priority, Reservation, Slot},
     gate::Arrival,
     log::Event,
     request_body,
@@ -31,7 +31,7 @@ use std::{
     net::SocketAddr,
     pin::pin,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -58,6 +58,8 @@ pub(super) struct Connection {
     pub(super) certificate: std::sync::OnceLock<transport::tls::Certificate>,
     /// Whether a request was refused while its client may still be sending the body.
     pub(super) has_unread_body: Arc<AtomicBool>,
+    /// The memory for the bodies of all streams that wait for their login. It is released with the last of them.
+    pub(super) buffered: Arc<Mutex<Weak<Mutex<Reservation>>>>,
 }
 
 /// The request that opened a web socket, and its caller. It keeps the connection busy after HTTP has ended.
@@ -70,8 +72,13 @@ pub(super) async fn serve(
     slot: Arc<Slot>,
     mut stopping: watch::Receiver<()>,
 ) {
-    let connection =
-        Arc::new(Connection { port, peer, certificate: Default::default(), has_unread_body: Arc::default() });
+    let connection = Arc::new(Connection {
+        port,
+        peer,
+        certificate: Default::default(),
+        has_unread_body: Arc::default(),
+        buffered: Arc::default(),
+    });
     let (socket, mut handle) = Socket::new(stream, connection.clone());
     let upgrade = Arc::<Upgrade>::default();
     let lifetime = async {
@@ -227,11 +234,24 @@ impl Connection {
         }
         time::sleep(SLOW_LOGIN).await;
         let bytes = framing.length.unwrap_or(u64::MAX).min(WINDOW_BYTES.into()) as usize;
-        let mut reservation = self.port.options.capacity.reservation(Holder::Anybody);
-        match reservation.try_grow_to(bytes, request_body::priority(bytes)) {
-            true => pending().await,
-            false => request_body::BodyError::BudgetExhausted.into(),
+        match self.reserve_buffer(bytes) {
+            Some(_reservation) => pending().await,
+            None => request_body::BodyError::BudgetExhausted.into(),
         }
+    }
+
+    /// The streams of a connection share one window, so together they never need more than that.
+    fn reserve_buffer(&self, bytes: usize) -> Option<Arc<Mutex<Reservation>>> {
+        let mut buffered = self.buffered.lock();
+        let new = || Arc::new(Mutex::new(self.port.options.capacity.reservation(Holder::Anybody)));
+        let shared = buffered.upgrade().unwrap_or_else(new);
+        *buffered = Arc::downgrade(&shared);
+        let mut reservation = shared.lock();
+        let total = (reservation.bytes() + bytes).min(WINDOW_BYTES as usize);
+        let has_room =
+            total == reservation.bytes() || reservation.try_grow_to(total, request_body::priority(bytes));
+        drop(reservation);
+        has_room.then_some(shared)
     }
 
     /// Reads the body and makes the connection busy, both within the holder's share.

@@ -39,6 +39,7 @@ impl Connection {
             peer: self.peer,
             certificate: self.certificate.clone(),
             has_unread_body: self.has_unread_body.clone(),
+            buffered: self.buffered.clone(),
         })
     }
 }

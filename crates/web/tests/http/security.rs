@@ -214,6 +214,34 @@ async fn a_body_that_http_2_buffers_during_a_slow_login_counts_against_the_budge
 }
 
 #[tokio::test]
+async fn the_streams_of_a_connection_reserve_one_window_during_a_slow_login() {
+    let (users, security) = with_login(Duration::ZERO);
+    users.0.lock().is_frozen = true;
+    // There is room for the window of only one connection.
+    let (address, _server) = serve_within(Capacity::new(32, 2_000_000), security).await;
+    let (mut refusals, mut clients) = (tokio::task::JoinSet::new(), Vec::new());
+    for number in 0..2 {
+        let socket = TokioIo::new(TcpStream::connect(address).await.unwrap());
+        let (mut client, connection) =
+            hyper::client::conn::http2::handshake(TokioExecutor::new(), socket).await.unwrap();
+        tokio::spawn(connection);
+        for _ in 0..4 {
+            let request =
+                hyper::Request::post(format!("http://{address}/keep")).header("Authorization", WRONG);
+            let body = Body::from_stream(stream::pending::<io::Result<Vec<u8>>>());
+            let response = client.send_request(request.body(body).unwrap());
+            refusals.spawn(async move { (number, response.await.unwrap().status()) });
+        }
+        clients.push(client);
+    }
+    let first = soon(refusals.join_next()).await.unwrap().unwrap();
+    assert_eq!(first.1, 503);
+    for _ in 0..3 {
+        assert_eq!(soon(refusals.join_next()).await.unwrap().unwrap(), first);
+    }
+}
+
+#[tokio::test]
 async fn a_client_cannot_hide_a_change_by_leaving() {
     let (address, _server) = serve(with_login(Duration::from_secs(3600)).1).await;
     let (outbox, mut socket) = (telemetry::audit::Outbox::open(), TcpStream::connect(address).await.unwrap());
