@@ -97,12 +97,19 @@ pub struct Scope<'a> {
     parameters: Vec<(String, SqlType)>,
     /// How many expressions were compiled in this scope and those inside it.
     steps: Arc<AtomicUsize>,
+    /// What ksqlDB writes before the error of an unsupported CAST in this clause.
+    cast_error_prefix: &'static str,
 }
 
 impl<'a> Scope<'a> {
     /// Returns the scope of an expression outside any lambda.
     pub fn new(columns: &'a [Field], functions: &'a Functions) -> Self {
-        Self { columns, functions, parameters: Vec::new(), steps: Arc::default() }
+        Self { columns, functions, parameters: Vec::new(), steps: Arc::default(), cast_error_prefix: "" }
+    }
+
+    /// Returns the scope for the columns of a SELECT.
+    pub(crate) fn in_select(self) -> Self {
+        Self { cast_error_prefix: "Invalid Select: ", ..self }
     }
 
     /// The type of an expression; `None` for NULL.
@@ -177,7 +184,10 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
         }
         Expression::In { value, list } => is_in(value, list, scope),
         Expression::Like { value, pattern, escape } => like(value, pattern, *escape, scope),
-        Expression::Cast { value, kind } => compile(value, scope)?.cast_to(kind),
+        Expression::Cast { value, kind } => compile(value, scope)?.cast_to(kind).map_err(|error| Error {
+            message: format!("{}{}", scope.cast_error_prefix, error.message),
+            ..error
+        }),
         Expression::Case { operand, branches, otherwise } => {
             case(operand.as_deref(), branches, otherwise.as_deref(), scope)
         }

@@ -321,7 +321,11 @@ fn filtered(stage: Stage, context: &str, filter_expression: Expression) -> Stage
 }
 
 fn kind_of(expression: &Expression, columns: &[Field], functions: &Functions) -> Result<SqlType> {
-    let kind = Scope::new(columns, functions).kind_of(expression)?;
+    kind_in(&Scope::new(columns, functions), expression)
+}
+
+fn kind_in(scope: &Scope<'_>, expression: &Expression) -> Result<SqlType> {
+    let kind = scope.kind_of(expression)?;
     kind.ok_or_else(|| Error::new("Can't infer a type of null. Please explicitly cast it to a required type, e.g. CAST(null AS VARCHAR)."))
 }
 

@@ -58,6 +58,18 @@ fn protobuf_has_confluents_wrappers_options_and_maps() {
 }
 
 #[test]
+fn only_a_cast_among_the_columns_is_an_invalid_select() {
+    let mut bench = Bench::new(BTreeMap::new());
+    run(&mut bench, "CREATE STREAM a (s STRING) WITH (kafka_topic='a', value_format='JSON');").unwrap();
+    for (query, is_select) in
+        [("CAST(s AS ARRAY<INT>)[1] FROM a", true), ("s FROM a WHERE CAST(s AS ARRAY<INT>)[1] = 1", false)]
+    {
+        let error = run(&mut bench, &format!("CREATE STREAM b AS SELECT {query};")).unwrap_err();
+        assert!(error.contains("Cast of") && error.contains("Invalid Select: ") == is_select, "{error}");
+    }
+}
+
+#[test]
 fn rows_are_written_with_the_key_schema_of_their_topic() {
     let key = r#"{"type":"record","name":"Key","fields":[{"name":"id","type":"int"}]}"#;
     let value = r#"syntax = "proto3"; message Value { int32 n = 7; }"#;

@@ -1,8 +1,9 @@
 //! SELECT: which columns are keys, which are values, and how they are computed.
-use super::{Key, KeyOrigin, Outcome, Result, Stage, kind_of, subquery::HIDDEN_KEY};
+use super::{Key, KeyOrigin, Outcome, Result, Stage, kind_in, subquery::HIDDEN_KEY};
 use crate::{
     analyse::{Names, SelectedColumn, listed},
     catalogue::Schema,
+    eval::Scope,
     functions::Functions,
     plan::{KeyPart, SORT_COLUMN_PREFIX, SelectExpression, SelectStep, Step, StepProperties},
     text::{ColumnRole, Error, Expression, Field, SourceKind, SqlType, quoted},
@@ -25,13 +26,8 @@ pub(super) fn projected(
     };
     let mut kinds = Vec::new();
     for column in selected {
-        let kind = kind_of(&names.internal(&column.expression), &stage.columns, functions);
-        kinds.push(kind.map_err(|error| {
-            let about_cast = error.message.starts_with("Cast of");
-            let message =
-                if about_cast { format!("Invalid Select: {}", error.message) } else { error.message };
-            Error { message, ..error }
-        })?);
+        let scope = Scope::new(&stage.columns, functions).in_select();
+        kinds.push(kind_in(&scope, &names.internal(&column.expression))?);
     }
     let Some(sink) = sink else { return without_sink(stage, context, selected, kinds, key, names) };
     let mut schema = Schema::default();
