@@ -29,7 +29,7 @@ use streams::{Grouped, Hopping, KStream, Materialized, SessionWindows, StreamRec
 /// How long windows take late rows in unless the statement says it.
 const DEFAULT_GRACE: Span = Span { count: 1, unit: TimeUnit::Days };
 
-/// A list is measured only when it gets a value that costs more than this.
+/// A list is measured whenever it gets a value that costs more than this. [`is_full`] covers the smaller ones.
 const LARGE_VALUE_BYTES: usize = 8 << 10;
 
 pub(super) fn duration(span: Span) -> Duration {
@@ -98,8 +98,12 @@ impl Aggregators {
             self.sequence.fetch_max(sequence_now(&self.evaluator.host), Ordering::Relaxed);
         }
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
+        let is_full = is_full(self.states(state).as_slice(), budget_bytes());
         let bytes = Cell::new(0);
         self.change(row, state, |aggregation, state, arguments| {
+            if is_full && matches!(state, Value::Array(_) | Value::Map(_)) {
+                return Ok(state);
+            }
             if matches!(state, Value::Array(_) | Value::Map(_))
                 && let added = arguments.iter().map(cost).sum::<usize>()
                 && added > LARGE_VALUE_BYTES
@@ -111,7 +115,7 @@ impl Aggregators {
             }
             aggregation.add(state, arguments, sequence)
         });
-        if bytes.get() > budget_bytes() {
+        if is_full || bytes.get() > budget_bytes() {
             self.evaluator.run(|scratch| logged(Err(OVER_BUDGET.into()), scratch));
         }
     }
@@ -147,6 +151,20 @@ impl Aggregators {
             columns.into()
         })
     }
+}
+
+/// Whether the lists of a group exceed the budget. Measuring is slow, so it happens only at lengths between which small
+/// values add a quarter of the budget at most. Full lists stay at such a length.
+#[inline]
+fn is_full(states: &[Value], budget: usize) -> bool {
+    // It is odd, because lists also stay at their limits, which are round numbers.
+    let interval = || (budget / 4 / LARGE_VALUE_BYTES / states.len()) | 1;
+    let is_due = |length: usize| length > 0 && length.is_multiple_of(interval());
+    states.iter().any(|state| match state {
+        Value::Array(items) => is_due(items.len()),
+        Value::Map(entries) => is_due(entries.len()),
+        _ => false,
+    }) && states.iter().map(cost).sum::<usize>() > budget
 }
 
 fn sequence_now(host: &Host) -> i64 {
@@ -452,5 +470,20 @@ impl TopologyBuilder<'_> {
             Arc::new(Aggregators { carried, shown, aggregators, sequence, follows_clock, evaluator }),
             columns,
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_values_fill_the_budget_that_lists_share() {
+        let (value, budget) = (Value::from("a".repeat(2700)), 1 << 20);
+        for lists in [1, 3, 20] {
+            let states = |length: usize| vec![Value::Array(vec![value.clone(); length].into()); lists];
+            let full = (0..1000).map(states).find(|states| is_full(states, budget)).unwrap();
+            assert!((budget..budget / 4 * 5).contains(&full.iter().map(cost).sum()), "{lists}");
+        }
     }
 }
