@@ -77,6 +77,10 @@ impl Results {
         }
     }
 
+    pub(super) fn is_sorted(&self) -> bool {
+        self.sorting.is_some()
+    }
+
     pub(super) fn check_limit(&self) -> Result<(), Stop> {
         if self.left == Some(0) { Err(Stop::LimitReached) } else { Ok(()) }
     }

@@ -214,11 +214,16 @@ impl Run {
     async fn hand_over(&mut self, outcome: Result<(), streams::Error>) -> Result<(), Stop> {
         outcome.map_err(|error| Stop::Failed(explain(&error)))?;
         self.results.check_budget()?;
-        let produced = std::mem::take(&mut *self.produced.lock());
+        let mut produced = std::mem::take(&mut *self.produced.lock());
         if produced.is_incomplete {
             return Err(Stop::Failed(self.results.memory.refusal()));
         }
         for (key, row) in produced.rows {
+            // The results account for the rows that they keep.
+            if key.is_some() || self.results.is_sorted() {
+                produced.bytes -= memory_of_row(&row);
+                produced.reservation.resize(&self.results.memory, produced.bytes);
+            }
             self.results.add(key, row).await?;
         }
         Ok(())

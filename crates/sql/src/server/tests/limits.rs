@@ -33,6 +33,12 @@ async fn queries_share_the_memory_for_rows() {
 }
 
 #[tokio::test]
+async fn a_row_counts_once_on_its_way_to_being_sorted() {
+    let server = server_with_one_order(30 << 20).await;
+    assert_eq!(server.rows(&copies(200).replace(';', " ORDER BY n;")).await.len(), 200);
+}
+
+#[tokio::test]
 async fn sorting_ends_at_that_memory() {
     let server = server_with_one_order(1 << 20).await;
     server.must(&"INSERT INTO orders VALUES (2, LPAD('', 100000, 'a'), 1);".repeat(24)).await;
