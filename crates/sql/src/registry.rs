@@ -177,6 +177,10 @@ pub(crate) fn note_reader_schemas(plan: &mut Plan, registry: &dyn Registry) -> R
         match registry.latest(&subject) {
             Ok(latest) => drop(info.properties.insert(READER_SCHEMA_ID.to_owned(), latest.id.to_string())),
             Err(schema::Error::NotFound(_)) => {}
+            // Unlike an outage, a missing right does not pass, and the records can be read without the subject.
+            Err(error @ schema::Error::Refused { code: 401 | 403 | 40100..40400, .. }) => {
+                tracing::warn!("the fields of {subject} are found only by their names: {error}");
+            }
             Err(error) => {
                 return Err(Error::new(format!(
                     "Could not get latest schema for subject {subject}: {error}"

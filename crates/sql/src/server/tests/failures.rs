@@ -286,8 +286,7 @@ async fn a_headless_server_declares_its_streams_during_an_outage_of_the_registry
 #[test]
 fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     let registry = Arc::new(Flaky::default());
-    registry.fail(Some(schema::Error::Refused { code: 401, message: "Unauthorized".to_owned() }));
-    let mut engine = Engine::new([].into()).with_registry(Some(registry));
+    let mut engine = Engine::new([].into()).with_registry(Some(registry.clone()));
     let text = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='AVRO');";
     let parsed = crate::text::parse(text).unwrap().remove(0);
     let prepare = |engine: &Engine| {
@@ -296,6 +295,11 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
             .map(drop)
             .map_err(|error| error.to_string())
     };
+    for code in [401, 403, 40301] {
+        registry.fail(Some(schema::Error::Refused { code, message: "no right".to_owned() }));
+        assert_eq!(prepare(&engine), Ok(()));
+    }
+    registry.fail(Some(schema::Error::Unreachable { url: String::new(), reason: "is away".to_owned() }));
     assert!(prepare(&engine).unwrap_err().contains("subject s-value"));
     engine.is_headless = true;
     assert_eq!(prepare(&engine), Ok(()));
