@@ -277,6 +277,13 @@ fn lost_segments_and_folders_are_gaps() {
             fs.rename(Path::new("/data/orders-0"), Path::new("/data/orders-0.to-delete")).unwrap();
         };
         assert!(sample.check("the folder under another name", rename).is_some());
+        if is_orderly {
+            let leave_stray = |fs: &MemoryFileSystem| {
+                fs.create_folder(Path::new(&format!("/data/orders-0.{:032}-stray", 7))).unwrap();
+                fs.remove_folder(Path::new("/data/orders-0")).unwrap();
+            };
+            assert!(sample.check("the folder, beside an earlier log's", leave_stray).is_some());
+        }
         assert!(sample.check("all segments", |fs| remove(fs, "0000")).is_some());
         assert!(
             sample.check("the folder", |fs| fs.remove_folder(Path::new("/data/orders-0")).unwrap()).is_some()

@@ -67,7 +67,10 @@ impl Checkpoints {
             marks.high_watermark > Offset::ZERO && (marks.recovery_point > Offset::ZERO || !self.clean);
         let name: String = format!("{partition}.").chars().take(200).collect();
         let is_valid = partition.to_string().parse::<TopicPartition>().is_ok();
-        had_records && is_valid && !renamed.iter().any(|folder| folder.starts_with(&name))
+        // An orderly stop writes no lines for a stray, so such a folder is that of an earlier log.
+        let is_earlier = |folder: &str| self.clean && names::parse_stray_folder(folder).is_some();
+        let was_renamed = renamed.iter().any(|folder| folder.starts_with(&name) && !is_earlier(folder));
+        had_records && is_valid && !was_renamed
     }
 
     /// Reports if the log start offsets have lost a line: deleted records could be served again. The leader epochs of the logs
