@@ -42,7 +42,7 @@ pub(crate) use settings::{
 };
 pub use settings::{SETTINGS, Setting, check_setting};
 pub use settings::{client_config, review_settings};
-pub(crate) use stored_settings::{AWAITS_ALL_SOURCES, START_OFFSETS};
+pub(crate) use stored_settings::{AWAITS_ALL_SOURCES, START_OFFSETS, WATERMARK_MODE};
 pub(crate) use topics::with_clause_notices;
 
 // Earlier names.

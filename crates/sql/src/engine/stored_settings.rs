@@ -6,7 +6,8 @@
 use super::{
     Command,
     settings::{
-        COLLECT_LIMITS, Origin, REOPENS_SESSIONS, SETTINGS, canonical, is_query_setting, review_overrides,
+        COLLECT_LIMITS, Origin, REOPENS_SESSIONS, SETTINGS, canonical, find, is_query_setting,
+        review_overrides,
     },
     to_text,
 };
@@ -25,6 +26,8 @@ pub(super) const CLOSES_SESSIONS: &str = "mainstem.closes.sessions";
 
 /// An entry among them, and among the query's settings, if its windows wait for the slowest source topic by default.
 pub(crate) const AWAITS_ALL_SOURCES: &str = "mainstem.awaits.all.sources";
+
+pub(crate) const WATERMARK_MODE: &str = "mainstem.watermark.mode";
 
 /// An entry among them with the offsets at which the query starts.
 pub(crate) const START_OFFSETS: &str = "mainstem.start.offsets";
@@ -84,6 +87,14 @@ pub(super) fn query_overrides(
     for name in [AWAITS_ALL_SOURCES, START_OFFSETS] {
         if let Some(Value::String(value)) = command.original_properties.get(name) {
             overrides.insert(name.to_owned(), value.clone());
+        }
+    }
+    if let Some(replaced) = replaced {
+        if !replaced.contains_key(AWAITS_ALL_SOURCES) {
+            overrides.remove(AWAITS_ALL_SOURCES);
+        }
+        if let (None, Some(mode)) = (find(&overrides, WATERMARK_MODE), find(replaced, WATERMARK_MODE)) {
+            overrides.insert(WATERMARK_MODE.to_owned(), mode.to_owned());
         }
     }
     super::ownership::add_to(&mut overrides, command, replaced);

@@ -528,7 +528,12 @@ fn a_delimited_table_of_an_old_ksqldb_keeps_its_stored_columns() {
 fn only_new_queries_wait_for_all_sources() {
     let statements = format!("{ORDERS} CREATE STREAM c AS SELECT * FROM orders;");
     for (mark, waits) in [(AWAITS_ALL_SOURCES, true), ("other", false)] {
-        let server = replayed_with(&statements, AWAITS_ALL_SOURCES, mark);
+        let mut server = replayed_with(&statements, AWAITS_ALL_SOURCES, mark);
         assert_eq!(server.engine.settings_of("CSAS_C_1").contains_key(AWAITS_ALL_SOURCES), waits);
+        let replace = "CREATE OR REPLACE STREAM c AS SELECT * FROM orders;";
+        server.ok(replace);
+        assert_eq!(server.engine.settings_of("CSAS_C_1").contains_key(AWAITS_ALL_SOURCES), waits);
+        server.ok(&format!("SET '{WATERMARK_MODE}'='off'; {replace} UNSET '{WATERMARK_MODE}'; {replace}"));
+        assert_eq!(server.engine.settings_of("CSAS_C_1")[WATERMARK_MODE], "off");
     }
 }

@@ -1,10 +1,10 @@
 //! Keeps the meaning of the windows of a headless query that an earlier release has started.
 //!
-//! There, EMIT FINAL had a grace period of a day, and closed sessions could reopen. Headless mode plans its statements at each
-//! start. So an empty topic among the query's own says that it began with the present rules.
+//! There, EMIT FINAL had a grace period of a day, closed sessions could reopen, and joins did not wait for their slower source.
+//! Headless mode plans its statements at each start. So an empty topic among the query's own says that it began with the present rules.
 use super::{Failure, Server};
 use crate::{
-    engine::{NewTopic, Outcome, REOPENS_SESSIONS, Session, Topics, Write, find_setting},
+    engine::{AWAITS_ALL_SOURCES, NewTopic, Outcome, REOPENS_SESSIONS, Session, Topics, Write, find_setting},
     plan::Step,
     text::{Emit, ParsedStatement, Span, Statement, TimeUnit, WindowShape, parse_window},
 };
@@ -19,15 +19,18 @@ impl Server {
         session: &Session,
         topics: &Topics,
     ) -> Result<Option<NewTopic>, Failure> {
-        let (Statement::CreateAs(create), Some(query)) = (&mut parsed.statement, write.query()) else {
-            return Ok(None);
+        let Some(query) = write.query() else { return Ok(None) };
+        let without_grace = match &mut parsed.statement {
+            Statement::CreateAs(create) if create.query.emit == Some(Emit::Final) => {
+                create.query.window.as_mut().filter(|window| window.grace.is_none())
+            }
+            _ => None,
         };
-        let is_final = create.query.emit == Some(Emit::Final);
-        let without_grace = create.query.window.as_mut().filter(|window| is_final && window.grace.is_none());
+        let has_one_source = query.physical_plan.topics().len() < 2;
         let has_sessions = query.physical_plan.steps().into_iter().any(is_session_aggregate);
         let prefix = format!("{}-", self.application_id(&query.query_id));
         let name = format!("{prefix}window-rules");
-        if (without_grace.is_none() && !has_sessions) || topics.contains_key(&name) {
+        if (without_grace.is_none() && !has_sessions && has_one_source) || topics.contains_key(&name) {
             return Ok(None);
         }
         let settings = self.engine().settings_for(session).0;
@@ -51,6 +54,7 @@ impl Server {
             };
             *write = planned;
         }
+        write.command.original_properties.remove(AWAITS_ALL_SOURCES);
         if has_sessions && find_setting(&settings, REOPENS_SESSIONS).is_none() {
             write.command.streams_properties.insert(REOPENS_SESSIONS.to_owned(), "true".into());
         }

@@ -3,15 +3,13 @@
 //! Persistent queries get theirs from Streams. The server only tells it which query writes which topic.
 use super::{Server, ordered::WatermarkGate};
 use crate::{
-    engine::find_setting,
+    engine::{WATERMARK_MODE, find_setting},
     plan::{JoinType, Step},
 };
 use client::Admin;
 use std::{collections::BTreeMap, sync::Arc};
 use streams::{Watermark, WatermarkTracker};
 use tokio::sync::mpsc;
-
-pub(super) const WATERMARK_MODE: &str = "mainstem.watermark.mode";
 
 /// Returns the topic that a persistent query writes.
 pub(super) fn sink_topic(plan: &Step) -> Option<&str> {

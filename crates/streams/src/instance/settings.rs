@@ -102,6 +102,7 @@ pub(crate) struct Tuning {
     pub(crate) writers: Writers,
     pub(crate) orders_results: bool,
     pub(crate) retimes_results: bool,
+    pub(crate) has_large_results: bool,
     pub(crate) future_limit: FutureLimit,
 }
 
@@ -154,6 +155,7 @@ impl Default for Tuning {
             writers: Writers::default(),
             orders_results: false,
             retimes_results: false,
+            has_large_results: false,
             future_limit: FutureLimit::None,
         }
     }
@@ -338,6 +340,11 @@ impl Settings {
     /// Says that results get timestamps of their own, so `mainstem.timestamp.after.max.ms=topics` ignores the output topics.
     pub fn results_have_own_timestamps(&mut self) {
         self.tuning.retimes_results = true;
+    }
+
+    /// Says that a result can be many times as large as its record. Tasks then take one record at a time, which is slower and bounds their memory.
+    pub fn expect_large_results(&mut self) {
+        self.tuning.has_large_results = true;
     }
 
     /// Runs the instance on the threads of a pool instead of its own.

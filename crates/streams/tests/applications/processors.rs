@@ -176,6 +176,9 @@ fn a_step_takes_many_records_of_a_processor_and_ends_at_its_limit() {
     assert_eq!(advance(all.until(Instant::now())), (Progress::Again, 99));
     assert_eq!(advance(StepLimit::records(9)), (Progress::Again, 90));
     assert_eq!(advance(all.up_to(49)), (Progress::Again, 50));
+    let mut small = all;
+    small.result_bytes = Some(1);
+    assert_eq!(advance(small), (Progress::Again, 49));
     assert_eq!(advance(all), (Progress::NeedsInput { until: None }, 0));
     assert_eq!(rig.values("out"), Vec::from_iter((0..100).map(|time| time.to_string())));
 }

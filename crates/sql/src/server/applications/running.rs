@@ -1,11 +1,12 @@
 //! Keeps one persistent query running. One that fails starts again after a backoff, which doubles up to five minutes.
 use super::{Settings, Shared, configured, namespace};
 use crate::{
-    engine::{AWAITS_ALL_SOURCES, NewTopic, Ownership, aggregate_options, find_setting},
+    engine::{AWAITS_ALL_SOURCES, NewTopic, Ownership, WATERMARK_MODE, aggregate_options, find_setting},
     plan::QueryPlan,
     server::{
         Cluster as _, ClusterError, KafkaCluster, QueryChange,
         failure_policy::FailurePolicy,
+        growth::has_large_results,
         observer::Observer,
         outage::RegistryWait,
         owner::OwnerRights,
@@ -14,7 +15,7 @@ use crate::{
         start_offsets,
         storage::explain,
         takeover::{Prepared, Takeover},
-        watermarks::{WATERMARK_MODE, only_repartitions, retimes_results},
+        watermarks::{only_repartitions, retimes_results},
     },
     topology::StoredTable,
 };
@@ -290,6 +291,9 @@ impl RunningQuery {
         settings.wait_for_writers(&shared.writers);
         if only_repartitions(plan) {
             settings.order_results();
+        }
+        if has_large_results(plan) {
+            settings.expect_large_results();
         }
         if retimes_results(plan) {
             settings.results_have_own_timestamps();

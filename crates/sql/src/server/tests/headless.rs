@@ -32,3 +32,25 @@ fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
         node.await_rows(&format!("SELECT n FROM {table} WHERE k = 'a' ORDER BY n;"), &rows);
     }
 }
+
+#[tokio::test]
+async fn only_a_join_without_earlier_state_waits_for_all_sources() {
+    let cluster = MemoryCluster::new(host());
+    let join = "SELECT l.k, r.n FROM l JOIN r WITHIN 1 HOUR ON l.k = r.k";
+    let statements = format!(
+        "CREATE STREAM l (k INT KEY, n INT) WITH (kafka_topic='l', partitions=1, format='JSON');
+         CREATE STREAM r (k INT KEY, n INT) WITH (kafka_topic='r', partitions=1, format='JSON');
+         CREATE STREAM a AS {join}; CREATE STREAM b AS {join}; INSERT INTO a WITH (query_id='I') {join};"
+    );
+    for with_state in [&["CSAS_A_2", "I"][..], &["CSAS_B_3"]] {
+        let parts = parts(&cluster);
+        for id in with_state {
+            let name = format!("_confluent-ksql-default_query_{id}-store-changelog");
+            let topic = crate::engine::NewTopic { name, partitions: 1, replicas: None, configs: [].into() };
+            parts.cluster.create_topic(&topic).await.unwrap();
+        }
+        let engine = Server::headless(parts, &statements).await.unwrap().engine();
+        let waits = |id: &&str| engine.settings_of(id).contains_key(crate::engine::AWAITS_ALL_SOURCES);
+        assert_eq!(engine.queries().map(|(id, _)| id).filter(waits).collect::<Vec<_>>(), ["CSAS_B_3"]);
+    }
+}

@@ -45,12 +45,14 @@ pub struct StepLimit {
     pub up_to: i64,
     /// No more work begins after this moment. A step always does some work if it has any.
     pub deadline: Option<Instant>,
+    /// If set, records go one by one, and the step ends when the keys and values of its results have so many bytes.
+    pub result_bytes: Option<usize>,
 }
 
 impl StepLimit {
     /// At most this many input records, however long they take.
     pub fn records(records: usize) -> Self {
-        Self { records, up_to: i64::MAX, deadline: None }
+        Self { records, up_to: i64::MAX, deadline: None, result_bytes: None }
     }
 
     /// Lets records with a later timestamp wait.
@@ -204,6 +206,7 @@ impl Task {
     fn process(&mut self, limit: StepLimit) -> Result<Progress, Failure> {
         let mut left = limit.records;
         let mut batch = if limit.deadline.is_some() { 1 } else { left };
+        let (mut measured, mut result_bytes) = (0, 0);
         let mut began = limit.deadline.map(|_| Instant::now());
         loop {
             if !self.send_next()? {
@@ -214,7 +217,7 @@ impl Task {
                 if !self.engine.stages.has_room(0) {
                     return Ok(Progress::AwaitsCalls { until });
                 }
-                let size = if self.one_by_one { 1 } else { batch }.min(left);
+                let size = if self.one_by_one || limit.result_bytes.is_some() { 1 } else { batch }.min(left);
                 let input = if size == 0 { None } else { self.inputs.next(size, limit.up_to)? };
                 let Some(input) = input else { return Ok(Progress::Again) };
                 left -= input.records.len();
@@ -236,6 +239,16 @@ impl Task {
                     input.decoded,
                     newest,
                 )?;
+            }
+            if let Some(max_bytes) = limit.result_bytes {
+                for output in &self.engine.outputs[measured..] {
+                    result_bytes +=
+                        output.key.iter().chain(&output.value).map(bytes::Bytes::len).sum::<usize>();
+                }
+                measured = self.engine.outputs.len();
+                if result_bytes >= max_bytes {
+                    return Ok(Progress::Again);
+                }
             }
             if let (Some(deadline), Some(began)) = (limit.deadline, &mut began) {
                 let now = Instant::now();

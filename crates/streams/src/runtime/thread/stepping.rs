@@ -19,6 +19,9 @@ use std::{
 /// After a stop, tasks that stay aligned still complete their steps for the stop timeout divided by this.
 const STEP_AT_STOP_DIVISOR: u32 = 10;
 
+/// Ends a step whose results are suddenly far larger than those from which its size was learned.
+const MAX_RESULT_BYTES: usize = 16 << 20;
+
 impl StreamThread {
     /// Lets each task take a step. Returns how long there is nothing more to do.
     pub(super) async fn step(&mut self) -> Result<Duration, Error> {
@@ -117,12 +120,13 @@ impl StreamThread {
         if size == 0 && running.task.pending_calls() == 0 && running.timer.is_none_or(|timer| timer > began) {
             return Ok(retry.min(running.until_timer(began)));
         }
-        let limit = match bound.up_to {
+        let mut limit = match bound.up_to {
             // The records up to this time are at most a step of each input, so no deadline is needed. It would let the
             // others get ahead.
             Some(up_to) => StepLimit::records(size * running.inputs.len()).up_to(up_to),
             None => StepLimit::records(size).until(began + STEP_TIME),
         };
+        limit.result_bytes = self.shared.tuning.has_large_results.then_some(MAX_RESULT_BYTES);
         let wall_time = now_ms();
         self.control.is_in_record.store(size == 1, Ordering::Relaxed);
         let progress = running.task.advance(wall_time, limit, records);
