@@ -308,7 +308,8 @@ async fn every_route_refuses_strangers_and_users_without_rights() {
         assert_eq!(denials(&fixture), servers.len());
         Box::pin(groups::check(&mut fixture)).await;
     }
-    // It comes last, because it causes more denials than the audit log takes.
+    // These come last, because they cause more denials than the audit log takes.
     Box::pin(teams::check(&mut fixture, servers[2], servers[1])).await;
+    Box::pin(sql::second_service::check(&mut fixture, servers[2])).await;
     fixture.node.stop().await.unwrap();
 }

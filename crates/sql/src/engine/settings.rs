@@ -149,6 +149,8 @@ settings! {
     Session "mainstem.sql.fail.on.late.record": Type::Boolean, "false", "Whether a query stops at a record whose window has closed.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",
         "Whether only its owner, and users with Alter on its topic, may change or end a query, stream or table.";
+    File "mainstem.sql.protect.schemas": Type::Boolean, "false",
+        "Whether `KEY_SCHEMA_ID` and `VALUE_SCHEMA_ID` need Describe on a topic that has the schema.";
     Session "mainstem.sql.reopen.sessions": Type::Boolean, "false",
         "Whether a row is merged into a closed session that is still stored, as in ksqlDB.";
     File "mainstem.sql.select.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "",

@@ -1,5 +1,7 @@
 //! Tries statements on a copy of the engine, so that a mistake is found before anything changes.
-use super::{Failure, Server, inference::Declarations, read_only::check_writable, rights};
+use super::{
+    Failure, Server, inference::Declarations, read_only::check_writable, rights, schema_access::schema_ids,
+};
 use crate::{
     engine::{Engine, Outcome, Session, StatementError, TopicInfo, Topics, is_exactly_once},
     plan::Sorting,
@@ -23,6 +25,10 @@ pub(crate) struct DryRun {
     principal: Option<String>,
     /// The rights that the caller is known to have, for statements that need one to be prepared. `None` stands for all.
     pub(super) granted: Option<BTreeSet<web::Right>>,
+    /// The ids of the schemas that the caller is known to be allowed to see.
+    pub(super) visible_schemas: Vec<i32>,
+    /// Whether a statement was passed over for another schema, so that those after it cannot be judged.
+    is_incomplete: bool,
     /// The first statement whose query wants to count each record once.
     pub(super) exactly_once: Option<String>,
 }
@@ -39,6 +45,8 @@ impl Server {
             rights: Vec::new(),
             principal: self.1.principal(),
             granted: (!self.1.is_unrestricted()).then(BTreeSet::new),
+            visible_schemas: Vec::new(),
+            is_incomplete: false,
             exactly_once: None,
         })
     }
@@ -51,8 +59,21 @@ impl DryRun {
         rights::before_preparing(&self.engine, statement).filter(|right| !granted.contains(right))
     }
 
+    /// The same for the id of a schema.
+    pub(super) fn unchecked_schema(&self, statement: &Statement) -> Option<i32> {
+        self.granted
+            .as_ref()
+            .filter(|_| self.engine.is_enabled(&Session::default(), "mainstem.sql.protect.schemas"))?;
+        schema_ids(statement).into_iter().find(|id| !self.visible_schemas.contains(id))
+    }
+
     /// Tries a statement with all before it. Returns whether it changes something for all.
     pub(crate) fn run(&mut self, parsed: &ParsedStatement) -> Result<bool, StatementError> {
+        // An editor checks no rights, and an error would show it the columns.
+        self.is_incomplete |= self.unchecked_schema(&parsed.statement).is_some();
+        if self.is_incomplete && !matches!(parsed.statement, Statement::Define { .. }) {
+            return Ok(false);
+        }
         match &parsed.statement {
             Statement::Query(query) => {
                 let sorting = Sorting::of(query)?;

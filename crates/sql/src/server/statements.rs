@@ -46,16 +46,25 @@ struct Validation {
     writes: bool,
 }
 
+/// What the caller needs before the next statement is tried.
+enum Need {
+    Right(web::Right),
+    Schema(i32),
+}
+
 impl Validation {
     /// Tries statements until one needs a right that was not checked yet, and returns that.
-    fn advance(&mut self) -> Result<Option<web::Right>, ExecutionError> {
+    fn advance(&mut self) -> Result<Option<Need>, ExecutionError> {
         while let Some(piece) = self.pieces.front() {
             let parsed = read(&self.dry_run.engine, piece, &self.dry_run.session)?;
             if matches!(parsed.statement, Statement::Query(_) | Statement::Print(_)) {
                 return Err(ExecutionError::rejected(&parsed.text, StatementError::NeedsQueryEndpoint));
             }
             if let Some(right) = self.dry_run.unchecked_right(&parsed.statement) {
-                return Ok(Some(right));
+                return Ok(Some(Need::Right(right)));
+            }
+            if let Some(id) = self.dry_run.unchecked_schema(&parsed.statement) {
+                return Ok(Some(Need::Schema(id)));
             }
             self.writes |=
                 self.dry_run.run(&parsed).map_err(|error| ExecutionError::rejected(piece, error))?;
@@ -148,9 +157,17 @@ impl Server {
         loop {
             let unchecked;
             (unchecked, validation) = self.compute(move || (validation.advance(), validation)).await?;
-            let Some(right) = unchecked? else { break };
-            self.require(vec![right.clone()]).await?;
-            validation.dry_run.granted.get_or_insert_default().insert(right);
+            match unchecked? {
+                None => break,
+                Some(Need::Right(right)) => {
+                    self.require(vec![right.clone()]).await?;
+                    validation.dry_run.granted.get_or_insert_default().insert(right);
+                }
+                Some(Need::Schema(id)) => {
+                    Box::pin(self.require_schema(id)).await?;
+                    validation.dry_run.visible_schemas.push(id);
+                }
+            }
         }
         let Validation { dry_run: DryRun { topics, exactly_once, rights, .. }, writes, .. } = *validation;
         let topics = (!writes).then_some(topics);

@@ -147,6 +147,7 @@ impl Server {
                 set("ksql.schema.registry.basic.auth.user.info", &login);
                 set("mainstem.sql.connect.checks.rights", "true");
                 set("mainstem.sql.protect.queries", "true");
+                set("mainstem.sql.protect.schemas", "true");
                 set("mainstem.sql.user.max.push.queries", "20");
                 set("mainstem.sql.user.max.pull.queries", "20");
                 set("mainstem.sql.user.max.persistent.queries", "50");

@@ -1,5 +1,6 @@
 //! SQL's REST API.
 mod owners;
+pub(super) mod second_service;
 
 use super::{AclOperation, AclResourceType, Fixture, eventually};
 use crate::sql::{self as role, Mode, Settings};

@@ -8,7 +8,7 @@ use super::super::{
 use serde_json::{Value, json};
 use std::{fs, net::SocketAddr};
 
-struct Sql<'a>(&'a Fixture, SocketAddr);
+pub(super) struct Sql<'a>(pub(super) &'a Fixture, pub(super) SocketAddr);
 
 pub(super) async fn check(fixture: &Fixture, server: SocketAddr) {
     fixture.allow("reader", &[Describe, Read], Topic, "lent").await;
@@ -32,13 +32,13 @@ impl Sql<'_> {
         self.0.send(self.1, caller, call, &json!({ "ksql": statement })).await
     }
 
-    async fn expect(&self, caller: &str, statement: &str, status: u16, part: &str) -> String {
+    pub(super) async fn expect(&self, caller: &str, statement: &str, status: u16, part: &str) -> String {
         let (found, text) = self.run(caller, statement).await;
         assert!(found == status && text.contains(part), "{caller}: {statement} {found} {text}");
         text
     }
 
-    async fn until(&self, caller: &str, statement: &str, part: &str) {
+    pub(super) async fn until(&self, caller: &str, statement: &str, part: &str) {
         let what = format!("{statement} shows {part}");
         eventually(&what, async || self.run(caller, statement).await.1.contains(part)).await;
     }
