@@ -89,14 +89,18 @@ impl Settings {
         }
     }
 
-    /// Takes the certificates and the password of the Kafka client, if the registry has none of its own and needs them.
-    fn adopt_cluster_login(&mut self, urls: &[String]) {
+    /// Whether the registry has no certificates of its own, and needs those of the Kafka client.
+    fn needs_cluster_login(&self, urls: &[String]) -> bool {
         let applies =
             |url: &String| Url::parse(url).is_ok_and(|url| http_login::applies(&self.of_cluster, &url));
-        if self.properties.keys().any(|key| key.contains(".ssl.")) || !urls.iter().all(applies) {
-            return;
-        }
-        for (key, value) in self.of_cluster.iter().filter(|(key, _)| key.starts_with("ssl.")) {
+        !self.properties.keys().any(|key| key.contains(".ssl.")) && urls.iter().all(applies)
+    }
+
+    /// Takes the certificates and the password of the Kafka client.
+    fn adopt_cluster_login(&mut self) {
+        for (key, value) in
+            self.of_cluster.iter().filter(|(key, _)| key.starts_with("ssl.") && http_login::is_inherited(key))
+        {
             self.properties.insert(format!("schema.registry.{key}"), value.clone());
         }
         // Whoever may join the registry's group chooses a discovered address, so only a named one gets the password.
@@ -112,7 +116,9 @@ impl Settings {
     pub(crate) fn open(&self, urls: &str) -> Result<Api, Failure> {
         let mut settings = self.clone();
         let urls = urls.split(',').map(complete_url).collect::<Result<Vec<_>, _>>()?;
-        settings.adopt_cluster_login(&urls);
+        if settings.needs_cluster_login(&urls) {
+            settings.adopt_cluster_login();
+        }
         if urls.iter().any(|url| url.contains('@')) {
             settings.properties.retain(|key, _| !is_login(key));
         }
@@ -293,6 +299,20 @@ impl From<Error> for Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_named_registry_gets_the_password_and_each_must_prove_its_name() {
+        let profile = b"sasl.username=a\nsasl.password=b\nssl.ca.location=ca.pem\nssl.endpoint.identification.algorithm=";
+        let issuers = "schema.registry.ssl.ca.location";
+        for (named, expected) in
+            [(None, &[issuers][..]), (Some("https://a".to_owned()), &[AUTHORIZATION, issuers])]
+        {
+            let of_cluster = config::read_properties(profile).unwrap();
+            let mut settings = Settings { named, properties: Properties::new(), of_cluster };
+            settings.adopt_cluster_login();
+            assert_eq!(settings.properties.keys().map(String::as_str).collect::<Vec<_>>(), expected);
+        }
+    }
 
     #[test]
     fn addresses_are_completed() {

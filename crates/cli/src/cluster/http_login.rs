@@ -21,6 +21,12 @@ pub(crate) fn applies(settings: &config::Properties, url: &Url) -> bool {
         && is_private()
 }
 
+/// Whether a setting of a Kafka client can count for an HTTP server. Without the check of the host name, every holder of a
+/// certificate from the same issuer could get the password.
+pub(crate) fn is_inherited(key: &str) -> bool {
+    key != "ssl.endpoint.identification.algorithm"
+}
+
 pub(crate) fn password_of(user: &str, password: &str) -> Credentials {
     Credentials::Password { user: user.to_owned(), password: password.to_owned() }
 }

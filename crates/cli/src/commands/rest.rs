@@ -114,8 +114,11 @@ impl Server {
     ) -> Result<Self, Failure> {
         let applies =
             login.ca_file.is_none() && login.client_config.is_none() && http_login::applies(&profile, &url);
-        profile
-            .retain(|key, _| applies && (key.starts_with("ssl.") || env::var_os(TOKEN_VARIABLE).is_none()));
+        profile.retain(|key, _| {
+            applies
+                && http_login::is_inherited(key)
+                && (key.starts_with("ssl.") || env::var_os(TOKEN_VARIABLE).is_none())
+        });
         Self::with_defaults(url, login, profile)
     }
 

@@ -375,6 +375,7 @@ fn all_servers_start_with_the_commands_that_init_prints() {
     }
     site.wait_for_code(&format!("connect list --url https://localhost:{}", port + 3), 0);
     site.run(&format!("schema list --registry https://localhost:{}", port + 1)).ok();
+    site.run(&format!("schema compare https://localhost:{0} https://localhost:{0}", port + 1)).ok();
 }
 
 #[test]

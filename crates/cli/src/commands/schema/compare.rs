@@ -57,7 +57,7 @@ fn excerpt(value: &Value, other: &Value) -> String {
 }
 
 pub(super) fn run(arguments: &Compare) -> Result<(), Failure> {
-    let mut settings = arguments.access.settings(None)?;
+    let mut settings = arguments.access.settings(Some(&arguments.first))?;
     // One failed request of thousands should not end the comparison.
     settings.set_default("max.retries", "2");
     let apis = [settings.open(&arguments.first)?, settings.open(&arguments.second)?];
