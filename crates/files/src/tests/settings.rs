@@ -72,3 +72,27 @@ fn settings_without_effect_beside_others_are_named() {
         ["path.format", "parquet.codec"]
     );
 }
+
+/// The check refuses in a constructor, and constructors send nothing.
+#[test]
+fn a_store_without_a_login_needs_the_role_of_the_worker() {
+    use connect_api::resources::{Resource, with_check};
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    for (store, own, role) in [
+        ("Gcs", [("gcs.endpoint", url.as_str()), ("gcs.bucket.name", "b")], "gcp"),
+        ("AzureBlobStorage", [("azblob.endpoint", url.as_str()), ("azblob.account.name", "a")], "azure"),
+    ] {
+        for plugin in ["Source", "Sink"].map(|kind| plugin(&format!("{store}{kind}"))) {
+            let common = [("name", "n"), ("format.class", "JsonFormat"), ("flush.size", "1")];
+            let settings = settings(Path::new(""), &[&own, &common]);
+            let check = std::rc::Rc::new(|resource: Resource| match resource {
+                Resource::CloudRole(role) => Err(connect_api::Error::new(format!("no role {role}"))),
+                _ => Ok(()),
+            });
+            let task = with_check(check, || plugin.task.create(&plugin.connector.definition, &settings));
+            let error = task.map(drop).unwrap_err().to_string();
+            assert!(error.contains(&format!("no role {role}")), "{error}");
+        }
+    }
+}

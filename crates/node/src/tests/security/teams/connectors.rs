@@ -44,6 +44,24 @@ fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value
         (sink("consumer.override.group.id", "connect-south-out"), "Read on the group"),
         (sink("consumer.override.bootstrap.servers", &address.to_string()), "NAME.features"),
         (sink("value.converter.schema.registry.url", &url), "NAME.addresses"),
+        (
+            with(
+                sink("value.converter.schema.registry.url", &own_url),
+                &json!({ "value.converter.proxy.host": "127.0.0.1", "value.converter.proxy.port": address.port() }),
+            ),
+            "NAME.addresses",
+        ),
+        (
+            with(
+                sink("value.converter.schema.registry.url", &own_url),
+                &json!({
+                    "value.converter.bearer.auth.credentials.source": "OAUTHBEARER",
+                    "value.converter.bearer.auth.issuer.endpoint.url": url,
+                    "value.converter.bearer.auth.client.id": "id", "value.converter.bearer.auth.client.secret": "hush",
+                }),
+            ),
+            "NAME.addresses",
+        ),
         (sink("tasks.max", "17"), "mainstem.teams.max.tasks"),
         (sink("topics", &format!("${{file:{file}:key}}")), "NAME.secrets"),
         (sink("file", ""), "stdio"),
@@ -93,6 +111,63 @@ fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value
     ]
 }
 
+/// The same for clouds. Each has a login of its own, so none would ask the machine for one.
+fn refused_cloud_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value, &'static str)> {
+    let [url, own_url] =
+        [foreign, &platform.service].map(|it| format!("http://{}", it.local_addr().unwrap()));
+    let file = platform.path("south/in");
+    let user = |url: &str| {
+        json!({ "type": "authorized_user", "client_id": "a", "client_secret": "b", "refresh_token": "c", "token_uri": url }).to_string()
+    };
+    let federation = |name: &str, source: Value| {
+        let login = json!({
+            "type": "external_account", "audience": "a", "subject_token_type": "b", "token_url": own_url,
+            "credential_source": source,
+        });
+        let path = platform.path(&format!("north/{name}.json"));
+        fs::write(&path, login.to_string()).unwrap();
+        path
+    };
+    let google = |prefix: &str| {
+        let [text, path] = ["json", "path"].map(|end| format!("{prefix}.credentials.{end}"));
+        vec![
+            (json!({ &text: user(&url) }), "NAME.addresses"),
+            (json!({ &text: "", &path: file }), "NAME.paths"),
+            (json!({ &text: "", &path: federation("a", json!({ "url": url })) }), "NAME.addresses"),
+            (json!({ &text: "", &path: federation("b", json!({ "file": file })) }), "NAME.paths"),
+            (json!({ &text: "", &path: federation("c", json!({ "url": own_url })) }), "NAME.cloud.roles"),
+        ]
+    };
+    let gcs = json!({ "format.class": "JsonFormat", "gcs.bucket.name": "b", "gcs.credentials.json": user(&own_url) });
+    let azure =
+        json!({ "format.class": "JsonFormat", "azblob.account.name": "a", "azblob.account.key": "YQ==" });
+    let sink = |store: &Value| with(json!({ "flush.size": 1 }), store);
+    let firebase = json!({ "gcp.firebase.credentials.json": user(&own_url) });
+    let firestore = with(json!({ "gcp.firebase.project.id": "p" }), &firebase);
+    let snowflake = json!({
+        "snowflake.user.name": "u", "snowflake.private.key": "k", "snowflake.database.name": "d",
+        "snowflake.schema.name": "s",
+    });
+    let mut all = Vec::new();
+    for (class, config, [endpoint, proxy], mut changes) in [
+        ("GcsSink", sink(&gcs), ["gcs.endpoint", "gcs.proxy.url"], google("gcs")),
+        ("GcsSource", gcs, ["gcs.endpoint", "gcs.proxy.url"], google("gcs")),
+        ("AzureBlobStorageSink", sink(&azure), ["azblob.endpoint", "azblob.proxy.url"], Vec::new()),
+        ("AzureBlobStorageSource", azure, ["azblob.endpoint", "azblob.proxy.url"], Vec::new()),
+        ("FirestoreSink", firestore, ["firestore.url", "proxy.url"], google("gcp.firebase")),
+        ("FirebaseSink", firebase, ["gcp.firebase.database.reference", "proxy.url"], google("gcp.firebase")),
+        ("SnowflakeSink", snowflake.clone(), ["snowflake.url.name", "jvm.proxy.host"], Vec::new()),
+        ("SnowflakeStreamingSink", snowflake, ["snowflake.url.name", "jvm.proxy.host"], Vec::new()),
+    ] {
+        let class = format!("{class}Connector");
+        let config =
+            with(config, &json!({ "connector.class": class, "topics": "north-data", endpoint: own_url }));
+        changes.extend([endpoint, proxy].map(|key| (json!({ key: url }), "NAME.addresses")));
+        all.extend(changes.into_iter().map(|(change, part)| (with(config.clone(), &change), part)));
+    }
+    all
+}
+
 async fn check_refusals(platform: &Platform<'_>) {
     let foreign = TcpListener::bind("127.0.0.1:0").unwrap();
     for (config, part) in refused_configs(platform, &foreign) {
@@ -104,6 +179,13 @@ async fn check_refusals(platform: &Platform<'_>) {
             let text = platform.expect(platform.connect, ("north", call), &config, 403).await;
             assert!(text.contains(part), "{call} {config}: {text}");
         }
+    }
+    for (config, part) in refused_cloud_configs(platform, &foreign) {
+        let call =
+            format!("PUT /connector-plugins/{}/config/validate", config["connector.class"].as_str().unwrap());
+        let config = with(config, &json!({ "name": "north-x" }));
+        let text = platform.expect(platform.connect, ("north", &call), &config, 403).await;
+        assert!(text.contains(part), "{config}: {text}");
     }
     foreign.set_nonblocking(true).unwrap();
     assert!(foreign.accept().is_err(), "the worker has connected");
