@@ -16,7 +16,7 @@ mod precision;
 mod text;
 pub(crate) mod typed;
 
-pub(crate) use input::{CHUNK_SIZE, Input};
+pub(crate) use input::{CHUNK_SIZE, Input, MAX_MEMORY_KEY};
 pub(crate) use precision::Precision;
 
 use bytes::Bytes;
@@ -187,6 +187,10 @@ pub(crate) fn crc32(bytes: &[u8]) -> u32 {
 fn split_varint(bytes: &mut &[u8]) -> Option<u64> {
     let last = bytes.iter().take(10).position(|byte| *byte < 0x80)?;
     Some(bytes.split_off(..=last)?.iter().rfold(0, |value, byte| (value << 7) | u64::from(byte & 0x7f)))
+}
+
+fn unzigzag(number: u64) -> i64 {
+    (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }
 
 /// Returns the value that is written for a null: the default of its schema, as the converters do.

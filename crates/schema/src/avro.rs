@@ -98,6 +98,11 @@ impl Avro {
         read::next(&self.root, &RecordBuffer::shared(buffer), at, max_values)
     }
 
+    /// Returns how many values the records in these bytes may have together.
+    pub fn max_values(bytes: &[u8]) -> usize {
+        crate::budget::ValueBudget::of(bytes).0
+    }
+
     /// Appends a value of [`Avro::schema`].
     pub fn write(&self, value: &Value, bytes: &mut Vec<u8>) -> Result<(), Error> {
         write::write(&self.root, value, Defaults::Always, bytes)

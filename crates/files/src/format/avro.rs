@@ -3,9 +3,9 @@
 //! Source: the specification of Avro 1.12.
 
 use super::{
-    Bookmark, Fault, Input, Item, Reader, Writer,
+    Bookmark, Fault, Input, Item, MAX_MEMORY_KEY, Reader, Writer,
     codec::{self, BlockCodec, MAX_BLOCK_SIZE},
-    crc32,
+    crc32, unzigzag,
 };
 use bytes::Bytes;
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
@@ -22,12 +22,8 @@ const MAGIC: &[u8; 4] = b"Obj\x01";
 const MAX_HEADER_ENTRIES: usize = 1000;
 /// The size at which a block is written.
 const BLOCK_SIZE: usize = 64 << 10;
-/// A value can take no bytes in a file, and takes 24 in memory. So values are counted.
-const MAX_RECORD_VALUES: usize = 1 << 23;
 /// The records of a block behind so many values are decoded a second time, and not kept.
 const MAX_KEPT_VALUES: usize = 1 << 20;
-/// Bounds the time that a block takes.
-const MAX_VALUES_PER_BYTE: usize = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Codec {
@@ -90,6 +86,7 @@ pub(super) struct AvroReader {
     sync: [u8; 16],
     avro: Avro,
     block: Block,
+    max_memory: usize,
     /// Records that are passed without being returned.
     skipped: u64,
 }
@@ -124,7 +121,15 @@ impl AvroReader {
             ))
         })?;
         let avro = Avro::parse(&schema, [], Style::default()).map_err(|error| invalid(&error.to_string()))?;
-        Ok(Self { source, decompress, sync, avro, block: Block::default(), skipped: 0 })
+        Ok(Self {
+            source,
+            decompress,
+            sync,
+            avro,
+            block: Block::default(),
+            max_memory: input.max_memory,
+            skipped: 0,
+        })
     }
 
     /// Returns `false` at the end of the file.
@@ -145,7 +150,8 @@ impl AvroReader {
         }
         let mut bytes = Vec::new();
         (self.decompress)(&compressed, &mut bytes).map_err(|error| damaged(&error))?;
-        self.block = Block::decode(&self.avro, Arc::new(bytes.into()), count.unsigned_abs())?;
+        self.block =
+            Block::decode(&self.avro, Arc::new(bytes.into()), count.unsigned_abs(), self.max_memory)?;
         for _ in 0..std::mem::take(&mut self.skipped) {
             self.block.take(&self.avro)?;
         }
@@ -165,13 +171,20 @@ struct Block {
 
 impl Block {
     /// Checks all records first, since damage may show only at the end of the block.
-    fn decode(avro: &Avro, bytes: Arc<Bytes>, count: u64) -> Result<Self, Fault> {
-        let max_values = MAX_KEPT_VALUES + MAX_VALUES_PER_BYTE * bytes.len();
+    fn decode(avro: &Avro, bytes: Arc<Bytes>, count: u64, max_memory: usize) -> Result<Self, Fault> {
+        // A value can take no bytes in a file, so values are counted.
+        let (max_values, max_record_values) = (Avro::max_values(&bytes), max_memory / size_of::<Value>());
         let (mut decoded, mut at, mut end, mut total) = (Vec::new(), 0, 0, 0);
         for _ in 0..count {
-            let limit = MAX_RECORD_VALUES.min(max_values - total);
-            let (record, values) =
-                avro.read_next(&bytes, &mut end, limit).map_err(|error| damaged(&error))?;
+            let limit = max_record_values.min(max_values - total);
+            let (record, values) = avro.read_next(&bytes, &mut end, limit).map_err(|error| {
+                if limit < max_record_values {
+                    return damaged(&error);
+                }
+                Fault::Invalid(format!(
+                    "a block is damaged, or a record needs more than {MAX_MEMORY_KEY}={max_memory}: {error}"
+                ))
+            })?;
             total += values;
             if total <= MAX_KEPT_VALUES {
                 decoded.push(record);
@@ -188,7 +201,7 @@ impl Block {
         match self.decoded.next() {
             None if self.remaining > 0 => {
                 self.remaining -= 1;
-                let next = avro.read_next(&self.bytes, &mut self.at, MAX_RECORD_VALUES);
+                let next = avro.read_next(&self.bytes, &mut self.at, Avro::max_values(&self.bytes));
                 Ok(Some(next.map_err(|error| damaged(&error))?.0))
             }
             record => Ok(record),
@@ -229,7 +242,7 @@ fn read_long(source: &mut dyn Read) -> io::Result<i64> {
         let [byte] = read_array(source)?;
         zigzag |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
-            return Ok((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed());
+            return Ok(unzigzag(zigzag));
         }
     }
     Err(io::Error::other("a number is too long"))
@@ -241,7 +254,7 @@ fn read_bytes(source: &mut dyn Read) -> io::Result<Vec<u8>> {
     codec::read_exactly(source, length)
 }
 
-fn write_long(number: i64, out: &mut Vec<u8>) {
+pub(crate) fn write_long(number: i64, out: &mut Vec<u8>) {
     let mut zigzag = ((number << 1) ^ (number >> 63)).cast_unsigned();
     while zigzag >= 0x80 {
         out.push(zigzag as u8 | 0x80);
@@ -350,7 +363,7 @@ mod tests {
             write_long(0, &mut bytes);
             write_bytes(&vec![0; padding], &mut bytes);
         }
-        let block = Block::decode(&avro, Arc::new(bytes.into()), count);
+        let block = Block::decode(&avro, Arc::new(bytes.into()), count, (1 << 23) * size_of::<Value>());
         (avro, block)
     }
 

@@ -24,6 +24,7 @@ use std::{borrow::Cow, sync::Arc};
 
 /// After a stray quote, the text behind its line is read again. This bounds how much of that one file may cause.
 const MAX_REREAD_BYTES: usize = 16 * MAX_RECORD_SIZE;
+const ESCAPE_NOTE: &str = r"\t, \n, \r and \\ stay as they are; set format.escape to a backslash if they are escapes, or else to an empty text";
 
 pub(super) struct CsvReader {
     text: TextInput,
@@ -55,8 +56,7 @@ impl CsvReader {
         let quoting_note = (options.detects_quoting && form.fallback.is_some()).then(|| {
             format!("quotes around values are removed (an empty {} keeps them)", options.names.quote)
         });
-        let escape_note = options.notes_escapes.then_some(
-r"\t, \n, \r and \\ stay as they are; set format.escape to a backslash if they are escapes, or else to an empty text");
+        let escape_note = options.notes_escapes.then_some(ESCAPE_NOTE);
         let mut reader = Self {
             text,
             options,

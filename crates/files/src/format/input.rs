@@ -10,6 +10,9 @@ use std::{
 
 /// How much is fetched with one request. A file of at most this size is fetched only once.
 pub(crate) const CHUNK_SIZE: u64 = 4 << 20;
+pub(crate) const MAX_MEMORY_KEY: &str = "file.max.memory.bytes";
+/// The limit of an input that no connector has configured.
+const MAX_MEMORY: usize = 512 << 20;
 
 /// An open file, up to the size that it had when it was opened.
 #[derive(Clone)]
@@ -23,6 +26,8 @@ pub(crate) struct Input {
     pub(crate) name: Arc<str>,
     /// Whether the file is taken to be whole, so that its end also ends a line.
     pub(crate) is_settled: bool,
+    /// How many bytes the readers of Parquet and Avro may take for what they decode.
+    pub(crate) max_memory: usize,
 }
 
 #[derive(Clone)]
@@ -43,7 +48,15 @@ impl Input {
             1..=CHUNK_SIZE => Content::Whole(reader.read(0..size)?),
             _ => Content::Ranges(reader.into()),
         };
-        Ok(Self { content, outage: Arc::default(), notes: Arc::default(), size, name, is_settled })
+        Ok(Self {
+            content,
+            outage: Arc::default(),
+            notes: Arc::default(),
+            size,
+            name,
+            is_settled,
+            max_memory: MAX_MEMORY,
+        })
     }
 
     pub(crate) fn from_bytes(bytes: Bytes) -> Self {
@@ -55,6 +68,7 @@ impl Input {
             size,
             name: "".into(),
             is_settled: true,
+            max_memory: MAX_MEMORY,
         }
     }
 

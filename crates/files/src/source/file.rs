@@ -73,6 +73,7 @@ impl OpenFile {
         let mut reader = match self.reader.take() {
             Some(reader) => reader,
             None => {
+                self.input.max_memory = plan.max_memory;
                 let (mut reader, records) =
                     (plan.format_of(&self.input)?.open(self.input.clone())?, self.progress.records);
                 self.behind =

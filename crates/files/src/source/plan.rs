@@ -2,7 +2,7 @@
 
 use super::{envelope::Envelope, path_columns::Scope, progress::Progress};
 use crate::{
-    format::{Fault, Input, ReadFormat, codec, magic::Container},
+    format::{Fault, Input, MAX_MEMORY_KEY, ReadFormat, codec, magic::Container},
     settings::{now_ms, number, refusal},
     store::{Access, Entry, Location, if_found},
 };
@@ -10,6 +10,7 @@ use connect_api::{
     Result,
     config_def::{Config, Key, keys::optional, tolerates_errors},
 };
+use host::{files::OsFileSystem, machine};
 use java::{
     regex::{AnchoredPattern, Pattern},
     time::DateTimeFormatter,
@@ -41,6 +42,7 @@ pub(super) struct Plan {
     /// How long a file must be gone before its offset is deleted.
     pub(super) forget_time: Option<Duration>,
     pub(super) batch_size: usize,
+    pub(super) max_memory: usize,
     pub(super) cleanup: Cleanup,
     /// What happens to a file that cannot be read.
     pub(super) error_cleanup: Cleanup,
@@ -142,6 +144,12 @@ impl Plan {
                 -1,
                 "How long a running task must miss a file before it deletes its offset. If the file comes back later, it is read again. -1: never.",
             ),
+            number(
+                MAX_MEMORY_KEY,
+                0,
+                0,
+                "How much memory a task may take for the pages and rows of a Parquet file, or for the values of an Avro record. A file that needs more is bad. 0: the memory of the worker's machine or container.",
+            ),
         ]
     }
 
@@ -169,6 +177,10 @@ impl Plan {
             settle_time: config.millis("file.settle.ms").unwrap_or_default(),
             forget_time: config.millis("file.forget.ms"),
             batch_size: 2000,
+            max_memory: match config.count(MAX_MEMORY_KEY) {
+                0 => usize::try_from(machine::memory(&OsFileSystem)).unwrap_or(usize::MAX),
+                bytes => bytes,
+            },
             cleanup: Cleanup::Keep,
             error_cleanup: Cleanup::Keep,
             halts_on_error: false,

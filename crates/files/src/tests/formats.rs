@@ -68,6 +68,31 @@ fn csv_is_read_as_people_save_it() {
 }
 
 #[test]
+fn a_title_above_words_is_skipped() {
+    for title in ["Staff,,,", "staff,,,", "Staff", "Staff,,,March", ",Staff,,", "Staff by city,,,\nMarch,,,"]
+    {
+        for separator in [",", ";", "\t", "|"] {
+            let file = format!("{title}\na,b,c,d\nAda,Rome,red,lead\n").replace(',', separator);
+            assert_eq!(
+                read(&csv(), file.as_bytes()),
+                "{'a':'Ada','b':'Rome','c':'red','d':'lead'}",
+                "{file}"
+            );
+        }
+    }
+    for (file, expected) in [
+        ("Sales,\narea,2024\nnorth,1\n", "{'area':'north','2024':'1'}"),
+        ("Sales,\n2023,2024\n1,2\n", "{'2023':'1','2024':'2'}"),
+        ("Staff,,,\na,b,,\nx,y,,\n", "{'a':'x','b':'y'}"),
+        ("Staff\nName|Team\nAda|Red\n", "{'Name':'Ada','Team':'Red'}"),
+        ("Genres\nWar;Drama\nNoir;Crime\n", "{'Genres':'War;Drama'} {'Genres':'Noir;Crime'}"),
+        ("Author\nByron, Ada\nTuring, Alan\n", "!line 2 !line 3"),
+    ] {
+        assert_eq!(read(&csv(), file.as_bytes()), expected, "{file}");
+    }
+}
+
+#[test]
 fn quotes_and_bad_rows_of_csv() {
     for (file, expected) in [
         (&b"a,b\n\"x\r\ny\",\"\"\"\"\n,\"\"\n1"[..], r"{'a':'x\ny','b':'\''} {'a':null,'b':''} !line 5"),
@@ -361,7 +386,7 @@ fn a_page_of_parquet_has_the_size_that_it_claims() {
 /// Each has one row, written by pyarrow: a list of 50 million booleans, a string of 600 MiB, and a list of 600 equal strings of 1 MiB
 /// in two encodings.
 #[test]
-fn small_files_of_parquet_cannot_take_gigabytes() {
+fn small_files_of_parquet_cannot_exceed_the_memory_limit() {
     let files: [&[u8]; 4] = [
         include_bytes!("large/list.parquet"),
         include_bytes!("large/page.parquet"),

@@ -280,7 +280,7 @@ async fn what_is_detected_shows_in_the_status_and_has_a_switch() {
     check(titled, &[], "{'a':'1','b':'2'}", "rows_to_skip=0").await;
     check(titled, &[(".rows_to_skip", "0")], "", "line 2").await;
     let padded = ("a.csv", "T,,\na,b,c\nx,y,z\n");
-    check(padded, &[], "", "rows_to_skip").await;
+    check(padded, &[], "{'a':'x','b':'y','c':'z'}", "rows_to_skip=0").await;
     check(padded, &[(".rows_to_skip", "1")], "{'a':'x','b':'y','c':'z'}", "").await;
     let named = [(".rows_to_skip", "0"), (".header_names", "T,U,V")];
     check(padded, &named, "{'T':'a','U':'b','V':'c'}{'T':'x','U':'y','V':'z'}", "").await;
@@ -396,12 +396,40 @@ async fn a_connector_that_has_run_without_partition_columns_gets_none_unasked() 
 #[tokio::test]
 async fn a_line_that_may_be_a_title_is_named_in_the_status() {
     for text in
-        ["Staff,,,March\nname,city,team,role\nAda,London,red,lead\n", "Staff\nname;city\nAda;London\n"]
+        ["name,,,role\nAlan,Leeds,blue,guest\nAda,London,red,lead\n", "Staff\nWho;Where\nAda;London\n"]
     {
         let folder = folder(&[("a.csv", text)]);
         let mut source =
             Source::start("FsSource", &settings(folder.path(), &[FS]), SourceOffsets::new()).await;
         source.until(|it| it.seen.len() == 2).await;
         assert!(source.task.progress().warnings.concat().contains("if it is a title, set rows_to_skip"));
+    }
+}
+
+#[tokio::test]
+async fn the_memory_for_parquet_and_avro_has_a_setting() {
+    // One record with nine million nulls. Its padding makes so many values plausible.
+    let schema = br#"{"type":"record","name":"r","fields":[{"name":"a","type":{"type":"array","items":"null"}},{"name":"b","type":"bytes"}]}"#;
+    let long = |number: usize| {
+        let mut bytes = Vec::new();
+        crate::format::avro::write_long(number as i64, &mut bytes);
+        bytes
+    };
+    let sized = |bytes: &[u8]| [&long(bytes.len())[..], bytes].concat();
+    let record = [long(9_000_000), long(0), sized(&vec![0; 1 << 20])].concat();
+    let avro =
+        [&b"Obj\x01\x02\x16avro.schema"[..], &sized(schema), &[0; 17], &[2], &sized(&record), &[0; 16]]
+            .concat();
+    for file in [&avro[..], include_bytes!("large/dictionary.parquet")] {
+        let folder = folder(&[]);
+        fs::write(folder.path().join("in/a"), file).unwrap();
+        let limited = settings(folder.path(), &[FS, &[("file.max.memory.bytes", "100000000")]]);
+        let mut source = Source::start("FsSource", &limited, SourceOffsets::new()).await;
+        source.until(|it| it.status().contains("file.max.memory.bytes")).await;
+        let mut source =
+            Source::start("FsSource", &settings(folder.path(), &[FS]), SourceOffsets::new()).await;
+        while source.task.poll(client::ByteCount::mib(1)).await.unwrap().is_empty() {
+            assert_eq!(source.status(), "");
+        }
     }
 }

@@ -1,10 +1,11 @@
 //! Pure: finds the separator, the comments and the title of a CSV file in its first rows.
 //!
-//! A line is left out only if the rows below show that it is neither the header nor data.
+//! A title above a table of words has the shape of a header with unnamed columns, or of one above a column of lists. The words then
+//! decide, and the status shows the decision.
 
 use super::{
     Options,
-    split::{Dialect, Split},
+    split::{Cell, Dialect, Split},
 };
 use crate::format::text::first_line;
 
@@ -16,6 +17,9 @@ const MAX_TITLE_ROWS: usize = 10;
 const MIN_CODE_ROWS: usize = 3;
 const PLACEHOLDERS: [&str; 11] =
     ["-", "--", "?", "\\N", "#N/A", "n/a", "NA", "NaN", "none", "null", "unknown"];
+/// Words that end the names of columns, and hardly ever a title.
+const COLUMN_WORDS: [&str; 10] =
+    ["id", "key", "name", "email", "city", "address", "label", "tags", "text", "value"];
 
 /// The first rows that have a value, without comments.
 pub(super) struct Sample {
@@ -32,6 +36,33 @@ struct Row {
     /// A malformed row has none.
     cells: Vec<Content>,
     follows_empty_row: bool,
+    wording: Wording,
+}
+
+/// How the cells of a row are written.
+#[derive(Default)]
+struct Wording {
+    has_column_name: bool,
+    has_capitals: bool,
+    has_several_words: bool,
+    /// As in `Byron, Ada`.
+    has_blank_after_comma: bool,
+}
+
+impl Wording {
+    fn of(row: &str, cells: &[Cell], dialect: &Dialect) -> Self {
+        let is_column_name = |cell| {
+            let text = dialect.text(row, cell).trim().to_lowercase();
+            let mut words = text.rsplit([' ', '_']);
+            words.next().is_some_and(|last| COLUMN_WORDS.contains(&last)) && words.count() <= 1
+        };
+        Self {
+            has_column_name: cells.iter().any(is_column_name),
+            has_capitals: row.contains(char::is_uppercase),
+            has_several_words: row.trim().contains(' '),
+            has_blank_after_comma: row.contains(", "),
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,9 +98,15 @@ impl Row {
         self.cells.iter().filter(|cell| **cell != Content::Empty).count()
     }
 
-    /// A header that begins with an empty cell is that of an index without a name.
+    fn has_only_first_cell(&self) -> bool {
+        self.filled() == 1 && self.cells[0] != Content::Empty
+    }
+
+    /// A header whose first cells alone are empty is that of an index without a name.
     fn may_be_title(&self) -> bool {
-        self.cells.first().is_some_and(|first| *first != Content::Empty)
+        let unnamed = self.cells.iter().take_while(|cell| **cell == Content::Empty).count();
+        !self.cells.is_empty()
+            && (unnamed == 0 || unnamed + self.filled() < self.cells.len())
             && 2 * self.filled() <= self.cells.len().max(2)
     }
 }
@@ -79,7 +116,7 @@ pub(super) struct Title {
     rows: usize,
     /// Where the header begins.
     pub(super) end: usize,
-    pub(super) is_certain: bool,
+    pub(super) is_skipped: bool,
 }
 
 impl Sample {
@@ -91,6 +128,7 @@ impl Sample {
             let Some((_, line)) = first_line(rest, is_final).filter(|_| plain_rows < SAMPLE_ROWS) else {
                 break;
             };
+            let mut wording = Wording::default();
             let (contents, length) = match dialect.split(rest, is_final, &mut cells) {
                 _ if Some(rest[0]) == options.comment => (vec![Content::Empty], line),
                 Split::NeedsMore => break,
@@ -101,12 +139,13 @@ impl Sample {
                 Split::Row(length, total) => {
                     // Only the widths count in another character set.
                     let row = str::from_utf8(&rest[..length]);
+                    wording = row.map(|row| Wording::of(row, &cells, dialect)).unwrap_or_default();
                     let content =
                         |cell| row.map_or(Content::Text, |row| Content::of(&dialect.text(row, cell)));
                     (cells.iter().map(content).collect(), total)
                 }
             };
-            let row = Row { start, cells: contents, follows_empty_row };
+            let row = Row { start, cells: contents, follows_empty_row, wording };
             follows_empty_row = !row.cells.is_empty() && row.filled() == 0;
             if !follows_empty_row {
                 plain_rows += usize::from(rest[0] != b'#');
@@ -144,16 +183,25 @@ impl Sample {
             && matches!(second.cells[..], [only] if only.has_letters())
     }
 
+    /// Tries the rows that are half empty, and then only those with a single value, because a table can be half empty too.
+    pub(super) fn title(&self, dialect: &Dialect, options: &Options) -> Option<Title> {
+        let title = |is_part: fn(&Row) -> bool| {
+            self.title_of(self.rows.iter().take_while(|row| is_part(row)).count(), dialect, options)
+        };
+        match title(Row::may_be_title) {
+            Some(sparse) if sparse.is_skipped => Some(sparse),
+            sparse => title(Row::has_only_first_cell).or(sparse),
+        }
+    }
+
     /// A title is certain if the row below it has names above a column of numbers or codes, or if an empty row sets its single values apart.
-    /// Padding shows nothing: `name,,` can be a header with two unnamed columns.
-    pub(super) fn title(&self, dialect: &Dialect) -> Option<Title> {
-        let rows = self.rows.iter().take_while(|row| row.may_be_title()).count();
+    fn title_of(&self, rows: usize, dialect: &Dialect, options: &Options) -> Option<Title> {
         let (titles, [header, below @ ..]) = self.rows.split_at(rows) else { return None };
         let data: Vec<_> = below.iter().filter(|row| row.cells.len() == header.cells.len()).collect();
         let is_table = header.cells.len() > 1 && !data.is_empty() && 2 * data.len() >= below.len();
         if !(1..=MAX_TITLE_ROWS).contains(&rows)
             || !is_table
-            || !header.cells.iter().any(|it| it.has_letters())
+            || titles[0].cells.len() == 1 && !header.cells.iter().any(|it| it.has_letters())
         {
             return None;
         }
@@ -174,7 +222,22 @@ impl Sample {
             && !data.iter().all(|row| row.follows_empty_row)
             && dialect.separator != b"|"
             && titles.iter().all(|row| row.filled() == 1);
-        Some(Title { rows, end: header.start, is_certain: has_names || is_apart })
+        let has_shape = titles.iter().all(Row::has_only_first_cell)
+            || header.cells.len() > 2 && header.cells.iter().all(|it| it.has_letters());
+        let first = &titles[0].wording;
+        let may_be_lists = titles.iter().all(|row| row.cells.len() == 1)
+            && match dialect.separator[..] {
+                [b'|'] => options.detects_separator,
+                [b';'] => options.detects_separator && !first.has_several_words,
+                [b','] => header.wording.has_blank_after_comma && !first.has_several_words,
+                _ => false,
+            };
+        let reads_as_header = header.wording.has_column_name
+            || first.has_capitals
+                && !header.wording.has_capitals
+                && data.iter().all(|row| row.wording.has_capitals);
+        let is_likely = has_shape && !first.has_column_name && (!may_be_lists || reads_as_header);
+        Some(Title { rows, end: header.start, is_skipped: has_names || is_apart || is_likely })
     }
 }
 
@@ -203,9 +266,9 @@ pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8,
     for separator in order.into_iter().filter(|it| memchr::memchr(*it, bytes).is_some()) {
         let dialect = Dialect { separator: vec![separator], ..options.dialect.clone() };
         let sample = Sample::new(bytes, is_final, &dialect, options);
-        let title = options.detects_title().then(|| sample.title(&dialect)).flatten();
+        let title = options.detects_title().then(|| sample.title(&dialect, options)).flatten();
         may_have_title |= title.is_some();
-        let rows = &sample.rows[title.filter(|it| it.is_certain).map_or(0, |it| it.rows)..];
+        let rows = &sample.rows[title.filter(|it| it.is_skipped).map_or(0, |it| it.rows)..];
         let width = rows.iter().map(|row| row.cells.len()).find(|width| *width > 0).unwrap_or(0);
         let same = rows.iter().filter(|row| row.cells.len() == width).count();
         if width > 1 && (separator == b',' || 2 * same > rows.len()) && same > best.0 {

@@ -44,8 +44,8 @@ pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Faul
                 .to_owned(),
         ));
     }
-    match sample.title(&dialect).filter(|_| options.detects_title()) {
-        Some(title) if title.is_certain => {
+    match sample.title(&dialect, options).filter(|_| options.detects_title()) {
+        Some(title) if title.is_skipped => {
             let lines = count_lines(&text.rest()[..title.end]);
             text.input.note(&format!("a title above the header is skipped ({skipped_lines}=0 keeps it)"));
             text.consume(title.end, lines);

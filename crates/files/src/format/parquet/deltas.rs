@@ -1,7 +1,7 @@
 //! Pure: checks the counts in the delta encodings of byte arrays. The library allocates by them, and a failed allocation ends the process.
 
 use super::levels::unpack;
-use crate::format::split_varint;
+use crate::format::{split_varint, unzigzag};
 use parquet::{basic::Encoding, column::page::Page};
 
 /// Returns what the lengths of a page take in memory, and the prefixes that a batch of its values repeats.
@@ -22,10 +22,6 @@ pub(super) fn decoded_size(page: &Page, level_kinds: usize, batch_values: usize)
     let (sum, max) = first.sum_and_max(&mut rest)?;
     let lengths = first.count + Header::read(&mut rest, page)?.count;
     Some(lengths * size_of::<i32>() + sum.min(max.saturating_mul(batch_values)))
-}
-
-pub(super) fn unzigzag(number: u64) -> i64 {
-    (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }
 
 /// Returns what follows the levels. In the first version of pages, each kind of them begins with its length.

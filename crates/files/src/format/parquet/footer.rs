@@ -3,8 +3,7 @@
 //! Dremio has put a field of its own into the metadata of columns, whose number the format later gave to another type. Thrift's own
 //! readers skip it, and the library does not.
 
-use super::deltas::unzigzag;
-use crate::format::{Input, split_varint};
+use crate::format::{Input, MAX_MEMORY_KEY, split_varint, unzigzag};
 use bytes::Bytes;
 use parquet::{
     errors::{ParquetError, Result},
@@ -20,13 +19,12 @@ const ELEMENT_PATH: [u16; 1] = [2];
 const CHILDREN_PATH: [u16; 2] = [2, 5];
 /// The library builds the schema by recursion, and a stack overflow ends the process.
 const MAX_SCHEMA_DEPTH: usize = 300;
-const MAX_SIZE: u32 = 256 << 20;
 const MAX_DEPTH: usize = 64;
 const STRUCT: u8 = 12;
 
 pub(super) fn read(input: &Input) -> Result<ParquetMetaData> {
     let invalid = |reason: &str| ParquetError::General(format!("the footer is damaged, or {reason}"));
-    let footer = fetch(input).ok_or_else(|| invalid("has more than 256 MiB"))?;
+    let footer = fetch(input).ok_or_else(|| invalid(&format!("needs more than {MAX_MEMORY_KEY}")))?;
     let mut trimmer =
         Trimmer { rest: &footer, out: Vec::new(), path: Vec::new(), children: 0, groups: Vec::new() };
     let is_whole = trimmer.value(STRUCT, 0).is_some();
@@ -43,7 +41,8 @@ pub(super) fn read(input: &Input) -> Result<ParquetMetaData> {
 fn fetch(input: &Input) -> Option<Bytes> {
     let end = input.size.checked_sub(8)?;
     let length = u32::from_le_bytes(*input.read(end..input.size).ok()?.first_chunk()?);
-    let start = end.checked_sub(length.into()).filter(|_| length <= MAX_SIZE)?;
+    // The footer is held twice.
+    let start = end.checked_sub(length.into()).filter(|_| length as usize <= input.max_memory / 2)?;
     input.read(start..end).ok()
 }
 

@@ -1,11 +1,8 @@
 //! Pure: counts what the columns of a row group take, before it is allocated.
 
+use crate::format::MAX_MEMORY_KEY;
 use parquet::errors::{ParquetError, Result};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-
-const BASE_LIMIT: usize = 512 << 20;
-/// Some writers put a whole column into one page, so a larger file may take more.
-const LIMIT_PER_FILE_BYTE: usize = 16;
 
 pub(super) struct Memory {
     limit: usize,
@@ -15,8 +12,7 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) fn new(file_size: u64) -> Self {
-        let limit = (file_size as usize).saturating_mul(LIMIT_PER_FILE_BYTE).saturating_add(BASE_LIMIT);
+    pub(super) fn new(limit: usize) -> Self {
         Self { limit, used: 0.into(), of_batch: 0.into() }
     }
 
@@ -24,7 +20,7 @@ impl Memory {
         let needed = self.used.load(Relaxed).saturating_add(size);
         if needed > self.limit {
             return Err(ParquetError::General(format!(
-                "the file needs {} MiB of memory, and may take {}; unless it is damaged, write it with smaller pages and rows",
+                "the file needs {} MiB of memory, and may take {}; unless it is damaged, raise {MAX_MEMORY_KEY}, or write it with smaller pages and rows",
                 needed.div_ceil(1 << 20),
                 self.limit >> 20
             )));

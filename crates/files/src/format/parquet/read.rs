@@ -51,7 +51,7 @@ impl ParquetReader {
         let (root, leaves) = tree::build(file.file_metadata().schema(), precision).map_err(Fault::Invalid)?;
         Ok(Self {
             file,
-            memory: Memory::new(input.size).into(),
+            memory: Memory::new(input.max_memory).into(),
             batch_rows: BATCH_ROWS,
             input,
             root,
@@ -73,7 +73,7 @@ impl ParquetReader {
             self.next_group += 1;
             self.rows_in_group = group.num_rows().try_into()?;
             self.columns.clear();
-            (self.memory, self.batch_rows) = (Memory::new(self.input.size).into(), batch_rows(group));
+            (self.memory, self.batch_rows) = (Memory::new(self.input.max_memory).into(), batch_rows(group));
             let rows = [self.rows_in_group, self.batch_rows];
             for (index, leaf) in self.leaves.iter().enumerate().filter(|_| self.rows_in_group > 0) {
                 let pages = Box::new(CheckedPages::open(
