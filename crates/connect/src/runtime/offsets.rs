@@ -113,14 +113,20 @@ struct Contents {
 impl Contents {
     /// Takes over what others have written. Workers often share the file of the sample settings.
     fn refresh(&mut self, path: &Path) -> io::Result<()> {
-        let bytes = match fs::read(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        let mut bytes = match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
         };
+        if bytes.is_empty() {
+            // What this worker remembers of the others' positions can be old.
+            bytes = fs::read(copy_of(path)).ok().filter(|copy| decode(copy).is_ok()).unwrap_or_default();
+        }
         let found = checksum(&bytes);
         if found != self.checksum && !bytes.is_empty() {
             let mut stored = decode(&bytes).map_err(|error| {
-                io::Error::other(format!("{error}; restore the file, or remove it while this worker runs"))
+                io::Error::other(format!(
+                    "{error}; remove the file while this worker runs, which then writes it again"
+                ))
             })?;
             for key in &self.unsaved {
                 stored.remove(key);
@@ -140,6 +146,12 @@ impl Contents {
         let bytes =
             java_map::write(self.positions.iter().map(|(key, value)| (key.as_bytes(), value.as_bytes())));
         replace(path, &bytes, 0o666)?;
+        // Only running workers read the copy, so it need not survive a crash.
+        // It is created anew, because it may belong to another user.
+        let _ = fs::remove_file(copy_of(path));
+        if let Err(error) = fs::write(copy_of(path), &bytes) {
+            tracing::warn!(file = %path.display(), %error, "cannot write a copy of the source offsets");
+        }
         self.checksum = checksum(&bytes);
         self.unsaved.clear();
         Ok(())
@@ -163,11 +175,23 @@ impl FileOffsets {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(failed(&error)),
         };
+        if bytes.is_empty() {
+            // Removing the file before a start resets all sources.
+            match fs::remove_file(copy_of(&path)) {
+                Err(error) if copy_of(&path).exists() => return Err(failed(&error)),
+                _ => {}
+            }
+        }
         let positions = decode(&bytes).map_err(|error| failed(&error))?;
         let count = positions.len().into();
         let contents = Contents { positions, unsaved: BTreeSet::new(), checksum: checksum(&bytes) };
         Ok(Self { path: Some(path), count, contents: Arc::new(Mutex::new(contents)) })
     }
+}
+
+/// Returns where the last write is kept a second time.
+fn copy_of(path: &Path) -> PathBuf {
+    path.with_added_extension("last-write")
 }
 
 fn decode(bytes: &[u8]) -> std::result::Result<BTreeMap<String, String>, Box<dyn std::error::Error>> {
@@ -349,5 +373,26 @@ mod tests {
         fs::write(&path, "no map").unwrap();
         let error = FileOffsets::open(Some(path)).unwrap_err().to_string();
         assert!(error.contains("connect.offsets: this is no file of "), "{error}");
+    }
+
+    #[tokio::test]
+    async fn removing_a_damaged_file_rewinds_no_other_worker() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("connect.offsets");
+        let open = || FileOffsets::open(Some(path.clone())).unwrap();
+        let first = open();
+        first.write("a", vec![(part("x"), Some(position(1))), (part("y"), Some(position(1)))]).await.unwrap();
+        let second = open();
+        first.write("a", vec![(part("x"), Some(position(2))), (part("y"), None)]).await.unwrap();
+        fs::write(&path, "no map").unwrap();
+        second.write("b", vec![(part("x"), Some(position(3)))]).await.unwrap_err();
+        fs::remove_file(&path).unwrap();
+        second.write("b", Vec::new()).await.unwrap();
+        for worker in [first, second, open()] {
+            assert_eq!(worker.read("a").await.unwrap().parse().unwrap(), [(part("x"), position(2))].into());
+            assert_eq!(worker.read("b").await.unwrap().parse().unwrap(), [(part("x"), position(3))].into());
+        }
+        fs::remove_file(&path).unwrap();
+        assert_eq!(open().read("a").await.unwrap().parse().unwrap(), SourceOffsets::new());
     }
 }
