@@ -7,7 +7,7 @@ use crate::{
         logs::{FirstRecord, Logs},
         position::Log,
         topic_settings::value_of,
-        topics::{list, settings},
+        topics::settings,
         translation::Runs,
     },
 };
@@ -18,6 +18,16 @@ use client::{
 };
 use connect_api::Result;
 use std::collections::BTreeMap;
+
+type Verdict = (Severity, &'static str);
+
+const LOST: Verdict = (Severity::Conflict, "the target lacks the oldest records of the source");
+const EXPIRED: Verdict = (Severity::Note, "retention has deleted more in the target than in the source");
+const SIZE_UNKNOWN: Verdict = (
+    Severity::Waiting,
+    "the target begins later than the source, and DescribeLogDirs does not tell whether retention.bytes explains that; \
+     allow Describe on both clusters, or wait until the source has deleted those records too",
+);
 
 impl Comparison {
     pub(super) async fn find_missing_copies(
@@ -49,33 +59,21 @@ impl Comparison {
                 && !self.config.settings().contains_key("transforms")
                 && !has_policy(&entries, "compact");
             if copy.lacks(first) {
-                let is_lost =
-                    self.first_to_keep(at, *first, &entries).await?.is_some_and(|it| copy.lacks(&it))
-                        && !self.are_both_full([at, &remote], &entries).await?;
-                let (severity, message) = if is_lost {
-                    (Severity::Conflict, "the target lacks the oldest records of the source")
-                } else {
-                    (Severity::Note, "retention has deleted more in the target than in the source")
+                let is_kept =
+                    self.first_to_keep(at, *first, &entries).await?.is_some_and(|it| copy.lacks(&it));
+                let (severity, message) = match retention(&entries, "retention.bytes") {
+                    _ if !is_kept => EXPIRED,
+                    None => LOST,
+                    Some(limit) => {
+                        let sizes =
+                            [size(&self.topics.source, at).await, size(&self.topics.target, &remote).await];
+                        verdict_by_size(sizes, limit as usize)
+                    }
                 };
                 report.add(severity, &at.to_string(), message);
             }
         }
         Ok(())
-    }
-
-    /// Retention never leaves less than `retention.bytes`. So a smaller source keeps all it has, and a smaller copy was cut by something else.
-    async fn are_both_full(
-        &self,
-        [at, remote]: [&TopicPartition; 2],
-        entries: &[ConfigEntry],
-    ) -> Result<bool> {
-        let Some(limit) = retention(entries, "retention.bytes") else { return Ok(false) };
-        for (admin, at) in [(&self.topics.source, at), (&self.topics.target, remote)] {
-            if size(admin, at).await? < limit as usize {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     /// Both clusters delete by the same retention at different times, so only a record that the source must keep counts.
@@ -96,19 +94,23 @@ impl Comparison {
     }
 }
 
-/// Returns the bytes that the leader of a partition has on its disks.
-async fn size(admin: &Admin, at: &TopicPartition) -> Result<usize> {
-    let action =
-        format!("find out whether retention.bytes explains why the copy of {at} lacks its oldest records");
-    let topics = list(admin, &action).await?;
-    let topic = topics.iter().find(|it| it.name == at.topic);
-    let Some(leader) = topic.and_then(|it| it.partitions.iter().find(|it| it.index == at.partition)?.leader)
-    else {
-        return Ok(0);
-    };
-    let folders = admin.describe_log_dirs(&[leader], Some(std::slice::from_ref(at))).await.only();
-    let folders = folders.map_err(|error| failure(&action, error))?;
-    Ok(folders.iter().find_map(|it| it.replicas.get(at)?.current).map_or(0, |it| it.size.as_usize()))
+/// Retention never leaves less than `retention.bytes`. So a smaller source keeps all it has, and a smaller copy was cut by something else.
+fn verdict_by_size(sizes: [Option<usize>; 2], limit: usize) -> Verdict {
+    if sizes.iter().flatten().any(|size| *size < limit) {
+        LOST
+    } else if sizes.contains(&None) {
+        SIZE_UNKNOWN
+    } else {
+        EXPIRED
+    }
+}
+
+/// Returns the bytes that the leader of a partition has on its disks, if there is a leader and it tells.
+async fn size(admin: &Admin, at: &TopicPartition) -> Option<usize> {
+    let topic = admin.describe_topic(&at.topic).await.ok()?;
+    let leader = topic.partitions.iter().find(|it| it.index == at.partition)?.leader?;
+    let folders = admin.describe_log_dirs(&[leader], Some(std::slice::from_ref(at))).await.only().ok()?;
+    folders.iter().find_map(|it| it.replicas.get(at)?.current).map(|it| it.size.as_usize())
 }
 
 fn retention(entries: &[ConfigEntry], key: &str) -> Option<i64> {
@@ -180,6 +182,19 @@ mod tests {
                 (starts.map(|start| Log { topic_id: None, start, end: 70 }), first_copy.map(record));
             let copy = CopyStart { logs, runs: &runs, next: 60, first: first.as_ref(), is_verbatim: true };
             assert_eq!(copy.lacks(&record(starts[0])), expected, "{starts:?}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_size_is_neither_a_conflict_nor_safe() {
+        for (sizes, expected) in [
+            ([Some(10), Some(10)], Severity::Note),
+            ([Some(10), Some(9)], Severity::Conflict),
+            ([Some(9), None], Severity::Conflict),
+            ([Some(10), None], Severity::Waiting),
+            ([None, None], Severity::Waiting),
+        ] {
+            assert_eq!(verdict_by_size(sizes, 10).0, expected, "{sizes:?}");
         }
     }
 }
