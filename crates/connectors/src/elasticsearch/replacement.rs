@@ -10,6 +10,8 @@ use std::{
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(20);
+/// A user who has never seen the ids probably lacks the right, and each refusal is a line in an audit log.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The index to which each topic was written last.
 #[derive(Default)]
@@ -25,7 +27,7 @@ struct Index {
 
 impl IndexWatch {
     pub(super) fn watch(&mut self, topic: &Arc<str>, index: &str, now: Instant) {
-        if self.by_topic.get(topic).is_none_or(|known| known.name != index || known.uuids.is_none()) {
+        if self.by_topic.get(topic).is_none_or(|known| known.name != index) {
             self.by_topic.insert(topic.clone(), Index { name: index.to_owned(), uuids: None, check_at: now });
         }
     }
@@ -47,9 +49,16 @@ impl IndexWatch {
         self.by_topic.values().map(|index| (index.check_at, index.name.as_str())).min()
     }
 
+    /// Keeps the ids of an index whose check was refused, since a refusal can pass.
+    pub(super) fn postpone(&mut self, name: &str, now: Instant) {
+        for index in self.by_topic.values_mut().filter(|index| index.name == name) {
+            index.check_at = now + if index.uuids.is_some() { CHECK_INTERVAL } else { REFUSAL_INTERVAL };
+        }
+    }
+
     /// Takes the response to `GET _settings`, and returns whether the index was replaced.
     ///
-    /// An alias or a data stream has no id, and a user may lack the right to see it. Such a name is not checked again.
+    /// An alias or a data stream has no id. Such a name is not checked again.
     pub(super) fn note(&mut self, name: &str, response: &Value, now: Instant) -> bool {
         let settings = &response[name]["settings"]["index"];
         let history = settings["history"]["uuid"].as_str().unwrap_or_default();

@@ -131,13 +131,18 @@ impl Task {
             let index = index.to_owned();
             let path = format!("/{}/_settings/index.uuid,index.history.uuid", percent_encode(&index));
             let response = self.send(Method::GET, &path, String::new()).await?;
+            let doubt = format!("a restore of the index {index} may go unnoticed");
+            let was_shown =
+                self.progress.warnings.extract_if(.., |known| known.starts_with(&doubt)).count() > 0;
             if !response.status.is_success() && response.status != StatusCode::NOT_FOUND {
-                let warning = format!(
-                    "a restore of the index {index} may go unnoticed, because its settings cannot be read: {}",
-                    service::describe(&response)
-                );
-                tracing::warn!("{warning}");
+                let warning =
+                    format!("{doubt}, because its settings cannot be read: {}", service::describe(&response));
+                if !was_shown {
+                    tracing::warn!("{warning}");
+                }
                 self.show(warning);
+                self.watch.postpone(&index, Instant::now());
+                continue;
             }
             if self.watch.note(&index, &service::body(&response), Instant::now()) {
                 self.prepared.retain(|(known, _), _| *known != index);

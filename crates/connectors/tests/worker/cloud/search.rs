@@ -162,3 +162,27 @@ async fn an_index_that_was_created_again_or_restored_is_a_warning() {
         (committed.offset, committed.bookmark) = (committed.offset + 1, task.bookmark(&partition()));
     }
 }
+
+#[tokio::test]
+async fn a_passing_failure_leaves_no_warning_and_hides_no_restore() {
+    let answer: fn(&mut StatusCode, &Call) -> Answer = |status, _| {
+        let settings = json!({"orders": {"settings": {"index": {"uuid": "new"}}}});
+        (*status, if status.is_success() { settings.to_string() } else { String::new() })
+    };
+    for failure in [StatusCode::TOO_MANY_REQUESTS, StatusCode::BAD_GATEWAY, StatusCode::FORBIDDEN] {
+        let status = Arc::new(Mutex::new(failure));
+        let url = format!("http://{}", support::serve(&status, answer).await);
+        let mut task = task(&sink(), &with(Settings::new(), &[("connection.url", &url)])).await;
+        let mut committed = CommittedPosition::default();
+        committed.bookmark = Some("old: orders".to_owned());
+        task.restore(&partition(), &committed);
+        assert_eq!(task.put(&[]).await.is_ok(), failure == StatusCode::FORBIDDEN);
+        *status.lock().unwrap() = StatusCode::OK;
+        // Another topic of the index makes its check due.
+        committed.bookmark = Some("new: orders".to_owned());
+        task.restore(&client::TopicPartition::new("returns", 0), &committed);
+        task.put(&[]).await.unwrap();
+        let warnings = task.progress().warnings;
+        assert!(matches!(&warnings[..], [only] if only.contains("deleted or restored")), "{warnings:?}");
+    }
+}
