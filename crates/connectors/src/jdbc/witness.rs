@@ -107,11 +107,14 @@ pub(crate) fn counter_query(select: &Select) -> Option<Statement> {
                  AND EXISTS (SELECT 1 FROM information_schema.columns c WHERE c.table_schema = COALESCE(?, DATABASE()) \
                  AND c.table_name = ? AND c.column_name = ? AND c.extra LIKE '%auto_increment%')"
             ),
-[mysql_names(table), mysql_names(table), vec![column]].concat(),
+            [mysql_names(table), mysql_names(table), vec![column]].concat(),
         ),
-        Dialect::Sqlite => {
-            ("SELECT seq FROM sqlite_sequence WHERE name = ? AND EXISTS (SELECT 1 FROM pragma_table_info(?) c WHERE c.name = ? COLLATE NOCASE AND c.pk)".to_owned(), vec![text(&table.name), text(&table.name), column])
-        }
+        Dialect::Sqlite => (
+            "SELECT seq FROM sqlite_sequence WHERE name = ? COLLATE NOCASE \
+             AND EXISTS (SELECT 1 FROM pragma_table_info(?) c WHERE c.name = ? COLLATE NOCASE AND c.pk)"
+                .to_owned(),
+            vec![text(&table.name), text(&table.name), column],
+        ),
     };
     Some(Statement { sql, parameters })
 }

@@ -182,6 +182,22 @@ async fn only_numbers_that_are_given_out_again_are_a_loss(which: Which) {
 test_on!(Postgres, Mariadb, Sqlite: only_numbers_that_are_given_out_again_are_a_loss);
 
 #[tokio::test]
+async fn the_counter_of_sqlite_is_found_in_any_case() {
+    let (database, create) = (
+        Database::new(Which::Sqlite).await,
+        "CREATE TABLE outbox (Id integer PRIMARY KEY AUTOINCREMENT, n int)",
+    );
+    database.run(&format!("{create}; INSERT INTO outbox (n) VALUES (1), (2), (3)")).await;
+    let settings = settings(&database, &[("mode", "incrementing"), ("incrementing.column.name", "ID")]);
+    let stored =
+        offsets_before_a_restart(&poll(&mut *source(&settings, &SourceOffsets::new()).await, 3).await);
+    // Only the counter tells this restore from a deletion.
+    database.run("DELETE FROM outbox WHERE n > 1; UPDATE sqlite_sequence SET seq = 1").await;
+    let error = source(&settings, &stored).await.poll(ByteCount::mib(1)).await.unwrap_err();
+    assert!(error.loss_id().is_some(), "{error}");
+}
+
+#[tokio::test]
 async fn no_offset_lies_between_rows_with_the_same_number() {
     let database = Database::new(Which::Sqlite).await;
     database.run("CREATE TABLE t (id int NOT NULL); INSERT INTO t VALUES (1), (2), (2), (3)").await;
