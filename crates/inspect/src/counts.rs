@@ -64,8 +64,8 @@ impl fmt::Display for Count {
 pub struct Counter {
     /// By partition, first offset and end.
     tallies: BTreeMap<(TopicPartition, i64, i64), Tally>,
-    /// When each partition was last found to be dense.
-    dense: BTreeMap<TopicPartition, Instant>,
+    /// When each partition was last found to be dense, and from which offset. Compaction may have thinned out what lies before.
+    dense: BTreeMap<TopicPartition, (Instant, i64)>,
 }
 
 /// The part of a range that has been read.
@@ -77,6 +77,8 @@ struct Tally {
     records: i64,
     /// The number of transactional batches behind a gap, which is taken for one marker.
     markers: i64,
+    /// Whether a batch was transactional, so that markers follow.
+    has_transactions: bool,
     bytes: usize,
     /// The last stable offset. Nobody knows yet what counts behind it.
     stable: i64,
@@ -165,23 +167,31 @@ impl Counter {
     ) {
         let earlier = std::mem::take(&mut self.tallies);
         for ((at, ..), tally) in &earlier {
-            let has_gaps = tally.records < tally.next - tally.range.start;
-            if has_gaps || tally.topic_id != topic_id(at) {
-                self.dense.remove(at);
-            } else if tally.bytes >= DENSE_BYTES {
-                self.dense.insert(at.clone(), tally.began);
+            if tally.bytes >= DENSE_BYTES && !tally.has_gaps() {
+                let found = (tally.began, tally.range.start);
+                let known = self.dense.entry(at.clone()).or_insert(found);
+                if found.1 <= known.1 {
+                    *known = found;
+                }
             }
         }
-        self.dense.retain(|_, found| now < *found + DENSE_LIFETIME);
+        for ((at, ..), tally) in &earlier {
+            let overlaps = self.dense.get(at).is_some_and(|(_, start)| tally.next > *start);
+            if overlaps && tally.has_gaps() || tally.topic_id != topic_id(at) {
+                self.dense.remove(at);
+            }
+        }
+        self.dense.retain(|_, (found, _)| now < *found + DENSE_LIFETIME);
         for (at, range) in ranges.iter().filter(|(_, range)| !range.is_empty()) {
             let (topic_id, key) = (topic_id(at), (at.clone(), range.start, range.end));
+            let is_dense = self.dense.get(at).is_some_and(|(_, start)| range.start >= *start);
             let tally = match earlier.range((at.clone(), range.start, range.start)..=key.clone()).next_back()
             {
                 Some((_, prefix)) if prefix.topic_id == topic_id && prefix.is_fresh(now) => {
                     Tally { range: range.clone(), stable: i64::MAX, ..prefix.clone() }
                 }
                 // The ranges of rates and lags move. Reading them all would copy the traffic of the cluster.
-                None if range.end - range.start > SHORT_RANGE && self.dense.contains_key(at) => {
+                None if range.end - range.start > SHORT_RANGE && is_dense => {
                     Tally { is_abandoned: true, ..Tally::new(range.clone(), topic_id, now) }
                 }
                 _ => Tally::new(range.clone(), topic_id, now),
@@ -279,12 +289,17 @@ impl Tally {
             range,
             records: 0,
             markers: 0,
+            has_transactions: false,
             bytes: 0,
             stable: i64::MAX,
             topic_id,
             is_abandoned: false,
             began,
         }
+    }
+
+    fn has_gaps(&self) -> bool {
+        self.has_transactions || self.records < self.next - self.range.start
     }
 
     fn is_fresh(&self, now: Instant) -> bool {
@@ -307,6 +322,7 @@ impl Tally {
             records += i64::from((self.next..self.range.end).contains(&record.offset.0));
         }
         self.records += records;
+        self.has_transactions |= batch.batch().is_transactional();
         self.markers +=
             i64::from(batch.batch().is_transactional() && batch.batch().base_offset.0 > self.next);
         self.bytes += batch.batch().bytes().len();
@@ -370,6 +386,28 @@ mod tests {
                 ..Tally::new(100..200, None, Instant::now())
             };
             assert_eq!(tally.count().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn a_dense_range_hides_no_gaps_elsewhere() {
+        let (at, now) = (TopicPartition::new("t", 0), Instant::now());
+        let read = |range: Range<i64>, records| Tally {
+            next: range.end,
+            records,
+            bytes: DENSE_BYTES,
+            ..Tally::new(range, None, now)
+        };
+        for (earlier, next_range, is_read) in [
+            (vec![read(100..200, 100)], 0..200, true),
+            (vec![read(0..300, 250), read(100..200, 100)], 300..400, true),
+            (vec![read(0..100, 50), read(100..200, 100)], 300..400, false),
+            (vec![Tally { has_transactions: true, ..read(100..200, 100) }], 200..300, true),
+        ] {
+            let tallies = earlier.into_iter().map(|it| ((at.clone(), it.range.start, it.range.end), it));
+            let mut counter = Counter { tallies: tallies.collect(), ..Counter::default() };
+            counter.plan(&[(at.clone(), next_range)], &|_| None, now);
+            assert_eq!(counter.tallies.values().any(Tally::wants_more), is_read, "{counter:?}");
         }
     }
 }
