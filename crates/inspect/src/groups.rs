@@ -6,7 +6,7 @@ use client::{
     Admin, Error, ErrorCode, TopicPartition,
     admin::{
         CommittedOffset, DescribeGroupsOptions, GroupDescription, GroupListing, GroupMember, GroupState,
-        GroupType, OffsetsOf, StreamsGroupDescription, StreamsMember, Subtopology,
+        GroupType, OffsetsOf, ShareGroupOffsets, StreamsGroupDescription, StreamsMember, Subtopology,
     },
 };
 use std::collections::BTreeMap;
@@ -137,7 +137,10 @@ pub async fn positions(
         return admin.group_offsets(group_id).await.map(committed_positions);
     }
     let all = OffsetsOf { group: group_id.to_owned(), partitions: None };
-    let listed = admin.list_share_group_offsets(&[all]).await.only()?;
+    admin.list_share_group_offsets(&[all]).await.only().and_then(share_positions)
+}
+
+fn share_positions(listed: ShareGroupOffsets) -> Result<Positions, Error> {
     if let Some((_, error)) = listed.failed.into_iter().next() {
         return Err(error);
     }
@@ -156,26 +159,34 @@ fn committed_positions(committed: BTreeMap<TopicPartition, CommittedOffset>) -> 
     positions.collect_map()
 }
 
-/// Returns the positions of many groups. Those that commit offsets need one request for each coordinator.
-pub(crate) async fn positions_of_all(
+/// Returns the positions of many groups. Each coordinator gets one request for its share groups, and one for the others.
+pub async fn positions_of_all(
     admin: &Admin,
     groups: Vec<GroupListing>,
 ) -> Vec<(GroupListing, Result<Positions, Error>)> {
-    let mut requested = Vec::new();
+    let (mut sharing, mut committing) = (Vec::new(), Vec::new());
     for group in &groups {
-        if group.group_type != Some(GroupType::Share) {
-            requested.push(OffsetsOf::from(group.group_id.as_str()));
-        }
+        let requested =
+            if group.group_type == Some(GroupType::Share) { &mut sharing } else { &mut committing };
+        requested.push(OffsetsOf::from(group.group_id.as_str()));
     }
+    let (shared, committed) = tokio::join!(
+        Box::pin(admin.list_share_group_offsets(&sharing)),
+        Box::pin(admin.list_group_offsets(&committing, false))
+    );
     let mut fetched: BTreeMap<_, _> =
-        admin.list_group_offsets(&requested, false).await.into_iter().collect_map();
+        shared.into_iter().map(|(id, offsets)| (id, offsets.and_then(share_positions))).collect_map();
+    for (id, offsets) in committed {
+        let found = offsets.and_then(|mut offsets| match offsets.failed.pop() {
+            Some((_, error)) => Err(error),
+            None => Ok(committed_positions(offsets.committed)),
+        });
+        fetched.insert(id, found);
+    }
     let mut all = Vec::new();
     for group in groups {
         let found = match fetched.remove(&group.group_id) {
-            Some(offsets) => offsets.and_then(|mut offsets| match offsets.failed.pop() {
-                Some((_, error)) => Err(error),
-                None => Ok(committed_positions(offsets.committed)),
-            }),
+            Some(found) => found,
             None => positions(admin, &group.group_id, group.group_type).await,
         };
         all.push((group, found));
@@ -213,5 +224,31 @@ mod tests {
         let position = |unfinished| Position { offset: 4, metadata: String::new(), unfinished };
         assert_eq!([None, Some(3), Some(9)].map(|end| position(None).lag(end)), [None, Some(-1), Some(5)]);
         assert_eq!(position(Some(2)).lag(Some(9)), Some(2));
+    }
+
+    #[tokio::test]
+    async fn share_groups_of_one_coordinator_share_a_request() {
+        let broker = testkit::TestBroker::start();
+        let groups = Vec::from_iter((0..20).map(|number| GroupListing {
+            group_id: format!("g{number}"),
+            protocol_type: "share".to_owned(),
+            state: None,
+            group_type: Some(GroupType::Share),
+        }));
+        let proxy = testkit::Proxy::start(broker.address());
+        let cluster = client::Cluster::connect(proxy.address().to_string().as_str()).await.unwrap();
+        let admin = Admin::new(&cluster);
+        // The first call repeats requests until the coordinator has loaded.
+        positions_of_all(&admin, groups.clone()).await;
+        let (sender, requests) = std::sync::mpsc::channel();
+        proxy.set_rule(move |exchange| {
+            let _ = sender.send(exchange.key);
+            testkit::Fate::Pass
+        });
+        assert_eq!(positions_of_all(&admin, groups).await.len(), 20);
+        assert_eq!(
+            requests.try_iter().filter(|key| *key == protocol::ApiKey::DescribeShareGroupOffsets).count(),
+            1
+        );
     }
 }

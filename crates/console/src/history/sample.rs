@@ -1,4 +1,4 @@
-//! Requests one sample from the cluster. Requests are batched, so their number does not grow with topics or consumer groups.
+//! Requests one sample from the cluster. Requests are batched, so their number does not grow with topics or groups.
 use super::{
     counters::Counters,
     store::{GroupSample, Position, Sample},
@@ -7,7 +7,7 @@ use crate::{api::offsets, error::Result};
 use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Cluster, TopicPartition,
-    admin::{DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType, OffsetSpec, OffsetsOf},
+    admin::{DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType, OffsetSpec},
 };
 use inspect::{groups, time_lag};
 use std::{
@@ -55,46 +55,34 @@ async fn sizes(admin: &Admin) -> HashMap<Arc<str>, i64> {
 
 async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<String, GroupSample> {
     let mut found = BTreeMap::new();
-    let (mut with_offsets, mut with_members) = (Vec::new(), Vec::new());
-    for GroupListing { group_id, state, group_type, .. } in listed {
-        let mut group = GroupSample::default();
-        match (state, group_type) {
-            (Some(GroupState::Empty), _) => group.members = Some(0),
-            (_, Some(GroupType::Share | GroupType::Streams)) => {
-                let described = groups::describe(admin, group_id).await;
-                group.members = described.ok().map(|found| found.description.members.len());
-            }
-            _ => with_members.push(group_id.clone()),
-        }
-        if *group_type == Some(GroupType::Share) {
-            let convert = |(at, share): (_, groups::Position)| {
-                (at, Position { offset: share.offset, lag: share.lag(None), lag_ms: None })
-            };
-            let positions = groups::positions(admin, group_id, *group_type).await;
-            group.positions = positions.ok().map(|all| all.into_iter().map(convert).collect_map());
-        } else {
-            with_offsets.push(OffsetsOf::from(group_id.as_str()));
-        }
-        found.insert(group_id.clone(), group);
-    }
-    for (id, offsets) in admin.list_group_offsets(&with_offsets, false).await {
-        let Some((group, offsets)) = found.get_mut(&id).zip(offsets.ok().filter(|it| it.failed.is_empty()))
-        else {
-            continue;
+    let (mut consumer, mut share, mut streams) = (Vec::new(), Vec::new(), Vec::new());
+    for (listing, positions) in groups::positions_of_all(admin, listed.to_vec()).await {
+        let convert = |(at, it): (_, groups::Position)| {
+            (at, Position { offset: it.offset, lag: it.lag(None), lag_ms: None })
         };
-        let positions = offsets.committed.into_iter();
-        group.positions = Some(
-            positions
-                .map(|(at, it)| (at, Position { offset: it.offset, lag: None, lag_ms: None }))
-                .collect_map(),
-        );
-    }
-    for (id, described) in
-        admin.describe_consumer_groups(&with_members, DescribeGroupsOptions::default()).await
-    {
-        if let Some((group, described)) = found.get_mut(&id).zip(described.ok()) {
-            group.members = Some(described.members.len());
+        let group: &mut GroupSample = found.entry(listing.group_id.clone()).or_default();
+        group.positions = positions.ok().map(|all| all.into_iter().map(convert).collect_map());
+        match (listing.state, listing.group_type) {
+            (Some(GroupState::Empty), _) => group.members = Some(0),
+            (_, Some(GroupType::Share)) => share.push(listing.group_id),
+            (_, Some(GroupType::Streams)) => streams.push(listing.group_id),
+            _ => consumer.push(listing.group_id),
         }
+    }
+    let mut set_members = |id: String, members| {
+        if let Some(group) = found.get_mut(&id) {
+            group.members = members;
+        }
+    };
+    let options = DescribeGroupsOptions::default();
+    for (id, described) in admin.describe_consumer_groups(&consumer, options).await {
+        set_members(id, described.ok().map(|it| it.members.len()));
+    }
+    for (id, described) in admin.describe_share_groups(&share, options).await {
+        set_members(id, described.ok().map(|it| it.members.len()));
+    }
+    for (id, described) in admin.describe_streams_groups(&streams, options).await {
+        set_members(id, described.ok().map(|it| it.members.len()));
     }
     found
 }
