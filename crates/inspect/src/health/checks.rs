@@ -9,6 +9,7 @@ use crate::counts::Counter;
 use crate::doctor::{
     Area, ClusterState, REBALANCE_TIME, SINK_PREFIX, SQL_PREFIX, Severity, diagnose_area, gaps,
 };
+use base::CollectOrdered;
 use client::{
     Admin, Cluster, Error,
     admin::{GroupFilter, GroupListing},
@@ -115,14 +116,17 @@ impl Check {
                 Box::pin(check_area(cluster, *area, cache, platform.describe)).await
             }
             Self::Server(server) => {
-                let mut problems = match server.part {
-                    _ if platform.is_dormant(server).await? => Vec::new(),
+                let mut observation = match server.part {
+                    _ if platform.is_dormant(server).await? => Observation::default(),
                     Part::Connectors => Box::pin(check_connect(server, platform)).await?,
                     Part::Queries => check_sql(server).await?,
-                    _ => check_registry(server).await?,
+                    _ => check_registry(server).await?.into(),
                 };
-                problems.iter_mut().for_each(|problem| problem.server = Some(server.name.clone()));
-                Ok(Some(problems.into()))
+                observation
+                    .problems
+                    .iter_mut()
+                    .for_each(|problem| problem.server = Some(server.name.clone()));
+                Ok(Some(observation))
             }
             Self::MissingAddress(part) => {
                 let groups = Admin::new(cluster).list_groups(&GroupFilter::default()).await?.found;
@@ -157,13 +161,13 @@ async fn check_area(cluster: &Cluster, area: Area, cache: &Cache, describe: fn(&
     problems.extend(gaps(&state).into_iter().map(problem).map(Problem::unknown));
     // That check waits on purpose, so it must not count as overdue.
     let is_absent = area == Area::Rebalances && problems.is_empty();
-    Ok((!is_absent).then(|| Observation { problems, counts: state.counts(area) }))
+    Ok((!is_absent).then(|| Observation { problems, counts: state.counts(area), ..Observation::default() }))
 }
 
-async fn check_connect(server: &Server, platform: &Platform) -> Result<Vec<Problem>, CheckError> {
+async fn check_connect(server: &Server, platform: &Platform) -> Result<Observation, CheckError> {
     let health = server.get("/health").await?;
     if health.status.is_server_error() {
-        return Ok(vec![not_ready(server, &message_of(&health))]);
+        return Ok(vec![not_ready(server, &message_of(&health))].into());
     }
     let listed = json_of(&server.get("/connectors?expand=status").await?)?;
     let listed =
@@ -192,16 +196,25 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Vec<Probl
             "see the metrics of those workers, or run `mainstem doctor` with `--connect URL` for each";
         problems.push(Problem::new(Part::Connectors, Severity::Note, &server.subject(), what, next_step));
     }
-    Ok(problems)
+    let owners = statuses.iter().filter_map(|status| status["connector"]["worker_id"].as_str());
+    Ok(Observation { cluster_ids: owners.map(str::to_owned).collect_set(), ..problems.into() })
 }
 
-async fn check_sql(server: &Server) -> Result<Vec<Problem>, CheckError> {
+async fn check_sql(server: &Server) -> Result<Observation, CheckError> {
     let health = server.get("/healthcheck").await?;
     if let Some(reason) = queries::server_fault(&serde_json::from_slice(&health.body).unwrap_or_default()) {
-        return Ok(vec![not_ready(server, reason)]);
+        return Ok(vec![not_ready(server, reason)].into());
     }
     let now_ms = Timestamp::now().as_millisecond();
-    Ok(server.queries().await?.iter().flat_map(|query| queries::problems(query, now_ms)).collect())
+    let problems =
+        Vec::from_iter(server.queries().await?.iter().flat_map(|query| queries::problems(query, now_ms)));
+    let mut observation = Observation::from(problems);
+    if !observation.problems.is_empty()
+        && let Ok(info) = server.get("/info").await.and_then(|it| json_of(&it))
+    {
+        observation.cluster_ids.extend(info["KsqlServerInfo"]["ksqlServiceId"].as_str().map(str::to_owned));
+    }
+    Ok(observation)
 }
 
 async fn check_registry(server: &Server) -> Result<Vec<Problem>, CheckError> {

@@ -3,7 +3,7 @@ use super::{CheckError, Counts, Part, Problem, Report, Status};
 use crate::doctor::Severity;
 use base::ColdSort;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
@@ -25,11 +25,13 @@ const DENIAL_PAUSE: Duration = Duration::from_secs(30);
 pub(super) struct Observation {
     pub(super) problems: Vec<Problem>,
     pub(super) counts: Counts,
+    /// Servers that have one of these in common are one cluster: the ids of workers, or of a SQL service.
+    pub(super) cluster_ids: BTreeSet<String>,
 }
 
 impl From<Vec<Problem>> for Observation {
     fn from(problems: Vec<Problem>) -> Self {
-        Self { problems, counts: Counts::new() }
+        Self { problems, ..Self::default() }
     }
 }
 
@@ -125,7 +127,7 @@ impl CheckState {
 }
 
 pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
-    let mut report = Report::default();
+    let (mut report, mut all) = (Report::default(), Vec::new());
     for check in checks.iter().filter(|check| check.is_present) {
         let doubt = check.doubt(now);
         let is_stale = doubt.is_some();
@@ -136,15 +138,29 @@ pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
         let found = check.observation.problems.iter().map(|problem| Problem { is_stale, ..problem.clone() });
         for problem in doubt.into_iter().chain(found) {
             *status = problem.status.min(*status);
-            report.findings.push(problem);
+            all.push((problem, &check.observation.cluster_ids));
         }
     }
-    report.findings.cold_sort_by_key(|problem| (problem.finding.severity, problem.status, problem.is_stale));
+    all.cold_sort_by_key(|(problem, _)| (problem.finding.severity, problem.status, problem.is_stale));
     // The workers of one cluster report the same failures. Servers that have names instead of URLs are different clusters.
-    let mut seen = BTreeSet::new();
-    report.findings.retain(|Problem { server, finding, .. }| {
-        !server.as_ref().is_some_and(|name| name.contains("://"))
-            || seen.insert(format!("{} {}", finding.subject, finding.what))
-    });
+    let mut clusters: BTreeMap<String, Vec<&BTreeSet<String>>> = BTreeMap::new();
+    let key = |problem: &Problem| format!("{} {}", problem.finding.subject, problem.finding.what);
+    for (problem, ids) in all {
+        if problem.server.as_ref().is_some_and(|name| name.contains("://")) {
+            let known = clusters.entry(key(&problem)).or_default();
+            if known.iter().any(|other| !other.is_disjoint(ids)) {
+                continue;
+            }
+            known.push(ids);
+        }
+        report.findings.push(problem);
+    }
+    for problem in &mut report.findings {
+        if let Some(server) = &problem.server
+            && clusters.get(&key(problem)).is_some_and(|known| known.len() > 1)
+        {
+            problem.finding.next_step = format!("on {server}: {}", problem.finding.next_step);
+        }
+    }
     report
 }

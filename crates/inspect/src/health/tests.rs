@@ -29,7 +29,7 @@ fn a_part_without_a_current_result_is_unknown() {
     };
     let found = || {
         let problems = vec![Problem::new(Part::Brokers, Severity::Note, "a", "b", "c")];
-        Ok(Some(Observation { problems, counts: [("brokers", 3)].into() }))
+        Ok(Some(Observation { problems, counts: [("brokers", 3)].into(), ..Observation::default() }))
     };
     let mut state = CheckState::new(Part::Brokers, "the cluster".to_owned(), true);
     assert!(state.start_if_due(at(0)) && !state.start_if_due(at(0)));
@@ -122,4 +122,24 @@ fn causes_and_bundles_have_no_secrets() {
     assert!(packed.contains("orders") && !packed.contains("hunter2"), "{packed}");
     assert!(!bundle::is_harmless("jwks.url", "https://a:hunter2@b"));
     assert!(bundle::is_harmless("controller.quorum.voters", "1@a:9093"));
+}
+
+#[test]
+fn equal_findings_are_merged_only_within_a_cluster() {
+    let now = Instant::now();
+    let checks = [("http://a", "a"), ("http://b", "a"), ("http://c", "c")].map(|(url, worker)| {
+        let mut problem = Problem::new(Part::Connectors, Severity::Broken, "x", "has failed", "restart");
+        problem.server = Some(url.to_owned());
+        let mut state = CheckState::new(Part::Connectors, url.to_owned(), true);
+        state.end(
+            now,
+            Ok(Some(Observation { cluster_ids: [worker.to_owned()].into(), ..vec![problem].into() })),
+        );
+        state
+    });
+    let steps = |checks| {
+        Vec::from_iter(results::report(checks, now).findings.into_iter().map(|it| it.finding.next_step))
+    };
+    assert_eq!(steps(&checks[..2]), ["restart"]);
+    assert_eq!(steps(&checks[..]), ["on http://a: restart", "on http://c: restart"]);
 }
