@@ -15,6 +15,7 @@ use crate::cluster::committed_offsets;
 use base::CollectOrdered;
 use client::{
     Admin, Cluster, Consumer, Producer, TopicPartition,
+    admin::{IsolationLevel, OffsetSpec},
     consumer::{self, ConsumedRecord, End, OnOutOfRange, Start},
     producer::{self, Header, Record},
 };
@@ -77,9 +78,9 @@ pub enum Error {
     /// The destination is this dead letter queue.
     #[error("{0} is the dead letter queue itself")]
     SameTopic(String),
-    /// An earlier replay was interrupted, and [`Options::in_doubt`] is not set.
+    /// An earlier replay was interrupted or has left unreadable metadata, and [`Options::in_doubt`] is not set.
     #[error(
-        "an earlier replay was interrupted: the records {first} to {last} of {partition} may have been sent"
+        "an earlier replay was interrupted, or its progress cannot be read: the records {first} to {last} of {partition} may have been sent"
     )]
     Interrupted {
         /// The partition of the queue.
@@ -189,6 +190,14 @@ impl Replay {
         for partition in &queue.partitions {
             let at = TopicPartition::new(options.queue.as_str(), partition.index);
             let mut stored = Progress::read(committed.get(&at));
+            if stored.is_unreadable {
+                // Any record behind the offset may have been sent.
+                let latest = [(at.clone(), OffsetSpec::Latest)].into();
+                let listed = admin.list_offsets(&latest, IsolationLevel::ReadUncommitted).await.only()?;
+                if let Some(end) = listed.offset.filter(|end| *end > stored.offset()) {
+                    stored.begin(Scope::Queue, stored.offset()..end);
+                }
+            }
             if !options.from_beginning {
                 stored.resolve(&at, options.in_doubt)?;
             }
@@ -436,5 +445,31 @@ mod tests {
         let mut truncated = record(&[topic, ("offset", "7")]);
         truncated.headers.push(ConsumedHeader { key: TRUNCATED_HEADER.into(), value: None });
         assert_eq!(origin(&truncated), Err(Obstacle::Truncated));
+    }
+
+    #[tokio::test]
+    async fn unreadable_progress_needs_a_decision() {
+        let broker = testkit::TestBroker::start();
+        let mut wire = broker.connect();
+        wire.create("dlq", 1);
+        wire.create("out", 1);
+        wire.append("dlq", 0, &["a", "b", "c"]);
+        let cluster = Cluster::connect(broker.address().to_string().as_str()).await.unwrap();
+        let damaged =
+            client::admin::CommittedOffset { offset: 1, leader_epoch: -1, metadata: "{".to_owned() };
+        let offsets = [(TopicPartition::new("dlq", 0), damaged)].into();
+        Admin::new(&cluster).alter_group_offsets(GROUP, &offsets).await.only().unwrap();
+        let prepare = |in_doubt| {
+            let options = Options {
+                queue: "dlq".to_owned(),
+                destination: Some("out".to_owned()),
+                in_doubt,
+                ..Options::default()
+            };
+            Replay::prepare(&cluster, producer::Config::default(), options)
+        };
+        assert!(matches!(prepare(None).await, Err(Error::Interrupted { first: 1, last: 2, .. })));
+        assert_eq!(prepare(Some(InDoubt::Send)).await.unwrap().run().await.0.sent["out"], 2);
+        assert!(prepare(None).await.is_ok());
     }
 }

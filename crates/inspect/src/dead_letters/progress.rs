@@ -23,7 +23,7 @@ pub(super) enum Scope {
 }
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct Progress {
     #[serde(skip)]
     offset: i64,
@@ -32,17 +32,23 @@ pub(super) struct Progress {
     /// Offsets of records that were replayed singly.
     records: Vec<i64>,
     in_flight: Option<(Scope, i64, i64)>,
+    /// Whether the metadata is damaged, or of a later version. Plain text of a tool that has set the offset is neither.
+    #[serde(skip)]
+    pub(super) is_unreadable: bool,
 }
 
 impl Progress {
     pub(super) fn read(committed: Option<&CommittedOffset>) -> Self {
         let Some(CommittedOffset { offset, metadata, .. }) = committed else { return Self::default() };
-        let mut progress: Self = serde_json::from_str(metadata).unwrap_or_default();
-        progress.offset = *offset;
-        if let Some(end) = metadata.strip_prefix(IN_FLIGHT_PREFIX).and_then(|end| end.parse().ok()) {
-            progress.begin(Scope::Queue, *offset..end);
-        }
-        progress
+        let parsed = match metadata.strip_prefix(IN_FLIGHT_PREFIX) {
+            Some(end) => end
+                .parse()
+                .ok()
+                .map(|end| Self { in_flight: Some((Scope::Queue, *offset, end)), ..Self::default() }),
+            None if metadata.starts_with('{') => serde_json::from_str(metadata).ok(),
+            None => Some(Self::default()),
+        };
+        Self { offset: *offset, is_unreadable: parsed.is_none(), ..parsed.unwrap_or_default() }
     }
 
     pub(super) fn to_committed(&self) -> CommittedOffset {
@@ -155,5 +161,15 @@ mod tests {
             assert!((0..10).all(|it| progress.contains(it, None) == progress.contains(it, Some("a"))));
         }
         assert_eq!((progress.offset(), progress.to_committed().metadata.as_str()), (9, ""));
+    }
+
+    #[test]
+    fn unreadable_metadata_is_noticed() {
+        for metadata in ["sending up to x", r#"{"records":[6"#, r#"{"records":"6"}"#, r#"{"ranges":[]}"#] {
+            assert!(stored(metadata).is_unreadable, "{metadata}");
+        }
+        for metadata in ["", "set by hand", "sending up to 9", r#"{"records":[6]}"#] {
+            assert!(!stored(metadata).is_unreadable, "{metadata}");
+        }
     }
 }
