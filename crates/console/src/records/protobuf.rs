@@ -32,6 +32,12 @@ pub(crate) fn types_of(rules: &TopicRules<MessageTypes>, topic: &str) -> Message
     [Side::Key, Side::Value].map(|side| rules.of_any(&[topic]).find_map(|types| types[side as usize].clone()))
 }
 
+/// For each side, the last topic that has a type counts.
+pub(super) fn types_of_last(rules: &TopicRules<MessageTypes>, topics: &[&str]) -> MessageTypes {
+    [Side::Key, Side::Value]
+        .map(|side| topics.iter().rev().find_map(|topic| types_of(rules, topic)[side as usize].take()))
+}
+
 impl MessageType {
     pub(super) fn decode(&self, bytes: &[u8]) -> Field<'static> {
         let mut text = String::new();
@@ -93,5 +99,20 @@ impl Imports {
             self.references.push(ResolvedReference { name, text });
         }
         Ok(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_and_a_value_take_their_types_from_different_topics() {
+        let file = Arc::new(File::parse("syntax = \"proto3\"; message A {} message B {}", &[]).unwrap());
+        let message = |name: &str| Some(MessageType { file: Arc::clone(&file), name: name.to_owned() });
+        let mut rules = rules(&Properties::default()).unwrap();
+        rules.add(&["orders"], [message("A"), message("A")]);
+        rules.add(&["dlq"], [None, message("B")]);
+        assert_eq!(types_of_last(&rules, &["orders", "dlq"]).map(|it| it.unwrap().name), ["A", "B"]);
     }
 }

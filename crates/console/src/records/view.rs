@@ -86,8 +86,7 @@ impl View {
         self.origins = topics.iter().map(|topic| (*topic).to_owned()).collect();
         topics.push(&self.topic);
         self.mask = Mask::of(&settings.masks, &topics);
-        let mut types = topics.iter().map(|topic| protobuf::types_of(&settings.protobuf, topic));
-        self.message_types = types.rfind(|types| types.iter().any(Option::is_some)).unwrap_or_default();
+        self.message_types = protobuf::types_of_last(&settings.protobuf, &topics);
     }
 
     /// Returns the form that is not shown, if the field may differ in it.
