@@ -186,4 +186,18 @@ mod tests {
             assert_eq!(masked.as_ref().map(|it| &*it.text), expected, "{root} {text}");
         }
     }
+
+    #[test]
+    fn the_status_and_offsets_of_connect_are_hidden_under_their_usual_names() {
+        let mut rules = rules(&config::Properties::default()).unwrap();
+        hide_quoting_topics(&mut rules);
+        for topic in
+            ["connect-status", "connect-offsets", "connect-cluster-status", "my-connect-cluster-offsets"]
+        {
+            let mask = Mask::of(&rules, &[topic]).expect(topic);
+            let masked = mask.apply("value", &Field::plain(br#"{"trace":"Ada"}"#), Format::Auto);
+            assert!(!masked.unwrap().text.contains("Ada"), "{topic}");
+        }
+        assert!(Mask::of(&rules, &["cluster-status"]).is_none());
+    }
 }
