@@ -228,7 +228,11 @@ fn row(line: &str) -> Result<Vec<String>, Failure> {
         // Only strings lose their quotes. So NULL is seen, and a number keeps its digits, such as the last one of 12.50.
         let text = |raw: &RawValue| match serde_json::from_str(raw.get()) {
             Ok(Value::String(text)) => text,
-            Ok(Value::Array(items)) if items.iter().all(Value::is_string) => cell(&items.into()),
+            Ok(Value::Array(items))
+                if !items.is_empty() && items.iter().all(|it| it.is_string() && it != "") =>
+            {
+                cell(&items.into())
+            }
             _ => raw.get().to_owned(),
         };
         return Ok(cells.into_iter().map(text).collect());
@@ -398,5 +402,10 @@ mod tests {
         let failure =
             row(r#"{"@type": "generic_error", "error_code": 50000, "message": "too slow"}"#).unwrap_err();
         assert_eq!((failure.exit(), failure.line()), (Exit::Other, "error: too slow".to_owned()));
+    }
+
+    #[test]
+    fn no_array_is_blank() {
+        assert_eq!(row(r#"[[], [""], {}]"#).unwrap(), ["[]", r#"[""]"#, "{}"]);
     }
 }
