@@ -91,3 +91,16 @@ test("one worker of two is killed", async (t) => {
   const skips = async () => (await outcome(["doctor", "-b", kafka])).said.match(/has skipped records/g).length;
   await eventually("doctor asks both workers", async () => (await skips()) === 2);
 });
+
+test("a list of topics comes within 50 ms, with the start of the program", async (t) => {
+  const dev = await startDev();
+  t.after(() => dev.stop());
+  await run("topic create a b c --partitions 3", dev.kafka);
+  // The best run counts, since other tests run beside this one.
+  for (const line of ["topic list", "topic list --wide"])
+    await eventually(`\`${line}\` takes less than 50 ms`, async () => {
+      const begun = Date.now();
+      await run(line, dev.kafka);
+      return Date.now() - begun < 50;
+    });
+});

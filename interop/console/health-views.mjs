@@ -4,8 +4,23 @@ import { openBrowser } from "./browser.mjs";
 import { Client, eventually, outcome, startConsole } from "./platform.mjs";
 
 export const GREEN = "All parts are healthy.";
-/** A view has five seconds. The rest is for a busy machine. */
-export const PROMPTLY = { timeout: 15_000 };
+const PROMPTLY_MS = 5000;
+
+/**
+ * Fails if a view is seen to be wrong five seconds after a fault, and returns how long it was wrong.
+ * A look counts from its start, so a delay of this process is not blamed on the view.
+ */
+export async function promptly(what, faultTime, isRight) {
+  let wrongFor = 0;
+  await eventually(what, async () => {
+    const elapsed = Date.now() - faultTime;
+    if (await isRight()) return true;
+    wrongFor = elapsed;
+    return false;
+  });
+  assert.ok(wrongFor < PROMPTLY_MS, `it took ${wrongFor} ms until ${what}`);
+  return wrongFor;
+}
 
 /** Returns the command that a finding advises. */
 export const advice = ({ next_step }) => /`mainstem ([^`]*)`/.exec(next_step)[1];

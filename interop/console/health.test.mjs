@@ -7,7 +7,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { GREEN, PROMPTLY, advice, openSite, ownSite } from "./health-views.mjs";
+import { GREEN, advice, openSite, ownSite, promptly } from "./health-views.mjs";
 import { Client, eventually, mainstem, scratch, startDev } from "./platform.mjs";
 import { panels, startPrometheus } from "./prometheus.mjs";
 
@@ -238,7 +238,9 @@ test("a platform that is frozen is not called healthy", async (t) => {
   await prometheus.add(own.api.address);
   process.kill(dev.pid, "SIGSTOP");
   try {
-    await Promise.all([own, site].map(({ page }) => page.getByText(GREEN).waitFor({ state: "hidden", ...PROMPTLY })));
+    const frozen = Date.now();
+    const doubts = ({ page }) => promptly("the overview is not green", frozen, () => page.getByText(GREEN).isHidden());
+    t.diagnostic(`the overviews stayed green for ${await Promise.all([own, site].map(doubts))} ms`);
     await alerts("HealthIsUnknown", "Down");
   } finally {
     process.kill(dev.pid, "SIGCONT");

@@ -2,18 +2,30 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { accessSync, constants, mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 
-const { MAINSTEM } = process.env;
+const { MAINSTEM, PREFERRED_SCRATCH } = process.env;
 /** Longer than anything takes on a busy machine. */
 const TIMEOUT = 60_000;
 
-export const scratch = mkdtempSync(join(tmpdir(), "mainstem-console-"));
+/** Whether a folder takes a gigabyte, and then has more free space than health asks for. @param {string} folder */
+function hasRoom(folder) {
+  try {
+    accessSync(folder, constants.W_OK);
+    const { bavail, blocks, bsize } = statfsSync(folder);
+    return (bavail - blocks / 10) * bsize > 2 ** 30;
+  } catch {
+    return false;
+  }
+}
+
+const parent = PREFERRED_SCRATCH && hasRoom(PREFERRED_SCRATCH) ? PREFERRED_SCRATCH : tmpdir();
+export const scratch = mkdtempSync(join(parent, "mainstem-console-"));
 process.on("exit", () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 /** No profile of the person who runs the tests counts. */
 const env = { ...process.env, XDG_CONFIG_HOME: scratch };

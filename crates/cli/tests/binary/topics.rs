@@ -65,7 +65,7 @@ fn a_list_comes_at_once() {
         dev.run(line).ok();
         begun.elapsed()
     };
-    // Loading a debug build takes most of that time by itself.
+    // Loading a debug build takes most of that time by itself. The suite `health` holds a release build to the whole bound.
     let start = (0..10).map(|_| took("topic list --help")).min().unwrap();
     for line in ["topic list", "topic list --wide"] {
         assert!((0..200).any(|_| took(line) < start + AT_ONCE), "`{line}` never took less than {AT_ONCE:?}");

@@ -13,7 +13,8 @@ use telemetry::{Encoder, Kind};
 use web::Caller;
 
 /// A page asks again soon, and shows meanwhile what is known.
-const PAGE_WAIT: Duration = Duration::from_secs(1);
+/// With the page's pause of a second, the second response comes just after a silent check is overdue, and not just before.
+const PAGE_WAIT: Duration = Duration::from_millis(1100);
 /// Prometheus waits for 10 seconds by default.
 const SCRAPE_WAIT: Duration = Duration::from_secs(4);
 /// Maximum number of findings that become series.

@@ -44,9 +44,9 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
-    // The data is in memory, because a disk that is nearly full would be a finding. The files mostly wait.
+    // The data is in memory if there is room, because a disk that is nearly full would be a finding. The files mostly wait.
     let nodes = ["console/health", "console/health-servers", "console/health-clusters"]
-        .map(|file| node(session, file, &[("TMPDIR", "/dev/shm")]));
+        .map(|file| node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]));
     for run in nodes.map(|mut node| thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT))) {
         report(session, &run.join().expect("waiting for a process does not panic")?)?;
     }
