@@ -101,6 +101,8 @@ pub struct Scope<'a> {
     parameters: Vec<(String, SqlType)>,
     /// How many expressions were compiled in this scope and those inside it.
     steps: Arc<AtomicUsize>,
+    /// What ksqlDB writes before the error of an unsupported CAST in this clause.
+    cast_error_prefix: &'static str,
 }
 
 impl<'a> Scope<'a> {
@@ -111,7 +113,7 @@ impl<'a> Scope<'a> {
             functions,
             expansion: user::Expansion::default(),
             parameters: Vec::new(),
-            steps: Arc::default(),
+            steps: Arc::default(), cast_error_prefix: "",
         }
     }
 
@@ -188,7 +190,10 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
         }
         Expression::In { value, list } => is_in(value, list, scope),
         Expression::Like { value, pattern, escape } => like(value, pattern, *escape, scope),
-        Expression::Cast { value, kind } => compile(value, scope)?.cast_to(kind),
+        Expression::Cast { value, kind } => compile(value, scope)?.cast_to(kind).map_err(|error| Error {
+            message: format!("{}{}", scope.cast_error_prefix, error.message),
+            ..error
+        }),
         Expression::Case { operand, branches, otherwise } => {
             case(operand.as_deref(), branches, otherwise.as_deref(), scope)
         }
