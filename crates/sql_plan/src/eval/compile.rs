@@ -113,8 +113,14 @@ impl<'a> Scope<'a> {
             functions,
             expansion: user::Expansion::default(),
             parameters: Vec::new(),
-            steps: Arc::default(), cast_error_prefix: "",
+            steps: Arc::default(),
+            cast_error_prefix: "",
         }
+    }
+
+    /// Returns the scope for the columns of a SELECT.
+    pub(crate) fn in_select(self) -> Self {
+        Self { cast_error_prefix: "Invalid Select: ", ..self }
     }
 
     /// The type of an expression; `None` for NULL.
