@@ -148,7 +148,7 @@ impl Plan {
                 MAX_MEMORY_KEY,
                 0,
                 0,
-                "How much memory a task may take for the pages and rows of a Parquet file, or for the values of an Avro record. A file that needs more is bad. 0: the memory of the worker's machine or container.",
+                "How much memory a task may take for the pages and rows of a Parquet file, or for the values of an Avro record. A file that needs more is bad. 0: half the memory of the worker's machine or container.",
             ),
         ]
     }
@@ -178,7 +178,7 @@ impl Plan {
             forget_time: config.millis("file.forget.ms"),
             batch_size: 2000,
             max_memory: match config.count(MAX_MEMORY_KEY) {
-                0 => usize::try_from(machine::memory(&OsFileSystem)).unwrap_or(usize::MAX),
+                0 => usize::try_from(machine::memory(&OsFileSystem) / 2).unwrap_or(usize::MAX),
                 bytes => bytes,
             },
             cleanup: Cleanup::Keep,
