@@ -119,6 +119,7 @@ pub use model::{
 };
 pub use operators::{
     calls::AsyncProcessor,
+    event_time::{EventTimeOperator, MakeOperator, OperatorContext, OperatorError},
     multisets::{MultisetId, Multisets},
     processor::{Entries, Processor, ProcessorContext, SessionStore, Setup, Store, WindowStore},
     table_reader::TableReader,

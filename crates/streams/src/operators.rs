@@ -4,6 +4,7 @@ pub(crate) mod aggregate;
 mod buffered_change;
 pub(crate) mod calls;
 pub(crate) mod edges;
+pub(crate) mod event_time;
 pub(crate) mod foreign_join;
 pub(crate) mod multisets;
 pub(crate) mod processor;

@@ -4,6 +4,7 @@
 mod builder;
 mod calls;
 mod cogrouped;
+mod event_time;
 mod foreign_join;
 mod grouped;
 mod joined;

@@ -35,6 +35,8 @@ pub struct Watermark {
     pub(crate) active_time: i64,
     /// Idle partitions count as having passed whatever a reader had seen at this moment.
     pub(crate) idle_since: Option<Instant>,
+    /// The largest time of the partitions that the writers read, at that moment.
+    pub(crate) idle_time: i64,
     /// How long a join keeps its records for a side that has none.
     pub(crate) stall_timeout: Duration,
 }
@@ -50,6 +52,7 @@ impl Watermark {
             time: i64::MAX,
             active_time: i64::MAX,
             idle_since: None,
+            idle_time: -1,
             stall_timeout: Duration::ZERO,
         }
     }

@@ -132,7 +132,8 @@ impl Traits {
         let members = plan.members(Some(part.id));
         let stores = plan.stores_of(&members);
         let has_time =
-            stores.iter().any(|store| !matches!(store.kind, StoreKind::KeyValue | StoreKind::Plain));
+            stores.iter().any(|store| !matches!(store.kind, StoreKind::KeyValue | StoreKind::Plain))
+                || members.iter().any(|at| plan.nodes[*at].role == Role::EventTime);
         let looks_up = members.iter().map(|at| &plan.nodes[*at]).any(|node| {
             let is_of_program = matches!(node.kind, PlanKind::Processor { sees_time: true });
             !node.stores.is_empty() && (node.role == Role::Lookup || is_of_program)

@@ -1,7 +1,7 @@
 //! Pure: the ways on which records go from topic to topic, within an application and between applications.
 
 use crate::{
-    processing::topology::{Plan, PlanKind, PlanNode, SinkTopic, Topology},
+    processing::topology::{Plan, PlanKind, PlanNode, Role, SinkTopic, Topology},
     state::store::{StoreKind, changelog_topic},
 };
 use base::CollectOrdered;
@@ -46,7 +46,10 @@ pub(crate) fn timed_inputs(topology: &Topology, application_id: &str) -> BTreeMa
     };
     let mut inputs = BTreeMap::<i32, Topics>::new();
     for (input, behind) in sources(plan, application_id) {
-        if let Some(node) = behind.iter().find(|node| kinds(node).into_iter().any(StoreKind::expires)) {
+        if let Some(node) = behind
+            .iter()
+            .find(|node| node.role == Role::EventTime || kinds(node).into_iter().any(StoreKind::expires))
+        {
             inputs.entry(i32::try_from(node.group).unwrap_or(i32::MAX)).or_default().insert(input);
         }
     }

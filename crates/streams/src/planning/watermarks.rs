@@ -19,7 +19,8 @@
 //!
 //! All of it comes from commits, so a failover, a replay or an aborted transaction takes no promise back. It needs only
 //! Metadata, OffsetFetch and ListOffsets, and only while a task has seen records beyond its watermark. A watermark never moves
-//! a clock beyond the records that it has seen, so no record is late that Kafka Streams would accept.
+//! a clock beyond the records that it has seen, so no record is late that Kafka Streams would accept. Only an
+//! [`EventTimeOperator`](crate::EventTimeOperator) whose results wait follows the writers further, and keeps asking.
 //!
 //! # Writers that do not go on
 //!
@@ -121,8 +122,8 @@ enum Cause {
 pub(crate) struct WatermarkPlanner {
     pub(crate) upstream: Upstream,
     timeouts: Timeouts,
-    /// When each sample of the last idle timeout began, and one more.
-    sampled_at: Vec<Instant>,
+    /// When each sample of the last idle timeout began, and one more, each with the largest time of its sources.
+    sampled_at: Vec<(Instant, i64)>,
     inputs: HashMap<InputId, InputHistory>,
     /// The end offset of each input of the reader, and when it last changed.
     growth: HashMap<TopicPartition, (i64, Instant)>,
@@ -188,8 +189,11 @@ impl WatermarkPlanner {
 
     fn note_progress(&mut self, sample: &Sample) {
         let now = sample.began;
-        let elapsed = self.sampled_at.last().map_or(Duration::ZERO, |last| (now - *last).min(MAX_SAMPLE_GAP));
-        self.sampled_at.push(now);
+        let elapsed =
+            self.sampled_at.last().map_or(Duration::ZERO, |(last, _)| (now - *last).min(MAX_SAMPLE_GAP));
+        let sources =
+            inputs_of(sample).filter(|((flow, _), _)| self.upstream.is_source(&self.upstream.flows[*flow]));
+        self.sampled_at.push((now, sources.map(|(_, input)| input.time).max().unwrap_or(-1)));
         for (at, end) in &sample.ends {
             if self.growth.get(at).is_none_or(|(known, _)| known != end) {
                 self.growth.insert(at.clone(), (*end, now));
@@ -240,12 +244,18 @@ impl WatermarkPlanner {
     }
 
     fn start_probe(&mut self, sample: &Sample) -> Probe {
-        let before_idle = self.sampled_at.iter().rposition(|at| sample.began - *at >= self.timeouts.idle);
-        let idle_since = before_idle.map(|index| self.sampled_at[index]);
+        let before_idle =
+            self.sampled_at.iter().rposition(|(at, _)| sample.began - *at >= self.timeouts.idle);
+        let (idle_since, idle_time) = before_idle.map(|index| self.sampled_at[index]).unzip();
         self.sampled_at.drain(..before_idle.unwrap_or(0));
         let waits_at_sources = sample.retimed_flows > 0 || self.upstream.has_orphan();
-        let watermark =
-            Watermark { idle_since, stall_timeout: self.timeouts.stall, ..Watermark::end_of_input() };
+        let idle_time = idle_time.filter(|_| !waits_at_sources).unwrap_or(-1);
+        let watermark = Watermark {
+            idle_since,
+            idle_time,
+            stall_timeout: self.timeouts.stall,
+            ..Watermark::end_of_input()
+        };
         let mut probe =
             Probe { watermark, slowest: None, flow: 0, awaited: None, awaited_time: None, waits_at_sources };
         let is_source = |((flow, _), _): &(InputId, _)| {

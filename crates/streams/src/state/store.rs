@@ -157,6 +157,8 @@ pub(crate) struct Stores {
     stores: Vec<Store>,
     /// Changelog records that are not sent yet.
     log: PendingLog,
+    /// Whether stores that ask for a cache get one.
+    pub(crate) has_caches: bool,
 }
 
 /// Returns bytes that own their memory. A part of a fetched batch would keep the broker's whole response.
@@ -205,7 +207,7 @@ impl Stores {
             store.flushed = store.observed;
             stores.push(store);
         }
-        Ok(Self { state, partition, stores, log: PendingLog::default() })
+        Ok(Self { state, partition, stores, log: PendingLog::default(), has_caches: caches })
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<StoreId, Error> {

@@ -30,6 +30,8 @@ pub(crate) enum ClockKind {
     Buffer,
     /// A suppression for a time. Nothing is late for it, so it does not wait for watermarks.
     RateLimit,
+    /// An [`EventTimeOperator`](crate::EventTimeOperator).
+    EventTime,
     /// The expiry of a store's entries.
     Retention(StoreId),
 }
@@ -53,6 +55,8 @@ pub(crate) struct OperatorClock {
     pub(crate) first_unmatched: i64,
     /// Whether a join waits for watermarks although each side comes in the order of one source partition.
     pub(crate) has_ordered_sides: bool,
+    /// Whether results may wait for which the clock goes beyond `latest`, as far as the writers are.
+    pub(crate) follows_writers: bool,
     pub(crate) throttle: EmitThrottle,
 }
 
@@ -78,6 +82,7 @@ impl Clocks {
             stream_time: -1,
             first_unmatched: i64::MAX,
             has_ordered_sides: false,
+            follows_writers: kind == ClockKind::EventTime,
             throttle,
         });
         ClockId(self.operators.len() - 1)

@@ -72,6 +72,15 @@ impl<'a, M: Message> Context<'a, M> {
         Ok(())
     }
 
+    /// As [`forward`](Self::forward), for an operator that can send any number of messages at once.
+    pub(crate) fn forward_bounded(&mut self, message: M) -> Result<(), Failure> {
+        const MAX_PENDING: usize = 1024;
+        if self.pending.len() >= MAX_PENDING {
+            self.forward_pending()?;
+        }
+        self.forward(message)
+    }
+
     /// For the first message of a batch, and for all that go one by one.
     #[inline(never)]
     fn forward_slowly(&mut self, message: M) -> Result<(), Failure> {

@@ -6,7 +6,7 @@ use super::{OffsetMetadata, Task, TimeEntry, closing::Closing};
 use crate::{
     model::{
         watermark::{Watermark, push_thinned},
-        windows::millis,
+        windows::{LONGEST, millis},
     },
     processing::engine::{ClockKind, OperatorClock},
 };
@@ -133,6 +133,15 @@ impl Task {
                 }
             }
             for (clock, seen) in self.engine.clocks.operators.iter_mut().zip(times) {
+                let mut of_all = match clock.kind {
+                    // No source partition tells whether the last millisecond is complete.
+                    ClockKind::EventTime if of_all == i64::MAX => clock.latest - 1,
+                    _ => of_all,
+                };
+                if clock.follows_writers && clock.watermark.is_some() {
+                    of_all = of_all.max(watermark.idle_time.min(of_active));
+                    clock.latest = clock.latest.max(of_all);
+                }
                 let time = of_all.max(seen.min(of_active)).min(clock.latest);
                 if clock.watermark.is_some_and(|known| known < time) {
                     (clock.watermark, has_advanced) = (Some(time), true);
@@ -142,6 +151,13 @@ impl Task {
         has_advanced
     }
 
+    /// Lets [`close_windows`](Self::close_windows) close all windows, because no more records will come.
+    pub fn end_input(&mut self) {
+        for clock in self.engine.clocks.operators.iter_mut().filter(|clock| !clock.nodes.is_empty()) {
+            (clock.latest, clock.watermark) = (LONGEST, Some(LONGEST));
+        }
+    }
+
     /// The earliest timestamp of the results that wait for their windows to close, as of [`close_windows`](Self::close_windows).
     pub fn earliest_pending_result(&self) -> Option<i64> {
         self.clocks().map(|clock| clock.pending).min().filter(|time| *time < i64::MAX)
@@ -149,12 +165,15 @@ impl Task {
 
     /// Whether the task needs watermarks whoever writes its inputs.
     pub(crate) fn has_own_disorder(&self) -> bool {
-        self.watermarks.was_on || self.has_windows_behind_outer_join()
+        self.watermarks.was_on
+            || self.has_windows_behind_outer_join()
+            || self.clocks().any(|clock| clock.kind == ClockKind::EventTime)
     }
 
     /// Whether it has seen records beyond its watermark.
     pub(crate) fn awaits_watermark(&self) -> bool {
-        self.clocks().any(|clock| clock.watermark.is_some_and(|time| time < clock.latest))
+        self.clocks()
+            .any(|clock| clock.watermark.is_some_and(|time| time < clock.latest || clock.follows_writers))
     }
 
     /// Whether it knows of watermarks whose offsets it has not reached.
@@ -206,7 +225,7 @@ impl Task {
                         .extend(self.watermarks.is_on.then_some((TimeEntry::Retention(name), *stream_time)));
                     continue;
                 }
-                ClockKind::Windows | ClockKind::OuterJoin => &mut needed,
+                ClockKind::Windows | ClockKind::OuterJoin | ClockKind::EventTime => &mut needed,
                 ClockKind::Buffer | ClockKind::RateLimit => &mut optional,
             };
             entries.extend((*stream_time >= 0).then_some((TimeEntry::StreamTime(name), *stream_time)));

@@ -80,6 +80,8 @@ pub(crate) enum Role {
     TableJoin,
     /// Groups the rows of a table by another key.
     Regroup,
+    /// Goes by watermarks, although its store has no windows.
+    EventTime,
     Async(Concurrency),
     /// A sink with a user's partitioner.
     Partitioner,

@@ -1,0 +1,90 @@
+//! What a query engine needs to add operators of its own.
+use super::{
+    options::Materialized,
+    stream::KStream,
+    table::{KTable, write_table_source},
+};
+use crate::{
+    model::{
+        record::{Change, Datum, Record, StreamRecord, TableRecord},
+        windows::{Windowed, millis},
+    },
+    operators::{
+        event_time::{MakeOperator, event_time},
+        stateless::stateless,
+    },
+    processing::{engine::Context, topology::Role},
+    state::store::{StoreKind, StoreSpec},
+};
+use bytes::Bytes;
+use std::{sync::Arc, time::Duration};
+
+impl<V: Datum> KStream<Bytes, V> {
+    /// Adds an [`EventTimeOperator`](crate::EventTimeOperator) and its store, which both get this name. It has a clock only if
+    /// it has a grace period. Records are not repartitioned for it.
+    pub fn operate<K: Datum, R: Datum>(
+        &self,
+        name: &str,
+        grace: Option<Duration>,
+        make: MakeOperator<K, V, R>,
+    ) -> KStream<K, R> {
+        let graph = &self.graph;
+        let store = StoreSpec { name: name.into(), kind: StoreKind::Plain, logged: true, cached: false };
+        let make = event_time(Arc::clone(&store.name), grace.is_some(), make);
+        let name = graph.name(Some(name), "KSTREAM-OPERATOR-");
+        let node = graph.processor(&name, &[self.node], make, vec![store]);
+        if let Some(grace) = grace {
+            graph.set_role(node, Role::EventTime);
+            graph.note_grace(millis(grace));
+            graph.note_final_results(true);
+        }
+        let mut results = KStream::new(graph, name, node, None, None);
+        results.key_changed = true;
+        results
+    }
+}
+
+impl<K: Datum, V: Datum> KStream<K, V> {
+    /// As [`to_table`](Self::to_table), for a stream that has all records of a key in one partition, whichever that is. So the
+    /// table must not be joined. It gets its store only if a later operator needs old values.
+    pub fn to_local_table(&self, materialized: Materialized<K, V>) -> KTable<K, V> {
+        let graph = &self.graph;
+        let (name, table) = (graph.generate("KSTREAM-TOTABLE-"), materialized.table(graph, false));
+        let written = Arc::clone(&table);
+        let node = graph.add(&name, &[self.node], move |builder, site| {
+            write_table_source(builder, &site.name, &site.parents, written, true);
+        });
+        KTable::new(graph, name, node, materialized.keys, materialized.values, table)
+    }
+}
+
+impl<K: Datum, V: Datum> KTable<K, V> {
+    /// Returns the changes of the table, each with the value that it replaces.
+    pub fn to_changes(&self) -> KStream<K, Change<V>> {
+        let name = self.graph.generate("KTABLE-TOSTREAM-");
+        let make =
+            stateless(|context: &mut Context<'_, StreamRecord<K, Change<V>>>, record: TableRecord<K, V>| {
+                let Record { key, value, timestamp, headers } = record;
+                context.forward(Record { key: Some(key), value: Some(value), timestamp, headers })
+            });
+        let node = self.graph.processor(&name, &[self.node], make, Vec::new());
+        self.graph.set_role(node, Role::Regroup);
+        self.view.send_old_values(true);
+        KStream::new(&self.graph, name, node, self.keys.clone(), None)
+    }
+}
+
+impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
+    /// Returns the final results of windows without their keys. Each has the last millisecond of its window as its timestamp.
+    pub fn to_final_results(&self) -> KStream<K, V> {
+        let make = stateless(
+            |context: &mut Context<'_, StreamRecord<K, V>>, record: StreamRecord<Windowed<K>, V>| {
+                let (Some(key), Some(_)) = (&record.key, &record.value) else { return Ok(()) };
+                // A session includes its end. Watermarks stay true, because no timestamp gets smaller.
+                let timestamp = record.timestamp.max(key.window.end - 1);
+                context.forward(record.with_key(None).at(timestamp))
+            },
+        );
+        self.to_stream().then("KSTREAM-MAP-", make)
+    }
+}
