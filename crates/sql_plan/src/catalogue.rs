@@ -5,8 +5,9 @@
 mod formats;
 mod properties;
 mod schema;
+mod views;
 
-pub use self::formats::{EARLIER_ENCODING, Feature, Format, FormatInfo, Formats, READER_SCHEMA_ID};
+pub use self::formats::{EARLIER_ENCODING, ENVELOPE, Feature, Format, FormatInfo, Formats, READER_SCHEMA_ID};
 pub(crate) use self::formats::{has_map, map_key};
 pub(crate) use self::properties::feature;
 pub use self::properties::{SourceProperties, WindowInfo, WindowKind};
@@ -60,6 +61,7 @@ pub struct Source {
 pub struct Catalogue {
     sources: BTreeMap<String, Arc<Source>>,
     types: BTreeMap<String, SqlType>,
+    views: BTreeMap<String, Arc<crate::text::Query>>,
     /// What each running query reads and writes.
     queries: BTreeMap<String, QueryUsage>,
 }
@@ -171,6 +173,13 @@ impl Catalogue {
     }
 
     fn create(&mut self, new: Source, or_replace: bool) -> Result<(), Error> {
+        if self.views.contains_key(&new.name) {
+            let kind = new.kind.to_string().to_lowercase();
+            return Err(Error::new(format!(
+                "Cannot add {kind} '{}': A view with the same name already exists",
+                new.name
+            )));
+        }
         if let Some(old) = self.sources.get(&new.name) {
             let (kind, old_kind) = (new.kind.to_string().to_lowercase(), old.kind.to_string().to_lowercase());
             let name = &new.name;
@@ -217,6 +226,7 @@ impl Catalogue {
                  write into this source: [{writers}].\nYou need to terminate them before dropping {name}."
             )));
         }
+        self.check_no_view_reads(name)?;
         self.sources.remove(name);
         Ok(())
     }

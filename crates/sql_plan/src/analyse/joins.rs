@@ -1,6 +1,6 @@
 //! Which expressions a join compares.
-use super::names::Names;
-use crate::text::{Comparison, Error, Expression};
+use super::names::{Names, with_times};
+use crate::text::{Comparison, Error, Expression, Location};
 
 /// The two sides of one equality in a join's condition.
 #[derive(Clone, Debug)]
@@ -19,39 +19,78 @@ impl Criteria {
         if self.is_flipped { (right, left) } else { (left, right) }
     }
 
+    pub(crate) fn equality(&self) -> Expression {
+        let (left, right) = (Box::new(self.left.clone()), Box::new(self.right.clone()));
+        Expression::Comparison { operator: Comparison::Equal, left, right, at: Location::default() }
+    }
+
     pub(crate) fn shown(&self) -> String {
         let (first, second) = self.as_written(&self.left, &self.right);
         format!("{first} = {second}")
     }
 }
 
-/// Splits the condition of joining the source `right` into its equalities.
-pub(crate) fn criteria(on: &Expression, right: &str, names: &Names) -> Result<Vec<Criteria>, Error> {
-    let on = names.qualified(on, "JOIN ON", &[])?;
-    let (mut pending, mut all) = (vec![&on], Vec::<Criteria>::new());
-    let hint =
-        || Some("ON takes equalities with AND between them. Put other conditions into WHERE.".to_owned());
+/// Returns the conditions that AND combines.
+pub(crate) fn conjuncts(condition: &Expression) -> Vec<&Expression> {
+    let (mut pending, mut all) = (vec![condition], Vec::new());
     while let Some(part) = pending.pop() {
         match part {
             Expression::Logical { or: false, left, right, .. } => pending.extend([&**right, &**left]),
-            Expression::Comparison { operator: Comparison::Equal, left: first, right: second, at } => {
-                let next = equality(part, (first, second), right, names).map_err(|error| error.at(*at))?;
-                if all.iter().any(|known| known.left == next.left && known.right == next.right) {
+            _ => all.push(part),
+        }
+    }
+    all
+}
+
+/// Returns the sources whose columns an expression reads.
+pub(crate) fn sources_of(expression: &Expression) -> Vec<String> {
+    let mut sources: Vec<String> = Vec::new();
+    expression.walk(&mut |part| {
+        if let Expression::Column { source: Some(source), .. } = part
+            && !sources.contains(source)
+        {
+            sources.push(source.clone());
+        }
+    });
+    sources
+}
+
+/// The equalities between the two sides of a join, of which there is at least one, and the rest of its condition.
+pub(crate) type JoinCondition = (Vec<Criteria>, Vec<Expression>);
+
+/// Splits the condition of joining the source `right`.
+pub(crate) fn criteria(on: &Expression, right: &str, names: &Names) -> Result<JoinCondition, Error> {
+    let on = names.qualified(on, "JOIN ON", &[])?;
+    let (mut all, mut rest, mut refusal) = (Vec::<Criteria>::new(), Vec::new(), None);
+    for part in conjuncts(&on) {
+        if let Expression::Comparison { operator: Comparison::Equal, left: first, right: second, at } = part {
+            match equality(part, (first, second), right, names) {
+                Ok(next) if all.iter().any(|known| known.left == next.left && known.right == next.right) => {
                     let hint = format!("Equalities must differ, and {} stands there twice.", next.shown());
                     return Err(several_conditions(&on).advise(&hint));
                 }
-                all.push(next);
+                Ok(next) => {
+                    all.push(next);
+                    continue;
+                }
+                Err(error) => refusal = refusal.or(Some(error.at(*at))),
             }
-            Expression::Comparison { .. } if *part == on => {
-                return Err(Error::new("Only equality join criteria is supported.").hint(hint()));
-            }
-            Expression::Logical { left, right, .. } if is_equality(left) && is_equality(right) => {
-                return Err(several_conditions(&on).hint(hint()));
-            }
-            _ => return Err(Error::new(format!("Unsupported join expression: {on}")).hint(hint())),
         }
+        rest.push(with_times(part)?);
     }
-    Ok(all)
+    if !all.is_empty() {
+        return Ok((all, rest));
+    }
+    let error = match &on {
+        Expression::Comparison { .. } => Error::new("Only equality join criteria is supported."),
+        Expression::Logical { left, right, .. } if is_equality(left) && is_equality(right) => {
+            several_conditions(&on)
+        }
+        _ => Error::new(format!("Unsupported join expression: {on}")),
+    };
+    Err(refusal.unwrap_or_else(|| {
+        error.advise("A join needs an equality between its sides. Add other conditions with AND.")
+    }))
 }
 
 fn is_equality(condition: &Expression) -> bool {
@@ -93,22 +132,12 @@ fn equality(
     right: &str,
     names: &Names,
 ) -> Result<Criteria, Error> {
-    let source = |side: &Expression| {
-        let mut sources: Vec<String> = Vec::new();
-        side.walk(&mut |part| {
-            if let Expression::Column { source: Some(source), .. } = part
-                && !sources.contains(source)
-            {
-                sources.push(source.clone());
-            }
-        });
-        match sources.as_slice() {
-            [only] => Ok(only.clone()),
-            _ => Err(Error::new(format!(
-                "Invalid comparison expression '{side}' in join '{on}'. Each side of the join comparision must contain \
+    let source = |side: &Expression| match sources_of(side).as_slice() {
+        [only] => Ok(only.clone()),
+        _ => Err(Error::new(format!(
+            "Invalid comparison expression '{side}' in join '{on}'. Each side of the join comparision must contain \
                  references from exactly one source."
-            ))),
-        }
+        ))),
     };
     let (first_source, second_source) = (source(first)?, source(second)?);
     if first_source == second_source {

@@ -155,7 +155,15 @@ pub struct FormatInfo {
     pub properties: BTreeMap<String, String>,
 }
 
+/// The format property of a table whose values are Debezium's change events.
+pub const ENVELOPE: &str = "envelope";
+
 impl FormatInfo {
+    /// Whether the values are Debezium's change events, whose field `after` has the columns.
+    pub fn is_debezium(&self) -> bool {
+        self.properties.contains_key(ENVELOPE)
+    }
+
     /// Returns the id of the schema that records are resolved against.
     pub fn reader_schema_id(&self) -> Option<i32> {
         self.properties.get("schemaId").or(self.properties.get(READER_SCHEMA_ID))?.parse().ok()
@@ -177,7 +185,9 @@ impl FormatInfo {
     /// The format for a query's result. What names one schema stays with the source.
     pub(crate) fn inherited(&self) -> Self {
         let mut format = self.as_declared();
-        format.properties.retain(|name, _| !matches!(name.as_str(), "fullSchemaName" | "schemaId"));
+        format
+            .properties
+            .retain(|name, _| !matches!(name.as_str(), "fullSchemaName" | "schemaId" | ENVELOPE));
         format
     }
 

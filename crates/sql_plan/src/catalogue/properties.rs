@@ -64,7 +64,8 @@ const COMMON_PROPERTIES: [&str; 21] = [
     "VALUE_SCHEMA_ID",
     "WRAP_SINGLE_VALUE",
 ];
-const WINDOW_PROPERTIES: [&str; 2] = ["WINDOW_SIZE", "WINDOW_TYPE"];
+/// Those that describe a topic which somebody else writes.
+const SOURCE_PROPERTIES: [&str; 3] = ["ENVELOPE", "WINDOW_SIZE", "WINDOW_TYPE"];
 
 /// The properties of CREATE STREAM and CREATE TABLE, with a query or without.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -103,7 +104,7 @@ impl SourceProperties {
     /// Parses a WITH clause, and rejects unknown properties. `has_query` is true for CREATE ... AS SELECT.
     pub fn read(properties: &[Property], has_query: bool) -> Result<Self, Error> {
         let known =
-            || COMMON_PROPERTIES.iter().chain(WINDOW_PROPERTIES.iter().filter(|_| !has_query)).copied();
+            || COMMON_PROPERTIES.iter().chain(SOURCE_PROPERTIES.iter().filter(|_| !has_query)).copied();
         let unknown: Vec<&str> = properties
             .iter()
             .map(|it| it.name.as_str())
@@ -161,6 +162,12 @@ impl SourceProperties {
         }
         read.key_format = reader.format("KEY", both.as_deref())?;
         read.value_format = reader.format("VALUE", both.as_deref())?;
+        if read.key_format.is_none()
+            && let Some(value) = read.value_format.as_ref().filter(|it| it.is_debezium())
+        {
+            // Debezium's keys are records, so Kafka's own format cannot be meant.
+            read.key_format = Some(reader.with_options("KEY", FormatInfo::plain(value.format))?);
+        }
         read.value_feature = match reader.value("WRAP_SINGLE_VALUE") {
             None => None,
             Some(Expression::Boolean(wrap)) => Some(feature(*wrap)),
@@ -239,6 +246,18 @@ impl<'a> Reader<'a> {
     fn with_options(&self, part: &str, mut info: FormatInfo) -> Result<FormatInfo, Error> {
         if matches!(info.format, Format::Protobuf | Format::ProtobufNosr) {
             info.properties.insert(UNWRAP_PRIMITIVES.to_owned(), "true".to_owned());
+        }
+        if let Some(envelope) = self.text("ENVELOPE").filter(|_| part == "VALUE") {
+            if !envelope.eq_ignore_ascii_case("DEBEZIUM")
+                || !(info.format == Format::Json || info.format.infers_schema())
+            {
+                return Err(Error::new(format!(
+                    "ENVELOPE cannot be '{envelope}' in the format {}.",
+                    info.format
+                ))
+                .advise("It can be 'DEBEZIUM', in JSON, JSON_SR, AVRO or PROTOBUF."));
+            }
+            info.properties.insert(super::ENVELOPE.to_owned(), "debezium".to_owned());
         }
         if let Some(delimiter) = self.delimiter(part)? {
             info.properties.insert("delimiter".to_owned(), delimiter);

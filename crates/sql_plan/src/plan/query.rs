@@ -1,20 +1,25 @@
 //! From a query to its steps.
 mod aggregate;
 mod group;
+mod input;
 mod join;
+mod options;
+mod over;
 mod persistent;
 mod project;
 mod reshape;
 mod subquery;
+mod times;
 mod transient;
 mod union;
+mod windows;
 
 pub use aggregate::window_info;
 pub(super) use persistent::{create_as, insert_into};
-pub(super) use transient::transient;
+pub(super) use transient::{transient, view};
 
 use crate::{
-    analyse::{Alias, Names, SelectedColumn, check_where, is_aggregate, with_times},
+    analyse::{Alias, Names, QueryOptions, SelectedColumn, check_where, is_aggregate, with_times},
     catalogue::{Format, FormatInfo, Formats, Schema, WINDOW_BOUNDS, WindowInfo, is_system_column},
     eval::Scope,
     functions::Functions,
@@ -66,6 +71,7 @@ enum KeyOrigin {
     ForeignKey,
 }
 
+#[derive(Clone)]
 struct Key {
     origin: KeyOrigin,
     /// Expressions for each key column: one of them must be selected.
@@ -84,15 +90,30 @@ struct Outcome {
 const MAX_PLAN_HEIGHT: usize = 116;
 
 /// Plans a query up to its sink.
-fn result(planner: &Planner<'_>, query: &Query, sink: Option<&str>, depth: usize) -> Result<Outcome> {
-    let names = names(planner, query, depth)?;
+fn result(
+    planner: &Planner<'_>,
+    query: &Query,
+    sink: Option<&str>,
+    depth: usize,
+    options: QueryOptions,
+) -> Result<Outcome> {
+    let query = &over::behind_groups(query, planner.functions).unwrap_or_else(|| query.clone());
+    let mut names = names(planner, query, depth, options)?;
     let windowed_table = |alias: &Alias| {
         alias.subquery.is_none() && alias.source.kind == SourceKind::Table && alias.source.window.is_some()
     };
+    if depth > 0 || query.group_by.is_some() || query.has_over() {
+        for (index, alias) in names.sources.iter_mut().enumerate().filter(|(_, alias)| windowed_table(alias))
+        {
+            *alias = subquery::named(windows::stored_windows(alias), &alias.name, index);
+        }
+    }
     if names.sources.iter().any(windowed_table) {
+        let hint =
+            "Read the table in a subquery: (SELECT * FROM name). Its WINDOWSTART is a key column there.";
         // A join of sources with different windows has a message of its own.
-        join::conditions(query, &names)?;
-        return Err(Error::new("KSQL does not support persistent queries on windowed tables."));
+        join::conditions(query, &names).map_err(|error| error.advise(hint))?;
+        return Err(Error::new("KSQL does not support persistent queries on windowed tables.").advise(hint));
     }
     planned(planner, query, &names, sink)
 }
@@ -194,6 +215,11 @@ fn clauses(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&st
             quoted(&reserved.name.to_uppercase())
         )));
     }
+    stage = windows::with_windows(stage, &mut selected, query, names)?;
+    if query.group_by.is_some() && query.has_over() {
+        return Err(Error::new("A query with GROUP BY and OVER cannot select *. Name its columns."));
+    }
+    stage = over::with_window_functions(stage, &mut key, &mut selected, names, functions)?;
     stage = exploded(stage, &mut selected, query, names, functions)?;
 
     let has = |expression: &Expression| expression.any(&|part| is_aggregate(part, functions));
@@ -205,7 +231,7 @@ fn clauses(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&st
     if query.group_by.is_some() || aggregates {
         return grouped(stage, query, names, selected, sink, functions);
     }
-    if query.emit == Some(Emit::Final) {
+    if query.emit == Some(Emit::Final) && !times::has_waited(&stage.step) {
         return Err(Error::new("EMIT FINAL is only supported for windowed aggregations."));
     }
     if query.having.is_some() {
@@ -229,17 +255,37 @@ fn check_bounds(expression: &Expression, query: &Query) -> Result<()> {
     )))
 }
 
-fn names(planner: &Planner<'_>, query: &Query, depth: usize) -> Result<Names> {
+fn names(planner: &Planner<'_>, query: &Query, depth: usize, options: QueryOptions) -> Result<Names> {
+    let is_combined = !query.joins.is_empty()
+        || query.group_by.is_some()
+        || query.has_over()
+        || windows::table_function(query).is_some();
+    // ksqlDB refuses a join of a source with itself, and has only joins on one equality.
+    let is_ksqldbs = |join: &crate::text::Join| {
+        matches!(join.on, Expression::Comparison { .. }) && (join.within.is_some() || !options.has_retention)
+    };
     let mut sources: Vec<Alias> = Vec::new();
     for relation in query.relations() {
         let alias = if let Some(queries) = relation.subquery() {
-            subquery::alias(planner, &queries, &relation.alias, sources.len(), depth + 1)?
+            let rows = subquery::planned(
+                planner,
+                &queries,
+                depth + 1,
+                &options.for_subquery(query, &relation.alias, is_combined),
+            )?;
+            subquery::named(
+                if is_combined { windows::window_results(rows) } else { rows },
+                &relation.alias,
+                sources.len(),
+            )
         } else {
             let Some(source) = planner.catalogue.source(&relation.name) else {
                 let message = format!("{}: Source {} does not exist.", relation.at, quoted(&relation.name));
                 return Err(Error::new(message).at(relation.at).hint(planner.catalogue.near(&relation.name)));
             };
-            if sources.iter().any(|known| known.subquery.is_none() && known.source.name == source.name) {
+            if sources.iter().any(|known| known.subquery.is_none() && known.source.name == source.name)
+                && (source.kind == SourceKind::Table || query.joins.iter().any(is_ksqldbs))
+            {
                 return Err(self_join(&source.name, sources.len()));
             }
             Alias { name: relation.alias.clone(), source: Arc::clone(source), subquery: None }
@@ -253,7 +299,7 @@ fn names(planner: &Planner<'_>, query: &Query, depth: usize) -> Result<Names> {
         }
         sources.push(alias);
     }
-    Ok(Names { sources, shows_windows: false, depth })
+    Ok(Names { sources, shows_windows: false, depth, options })
 }
 
 fn self_join(name: &str, sources_before: usize) -> Error {

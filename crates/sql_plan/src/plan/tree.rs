@@ -144,7 +144,9 @@ impl Step {
         match self {
             Step::StreamSource(_) | Step::WindowedStreamSource(_) => false,
             Step::StreamFilter(it) => it.source.has_state(),
-            Step::StreamFlatMap(it) => it.source.has_state(),
+            Step::StreamFlatMap(it) => {
+                it.source.has_state() || self.operator().is_some_and(|(it, _)| !it.keeps_key())
+            }
             Step::StreamSelect(it) => it.source.has_state(),
             Step::StreamSelectKeyV1(it) | Step::StreamSelectKey(it) => it.source.has_state(),
             Step::StreamSink(it) => it.source.has_state(),

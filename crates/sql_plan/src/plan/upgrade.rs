@@ -64,6 +64,9 @@ fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
     for (index, (was, is)) in old.inputs().into_iter().zip(new.inputs()).enumerate() {
         let has_subquery = was.steps().iter().any(|step| step.properties().query_context.starts_with("Sub"));
         let reason = match old {
+            _ if old.operator().is_some_and(|(it, _)| !it.keeps_key()) => Some(
+                "The rows that reach OVER, a window or such a join cannot change, because they are stored.",
+            ),
             // An old row would be subtracted as the new plan computes it.
             Step::TableAggregate(_) => Some("The rows that an aggregate over a table counts cannot change."),
             // Its subscriptions have a hash of the left row.
@@ -128,6 +131,7 @@ fn computations(step: &Step) -> Vec<String> {
 fn class(step: &Step) -> String {
     match step {
         _ if step.union_inputs().is_some() => "UNION ALL".to_owned(),
+        _ if step.operator().is_some() => step.label().to_owned(),
         Step::ForeignKeyJoin(_) => "ForeignKeyTableTableJoin".to_owned(),
         // The two versions of a table's source have the same store.
         _ => {

@@ -13,16 +13,42 @@ impl Parser<'_> {
         self.need("FROM")?;
         let from = self.relation()?;
         let mut joins = Vec::new();
-        while let Some(kind) = self.join_kind()? {
-            joins.push(self.join(kind)?);
+        loop {
+            if self.peek().is(",") {
+                let at = Location(self.advance().at);
+                joins.push(Join {
+                    kind: JoinKind::Inner,
+                    right: self.relation()?,
+                    within: None,
+                    on: Expression::Boolean(true),
+                    at,
+                });
+            } else if let Some(kind) = self.join_kind()? {
+                joins.push(self.join(kind)?);
+            } else {
+                break;
+            }
         }
-        let window = if self.take("WINDOW") { Some(self.window()?) } else { None };
+        let window =
+            if !self.at_named_windows() && self.take("WINDOW") { Some(self.window()?) } else { None };
         let filter = if self.take("WHERE") { Some(self.expression()?) } else { None };
         let group_by = if self.take_all(&["GROUP", "BY"]) { Some(self.keys()?) } else { None };
         let partition_by = if self.take_all(&["PARTITION", "BY"]) { Some(self.keys()?) } else { None };
         let having = if self.take("HAVING") { Some(self.expression()?) } else { None };
         let (emit, limit) = (None, None);
-        Ok(Query { select, from, joins, window, filter, group_by, partition_by, having, emit, limit, at })
+        self.with_named_windows(Query {
+            select,
+            from,
+            joins,
+            window,
+            filter,
+            group_by,
+            partition_by,
+            having,
+            emit,
+            limit,
+            at,
+        })
     }
 
     pub(super) fn limit(&mut self) -> Result<Option<i32>> {
@@ -71,12 +97,20 @@ impl Parser<'_> {
     }
 
     fn join(&mut self, kind: JoinKind) -> Result<Join> {
-        let right = self.relation()?;
+        let (mut right, mut time) = (self.relation()?, None);
+        if self.peek().is("FOR") && self.take_all(&["FOR", "SYSTEM_TIME", "AS", "OF"]) {
+            time = Some(self.primary()?);
+            self.alias(&mut right)?;
+        }
         let within = if self.take("WITHIN") { Some(self.within()?) } else { None };
         let at = Location(self.peek().at);
         self.need("ON")?;
         let on = self.expression()?;
-        Ok(Join { kind, right, within, on, at })
+        let join = Join { kind, right, within, on, at };
+        Ok(match time {
+            Some(time) => join.with_system_time(time),
+            None => join,
+        })
     }
 
     fn within(&mut self) -> Result<Within> {

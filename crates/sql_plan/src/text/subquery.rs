@@ -1,5 +1,5 @@
 //! Reads what stands around a SELECT: WITH, UNION ALL, subqueries, and the clauses that belong to a whole query.
-use super::{Emit, Location, Query, Relation, Result, SelectItem, SortKey, lexer::Kind, parser::Parser};
+use super::{Emit, Location, Query, Relation, Result, SortKey, lexer::Kind, parser::Parser};
 
 /// Maximum number of sources and subqueries of a statement. A name from WITH counts with all that its query reads.
 const MAX_RELATIONS: usize = 200;
@@ -101,7 +101,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn sort_key(&mut self) -> Result<SortKey> {
+    pub(super) fn sort_key(&mut self) -> Result<SortKey> {
         let value = self.expression()?;
         let descending = !self.take("ASC") && self.take("DESC");
         let nulls_first =
@@ -121,7 +121,9 @@ impl Parser<'_> {
 
     pub(super) fn relation(&mut self) -> Result<Relation> {
         let at = Location(self.peek().at);
-        let mut relation = if self.peek().is("(") {
+        let mut relation = if let Some(windows) = self.window_table_function()? {
+            windows
+        } else if self.peek().is("(") {
             let branches = self.in_brackets()?;
             Relation::of_queries(&branches, SUBQUERY.to_owned(), at)
         } else {
@@ -148,18 +150,29 @@ impl Parser<'_> {
             return Err(self.wrong(at.0, message));
         }
         self.sources.push(relation.alias.clone());
+        self.alias(&mut relation)?;
+        Ok(relation)
+    }
+
+    pub(super) fn alias(&mut self, relation: &mut Relation) -> Result<()> {
         if self.take("AS") || (!self.at_clause() && Self::is_name(self.peek())) {
             relation.alias = self.name()?;
             self.sources.push(relation.alias.clone());
         }
-        Ok(relation)
+        Ok(())
     }
 
     /// Whether a clause begins here with a word that can also be a name. Who completes a statement means the clause.
     fn at_clause(&self) -> bool {
         let (word, next) = (self.peek(), self.peek_at(1));
-        let starts =
-            [("EMIT", "CHANGES"), ("EMIT", "FINAL"), ("PARTITION", "BY"), ("ORDER", "BY"), ("UNION", "ALL")];
+        let starts = [
+            ("EMIT", "CHANGES"),
+            ("EMIT", "FINAL"),
+            ("PARTITION", "BY"),
+            ("ORDER", "BY"),
+            ("UNION", "ALL"),
+            ("FOR", "SYSTEM_TIME"),
+        ];
         starts.iter().any(|(first, second)| word.is(first) && (next.is(second) || next.kind == Kind::End))
     }
 }
@@ -168,16 +181,7 @@ impl Parser<'_> {
 fn all_of(branches: &[Query]) -> Query {
     let at = branches[0].at;
     Query {
-        select: vec![SelectItem::All { source: None, at }],
-        from: Relation::of_queries(branches, SUBQUERY.to_owned(), at),
-        joins: Vec::new(),
-        window: None,
-        filter: None,
-        group_by: None,
-        partition_by: None,
-        having: None,
         emit: branches.iter().any(|branch| branch.emit.is_some()).then_some(Emit::Changes),
-        limit: None,
-        at,
+        ..Query::all_of(Relation::of_queries(branches, SUBQUERY.to_owned(), at))
     }
 }

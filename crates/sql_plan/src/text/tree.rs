@@ -2,12 +2,15 @@
 mod expression;
 pub(crate) mod extensions;
 mod query;
+mod streaming;
 
 pub use expression::{Arithmetic, Branch, Call, Comparison, Expression};
 pub use extensions::{InsertedRows, SortKey};
 pub use query::{
     Emit, Join, JoinKind, Query, Relation, SelectItem, Span, TimeUnit, Window, WindowShape, Within,
 };
+pub use streaming::{Frame, ViewStatement};
+pub(crate) use streaming::{Over, OverWindow, WINDOWS_FUNCTION};
 
 use super::{Position, SqlType, format};
 use std::{

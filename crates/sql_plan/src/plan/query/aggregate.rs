@@ -1,9 +1,13 @@
 //! The steps that group rows and aggregate them.
-use super::Stage;
+use super::{Result, Stage, input::OperatorInput};
 use crate::{
     analyse::{Aggregates, Names},
     catalogue::{Schema, WINDOW_BOUNDS, WindowInfo, WindowKind},
-    plan::{AggregateStep, GroupByKeyStep, GroupByStep, SelectExpression, SelectStep, Step, StepProperties},
+    functions::Functions,
+    plan::{
+        AggregateStep, GroupByKeyStep, GroupByStep, OperatorKind, SelectExpression, SelectStep, Step,
+        StepProperties,
+    },
     text::{Expression, Field, SourceKind, Window, WindowShape},
 };
 
@@ -93,11 +97,7 @@ pub(super) fn aggregated(
         (false, true) => Step::StreamWindowedAggregate(step),
         (false, false) => Step::StreamAggregate(step),
     };
-    let mut columns: Vec<Field> = key_schema.key_fields();
-    columns.extend(aggregates.kinds.iter().enumerate().map(|(index, kind)| Field {
-        name: format!("KSQL_AGG_VARIABLE_{index}"),
-        kind: kind.result.clone(),
-    }));
+    let mut columns = result_columns(&key_schema, aggregates);
     if windowed {
         columns.extend(
             WINDOW_BOUNDS.iter().map(|(name, kind)| Field { name: (*name).to_owned(), kind: kind.clone() }),
@@ -111,6 +111,33 @@ pub(super) fn aggregated(
         window: window.map(window_info),
         ..stage
     }
+}
+
+fn result_columns(key: &Schema, aggregates: &Aggregates) -> Vec<Field> {
+    let mut columns = key.key_fields();
+    columns.extend(aggregates.kinds.iter().enumerate().map(|(index, kind)| Field {
+        name: format!("KSQL_AGG_VARIABLE_{index}"),
+        kind: kind.result.clone(),
+    }));
+    columns
+}
+
+/// Aggregates what ksqlDB cannot: a stream by the bound of a window, or a table with functions that need its values in order.
+pub(super) fn aggregated_by_operator(
+    stage: Stage,
+    grouping: &Grouping,
+    aggregates: &Aggregates,
+    names: &Names,
+    functions: &Functions,
+) -> Result<Stage> {
+    let calls: Vec<Expression> = aggregates.calls.iter().cloned().map(Expression::Call).collect();
+    let read: Vec<&str> = calls.iter().flat_map(Expression::column_names).collect();
+    let mut input = OperatorInput::new(stage, "Aggregate", &|name| read.contains(&name), functions);
+    let mut operator = input.operator(OperatorKind::Aggregate, &grouping.expressions)?;
+    operator.is_table = operator.reads_table || names.options.wants_table;
+    operator.grace_ms = if operator.waits() { names.options.grace_behind(&input.stage.step) } else { 0 };
+    let stage = Stage { columns: Vec::new(), ..input.finish()? };
+    Ok(stage.operated("Aggregate", operator, calls, result_columns(&grouping.schema, aggregates)))
 }
 
 /// What a window adds to keys.

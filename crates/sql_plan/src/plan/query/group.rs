@@ -70,7 +70,10 @@ pub(super) fn grouped(
     }
     query.window.iter().try_for_each(check_window)?;
 
-    check_aggregates(&aggregates, &stage)?;
+    let internal: Vec<Expression> = group_by.iter().map(|it| names.internal(it)).collect();
+    let is_by_bound = query.window.is_none() && has_window(&stage, &internal);
+    let is_sorted = stage.kind == SourceKind::Table && !aggregates.kinds.iter().all(|kind| kind.can_undo());
+    check_aggregates(&aggregates, &stage, is_by_bound || is_sorted)?;
     aggregates.check_window(query.window.as_ref())?;
 
     let mut keys: Vec<(Expression, String)> = Vec::new();
@@ -110,8 +113,7 @@ pub(super) fn grouped(
         // The plan names this default, because stored plans without a grace period have one of a day.
         window.grace.get_or_insert(Span { count: 0, unit: TimeUnit::Milliseconds });
     }
-    let is_by_bound = window.is_none() && has_window(&stage, &grouping.expressions);
-    let is_sorted = stage.kind == SourceKind::Table && !aggregates.kinds.iter().all(|kind| kind.can_undo());
+
     let times = time_columns(&stage.step);
     let stage = if is_by_bound || is_sorted {
         aggregated_by_operator(stage, &grouping, &aggregates, names, functions)?
@@ -305,7 +307,7 @@ fn grouped_columns(expression: &Expression, keys: &[(Expression, String)]) -> Ex
     })
 }
 
-fn check_aggregates(aggregates: &Aggregates, stage: &Stage) -> Result<()> {
+fn check_aggregates(aggregates: &Aggregates, stage: &Stage, is_own_format: bool) -> Result<()> {
     if stage.kind == SourceKind::Table {
         let pairs = aggregates.calls.iter().zip(&aggregates.kinds);
         let mut fixed: Vec<String> =
@@ -318,7 +320,8 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage) -> Result<()> {
         }
     }
     let nested = |kind: &SqlType| matches!(kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));
-    if stage.value_format.format == Format::Delimited
+    if !is_own_format
+        && stage.value_format.format == Format::Delimited
         && aggregates.kinds.iter().any(|kind| nested(&kind.state))
     {
         return Err(Error::new(

@@ -3,21 +3,27 @@
 //! A join on several columns is a join on one STRUCT of them. Both sides get that key first, and the result gets the
 //! columns back as its key.
 mod rules;
+mod timed;
 
 use super::{
-    Key, KeyOrigin, Result, Stage, column_of, filtered, key_name, kind_of,
+    Key, KeyOrigin, Result, Stage, column_of, filtered,
+    input::lacks_key,
+    key_name, kind_of,
     project::{selecting, unchanged},
     source_stage,
+    times::is_processing_time,
 };
 use crate::{
-    analyse::{Alias, Criteria, NameGenerator, Names, criteria},
+    analyse::{
+        Alias, Criteria, JoinCondition, NameGenerator, Names, conjuncts, criteria, sources_of, with_times,
+    },
     catalogue::{Format, FormatInfo},
     functions::Functions,
     plan::{
         ForeignKeyJoinStep, JoinType, Seconds, SelectExpression, SelectKeyStep, Step, StepProperties,
         StreamStreamJoinStep, TableJoinStep,
     },
-    text::{Branch, Comparison, Expression, Field, Join, JoinKind, Location, Query, SourceKind},
+    text::{Branch, Error, Expression, Field, Join, JoinKind, Location, Query, SourceKind},
 };
 use rules::{Matching, matching};
 
@@ -58,6 +64,7 @@ impl Side {
 
 /// One JOIN clause with what its planning needs.
 struct Clause<'a> {
+    query: &'a Query,
     join: &'a Join,
     /// The position among the joins of the query.
     index: usize,
@@ -72,11 +79,28 @@ pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Res
     let (mut left, mut origin) = (Side::of(&names.sources[0], names, "Left"), KeyOrigin::Join);
     for (index, (join, criteria)) in query.joins.iter().zip(conditions).enumerate() {
         let context = "L_".repeat(query.joins.len() - 1 - index) + "Join";
-        let clause = Clause { join, index, context, names, functions };
+        let clause = Clause { query, join, index, context, names, functions };
         let right = Side::of(&names.sources[index + 1], names, "Right");
+        clause.check_conditions(&left, &right, &criteria.1)?;
+        let kinds = (left.stage.kind, right.stage.kind);
+        if join.system_time().is_some() && kinds != (SourceKind::Stream, SourceKind::Table) {
+            return Err(Error::new(format!(
+                "FOR SYSTEM_TIME AS OF joins a STREAM with a TABLE, and not a {} with a {}.",
+                kinds.0, kinds.1
+            )));
+        }
+        if kinds == (SourceKind::Stream, SourceKind::Stream)
+            && (join.within.is_none() || !criteria.1.is_empty())
+        {
+            left = clause.stream_join(left, right, &criteria.0, &criteria.1)?;
+            continue;
+        }
         let matching = matching(&clause, &left, &right, criteria)?;
         origin = if matching.is_foreign { KeyOrigin::ForeignKey } else { KeyOrigin::Join };
-        left = clause.plan(left, right, &matching)?;
+        left = match join.system_time().filter(|time| !is_processing_time(time)) {
+            Some(time) => clause.temporal_join(left, right, &matching, time)?,
+            None => clause.plan(left, right, &matching)?,
+        };
     }
     // A query around this one takes a selected key column for the key, so there it must never be NULL in place of it.
     let is_viable = |expression: &Expression| match expression {
@@ -89,12 +113,29 @@ pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Res
     Ok((left.stage, Key { origin, columns: columns.collect() }))
 }
 
-/// Returns the equalities of each JOIN.
-pub(super) fn conditions(query: &Query, names: &Names) -> Result<Vec<Vec<Criteria>>> {
+/// Returns the conditions of WHERE that an inner join may apply itself.
+fn filters(query: &Query, names: &Names, index: usize) -> Result<Vec<Expression>> {
+    let keeps_left = |join: &Join| matches!(join.kind, JoinKind::Inner | JoinKind::Left);
+    let is_inner = query.joins[index].kind == JoinKind::Inner && query.joins[index..].iter().all(keeps_left);
+    let Some(filter) = query.filter.as_ref().filter(|_| is_inner) else { return Ok(Vec::new()) };
+    let filter = with_times(&names.qualified(filter, "WHERE", &[])?)?;
+    let is_known = |source: &String| names.sources[..=index + 1].iter().any(|alias| alias.name == *source);
+    // A function without arguments reads the clock or is random.
+    let is_usable = |it: &&Expression| {
+        sources_of(it).iter().all(is_known) && it.calls().all(|call| !call.arguments.is_empty())
+    };
+    Ok(conjuncts(&filter).into_iter().filter(is_usable).cloned().collect())
+}
+
+/// Returns the condition of each JOIN. A source behind a comma has it in WHERE.
+pub(super) fn conditions(query: &Query, names: &Names) -> Result<Vec<JoinCondition>> {
     let mut conditions = Vec::new();
     for (index, join) in query.joins.iter().enumerate() {
         let known = Names { sources: names.sources[..=index + 1].to_vec(), ..names.clone() };
-        conditions.push(criteria(&join.on, &names.sources[index + 1].name, &known)?);
+        let filters =
+            if join.on == Expression::Boolean(true) { filters(query, names, index)? } else { Vec::new() };
+        let on = if filters.is_empty() { join.condition().clone() } else { all(filters) };
+        conditions.push(criteria(&on, &names.sources[index + 1].name, &known)?);
     }
     Ok(conditions)
 }
@@ -205,7 +246,7 @@ impl Clause<'_> {
     /// Gives a side the key that it is joined by.
     fn keyed(&self, side: Side, keys: &[Criteria], name: &str, of: fn(&Criteria) -> &Expression) -> Stage {
         let key = match side.key_of(keys.iter().map(of)) {
-            Some(_) if keys.len() == 1 => return side.stage,
+            Some(_) if keys.len() == 1 && !lacks_key(&side.stage.step) => return side.stage,
             Some(columns) if side.stage.kind == SourceKind::Table => {
                 let parts = columns.iter().map(|column| Expression::column(&column.name));
                 Expression::Struct(field_names(keys).into_iter().zip(parts).collect())
@@ -237,14 +278,18 @@ impl Clause<'_> {
         Side { stage: with_key(stage, &format!("{}/KeyColumns", self.context), parts), key }
     }
 
-    fn step(&self, left: &Stage, right: Stage, matching: &Matching, key_col_name: String) -> Step {
-        let properties = StepProperties::new(&self.context);
-        let join_type = match self.join.kind {
+    fn join_type(&self) -> JoinType {
+        match self.join.kind {
             JoinKind::Inner => JoinType::Inner,
             JoinKind::Left => JoinType::Left,
             JoinKind::Right => JoinType::Right,
             JoinKind::Full => JoinType::Outer,
-        };
+        }
+    }
+
+    fn step(&self, left: &Stage, right: Stage, matching: &Matching, key_col_name: String) -> Step {
+        let properties = StepProperties::new(&self.context);
+        let join_type = self.join_type();
         let formats =
             |stage: &Stage| if matching.keys.len() > 1 { stage.json_formats() } else { stage.formats() };
         let right_internal_formats = formats(&right);
@@ -289,19 +334,14 @@ impl Clause<'_> {
         if left.kind == SourceKind::Stream { Step::StreamTableJoin(step) } else { Step::TableTableJoin(step) }
     }
 
-    /// Applies the equalities that are not about the key of a table. A row has at most one partner by then.
-    fn matched(&self, stage: Stage, others: &[Criteria], right_columns: &[Field]) -> Stage {
+    /// Applies the conditions that are not about the key of a table. A row has at most one partner by then.
+    fn matched(&self, stage: Stage, others: &[Expression], right_columns: &[Field]) -> Stage {
         if others.is_empty() {
             return stage;
         }
-        let equality = |criteria: &Criteria| Expression::Comparison {
-            operator: Comparison::Equal,
-            left: Box::new(self.names.internal(&criteria.left)),
-            right: Box::new(self.names.internal(&criteria.right)),
-            at: Location::default(),
-        };
+
         let (condition, context) =
-            (all(others.iter().map(equality).collect()), format!("{}/Match", self.context));
+            (self.names.internal(&all(others.to_vec())), format!("{}/Match", self.context));
         if self.join.kind == JoinKind::Inner {
             return filtered(stage, &context, condition);
         }
@@ -336,7 +376,7 @@ fn when(condition: Expression, result: Expression) -> Expression {
     Expression::Case { operand: None, branches: vec![Branch { condition, result }], otherwise: None }
 }
 
-fn with_key(stage: Stage, context: &str, key_expressions: Vec<Expression>) -> Stage {
+pub(super) fn with_key(stage: Stage, context: &str, key_expressions: Vec<Expression>) -> Stage {
     let is_table = stage.kind == SourceKind::Table;
     let step = SelectKeyStep {
         properties: StepProperties::new(context),

@@ -1,12 +1,16 @@
 //! CREATE ... AS SELECT and INSERT INTO: queries with a topic for their results.
-use super::{Outcome, Result, result, subquery::projection};
+use super::{Outcome, Result, result, subquery::projection, with_one_group};
 use crate::{
+    analyse::QueryOptions,
     catalogue::{Format, FormatInfo, Formats, Schema, SourceProperties},
     plan::{
         CreateSourceCommand, DdlCommand, Planner, QueryPlan, SinkStep, Step, StepProperties,
         build::{check_wrapping, timestamp},
     },
-    text::{Column, CreateAs, Error, Expression, Location, Property, Query, SourceKind, SqlType, quoted},
+    text::{
+        Column, CreateAs, Error, Expression, Location, Property, Query, SelectItem, SourceKind, SqlType,
+        quoted,
+    },
 };
 
 pub(in crate::plan) fn create_as(
@@ -19,7 +23,10 @@ pub(in crate::plan) fn create_as(
     if create.query.limit.is_some() {
         return Err(Error::new(format!("CREATE {kind} AS SELECT statements don't support LIMIT clause.")));
     }
-    let outcome = result(planner, &create.query, Some(&create.name), 0)?;
+    let query = with_constant_key(planner.catalogue.without_views(&create.query)?, planner);
+    let options =
+        QueryOptions { wants_table: kind == SourceKind::Table, ..QueryOptions::new(planner.settings)? };
+    let outcome = result(planner, &query, Some(&create.name), 0, options)?;
     if outcome.stage.kind != kind {
         let produced = outcome.stage.kind;
         return Err(Error::new(format!(
@@ -29,7 +36,11 @@ pub(in crate::plan) fn create_as(
     }
     let Outcome { stage, schema, .. } = outcome;
     let no_key = schema.key().next().is_none();
-    if no_key && properties.key_format.as_ref().is_some_and(|format| format.format != Format::None) {
+    let has_operator = stage.step.has_operator();
+    if no_key
+        && !has_operator
+        && properties.key_format.as_ref().is_some_and(|format| format.format != Format::None)
+    {
         return Err(Error::new("Key format specified for stream without key columns."));
     }
     let inherited = if stage.key_format.format == Format::None && !no_key {
@@ -37,6 +48,9 @@ pub(in crate::plan) fn create_as(
     } else {
         stage.key_format.inherited()
     };
+    // The planner has chosen the key of an operator's result, so it also finds a format that can hold it.
+    let is_unfit = has_operator && inherited.format.check(&schema.key().collect::<Vec<_>>()).is_err();
+    let inherited = if is_unfit && !no_key { FormatInfo::plain(Format::Json) } else { inherited };
     let key_format = if no_key {
         let keeps_format = create.query.partition_by.is_none() && properties.key_format.is_none();
         if keeps_format { inherited.with_key_name(&create.name) } else { FormatInfo::plain(Format::None) }
@@ -78,12 +92,26 @@ pub(in crate::plan) fn create_as(
         SourceKind::Table => ("CTAS", Step::TableSink(sink), DdlCommand::CreateTable(command)),
     };
     let plan = QueryPlan {
-        sources: create.query.sources(),
+        sources: query.sources(),
         sink: create.name.clone(),
         physical_plan: sink,
         query_id: format!("{prefix}_{}_{number}", create.name),
     };
     Ok((command, plan))
+}
+
+/// Gives a window without GROUP BY the key column `ROWKEY`, which is always 1.
+fn with_constant_key(query: Query, planner: &Planner<'_>) -> Query {
+    if query.window.is_none() || query.group_by.is_some() {
+        return query;
+    }
+    let (mut query, value) = (with_one_group(&query, planner.functions), Expression::Integer(1));
+    if query.group_by.is_some() && query.selected_values().all(|selected| *selected != value) {
+        query
+            .select
+            .insert(0, SelectItem::Expression { value, alias: Some("ROWKEY".to_owned()), at: query.at });
+    }
+    query
 }
 
 pub(in crate::plan) fn insert_into(
@@ -110,7 +138,8 @@ pub(in crate::plan) fn insert_into(
     if query.limit.is_some() {
         return Err(Error::new("INSERT INTO ... SELECT statements don't support LIMIT clause."));
     }
-    let mut outcome = result(planner, query, Some(target), 0)?;
+    let query = &planner.catalogue.without_views(query)?;
+    let mut outcome = result(planner, query, Some(target), 0, QueryOptions::new(planner.settings)?)?;
     if outcome.stage.kind == SourceKind::Table {
         return Err(Error::new(format!(
             "Incompatible data sink and query result. Data sink ({target}) type is KSTREAM but select query result is KTABLE."

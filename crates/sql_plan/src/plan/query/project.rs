@@ -20,6 +20,8 @@ pub(super) fn projected(
     sink: Option<&str>,
     functions: &Functions,
 ) -> Result<Outcome> {
+    let (stage, key) = with_selected_key(stage, key, selected, names, sink);
+    let key = &key;
     let shown = |expression: &Expression| match key.origin {
         KeyOrigin::PartitionBy | KeyOrigin::Join | KeyOrigin::ForeignKey => expression.to_string(),
         KeyOrigin::Source | KeyOrigin::GroupBy => names.shown(expression),
@@ -84,6 +86,40 @@ pub(super) fn projected(
     }
     let stage = selecting(stage, context, key_column_names, select_expressions);
     Ok(Outcome { stage: Stage { columns: schema.fields(), ..stage }, schema, key_parts: Vec::new() })
+}
+
+/// Gives the stream of an operator its key if the query selects that, and else none.
+fn with_selected_key(
+    stage: Stage,
+    key: &Key,
+    selected: &[SelectedColumn],
+    names: &Names,
+    sink: Option<&str>,
+) -> (Stage, Key) {
+    let is_keyless = super::input::lacks_key(&stage.step);
+    let is_optional = sink.is_some()
+        && stage.kind == SourceKind::Stream
+        && stage.window.is_none()
+        && key.origin != KeyOrigin::PartitionBy;
+    if !(is_keyless || (is_optional && stage.step.has_operator())) {
+        return (stage, key.clone());
+    }
+    let is_selected =
+        |wanted: &&Expression| selected.iter().filter(|column| column.expression == **wanted).count() == 1;
+    let found: Option<Vec<&Expression>> =
+        key.columns.iter().map(|viable| viable.iter().find(is_selected)).collect();
+    let mut found = found.filter(|found| found.len() < selected.len()).unwrap_or_default();
+    found.dedup();
+    let stage = match (is_keyless, found.is_empty()) {
+        (true, false) => {
+            super::join::with_key(stage, "SelectedKey", found.iter().map(|it| names.internal(it)).collect())
+        }
+        (false, true) if !key.columns.is_empty() => {
+            super::join::with_key(stage, "SelectedKey", vec![Expression::Null])
+        }
+        _ => stage,
+    };
+    (stage, Key { origin: key.origin, columns: found.into_iter().map(|it| vec![it.clone()]).collect() })
 }
 
 fn add_column(schema: &mut Schema, name: &str, kind: SqlType) -> Result<()> {

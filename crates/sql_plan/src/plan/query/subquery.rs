@@ -4,10 +4,10 @@
 //! them has no key. A table keeps it hidden, so that its rows can still be replaced and deleted.
 use super::{Result, Stage, result, union::united, with_one_group};
 use crate::{
-    analyse::{Alias, Subquery},
+    analyse::{Alias, QueryOptions, Subquery},
     catalogue::{Schema, Source},
     plan::{KeyPart, Planner, SelectKeyStep, SelectStep, Step, StepProperties, tree::TOTAL},
-    text::{ColumnRole, Error, Expression, Query, SourceKind, SqlType},
+    text::{ColumnRole, Emit, Error, Expression, Query, SourceKind, SqlType},
 };
 use std::sync::Arc;
 
@@ -26,19 +26,23 @@ pub(super) struct Rows {
     pub key_parts: Vec<Option<KeyPart>>,
 }
 
-/// Plans the subquery that is the source with this index.
-pub(super) fn alias(
+/// Plans a subquery.
+pub(super) fn planned(
     planner: &Planner<'_>,
     queries: &[Query],
-    name: &str,
-    index: usize,
     depth: usize,
-) -> Result<Alias> {
+    options: &QueryOptions,
+) -> Result<Rows> {
     if depth > MAX_DEPTH {
         return Err(Error::new(format!("Subqueries can be nested at most {MAX_DEPTH} deep.")));
     }
-    let mut branches = queries.iter().map(|query| rows(planner, query, depth)).collect::<Result<Vec<_>>>()?;
-    let mut rows = if branches.len() == 1 { branches.remove(0) } else { united(branches)? };
+    let mut branches =
+        queries.iter().map(|query| rows(planner, query, depth, options)).collect::<Result<Vec<_>>>()?;
+    if branches.len() == 1 { Ok(branches.remove(0)) } else { united(branches) }
+}
+
+/// Makes the rows of a subquery the source with this index.
+pub(super) fn named(mut rows: Rows, name: &str, index: usize) -> Alias {
     let is_plain_stream = rows.stage.kind == SourceKind::Stream && rows.stage.window.is_none();
     if is_plain_stream && rows.key.iter().any(|name| name.starts_with(HIDDEN_KEY)) {
         rows = with_key(rows, Vec::new());
@@ -65,16 +69,19 @@ pub(super) fn alias(
         derived: true,
     };
     let subquery = Subquery { step: stage.step, columns: stage.columns, key_parts };
-    Ok(Alias { name: name.to_owned(), source: Arc::new(source), subquery: Some(Arc::new(subquery)) })
+    Alias { name: name.to_owned(), source: Arc::new(source), subquery: Some(Arc::new(subquery)) }
 }
 
-fn rows(planner: &Planner<'_>, query: &Query, depth: usize) -> Result<Rows> {
+fn rows(planner: &Planner<'_>, query: &Query, depth: usize, options: &QueryOptions) -> Result<Rows> {
     if query.limit.is_some() {
         return Err(Error::new("LIMIT is not supported in a subquery or in a part of UNION ALL.")
             .advise("Put LIMIT at the end of the outermost query."));
     }
-    let grouped = with_one_group(query, planner.functions);
-    let mut outcome = result(planner, &grouped, None, depth)?;
+    let mut grouped = with_one_group(query, planner.functions);
+    if options.is_final && query.window.is_some() {
+        grouped.emit = Some(Emit::Final);
+    }
+    let mut outcome = result(planner, &grouped, None, depth, options.clone())?;
     let is_total = query.group_by.is_none() && grouped.group_by.is_some() && query.window.is_none();
     if let Some(select) = projection(&mut outcome.stage.step).filter(|_| is_total) {
         select.properties.query_context.push_str(TOTAL);

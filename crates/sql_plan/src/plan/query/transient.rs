@@ -1,8 +1,10 @@
 //! Plans push queries and pull queries.
-use super::{Result, names, planned, with_one_group};
+use super::{Result, names, over::behind_groups, planned, subquery, with_one_group};
 use crate::{
+    analyse::QueryOptions,
+    catalogue::Schema,
     plan::{Planner, Reads, TransientPlan},
-    text::{Query, SourceKind},
+    text::{ColumnRole, Query, SourceKind},
 };
 use std::sync::Arc;
 
@@ -12,8 +14,15 @@ pub(in crate::plan) fn transient(
     query: &Query,
     reads: Reads,
 ) -> Result<TransientPlan> {
-    let query = with_one_group(query, planner.functions);
-    let mut names = names(planner, &query, 0)?;
+    let query = with_one_group(&planner.catalogue.without_views(query)?, planner.functions);
+    let query = behind_groups(&query, planner.functions).unwrap_or(query);
+    // The state of a pull query ends with it.
+    let options = if query.emit.is_none() {
+        QueryOptions { has_retention: true, ..QueryOptions::default() }
+    } else {
+        QueryOptions::new(planner.settings)?
+    };
+    let mut names = names(planner, &query, 0, options)?;
     names.shows_windows = true;
     let kind = names.sources[0].source.kind;
     let sources = query.sources();
@@ -25,7 +34,8 @@ pub(in crate::plan) fn transient(
         }
     }
     let outcome = planned(planner, &query, &names, None)?;
-    let is_table = outcome.stage.kind == SourceKind::Table || kind == SourceKind::Table;
+    let is_table =
+        outcome.stage.kind == SourceKind::Table || (kind == SourceKind::Table && !query.has_over());
     Ok(TransientPlan {
         schema: outcome.schema,
         key_parts: outcome.key_parts,
@@ -33,4 +43,19 @@ pub(in crate::plan) fn transient(
         sources,
         physical_plan: outcome.stage.step,
     })
+}
+
+/// Plans the definition of a view as the subquery that it will be.
+pub(in crate::plan) fn view(planner: &Planner<'_>, query: &Query) -> Result<TransientPlan> {
+    let query = planner.catalogue.without_views(query)?;
+    let options = QueryOptions { has_retention: true, is_view: true, ..QueryOptions::new(planner.settings)? };
+    let sources = query.sources();
+    let rows = subquery::planned(planner, &[query], 1, &options)?;
+    let mut schema = Schema::default();
+    for column in rows.stage.columns {
+        let role = if rows.key.contains(&column.name) { ColumnRole::Key } else { ColumnRole::Value };
+        schema.push(column.name, column.kind, role);
+    }
+    let is_table = rows.stage.kind == SourceKind::Table;
+    Ok(TransientPlan { schema, key_parts: rows.key_parts, is_table, sources, physical_plan: rows.stage.step })
 }

@@ -15,11 +15,11 @@ const OWNER_OF: &str = "\0OWNER OF ";
 const ORDER_BY: &str = "\0ORDER BY";
 const SORT_COLUMN: &str = "\0SORT COLUMN";
 
-fn node(name: &str, arguments: Vec<Expression>) -> Expression {
+pub(super) fn node(name: &str, arguments: Vec<Expression>) -> Expression {
     Expression::Call(Call { name: name.to_owned(), arguments, at: Location::default() })
 }
 
-fn parts<'a>(expression: &'a Expression, name: &str) -> Option<&'a [Expression]> {
+pub(super) fn parts<'a>(expression: &'a Expression, name: &str) -> Option<&'a [Expression]> {
     match expression {
         Expression::Call(call) if call.name == name => Some(&call.arguments),
         _ => None,
@@ -116,6 +116,24 @@ impl SortKey {
 }
 
 impl Query {
+    /// Returns `SELECT * FROM relation`.
+    pub(crate) fn all_of(from: Relation) -> Self {
+        let at = from.at;
+        Self {
+            select: vec![SelectItem::All { source: None, at }],
+            from,
+            joins: Vec::new(),
+            window: None,
+            filter: None,
+            group_by: None,
+            partition_by: None,
+            having: None,
+            emit: None,
+            limit: None,
+            at,
+        }
+    }
+
     /// Returns the items between SELECT and FROM.
     pub fn projection(&self) -> &[SelectItem] {
         let end = self.select.iter().position(|item| SortKey::of(item).is_some());

@@ -1,16 +1,19 @@
 //! Which joins are possible, with ksqlDB's messages for the others.
 use super::{Clause, Result, Side, kind_of};
 use crate::{
-    analyse::Criteria,
+    analyse::{Criteria, JoinCondition},
     text::{Error, Expression, JoinKind, SourceKind},
 };
+
+pub(super) const NEEDS_WITHIN: &str =
+    "Stream-Stream joins must have a WITHIN clause specified. None was provided.";
 
 /// How the rows of two sides find each other.
 pub(super) struct Matching {
     /// The equalities that make the key of the join.
     pub keys: Vec<Criteria>,
-    /// The equalities beyond the key of the right table.
-    pub others: Vec<Criteria>,
+    /// The conditions beyond the key of the right table.
+    pub others: Vec<Expression>,
     /// Whether the left side is a table that has another key.
     pub is_foreign: bool,
 }
@@ -19,7 +22,7 @@ pub(super) fn matching(
     clause: &Clause<'_>,
     left: &Side,
     right: &Side,
-    all: Vec<Criteria>,
+    (all, rest): JoinCondition,
 ) -> Result<Matching> {
     let kinds = (left.stage.kind, right.stage.kind);
     let got = format!("Got {}.", all.iter().map(Criteria::shown).collect::<Vec<_>>().join(" AND "));
@@ -59,11 +62,11 @@ pub(super) fn matching(
     }
     if left.stage.window.is_some() {
         check_windowed(
-            clause,
             is_keyed && keys.len() == 1 && right.key_of(std::iter::once(&keys[0].right)).is_some(),
         )?;
     }
     check_within(clause, kinds)?;
+    let others: Vec<Expression> = others.iter().map(Criteria::equality).chain(rest).collect();
     if !others.is_empty() && matches!(clause.join.kind, JoinKind::Right | JoinKind::Full) {
         let message =
             format!("A {} JOIN of tables can only compare their primary keys. {got}", clause.join.kind);
@@ -127,7 +130,7 @@ fn check_foreign_key(
     }
 }
 
-fn check_types(clause: &Clause<'_>, left: &Side, right: &Side, criteria: &Criteria) -> Result<()> {
+pub(super) fn check_types(clause: &Clause<'_>, left: &Side, right: &Side, criteria: &Criteria) -> Result<()> {
     let kind =
         |side: &Side, value| kind_of(&clause.names.internal(value), &side.stage.columns, clause.functions);
     let is_stream = left.stage.kind == SourceKind::Stream;
@@ -144,12 +147,7 @@ fn check_types(clause: &Clause<'_>, left: &Side, right: &Side, criteria: &Criter
     Err(Error::new(message))
 }
 
-fn check_windowed(clause: &Clause<'_>, is_on_keys: bool) -> Result<()> {
-    let mut subqueries = clause.names.sources.iter().filter(|alias| alias.subquery.is_some());
-    if subqueries.any(|alias| alias.source.kind == SourceKind::Table) {
-        return Err(Error::new("The result of a windowed subquery cannot be joined.")
-            .advise("Join first, and put WINDOW and GROUP BY into the query around the join."));
-    }
+fn check_windowed(is_on_keys: bool) -> Result<()> {
     if is_on_keys {
         return Ok(());
     }
@@ -157,11 +155,9 @@ fn check_windowed(clause: &Clause<'_>, is_on_keys: bool) -> Result<()> {
         .advise("Join them on their keys."))
 }
 
-fn check_within(clause: &Clause<'_>, kinds: (SourceKind, SourceKind)) -> Result<()> {
+pub(super) fn check_within(clause: &Clause<'_>, kinds: (SourceKind, SourceKind)) -> Result<()> {
     let message = match (kinds, &clause.join.within) {
-        ((_, SourceKind::Stream), None) => {
-            "Stream-Stream joins must have a WITHIN clause specified. None was provided."
-        }
+        ((_, SourceKind::Stream), None) => NEEDS_WITHIN,
         ((_, SourceKind::Stream), Some(within)) => {
             if within.before.milliseconds().saturating_add(within.after.milliseconds()) >= 0
                 && within.grace.is_none_or(|grace| grace.count >= 0)
