@@ -32,7 +32,7 @@ pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) ->
 }
 
 /// Returns the same bytes for equal values of a type, and only for those. They are stored, and must never change.
-fn encoded(value: &Value) -> Vec<u8> {
+pub(super) fn encoded(value: &Value) -> Vec<u8> {
     match value {
         Value::Boolean(value) => vec![u8::from(*value)],
         Value::String(text) => text.as_utf8().into(),

@@ -71,6 +71,7 @@ impl InternalCodec {
         let mut info = info.as_declared();
         // That schema is the source's, which has other columns.
         info.properties.remove("schemaId");
+        info.properties.remove(crate::catalogue::ENVELOPE);
         let stored = columns.iter().filter(|column| column.is_stored()).map(|column| column.field.clone());
         let stored: Vec<Field> = stored.collect();
         let ksqldb =

@@ -110,6 +110,17 @@ impl Survey {
             self.sides.insert(id(step), side.to_owned());
             return;
         }
+        if let Some((operator, _)) = step.operator().filter(|(it, _)| !it.keeps_key()) {
+            if let Some(group) = group {
+                self.enter(step, Some(group));
+                self.groups[group].has_repartition = true;
+            }
+            for input in step.operands() {
+                let below = operator.is_keyed.then(|| self.enter(input, None));
+                self.visit(plan, input, below, side);
+            }
+            return;
+        }
         let (planned, below) = match step {
             _ if step.union_inputs().is_some() => (None, group.map(|group| self.enter(step, Some(group)))),
             Step::StreamStreamJoin(it) => (Some(&it.left_internal_formats), Some(self.enter(step, group))),
@@ -228,6 +239,7 @@ fn row_time_columns(step: &Step, table: &Step) -> Option<Vec<String>> {
             return (!is_used).then(|| copied.iter().map(|column| column.name.clone()).collect());
         }
         Step::StreamFilter(it) | Step::TableFilter(it) => vec![&it.filter_expression],
+        _ if !copies.is_empty() && step.operator().is_some() => return None,
         Step::StreamFlatMap(it) => it.table_functions.iter().collect(),
         Step::StreamSelectKeyV1(it) | Step::StreamSelectKey(it) | Step::TableSelectKey(it) => {
             it.key_expressions.iter().collect()

@@ -3,15 +3,12 @@
 //! Such a query gets one record of [`START_TOPIC`] before all others. It becomes the row with counts of 0, which the first
 //! real row replaces.
 use super::{
-    Flow, Relation, Result, TopologyBuilder,
+    Flow, Relation, TopologyBuilder,
     edges::{Key, KeySerde, RowSerde},
     records,
     rows::Row,
 };
-use crate::{
-    plan::{AggregateStep, Step},
-    text::Expression,
-};
+use crate::{plan::Step, text::Expression};
 use schema::data::Value;
 use streams::{Consumed, Materialized, serde::Raw};
 
@@ -24,13 +21,12 @@ pub fn is_count(function: &str) -> bool {
 }
 
 impl TopologyBuilder<'_> {
-    /// Builds an aggregate that has its one row from the start.
-    pub(super) fn total(&mut self, step: &Step, it: &AggregateStep) -> Result<Relation> {
-        let relation = self.aggregate(step, it)?;
+    /// Gives an aggregate its one row from the start.
+    pub(super) fn total(&mut self, step: &Step, relation: Relation, functions: &[Expression]) -> Relation {
         let key = Key { columns: [Value::Int32(1)].into(), window: None };
-        let mut row = vec![Value::Null; relation.columns.len() - it.aggregation_functions.len()];
+        let mut row = vec![Value::Null; relation.columns.len() - functions.len()];
         row[0] = Value::Int32(1);
-        row.extend(it.aggregation_functions.iter().map(|function| match function {
+        row.extend(functions.iter().map(|function| match function {
             Expression::Call(call) if is_count(&call.name) => Value::Int64(0),
             _ => Value::Null,
         }));
@@ -47,6 +43,6 @@ impl TopologyBuilder<'_> {
             .keys(KeySerde::internal(&relation.key, None))
             .values(RowSerde::new(&relation.columns));
         let table = start.merge(&records(relation.flow)).named(format!("{name}-ToTable")).to_table(store);
-        Ok(Relation { flow: Flow::Table(table), ..relation })
+        Relation { flow: Flow::Table(table), ..relation }
     }
 }

@@ -61,6 +61,7 @@ fn visit<'a>(
             return visit(&it.right_source, None, converts_keys, topics);
         }
         Step::StreamFilter(it) => with(used, [&it.filter_expression]),
+        _ if step.operator().is_some_and(|(it, _)| !it.keeps_key()) => None,
         Step::StreamFlatMap(it) => with(used, &it.table_functions),
         Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => with(used, &it.key_expressions),
         _ => None,

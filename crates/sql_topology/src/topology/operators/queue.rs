@@ -1,0 +1,135 @@
+//! A priority queue in an operator's store, for rows that wait and for timers.
+//!
+//! Each commit sorts the entries in memory and stores them in chunks, under the time of their first entry. So a changelog
+//! record holds many entries, and only the chunks that overlap the current time are in memory.
+use super::{
+    Context, Outcome,
+    encoding::{Decoder, behind, damaged, from_sortable, sortable, write_bytes},
+};
+use bytes::Bytes;
+use std::{cmp::Reverse, collections::BinaryHeap};
+
+const CHUNK_BYTES: usize = 8 << 10;
+/// What an entry takes in memory besides its bytes.
+const ENTRY_OVERHEAD: usize = 100;
+/// Maximum number of timers that expire at once.
+const MAX_EXPIRED: usize = 50_000;
+
+pub(super) struct Queue {
+    /// Begins all its keys. Alone, it is the key of `next_number`.
+    tag: u8,
+    is_open: bool,
+    /// Each entry begins with its time.
+    entries: BinaryHeap<Reverse<Bytes>>,
+    /// The key and the value of the first chunk.
+    first_chunk: Option<(Bytes, Bytes)>,
+    next_number: i64,
+    stored_number: i64,
+}
+
+impl Queue {
+    pub(super) fn new(tag: u8) -> Self {
+        Self {
+            tag,
+            is_open: false,
+            entries: BinaryHeap::new(),
+            first_chunk: None,
+            next_number: 0,
+            stored_number: 0,
+        }
+    }
+
+    fn open(&mut self, context: &Context<'_, '_>) -> Outcome {
+        if !std::mem::replace(&mut self.is_open, true) {
+            self.stored_number = context.get(&[self.tag])?.map_or(Ok(0), |number| from_sortable(&number))?;
+            self.next_number = self.stored_number;
+            self.first_chunk = context.scan(&vec![self.tag, 0].into(), &behind(&[self.tag]), 1)?.pop();
+        }
+        Ok(())
+    }
+
+    /// Returns a number that is larger than all earlier ones.
+    pub(super) fn next_number(&mut self, context: &Context<'_, '_>) -> Outcome<[u8; 8]> {
+        self.open(context)?;
+        self.next_number += 1;
+        Ok(sortable(self.next_number))
+    }
+
+    /// Adds an entry. Those of one time leave in the order of their bytes.
+    pub(super) fn push(&mut self, context: &mut Context<'_, '_>, time: i64, entry: &[u8]) {
+        context.hold(entry.len() + ENTRY_OVERHEAD);
+        self.entries.push(Reverse([&sortable(time), entry].concat().into()));
+    }
+
+    /// Returns the first time in the store and in memory.
+    fn first_times(&mut self, context: &Context<'_, '_>) -> Outcome<[i64; 2]> {
+        self.open(context)?;
+        let stored = self.first_chunk.as_ref().map_or(Ok(i64::MAX), |(key, _)| from_sortable(&key[1..]))?;
+        Ok([stored, self.entries.peek().map_or(Ok(i64::MAX), |entry| from_sortable(&entry.0))?])
+    }
+
+    pub(super) fn first_time(&mut self, context: &Context<'_, '_>) -> Outcome<Option<i64>> {
+        Ok(self.first_times(context)?.into_iter().min().filter(|time| *time < i64::MAX))
+    }
+
+    /// Takes the first entry, unless its time is after `until`.
+    pub(super) fn pop(&mut self, context: &mut Context<'_, '_>, until: i64) -> Outcome<Option<(i64, Bytes)>> {
+        loop {
+            let [stored, time] = self.first_times(context)?;
+            if stored.min(time) > until {
+                return Ok(None);
+            }
+            let Some((key, chunk)) = self.first_chunk.take_if(|_| stored <= time) else {
+                return Ok(self.entries.pop().map(|entry| (time, entry.0.slice(8..))));
+            };
+            let mut decoder = Decoder(&chunk);
+            while !decoder.0.is_empty() {
+                self.entries.push(Reverse(chunk.slice_ref(decoder.bytes()?)));
+            }
+            context.put(&key, None)?;
+            self.first_chunk = context.scan(&key, &behind(&[self.tag]), 1)?.pop();
+        }
+    }
+
+    /// Takes a bounded number of the timers up to a time, for work that may lag behind.
+    pub(super) fn take_expired(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        until: i64,
+    ) -> Outcome<Vec<(i64, Bytes)>> {
+        let mut timers = Vec::new();
+        while timers.len() < MAX_EXPIRED
+            && let Some(timer) = self.pop(context, until)?
+        {
+            timers.push(timer);
+        }
+        Ok(timers)
+    }
+
+    pub(super) fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
+        let mut entries: Vec<Bytes> =
+            std::mem::take(&mut self.entries).into_iter().map(|entry| entry.0).collect();
+        entries.sort_unstable();
+        let mut entries = entries.iter().peekable();
+        while let Some(first) = entries.next() {
+            let key: Bytes =
+                [&[self.tag][..], first.get(..8).ok_or_else(damaged)?, &self.next_number(context)?[..]]
+                    .concat()
+                    .into();
+            let mut chunk = Vec::new();
+            write_bytes(&mut chunk, first);
+            while let Some(entry) = entries.next_if(|entry| chunk.len() + entry.len() <= CHUNK_BYTES) {
+                write_bytes(&mut chunk, entry);
+            }
+            let chunk = Bytes::from(chunk);
+            context.put(&key, Some(chunk.clone()))?;
+            if self.first_chunk.as_ref().is_none_or(|(first, _)| key < *first) {
+                self.first_chunk = Some((key, chunk));
+            }
+        }
+        if std::mem::replace(&mut self.stored_number, self.next_number) != self.next_number {
+            context.put(&vec![self.tag].into(), Some(sortable(self.next_number).to_vec().into()))?;
+        }
+        Ok(())
+    }
+}

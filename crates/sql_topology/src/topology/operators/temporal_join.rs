@@ -1,0 +1,115 @@
+//! FOR SYSTEM_TIME AS OF. Each row waits until the watermark has passed it, and then reads the version of its time.
+//!
+//! The versions of a key are stored with the newest first, and a deletion is an empty one. When a version is older than the
+//! retention, those that it has replaced are deleted.
+use super::{
+    Context, Horizon, Input, Outcome,
+    encoding::{Decoder, behind, from_sortable, key_of, sortable, write_row},
+    groups::{GROUP, Groups, delete_all},
+    queue::Queue,
+    waiting::{WaitingRows, send},
+};
+use crate::{
+    plan::{JoinType, Operator, OperatorKind},
+    topology::{edges::Key, rows::Row},
+};
+use bytes::Bytes;
+use std::sync::Arc;
+use streams::{EventTimeOperator, Record};
+
+pub(super) struct TemporalJoin {
+    plan: Arc<Operator>,
+    /// The number of the table's columns.
+    width: usize,
+    rows: WaitingRows,
+    /// The keys, by the times of their versions.
+    expiry: Queue,
+    horizon: Horizon,
+}
+
+/// The time of a version, and its row unless it is a deletion.
+type Version = (i64, Option<Row>);
+
+fn version_key(key: &[u8], time: i64) -> Bytes {
+    [key, &sortable(!time)].concat().into()
+}
+
+fn version_at(context: &Context<'_, '_>, key: &[u8], time: i64) -> Outcome<Option<Version>> {
+    let Some((found, row)) = context.scan(&version_key(key, time), &behind(key), 1)?.pop() else {
+        return Ok(None);
+    };
+    Ok(Some((
+        !from_sortable(&found[key.len()..])?,
+        (!row.is_empty()).then(|| Decoder(&row).row()).transpose()?,
+    )))
+}
+
+impl TemporalJoin {
+    pub(super) fn new(plan: &Arc<Operator>, width: usize) -> Self {
+        Self {
+            plan: Arc::clone(plan),
+            width,
+            rows: WaitingRows::new(false),
+            expiry: Queue::new(b'e'),
+            horizon: Horizon::new(b'x'),
+        }
+    }
+}
+
+impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
+    fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
+        let (time, horizon) = (record.timestamp, self.horizon.get(context)?);
+        let Some(columns) = &record.value.key else {
+            let Some(row) = &record.value.new else { return Ok(()) };
+            if time <= horizon
+                && version_at(context, &key_of(GROUP, row, &self.plan.partition), time)?.is_none()
+            {
+                return context.drop_late();
+            }
+            return self.rows.push(context, &self.plan, row, (time, &record.headers));
+        };
+        let key = key_of(GROUP, columns, &Vec::from_iter(0..columns.len()));
+        // The versions between this one and the next may have expired.
+        if time <= horizon && version_at(context, &key, horizon + 1)?.is_some_and(|(next, _)| next > time) {
+            return context.drop_late();
+        }
+        if self.plan.retention_ms.is_some() {
+            self.expiry.push(context, time, &key);
+        }
+        let mut entry = Vec::new();
+        record.value.new.iter().for_each(|row| write_row(&mut entry, row));
+        context.put(&version_key(&key, time), Some(entry.into()))
+    }
+
+    fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
+        let (plan, due, mut newest) = (&*self.plan, self.rows.due(context, &self.plan), Groups::new());
+        while let Some(mut record) = self.rows.pop(context, due, self.width)? {
+            let (key, start) =
+                (key_of(GROUP, &record.value, &plan.partition), record.value.len() - self.width);
+            let version = match newest.get(context, &key, &mut |context| version_at(context, &key, due))? {
+                _ if plan.partition.iter().any(|column| record.value[*column].is_null()) => None,
+                Some((time, _)) if *time > record.timestamp => version_at(context, &key, record.timestamp)?,
+                version => version.clone(),
+            };
+            match version.and_then(|(_, row)| row) {
+                Some(row) => Arc::make_mut(&mut record.value)[start..].clone_from_slice(&row),
+                None if matches!(plan.kind, OperatorKind::TemporalJoin(JoinType::Inner)) => continue,
+                None => {}
+            }
+            send(context, record)?;
+        }
+        for (time, key) in self.expiry.take_expired(context, due - plan.retention_ms.unwrap_or(0))? {
+            let is_deletion = context.get(&version_key(&key, time))?.is_some_and(|row| row.is_empty());
+            if delete_all(context, &key, &version_key(&key, if is_deletion { time } else { time - 1 }))? {
+                self.horizon.raise(context, time - 1)?;
+            }
+        }
+        self.rows.queue.first_time(context)
+    }
+
+    fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
+        self.horizon.flush(context)?;
+        self.rows.queue.flush(context)?;
+        self.expiry.flush(context)
+    }
+}
