@@ -48,14 +48,32 @@ pub fn with_columns(
                 continue;
             }
             let topic = Topic { registry: Some(registry), name: topic, is_key };
-            let bare = is_key && info.format.wraps_and_unwraps()
+            let is_debezium = create.properties.iter().any(|it| it.name == "ENVELOPE");
+            let bare = is_key && !is_debezium && info.format.wraps_and_unwraps()
                 || !is_key && properties.value_feature == Some(Feature::UnwrapSingles);
-            let found = columns(topic, &info, id, bare, create.kind)?;
+            let mut found = columns(topic, &info, id, bare, create.kind)?;
+            if info.is_debezium() {
+                found = changed_columns(&found, &create.columns)?;
+            }
             let at = if is_key { 0 } else { create.columns.len() };
             create.columns.splice(at..at, found);
         }
     }
     Ok(parsed)
+}
+
+/// Returns the columns in the field `after` of Debezium's change events, without those of the key.
+fn changed_columns(event: &[Column], key: &[Column]) -> Result<Vec<Column>> {
+    let after = event.iter().find(|column| column.name.eq_ignore_ascii_case("after"));
+    let Some(after @ Column { kind: crate::text::SqlType::Struct(fields), .. }) = after else {
+        return Err(Error::new(
+            "ENVELOPE needs a schema with the field `after` in the Schema Registry, or a list of columns.",
+        ));
+    };
+    let values = fields.iter().filter(|field| key.iter().all(|column| column.name != field.name));
+    Ok(values
+        .map(|field| Column { name: field.name.clone(), kind: field.kind.clone(), ..after.clone() })
+        .collect())
 }
 
 fn columns(
@@ -284,7 +302,7 @@ pub(crate) fn unregistered(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<
         (true, key_format, key_features, create.schema.key_fields()),
         (false, value_format, value_features, create.schema.fields()),
     ] {
-        if columns.is_empty() || format_of(info.format).is_none() {
+        if columns.is_empty() || format_of(info.format).is_none() || value_format.is_debezium() {
             continue;
         }
         let topic = Topic { registry: Some(registry), name: &create.topic_name, is_key };

@@ -23,6 +23,7 @@ pub struct Command {
     pub original_properties: Map<String, Value>,
     /// Statements such as TERMINATE have none.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "stored_plan::deserialize")]
+    #[serde(alias = "planV2")]
     pub plan: Option<Plan>,
     /// The version of the command's format; see [`VERSION`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -174,6 +175,9 @@ impl Write {
 
     /// The value of the command's record.
     pub(crate) fn value(&self) -> Vec<u8> {
-        serde_json::to_vec(&self.command).expect("all keys of a command are text")
+        let json = serde_json::to_string(&self.command).expect("all keys of a command are text");
+        // An earlier release would ignore the envelope, and read NULLs. It refuses a command whose plan it does not find.
+        let is_hidden = self.command.plan.as_ref().is_some_and(Plan::has_envelope);
+        if is_hidden { json.replacen(r#""plan":{"#, r#""planV2":{"#, 1) } else { json }.into_bytes()
     }
 }

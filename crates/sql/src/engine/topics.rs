@@ -21,7 +21,7 @@ pub(super) fn needed(
     let (kind, properties, like) = match statement {
         Statement::CreateSource(it) => (it.kind, SourceProperties::read(&it.properties, false)?, None),
         Statement::CreateAs(it) => {
-            let source = catalogue.source(&it.query.first_source());
+            let source = catalogue.source(&catalogue.without_views(&it.query)?.first_source());
             let like = source.and_then(|source| topics.get(&source.topic)).copied();
             (it.kind, SourceProperties::read(&it.properties, true)?, like)
         }

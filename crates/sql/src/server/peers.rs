@@ -1,5 +1,5 @@
 //! Requests between the servers of a service: for pages of state stores, and for what each server runs.
-use super::{Server, applications::Instance};
+use super::{Server, applications::Instance, new_features::PLAN_VERSION};
 use axum::{
     http::StatusCode,
     response::{IntoResponse as _, Response},
@@ -130,6 +130,7 @@ impl Server {
     pub(crate) fn own_status(&self) -> Value {
         let mut status = host_status(true, self.now(), &self.instances());
         status["queries"] = self.own_queries();
+        status[PLAN_VERSION.0] = PLAN_VERSION.1.into();
         status
     }
 

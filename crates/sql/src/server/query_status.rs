@@ -54,7 +54,7 @@ impl Server {
         }
     }
 
-    async fn host_statuses(&self) -> Value {
+    pub(super) async fn host_statuses(&self) -> Value {
         let caller = Caller { authorization: self.1.credentials().map(web::Credentials::to_header) };
         Box::pin(self.cluster_status(&caller)).await["clusterStatus"].take()
     }

@@ -34,6 +34,8 @@ pub struct Runner {
     has_caches: bool,
     budget: ChangeBudget,
     since_commit: u32,
+    /// Whether all windows close at the end of the input.
+    closes_at_end: bool,
 }
 
 #[derive(Debug)]
@@ -94,6 +96,7 @@ impl Runner {
             has_caches: options.caches,
             budget: options.state.change_budget(),
             since_commit: 0,
+            closes_at_end: false,
         }
     }
 
@@ -173,6 +176,12 @@ impl Runner {
         self.tasks.iter_mut().for_each(|it| it.task.wait_for_watermarks());
     }
 
+    /// Keeps all windows open until the input ends, and closes them then.
+    pub(super) fn wait_for_end(&mut self) {
+        self.wait_for_watermarks();
+        self.closes_at_end = true;
+    }
+
     /// Closes the windows before a watermark whose records are processed, in one sub-topology after the other.
     pub(super) fn pass(&mut self, mut watermark: Arc<Watermark>, now_ms: i64) -> Result<(), Error> {
         let mut pending = i64::MAX;
@@ -183,7 +192,10 @@ impl Runner {
             let RunnerTask { task, has_worked } = &mut self.tasks[index];
             task.note_latest_times(Instant::now());
             task.offer_watermark(&watermark);
-            if task.pass_watermarks(&|_| Some(i64::MAX)) {
+            if self.closes_at_end {
+                task.end_input();
+            }
+            if task.pass_watermarks(&|_| Some(i64::MAX)) || self.closes_at_end {
                 *has_worked = true;
                 self.commit(now_ms)?;
             }

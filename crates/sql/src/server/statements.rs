@@ -219,7 +219,9 @@ impl Server {
                     warning
                 }
                 Outcome::Write(mut write) => {
+                    Box::pin(self.check_releases(piece, &write)).await?;
                     let mut warnings = with_clause_notices(&parsed.statement, &write);
+                    warnings.extend(Box::pin(self.compaction_notices(&write)).await);
                     if write.query().is_some() {
                         warnings.extend(self.review_session(session)?);
                         warnings.extend(Box::pin(self.limit_query(&mut write)).await?);

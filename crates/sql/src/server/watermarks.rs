@@ -30,10 +30,20 @@ pub(super) fn retimes_results(plan: &Step) -> bool {
     matches!(plan, Step::StreamSink(sink) | Step::TableSink(sink) if sink.timestamp_column.is_some())
 }
 
+fn has_clock(step: &Step) -> bool {
+    step.operator().is_some_and(|(operator, _)| operator.has_clock())
+}
+
+/// Whether a plan has an operator that sorts its rows by time, so that it always needs watermarks.
+pub(super) fn sorts_by_time(plan: &Step) -> bool {
+    plan.steps().into_iter().any(has_clock)
+}
+
 /// The steps whose rows reach windows.
 fn before_windows(plan: &Step) -> Vec<&Step> {
-    let has_windows =
-        |step: &&Step| matches!(step, Step::StreamWindowedAggregate(_) | Step::StreamStreamJoin(_));
+    let has_windows = |step: &&Step| {
+        matches!(step, Step::StreamWindowedAggregate(_) | Step::StreamStreamJoin(_)) || has_clock(step)
+    };
     plan.steps().into_iter().filter(has_windows).flat_map(Step::inputs).flat_map(Step::steps).collect()
 }
 
@@ -65,7 +75,8 @@ impl Server {
         let tracker = WatermarkTracker::new(&Admin::new(self.0.parts.cluster.client()?), &settings, &topics)?;
         let delays_rows = |step: &&Step| matches!(step, Step::StreamStreamJoin(it) if it.join_type != JoinType::Inner && it.grace_millis.is_some());
         let is_retimed = streams.iter().any(|source| source.timestamp_column.is_some());
-        let covers_history = steps.iter().any(delays_rows) || tracker.is_needed().await;
+        let covers_history =
+            sorts_by_time(plan) || steps.iter().any(delays_rows) || tracker.is_needed().await;
         (covers_history || awaits_all).then_some(TransientWatermarks { tracker, is_retimed, covers_history })
     }
 }

@@ -3,6 +3,7 @@ mod distinct;
 mod functions;
 mod language;
 mod mutations;
+mod operators;
 mod replacing;
 mod rules;
 mod values;

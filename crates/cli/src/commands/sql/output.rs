@@ -11,6 +11,7 @@ pub(super) fn entity(entity: &Value, width: Option<usize>) -> String {
         "warning_entity" => format!("Warning: {}", line(&entity["message"])),
         "streams" => list("streams", SOURCES),
         "tables" => list("tables", SOURCES),
+        "views" => list("views", &[("NAME", "name"), ("QUERY", "query")]),
         "queries" => listed(
             &entity["queries"].as_array().into_iter().flatten().map(with_error_counts).collect(),
             &[

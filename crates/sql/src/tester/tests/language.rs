@@ -209,7 +209,7 @@ fn what_is_refused_is_named_with_a_way_around() {
         ("SELECT x FROM a UNION SELECT x FROM b;", "UNION without ALL is not supported"),
         ("SELECT x FROM a WHERE x > 1 EXCEPT SELECT x FROM b;", "EXCEPT is not supported"),
         ("SELECT x FROM a WHERE x IN (SELECT x FROM b);", "A subquery in an expression is not supported"),
-        ("SELECT SUM(x) OVER (PARTITION BY k) FROM a;", "OVER (a window function) is not supported"),
+        ("SELECT SUM(x) OVER (PARTITION BY k) FROM a;", "SUM OVER needs ORDER BY with the event time"),
         ("SELECT * FROM a CROSS JOIN b;", "CROSS JOIN is not supported"),
         ("SELECT * FROM a JOIN t USING (k);", "JOIN ... USING is not supported"),
         ("SELECT * FROM t LIMIT 1 OFFSET 2;", "OFFSET is not supported"),
@@ -221,8 +221,8 @@ fn what_is_refused_is_named_with_a_way_around() {
             "ORDER BY is only supported at the end of a pull query",
         ),
         (
-            "CREATE STREAM o AS SELECT * FROM a JOIN t ON a.k = t.k AND a.x > t.x;",
-            "Put other conditions into WHERE",
+            "CREATE STREAM o AS SELECT * FROM a JOIN t ON a.x > t.x;",
+            "A join needs an equality between its sides",
         ),
     ] {
         refused(statement, message);

@@ -1,0 +1,58 @@
+//! CREATE VIEW, DROP VIEW and SHOW VIEWS. Their commands have no plan: each server reads the statement.
+use super::{CommandId, Engine, Outcome, Response, Result, Session, Write};
+use crate::{
+    plan::Planner,
+    text::{Error, Query, ViewStatement, quoted},
+};
+
+impl Engine {
+    pub(super) fn prepare_view(
+        &self,
+        statement: &ViewStatement,
+        text: &str,
+        session: &Session,
+    ) -> Result<Outcome> {
+        let Some(name) = statement.name() else {
+            let views = self.catalogue.views().map(|(name, query)| (name.to_owned(), query.to_string()));
+            return Ok(Outcome::Response(Response::Views(views.collect())));
+        };
+        let (mut catalogue, settings) = (self.catalogue.clone(), self.settings_for(session));
+        let has_changed = catalogue.apply_view(statement)?;
+        let (action, state) = if catalogue.view(name).is_some() {
+            ("create", "already exists")
+        } else {
+            ("drop", "does not exist")
+        };
+        if !has_changed {
+            return Ok(Outcome::Response(Response::Warning(format!("View {} {state}.", quoted(name)))));
+        }
+        let (before, mut changed) =
+            (self.planner(&settings), Vec::from_iter(catalogue.view(name).map(|query| (name, query))));
+        let mut checked = 0;
+        while let Some(&(view, query)) = changed.get(checked) {
+            Planner { catalogue: &catalogue, ..before }.view(query).map_err(|error| {
+                if view == name {
+                    error
+                } else {
+                    Error::new(format!("The view {view} would no longer work: {error}"))
+                }
+            })?;
+            for reader in
+                catalogue.views().filter(|(_, query)| query.sources().iter().any(|source| source == view))
+            {
+                if changed.iter().all(|(known, _)| *known != reader.0) {
+                    changed.push(reader);
+                }
+            }
+            checked += 1;
+        }
+        let (id, command) =
+            (CommandId::new("view", &quoted(name), action), self.command(text, session, None));
+        Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
+    }
+
+    /// Returns the streams and tables that a query reads, also through views.
+    pub(crate) fn sources_behind(&self, query: &Query) -> Vec<String> {
+        self.catalogue.without_views(query).as_ref().unwrap_or(query).sources()
+    }
+}

@@ -1,0 +1,126 @@
+//! What the cluster must offer before a statement may use a feature that ksqlDB and earlier releases lack.
+use super::{Failure, Server};
+use crate::{
+    engine::Write,
+    plan::{OperatorKind, Plan},
+    text::Error,
+};
+use client::{
+    Admin,
+    admin::{DescribeConfigsOptions, Resource},
+};
+use config::policy::Notice;
+use serde_json::Value;
+
+/// The field of a server's status that says which plans it can run. Earlier releases lack it.
+pub(super) const PLAN_VERSION: (&str, u64) = ("planVersion", 2);
+
+impl Server {
+    /// Refuses a command that another server cannot apply. Servers know each other once they share a query.
+    pub(super) async fn check_releases(&self, piece: &str, write: &Write) -> Result<(), Failure> {
+        let Some(feature) = new_feature(write) else { return Ok(()) };
+        let Some(host) = earlier_release(&self.host_statuses().await) else { return Ok(()) };
+        let error = Error::new(format!(
+            "The server {host} runs an earlier release, which lacks a feature of this statement: {feature}.\nUpgrade all servers first."
+        ));
+        Err(Failure::statement(piece, &error))
+    }
+
+    /// Warns of topics whose compaction can remove versions that a temporal join needs.
+    pub(super) async fn compaction_notices(&self, write: &Write) -> Vec<Notice> {
+        let mut notices = Vec::new();
+        let (Some(query), Some(client)) = (write.query(), self.0.parts.cluster.client()) else {
+            return notices;
+        };
+        for step in query.physical_plan.steps() {
+            let Some((join, _)) =
+                step.operator().filter(|(it, _)| matches!(it.kind, OperatorKind::TemporalJoin(_)))
+            else {
+                continue;
+            };
+            for topic in step.operands().last().map(|table| table.topics()).unwrap_or_default() {
+                let (resource, history) =
+                    ([Resource::Topic(topic.into())], join.retention_ms.unwrap_or(i64::MAX));
+                let described =
+                    Admin::new(client).describe_configs(&resource, &DescribeConfigsOptions::default()).await;
+                let configs = described.only().unwrap_or_default();
+                let value = |name: &str| {
+                    configs
+                        .iter()
+                        .find(|it| it.name == name)
+                        .and_then(|it| it.value.as_deref())
+                        .unwrap_or_default()
+                };
+                let lag = value("min.compaction.lag.ms").parse().unwrap_or(0_i64);
+                if value("cleanup.policy").contains("compact") && lag < history {
+                    let reason = format!(
+                        "compaction can remove a replaced version after {lag} ms, before the query has read it; set min.compaction.lag.ms={history} on that topic"
+                    );
+                    notices.push(Notice::new(
+                        &format!("FOR SYSTEM_TIME AS OF for old versions in {topic}"),
+                        reason,
+                    ));
+                }
+            }
+        }
+        notices
+    }
+}
+
+fn new_feature(write: &Write) -> Option<&'static str> {
+    let kinds = [("view/", "a view"), ("function/", "a user's function")];
+    let by_kind = kinds.iter().find(|(kind, _)| write.id.0.starts_with(kind)).map(|(_, feature)| *feature);
+    by_kind.or_else(|| write.command.plan.as_ref().and_then(Plan::new_feature))
+}
+
+/// Returns a server that responds, and cannot run all plans.
+fn earlier_release(statuses: &Value) -> Option<String> {
+    let is_earlier = |status: &Value| {
+        status["hostAlive"] == true && status[PLAN_VERSION.0].as_u64() < Some(PLAN_VERSION.1)
+    };
+    statuses.as_object()?.iter().find(|(_, status)| is_earlier(status)).map(|(host, _)| host.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        engine::{Engine, Outcome, Session, TopicInfo},
+        text::parse,
+    };
+    use serde_json::json;
+
+    #[test]
+    fn only_a_live_server_without_the_version_is_an_earlier_release() {
+        let mut statuses =
+            json!({ "new": { "hostAlive": true, "planVersion": 2 }, "old": { "hostAlive": false } });
+        assert_eq!(earlier_release(&statuses), None);
+        statuses["old"]["hostAlive"] = true.into();
+        assert_eq!(earlier_release(&statuses).as_deref(), Some("old"));
+    }
+
+    #[test]
+    fn commands_name_what_an_earlier_release_lacks() {
+        let (mut engine, topics) =
+            (Engine::default(), [("a".to_owned(), TopicInfo { partitions: 1, replicas: 1 })].into());
+        for (statement, feature) in [
+            ("CREATE STREAM a (x INT) WITH (kafka_topic='a', format='JSON');", None),
+            ("CREATE TABLE b AS SELECT x, COUNT(*) FROM a GROUP BY x;", None),
+            ("CREATE STREAM c AS SELECT LAG(x) OVER (ORDER BY ROWTIME) FROM a;", Some("OVER")),
+            ("CREATE STREAM d AS SELECT MOD(x, 2) FROM a;", Some("a new function")),
+            ("CREATE VIEW e AS SELECT * FROM a;", Some("a view")),
+            (
+                "CREATE TABLE f (k INT PRIMARY KEY, x INT) WITH (kafka_topic='a', format='JSON', envelope='debezium');",
+                Some("ENVELOPE"),
+            ),
+            ("CREATE TABLE g AS SELECT * FROM f;", Some("ENVELOPE")),
+        ] {
+            let outcome = engine.prepare(&parse(statement).unwrap()[0], &mut Session::default(), &topics, 0);
+            let Ok(Outcome::Write(write)) = outcome else { panic!("{statement}: {outcome:?}") };
+            assert_eq!(new_feature(&write), feature, "{statement}");
+            let stored: Value = serde_json::from_slice(&write.value()).unwrap();
+            assert_eq!(stored.get("planV2").is_some(), feature == Some("ENVELOPE"));
+            engine.apply_next(&write);
+        }
+    }
+}
