@@ -28,7 +28,7 @@ fn the_list_of_functions_is_fresh() {
     );
 }
 
-const PAGES: [&str; 9] = [
+const PAGES: [&str; 10] = [
     "README.md",
     "statements.md",
     "queries.md",
@@ -37,6 +37,7 @@ const PAGES: [&str; 9] = [
     "functions.md",
     "joins.md",
     "windows.md",
+    "over.md",
     "../reference/sql-settings.md",
 ];
 

@@ -8,6 +8,7 @@
 //!
 //! `MAINSTEM_TEST_SEED` repeats a round. With `MAINSTEM_TEST_MINUTES`, rounds follow each other for so long, with pauses.
 mod data;
+mod operators;
 mod queries;
 
 use crate::live::{Client, LiveServer, Queries, SERVICE, broker};
@@ -38,14 +39,25 @@ type Table = Vec<Vec<String>>;
 
 #[test]
 fn results_equal_those_of_sqlite() {
+    rounds(|random, data| (0..QUERIES).map(|_| Query::new(random, data.is_json)).collect());
+}
+
+#[test]
+fn results_of_further_operators_equal_those_of_sqlite() {
+    rounds(|random, _| (0..operators::KINDS).map(|kind| operators::query(random, kind)).collect());
+}
+
+type MakeQueries = fn(&mut Random, &Data) -> Vec<Query>;
+
+fn rounds(make: MakeQueries) {
     let minutes = std::env::var("MAINSTEM_TEST_MINUTES").ok().map(|minutes| minutes.parse::<f64>().unwrap());
     let is_chosen = minutes.is_some() || std::env::var_os("MAINSTEM_TEST_SEED").is_some();
     let (began, first) = (Instant::now(), if is_chosen { testkit::seed() } else { FIXED_SEED });
     let mut failures = Vec::new();
     for seed in first.. {
         let started = Instant::now();
-        match round(seed) {
-            Ok(rows) => println!("seed {seed}: {QUERIES} queries agree on {rows} rows"),
+        match round(seed, make) {
+            Ok(rows) => println!("seed {seed}: the queries agree on {rows} rows"),
             Err(failure) => {
                 println!("seed {seed}: {failure}");
                 failures.push(seed);
@@ -66,16 +78,17 @@ fn start(broker: &TestBroker, state: &Path) -> Result<LiveServer, String> {
         ("ksql.streams.commit.interval.ms", "100"),
         ("ksql.streams.processing.guarantee", "exactly_once_v2"),
         ("ksql.streams.session.timeout.ms", "3000"),
+        ("mainstem.sql.state.retention.ms", "86400000"),
         ("ksql.streams.state.dir", state.to_str().unwrap()),
     ];
     LiveServer::start(broker, None, settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
 }
 
 /// Returns the number of rows that were compared.
-fn round(seed: u64) -> Result<usize, String> {
+fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
     let (mut random, broker) = (Random(seed), broker());
     let mut data = Data::new(&mut random);
-    let queries: Vec<Query> = (0..QUERIES).map(|_| Query::new(&mut random, data.is_json)).collect();
+    let queries = make(&mut random, &data);
     let state = broker.folder().path().join("sql");
     let (writer, server) = (Client::connect(&broker), start(&broker, &state)?);
     let execute = |server: &LiveServer, statement: &str| {

@@ -1,4 +1,4 @@
-//! Six SQL queries beside Apache Flink, with DuckDB as the limit, and the cost of idle queries.
+//! SQL queries beside Apache Flink, with DuckDB as the limit, and the cost of idle queries.
 //!
 //! Mainstem and Flink read JSON from four partitions of one broker, and write JSON to it. Their cost is the processor time of
 //! their own process. DuckDB reads and writes files with one thread. Every result is compared with the right one.
@@ -162,7 +162,14 @@ struct Bench {
 /// Bids and auctions, in topics and in files.
 struct Input {
     name: &'static str,
-    expected: [Digest; 6],
+    expected: Vec<Digest>,
+    closed_until: u64,
+}
+
+impl Input {
+    fn text_of(&self, query: &str) -> String {
+        query.replace("{closed}", &self.closed_until.to_string())
+    }
 }
 
 impl Bench {
@@ -238,7 +245,7 @@ impl Bench {
             }
             file.flush()?;
         }
-        Ok(Input { name, expected })
+        Ok(Input { name, expected, closed_until: workload::closed_until(events, start_ms) })
     }
 
     fn new_output(&mut self) -> String {
@@ -257,7 +264,11 @@ impl Bench {
         let [port] = broker::free_ports()?;
         let service = format!("ksql.service.id={name}_");
         let registry = self.registry.as_ref().map(|(_, url)| format!("ksql.schema.registry.url={url}"));
-        let mut settings = vec![service.as_str(), "ksql.streams.auto.offset.reset=earliest"];
+        let mut settings = vec![
+            service.as_str(),
+            "ksql.streams.auto.offset.reset=earliest",
+            "mainstem.sql.state.retention.ms=-1",
+        ];
         settings.extend(registry.as_deref());
         let server = start_server(&self.broker, port, &self.folder, &settings)?;
         let format = self.format.name();
@@ -271,6 +282,10 @@ impl Bench {
             port,
             &format!("CREATE TABLE auctions (id STRING PRIMARY KEY, {AUCTION_COLUMNS}) {}", with("auctions")),
         )?;
+        execute(
+            port,
+            &format!("CREATE STREAM openings (id STRING KEY, {AUCTION_COLUMNS}) {}", with("auctions")),
+        )?;
         Ok((server, port))
     }
 
@@ -280,7 +295,10 @@ impl Bench {
         let (mut server, port) = self.server(&output, input.name)?;
         let (kind, before) =
             (if query.is_table { "TABLE" } else { "STREAM" }, processor_seconds(server.pid())?);
-        let create = format!("CREATE {kind} result WITH (kafka_topic='{output}') AS {};", query.mainstem);
+        let create = format!(
+            "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",
+            input.text_of(query.mainstem)
+        );
         execute(port, &format!("SET 'commit.interval.ms' = '{}'; {create}", self.commit_ms))?;
         let (began, mut last, mut found) = (Instant::now(), before, Digest::default());
         while found != input.expected[index] {
@@ -330,13 +348,17 @@ impl Bench {
         let time =
             "rowtime AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR rowtime AS rowtime - INTERVAL '1' SECOND";
         let source = format!("{kafka}, 'scan.bounded.mode' = 'latest-offset'");
-        let (columns, select) = query.flink;
+        let (columns, select) = (query.flink.0, input.text_of(query.flink.1));
+        let connector =
+            if columns.contains("PRIMARY KEY") { "'upsert-kafka', 'key.format' = 'json'" } else { "'kafka'" };
         let statements = format!(
             "CREATE TABLE bids (auction STRING, {BID_COLUMNS}, {time}) \
              WITH ('connector' = 'kafka', 'topic' = '{name}-bids', 'scan.startup.mode' = 'earliest-offset', {source})\n\
              CREATE TABLE auctions (id STRING PRIMARY KEY NOT ENFORCED, {AUCTION_COLUMNS}, {time}) \
              WITH ('connector' = 'upsert-kafka', 'topic' = '{name}-auctions', 'key.format' = 'raw', {source})\n\
-             CREATE TABLE sink ({columns}) WITH ('connector' = 'kafka', 'topic' = '{output}', {kafka})\n\
+             CREATE TABLE openings (id STRING, {AUCTION_COLUMNS}, {time}) \
+             WITH ('connector' = 'kafka', 'topic' = '{name}-auctions', 'scan.startup.mode' = 'earliest-offset', {source})\n\
+             CREATE TABLE sink ({columns}) WITH ('connector' = {connector}, 'topic' = '{output}', {kafka})\n\
              INSERT INTO sink {select}\n"
         );
         let (flink, port) = self.flink.as_ref().context("Flink does not run")?;
@@ -366,7 +388,10 @@ impl Bench {
         let (query, output) = (&QUERIES[index], self.file("duckdb.json"));
         let mut command = process::command("python3");
         command.arg(workspace::root().join("interop/sql/duckdb_query.py"));
-        command.args([&format!("WITH {bids}, {auctions} {}", query.duckdb), &output]);
+        command.args([
+            &format!("WITH {bids}, {auctions}, openings AS (FROM auctions) {}", input.text_of(query.duckdb)),
+            &output,
+        ]);
         let said =
             process::capture(command.env("PYTHONPATH", sql_peers::duckdb(&self.tools)), b"", RUN_TIMEOUT)?
                 .ok()?;

@@ -82,6 +82,8 @@ pub(crate) enum Need {
     SqlClients,
     /// Flink with its planner for SQL, and DuckDB.
     SqlPeers,
+    /// DuckDB alone.
+    DuckDb,
     /// PostgreSQL, and its drivers for Python, Java, Node.js and Go.
     PostgresClients,
     Openssl,
@@ -130,7 +132,7 @@ impl Need {
             ],
             Self::PythonClient | Self::FirebaseClients => &[("/usr/bin/pip3", "python3-pip")],
             Self::RegistryClients => &[("/usr/bin/pip3", "python3-pip")],
-            Self::FileJudges => &[("/usr/bin/pip3", "python3-pip")],
+            Self::FileJudges | Self::DuckDb => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients | Self::CloudEmulators => {
                 &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
             }
@@ -141,6 +143,7 @@ impl Need {
                 ("/usr/bin/pip3", "python3-pip"),
                 ("/usr/bin/npm", "npm"),
             ],
+
             Self::SqlPeers => &[
                 ("/usr/bin/javac", "default-jdk-headless"),
                 ("/usr/bin/mvn", "maven"),
@@ -210,6 +213,7 @@ impl Need {
             Self::Avro => super::schemas::install_avro(tools),
             Self::SqlClients => sql_clients(tools),
             Self::PostgresClients => super::postgres_clients::install(tools),
+            Self::DuckDb => super::sql_peers::install_duckdb(tools),
             Self::SqlPeers => super::sql_peers::install(tools),
             Self::Browser => browser_tools(tools),
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),

@@ -75,16 +75,28 @@ pub(super) fn run_long_chains(session: &mut Session<'_>) -> Result<()> {
     chains(session, Kind::Kafka, &["--rounds=18", "--faults=3"])
 }
 
+pub(super) fn run_nexmark(session: &mut Session<'_>) -> Result<()> {
+    under_faults(session, Kind::Mainstem, &["nexmark.py"], "all results equal DuckDB's")
+}
+
 fn chains(session: &mut Session<'_>, kind: Kind, options: &[&str]) -> Result<()> {
+    let check = format!("windows and joins equal SQLite's on {}", kind.name());
+    under_faults(session, kind, &[&["chains.py"], options].concat(), &check)
+}
+
+/// Runs a script that starts and kills its own servers. Its options follow its name.
+fn under_faults(session: &mut Session<'_>, kind: Kind, script: &[&str], check: &str) -> Result<()> {
     // Readers wait for the transactions of a killed server.
     let settings = [("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000")];
     let broker = session.broker_of(kind, kind.name(), &settings)?;
     let mut python = process::command("python3");
-    python.arg(workspace::root().join("interop/sql/chains.py")).arg(broker::binary()).arg(&broker.address);
-    python.arg(session.folder("servers")).args(options);
-    session.check(&format!("windows and joins equal SQLite's on {}", kind.name()), || {
-        process::capture(&mut python, b"", Duration::from_secs(1800))?.ok().map(drop)
-    });
+    python
+        .arg(workspace::root().join("interop/sql").join(script[0]))
+        .arg(broker::binary())
+        .arg(&broker.address);
+    python.arg(session.folder("servers")).args(&script[1..]);
+    python.env("PYTHONPATH", super::sql_peers::duckdb(session.tools)).env("PYTHONDONTWRITEBYTECODE", "1");
+    session.check(check, || process::capture(&mut python, b"", Duration::from_secs(1800))?.ok().map(drop));
     Ok(())
 }
 

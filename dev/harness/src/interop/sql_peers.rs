@@ -31,5 +31,9 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     artifacts.extend(names.iter().map(|name| ("org.apache.flink", name.as_str(), FLINK)));
     let (folder, pom) = (tools.root.join("flink-sql"), provision::pom_of(&artifacts));
     provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))?;
+    install_duckdb(tools)
+}
+
+pub(super) fn install_duckdb(tools: &Tools) -> Result<()> {
     provision::python_packages(&duckdb(tools), &[&format!("duckdb=={DUCKDB}")])
 }

@@ -184,6 +184,20 @@ impl Query {
         }
     }
 
+    /// Returns a table with so many key columns, or with 0 a stream that has the column `k0`.
+    pub(super) fn with_two_values(ours: String, sqlite: String, keys: usize) -> Self {
+        Self {
+            is_table: keys > 0,
+            is_delayed: true,
+            emit: "CHANGES",
+            ours,
+            sqlite,
+            keys: keys.max(1),
+            values: 2,
+            is_windowed: false,
+        }
+    }
+
     fn grouped(
         random: &mut Random,
         from: &Relation,

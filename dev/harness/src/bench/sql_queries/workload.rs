@@ -1,4 +1,4 @@
-//! The bids of an auction house, after the benchmark Nexmark, with six queries in three dialects and their right results.
+//! The bids of an auction house, after the benchmark Nexmark, with queries in three dialects and their right results.
 
 use std::{
     collections::HashMap,
@@ -18,7 +18,7 @@ const HOP: u64 = 2000;
 /// All columns of a row are checked if its price is a multiple of this.
 const SAMPLE: u64 = 16;
 
-/// A query. Each dialect reads `bids` and `auctions`.
+/// A query. Each dialect reads `bids`, `auctions`, and their stream `openings`. `{closed}` is [`closed_until`].
 pub(super) struct Query {
     pub(super) name: &'static str,
     /// Whether the result is a table of counts in the column `n`. Otherwise it is a stream with the column `price`.
@@ -34,7 +34,21 @@ pub(super) const BID_COLUMNS: &str =
 pub(super) const AUCTION_COLUMNS: &str = "seller BIGINT, category INT, item STRING, ts BIGINT";
 const COUNTS: &str = "auction STRING, window_start TIMESTAMP(3), n BIGINT";
 
-pub(super) const QUERIES: [Query; 6] = [
+const TOP_THREE: &str = "SELECT auction, place, price AS n FROM ( \
+            SELECT *, ROW_NUMBER() OVER (PARTITION BY auction ORDER BY price DESC) AS place FROM bids) WHERE place <= 3";
+const BUSIEST_CHANNEL: &str = "SELECT auction, MAX(offers) AS n FROM ( \
+            SELECT auction, channel, COUNT(*) AS offers FROM bids GROUP BY auction, channel) GROUP BY auction";
+const LAST_BID: &str = "SELECT auction, bidder, ts AS n FROM ( \
+            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY ts DESC) AS place FROM bids) WHERE place = 1";
+const FIRST_BID: &str = "SELECT auction, ts AS price FROM ( \
+            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY ts) AS place FROM bids) WHERE place = 1";
+const PREVIOUS_TIME: &str = "SELECT auction, LAG(ts, 1, CAST(0 AS BIGINT)) OVER (PARTITION BY auction ORDER BY ts) AS price FROM bids";
+const MOVING_SUM: &str = "SELECT auction, SUM(price) OVER (PARTITION BY auction ORDER BY ts \
+            RANGE BETWEEN 2000 PRECEDING AND CURRENT ROW) AS price FROM bids";
+const EARLY_BIDS: &str = "SELECT auction, bidder, price, seller, category FROM bids b JOIN openings a \
+            ON b.auction = a.id AND b.ts BETWEEN a.ts AND a.ts + 2000";
+
+pub(super) const QUERIES: [Query; 15] = [
     Query {
         name: "pass-through",
         is_table: false,
@@ -100,6 +114,101 @@ pub(super) const QUERIES: [Query; 6] = [
         ),
         duckdb: "SELECT auction, bidder, price, seller, category FROM bids JOIN auctions ON auction = id",
     },
+    Query {
+        name: "Top-N",
+        is_table: true,
+        mainstem: TOP_THREE,
+        flink: (
+            "auction STRING, place BIGINT, n BIGINT, PRIMARY KEY (auction, place) NOT ENFORCED",
+            TOP_THREE,
+        ),
+        duckdb: TOP_THREE,
+    },
+    Query {
+        name: "deduplication, last row",
+        is_table: true,
+        mainstem: LAST_BID,
+        flink: (
+            "auction STRING, bidder BIGINT, n BIGINT, PRIMARY KEY (auction, bidder) NOT ENFORCED",
+            "SELECT auction, bidder, ts AS n FROM ( \
+            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY rowtime DESC) AS place FROM bids) WHERE place = 1",
+        ),
+        duckdb: LAST_BID,
+    },
+    Query {
+        name: "deduplication, first row",
+        is_table: false,
+        mainstem: FIRST_BID,
+        flink: (
+            "auction STRING, price BIGINT",
+            "SELECT auction, ts AS price FROM ( \
+            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY rowtime) AS place FROM bids) WHERE place = 1",
+        ),
+        duckdb: FIRST_BID,
+    },
+    Query {
+        name: "OVER, LAG",
+        is_table: false,
+        mainstem: PREVIOUS_TIME,
+        flink: (
+            "auction STRING, price BIGINT",
+            "SELECT auction, LAG(ts, 1, CAST(0 AS BIGINT)) OVER (PARTITION BY auction ORDER BY rowtime) AS price FROM bids",
+        ),
+        duckdb: PREVIOUS_TIME,
+    },
+    Query {
+        name: "OVER, moving sum",
+        is_table: false,
+        mainstem: MOVING_SUM,
+        flink: (
+            "auction STRING, price BIGINT",
+            "SELECT auction, SUM(price) OVER (PARTITION BY auction ORDER BY rowtime \
+            RANGE BETWEEN INTERVAL '2' SECOND PRECEDING AND CURRENT ROW) AS price FROM bids",
+        ),
+        duckdb: MOVING_SUM,
+    },
+    Query {
+        name: "MAX of a table",
+        is_table: true,
+        mainstem: BUSIEST_CHANNEL,
+        flink: ("auction STRING, n BIGINT, PRIMARY KEY (auction) NOT ENFORCED", BUSIEST_CHANNEL),
+        duckdb: BUSIEST_CHANNEL,
+    },
+    Query {
+        name: "window table function",
+        is_table: false,
+        mainstem: "SELECT auction, SUM(price) AS price FROM TABLE(TUMBLE(TABLE bids, DESCRIPTOR(ts), INTERVAL '2' SECOND)) \
+            WHERE ts < {closed} GROUP BY auction, window_start, window_end",
+        flink: (
+            "auction STRING, price BIGINT",
+            "SELECT auction, SUM(price) AS price FROM TABLE(TUMBLE(TABLE bids, DESCRIPTOR(rowtime), INTERVAL '2' SECOND)) \
+            WHERE ts < {closed} GROUP BY auction, window_start, window_end",
+        ),
+        duckdb: "SELECT auction, SUM(price) AS price FROM bids WHERE ts < {closed} GROUP BY auction, ts // 2000",
+    },
+    Query {
+        name: "interval join",
+        is_table: false,
+        mainstem: EARLY_BIDS,
+        flink: (
+            "auction STRING, bidder BIGINT, price BIGINT, seller BIGINT, category INT",
+            "SELECT auction, bidder, price, seller, category FROM bids b JOIN openings a \
+            ON b.auction = a.id AND b.rowtime BETWEEN a.rowtime AND a.rowtime + INTERVAL '2' SECOND",
+        ),
+        duckdb: EARLY_BIDS,
+    },
+    Query {
+        name: "temporal join",
+        is_table: false,
+        mainstem: "SELECT auction, bidder, price, seller, category FROM bids b \
+            JOIN auctions FOR SYSTEM_TIME AS OF b.ts AS a ON b.auction = a.id",
+        flink: (
+            "auction STRING, bidder BIGINT, price BIGINT, seller BIGINT, category INT",
+            "SELECT auction, bidder, price, seller, category FROM bids b \
+            JOIN auctions FOR SYSTEM_TIME AS OF b.rowtime AS a ON b.auction = a.id",
+        ),
+        duckdb: "SELECT auction, bidder, price, seller, category FROM bids b ASOF JOIN auctions a ON auction = id AND b.ts >= a.ts",
+    },
 ];
 
 /// What tells a result from a wrong one, in whatever order its rows are.
@@ -114,7 +223,7 @@ pub(super) struct Digest {
 
 impl Digest {
     fn add(&mut self, value: u64, checksum: u64) {
-        (self.rows, self.sum) = (self.rows + 1, self.sum + value);
+        (self.rows, self.sum) = (self.rows + 1, self.sum.wrapping_add(value));
         self.checksum = self.checksum.wrapping_add(checksum);
     }
 
@@ -180,14 +289,15 @@ pub(super) fn generate(
     start_ms: u64,
     bids: &mut impl Write,
     auctions: &mut impl Write,
-) -> io::Result<[Digest; 6]> {
+) -> io::Result<Vec<Digest>> {
+    let opened = |id: u64| start_ms + id.saturating_sub(ACTIVE) * TURNOVER / PACE - 1;
     let details = |id: u64| format!(r#""seller":{},"category":{}"#, id * 7 % 997, id % 5);
     for id in 0..ACTIVE + events / TURNOVER + 1 {
-        let opened = start_ms + id.saturating_sub(ACTIVE) * TURNOVER / PACE - 1;
-        let details = details(id);
+        let (opened, details) = (opened(id), details(id));
         writeln!(auctions, r#"{id} {{"id":"{id}",{details},"item":"item number {id}","ts":{opened}}}"#)?;
     }
-    let [mut all, mut filtered, mut joined, mut sessions] = [Digest::default(); 4];
+    let [mut all, mut filtered, mut joined, mut sessions, mut early] = [Digest::default(); 5];
+    let mut by_auction: HashMap<u64, Vec<Bid>> = HashMap::new();
     let (mut slices, mut open_sessions, mut random) = (HashMap::new(), HashMap::new(), 1_u64);
     for number in 0..events {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -204,7 +314,12 @@ pub(super) fn generate(
         if bidder % 123 == 0 {
             filtered.add_row(price, offer);
         }
-        joined.add_row(price, || format!(r#"{},"bidder":{bidder},{}"#, offer(), details(auction)));
+        let pair = || format!(r#"{},"bidder":{bidder},{}"#, offer(), details(auction));
+        joined.add_row(price, pair);
+        if (opened(auction)..=opened(auction) + HOP).contains(&ts) {
+            early.add_row(price, pair);
+        }
+        by_auction.entry(auction).or_default().push(Bid { bidder, price, channel, ts });
         *slices.entry((auction, ts / HOP)).or_insert(0) += 1;
         let (last, count) = open_sessions.entry(bidder).or_insert((ts, 0));
         if ts - *last > WINDOW {
@@ -219,7 +334,57 @@ pub(super) fn generate(
         (0..hops).for_each(|hop| *hopping.entry((auction, slice - hop)).or_insert(0) += count);
     }
     let [tumbling, hopping] = [tumbling, hopping].map(|counts| Digest::of_counts(counts.into_values()));
-    Ok([all, filtered, tumbling, hopping, sessions, joined])
+    Ok([
+        &[all, filtered, tumbling, hopping, sessions, joined][..],
+        &of_auctions(&by_auction, closed_until(events, start_ms)),
+        &[early, joined],
+    ]
+    .concat())
+}
+
+/// Returns the end of a window that all partitions have passed.
+pub(super) fn closed_until(events: u64, start_ms: u64) -> u64 {
+    (start_ms + events / PACE - HOP / 2) / HOP * HOP
+}
+
+struct Bid {
+    bidder: u64,
+    price: u64,
+    channel: &'static str,
+    ts: u64,
+}
+
+/// Returns the right results from Top-N to the window table function.
+fn of_auctions(auctions: &HashMap<u64, Vec<Bid>>, closed: u64) -> [Digest; 7] {
+    let [mut top, mut last, mut first, mut previous, mut moving, mut busiest, mut windows] =
+        [Digest::default(); 7];
+    for (auction, bids) in auctions {
+        let add = |digest: &mut Digest, price: u64| {
+            digest.add_row(price, || format!(r#""auction":"{auction}","price":{price}"#));
+        };
+        let mut prices: Vec<u64> = bids.iter().map(|bid| bid.price).collect();
+        prices.sort_unstable();
+        prices.iter().rev().take(3).for_each(|price| top.add_count(*price));
+        let (mut last_times, mut channels, mut time_before) = (HashMap::new(), HashMap::new(), 0);
+        for bid in bids {
+            if last_times.insert(bid.bidder, bid.ts).is_none() {
+                add(&mut first, bid.ts);
+            }
+            add(&mut previous, std::mem::replace(&mut time_before, bid.ts));
+            let frame =
+                bids.partition_point(|it| it.ts < bid.ts - HOP)..bids.partition_point(|it| it.ts <= bid.ts);
+            add(&mut moving, bids[frame].iter().map(|bid| bid.price).sum());
+            *channels.entry(bid.channel).or_insert(0) += 1;
+        }
+        last_times.into_values().for_each(|time| last.add_count(time));
+        busiest.add_count(channels.into_values().max().unwrap_or(0));
+        for window in
+            bids.chunk_by(|bid, next| bid.ts / HOP == next.ts / HOP).filter(|window| window[0].ts < closed)
+        {
+            add(&mut windows, window.iter().map(|bid| bid.price).sum());
+        }
+    }
+    [top, last, first, previous, moving, busiest, windows]
 }
 
 #[cfg(test)]
