@@ -1,0 +1,163 @@
+//! Resolves the names and types of a syntax tree by PostgreSQL's rules, and turns it into a plan as it was written.
+mod call;
+mod coercion;
+mod comparison;
+mod expression;
+mod from;
+mod grouping;
+mod overload;
+mod query;
+mod scope;
+mod select;
+mod window;
+mod with;
+
+use crate::{
+    Catalog, Column, Options, Result, Table, Type,
+    error::fail,
+    plan::{Expr, Plan, Program, Slot, Subplan, Usage},
+    syntax::tree::{Query, Window},
+};
+use scope::{Attribute, Scope};
+use std::sync::Arc;
+
+/// The maximum number of columns of all relations of a statement.
+const MAX_SLOTS: usize = 30_000;
+/// The maximum number of expressions, including the copies that `*`, named windows and the like make.
+const MAX_EXPRESSIONS: usize = 1_000_000;
+
+/// What a client can know of a statement without running it.
+pub(crate) struct Description {
+    pub columns: Vec<Column>,
+    pub parameters: Vec<Type>,
+    pub tables: Vec<Arc<Table>>,
+}
+
+pub(crate) fn bind(
+    query: &Query,
+    parameters: &[Type],
+    catalog: &dyn Catalog,
+    options: &Options,
+) -> Result<(Program, Description)> {
+    let mut binder = Binder {
+        catalog,
+        options,
+        program: Program::default(),
+        parameters: parameters.iter().map(|kind| Parameter { kind: *kind, untyped_uses: 0 }).collect(),
+        tables: Vec::new(),
+        scopes: Vec::new(),
+        common_tables: Vec::new(),
+        windows: &[],
+        records: Vec::new(),
+        expression_count: 0,
+    };
+    let relation = binder.query(query)?;
+    let mut parameters = Vec::new();
+    for parameter in &binder.parameters {
+        if parameter.kind == Type::Unknown && parameter.untyped_uses == 0 {
+            fail!(
+                INDETERMINATE_DATATYPE,
+                "could not determine data type of parameter ${}",
+                parameters.len() + 1
+            );
+        }
+        parameters.push(parameter.kind.or_text());
+    }
+    // Two uses of a parameter may have assumed different types.
+    if binder.parameters.iter().any(|parameter| parameter.untyped_uses > 1) {
+        return bind(query, &parameters, catalog, options);
+    }
+    binder.add_query(relation.plan, slots(&relation.columns), Usage::Direct);
+    let columns = relation.columns.into_iter().map(|Attribute { column, .. }| match column.kind {
+        Type::Record | Type::Array(Type::Record) => Column { modifier: -1, ..column },
+        _ => column,
+    });
+    Ok((binder.program, Description { columns: columns.collect(), parameters, tables: binder.tables }))
+}
+
+struct Binder<'a> {
+    catalog: &'a dyn Catalog,
+    options: &'a Options,
+    program: Program,
+    parameters: Vec<Parameter>,
+    tables: Vec<Arc<Table>>,
+    /// The innermost is the last, here and in `common_tables`.
+    scopes: Vec<Scope>,
+    common_tables: Vec<with::Definition>,
+    /// The `WINDOW` clause of the current query.
+    windows: &'a [(String, Window)],
+    /// The fields of each type of record.
+    records: Vec<Vec<Column>>,
+    expression_count: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Parameter {
+    kind: Type,
+    untyped_uses: usize,
+}
+
+struct Relation {
+    plan: Plan,
+    columns: Vec<Attribute>,
+}
+
+impl Binder<'_> {
+    fn new_slot(&mut self) -> Result<Slot> {
+        if self.program.slot_count == MAX_SLOTS {
+            fail!(TOO_MANY_COLUMNS, "the relations of the statement have more than {MAX_SLOTS} columns");
+        }
+        self.program.slot_count += 1;
+        Ok(self.program.slot_count - 1)
+    }
+
+    fn new_attribute(&mut self, column: Column) -> Result<Attribute> {
+        Ok(Attribute { column, slot: self.new_slot()?, target: None })
+    }
+
+    fn new_attributes(&mut self, columns: Vec<Column>) -> Result<Vec<Attribute>> {
+        columns.into_iter().map(|column| self.new_attribute(column)).collect()
+    }
+
+    fn add_query(&mut self, plan: Plan, outputs: Vec<Slot>, usage: Usage) -> usize {
+        self.program.queries.push(Subplan { plan: Arc::new(plan), outputs, usage });
+        self.program.queries.len() - 1
+    }
+
+    fn count_expressions(&mut self, count: usize) -> Result<()> {
+        self.expression_count += count;
+        if self.expression_count > MAX_EXPRESSIONS {
+            fail!(STATEMENT_TOO_COMPLEX, "the statement has more than {MAX_EXPRESSIONS} expressions");
+        }
+        Ok(())
+    }
+
+    fn copy(&mut self, expr: &Expr) -> Result<Expr> {
+        self.count_expressions(expr.size()).map(|()| expr.clone())
+    }
+}
+
+fn slots(columns: &[Attribute]) -> Vec<Slot> {
+    columns.iter().map(|attribute| attribute.slot).collect()
+}
+
+fn references(columns: &[Attribute]) -> Vec<Expr> {
+    columns.iter().map(Attribute::reference).collect()
+}
+
+fn outer_references(plan: &Plan, at: usize) -> Vec<Expr> {
+    plan.outer_slots().into_iter().map(|slot| Expr { at, ..Expr::column(slot, Type::Unknown) }).collect()
+}
+
+/// Returns a column for the values of an expression.
+fn column_of(name: &str, expr: &Expr) -> Column {
+    Column { modifier: expr.modifier, ..Column::new(name, expr.kind.or_text()) }
+}
+
+/// Returns the position of an item, and adds the item if it is new.
+fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
+    items.iter().position(|known| *known == item).unwrap_or_else(|| {
+        items.push(item);
+        items.len() - 1
+    })
+}

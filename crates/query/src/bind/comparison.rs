@@ -1,0 +1,239 @@
+//! Binds operators, and the constructs that are made of comparisons.
+use super::{
+    Binder,
+    coercion::{array_of, common_type, kinds},
+    overload::undefined,
+    scope,
+};
+use crate::{
+    Result, Type, Value,
+    data::cast,
+    error::fail,
+    functions,
+    plan::{Comparison, Expr, Op},
+    syntax::tree::{Form, Node, Quantifier, Query, SubqueryKind},
+};
+
+/// The type in which two types are compared.
+fn comparison_type(left: Type, right: Type) -> Option<Type> {
+    let kind = match (left, right) {
+        (Type::Unknown, kind) | (kind, Type::Unknown) => kind.or_text(),
+        _ if left == right => left,
+        (Type::Bpchar | Type::Varchar, Type::Bpchar | Type::Varchar) => Type::Bpchar,
+        (Type::Array(_), Type::Array(_)) => return None,
+        _ if cast::is_implicit(left, Type::Text) && cast::is_implicit(right, Type::Text) => Type::Text,
+        _ if left.is_string() || right.is_string() => return None,
+        _ => match [right, left, Type::Oid]
+            .into_iter()
+            .find(|kind| cast::is_implicit(left, *kind) && cast::is_implicit(right, *kind))?
+        {
+            Type::Float4 => Type::Float8,
+            kind => kind,
+        },
+    };
+    match kind {
+        Type::Varchar => Some(Type::Text),
+        _ if kind.is_object() => Some(Type::Oid),
+        _ => kind.is_comparable().then_some(kind),
+    }
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn operation(&mut self, operator: &str, nodes: &'a [Node]) -> Result<Expr> {
+        if let [
+            row @ Node { form: Form::Row, .. },
+            Node { form: Form::Subquery(SubqueryKind::Scalar, query), .. },
+        ] = nodes
+        {
+            return self.compare_with_query(operator, row, query, SubqueryKind::Scalar);
+        }
+        let operands = self.expressions(nodes)?;
+        self.operator(operator, operands)
+    }
+
+    pub(super) fn operator(&mut self, operator: &str, mut operands: Vec<Expr>) -> Result<Expr> {
+        let (Some(comparison), [left, right]) = (Comparison::parse(operator), operands.as_mut_slice()) else {
+            return self.resolve(operator, functions::overloads(operator), operands);
+        };
+        self.make_comparable(operator, left, right)?;
+        let are_rows = matches!((&left.op, &right.op), (Op::Row(_), Op::Row(_)));
+        Ok(Expr::new(
+            if are_rows { Op::CompareRows(comparison) } else { Op::Compare(comparison) },
+            operands,
+            Type::Bool,
+        ))
+    }
+
+    fn make_comparable(&mut self, operator: &str, left: &mut Expr, right: &mut Expr) -> Result<()> {
+        if let (Op::Row(_), Op::Row(_)) = (&left.op, &right.op) {
+            if left.operands.len() != right.operands.len() {
+                fail!(SYNTAX_ERROR, "unequal number of entries in row expressions");
+            }
+            return left
+                .operands
+                .iter_mut()
+                .zip(&mut right.operands)
+                .try_for_each(|(left, right)| self.make_comparable(operator, left, right));
+        }
+        if left.kind == Type::Record
+            && let (Ok(left), Ok(right)) = (self.fields_of(left), self.fields_of(right))
+            && !left.iter().map(|field| field.kind).eq(right.iter().map(|field| field.kind))
+        {
+            fail!(DATATYPE_MISMATCH, "cannot compare records with dissimilar column types");
+        }
+        let kind = comparison_type(left.kind, right.kind)
+            .ok_or_else(|| undefined(operator, &[left.kind, right.kind]))?;
+        for side in [left, right] {
+            self.coerce(side, kind)?;
+            if kind == Type::Bpchar {
+                // This cast drops the padding.
+                self.coerce(side, Type::Text)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn quantified(
+        &mut self,
+        operator: &str,
+        quantifier: Quantifier,
+        nodes: &'a [Node],
+    ) -> Result<Expr> {
+        let test = if let Form::Subquery(SubqueryKind::Scalar, query) = &nodes[1].form {
+            self.compare_with_query(operator, &nodes[0], query, SubqueryKind::Array)?
+        } else {
+            let (value, array) = (self.expression(&nodes[0])?, self.expression(&nodes[1])?);
+            self.compare_with_array(operator, value, array)?
+        };
+        if test.kind != Type::Bool {
+            fail!(WRONG_OBJECT_TYPE, "ANY and ALL require an operator that yields boolean");
+        }
+        Ok(Expr { op: Op::Quantified(quantifier, Box::new(test.op)), ..test })
+    }
+
+    /// Resolves an operator for the elements of an array, and makes the array its second operand.
+    fn compare_with_array(&mut self, operator: &str, value: Expr, mut array: Expr) -> Result<Expr> {
+        let element = match array.kind.element() {
+            Some(element) => element,
+            None if array.kind == Type::Unknown => Type::Unknown,
+            None => fail!(WRONG_OBJECT_TYPE, "ANY and ALL require an array on the right side"),
+        };
+        let mut test = self.operator(operator, vec![value, Expr::constant(Value::Null, element)])?;
+        self.coerce(&mut array, array_of(test.operands[1].kind)?)?;
+        test.operands[1] = array;
+        Ok(test)
+    }
+
+    /// Resolves an operator for the rows of a query, and makes the query its second operand.
+    fn compare_with_query(
+        &mut self,
+        operator: &str,
+        node: &'a Node,
+        query: &'a Query,
+        kind: SubqueryKind,
+    ) -> Result<Expr> {
+        let (relation, value) = (self.query(query)?, self.expression(node)?);
+        let row = match (&node.form, relation.columns.as_slice()) {
+            (Form::Row, columns) => self.record(scope::visible(columns, query.at))?,
+            (_, [only]) => Expr { at: query.at, ..only.reference() },
+            _ => fail!(SYNTAX_ERROR, "subquery must return only one column"),
+        };
+        let mut test = self.operator(operator, vec![value, row])?;
+        let (row, mut plan) = (test.operands.remove(1), relation.plan);
+        if kind == SubqueryKind::Array && Comparison::parse(operator).is_some() {
+            plan = plan.then(crate::plan::Step::Distinct, super::references(&relation.columns));
+        }
+        test.operands.push(self.subquery_of(kind, plan, row)?);
+        Ok(test)
+    }
+
+    /// Binds a body that uses a value several times, so that the value is computed once.
+    pub(super) fn with_subject(
+        &mut self,
+        subject: Expr,
+        body: &mut dyn FnMut(&mut Self, &Expr) -> Result<Expr>,
+    ) -> Result<Expr> {
+        if matches!(subject.op, Op::Column(_) | Op::Constant(_) | Op::Parameter(_) | Op::Row(_)) {
+            if let (Op::Parameter(index), Type::Unknown) = (&subject.op, subject.kind) {
+                self.parameters[*index].untyped_uses += 1;
+            }
+            return body(self, &subject);
+        }
+        let body = body(self, &subject.stand_in(Op::Subject))?;
+        let result = body.stand_in(Op::WithSubject);
+        Ok(Expr { operands: vec![subject, body], ..result })
+    }
+
+    pub(super) fn compare_subject(&mut self, subject: &Expr, operator: &str, other: Expr) -> Result<Expr> {
+        let operands = vec![self.copy(subject)?, other];
+        self.operator(operator, operands)
+    }
+
+    pub(super) fn between(&mut self, nodes: &'a [Node], is_symmetric: bool) -> Result<Expr> {
+        let subject = self.expression(&nodes[0])?;
+        self.with_subject(subject, &mut |binder, subject| {
+            let mut range = |operators: [&str; 2]| -> Result<Expr> {
+                let mut sides = Vec::new();
+                for (operator, node) in operators.into_iter().zip(&nodes[1..]) {
+                    let bound = binder.expression(node)?;
+                    sides.push(binder.compare_subject(subject, operator, bound)?);
+                }
+                Ok(Expr::new(Op::And, sides, Type::Bool))
+            };
+            let ascending = range([">=", "<="])?;
+            Ok(if is_symmetric {
+                Expr::new(Op::Or, vec![ascending, range(["<=", ">="])?], Type::Bool)
+            } else {
+                ascending
+            })
+        })
+    }
+
+    /// Constants with a common type become one array. Each other item is a comparison of its own.
+    pub(super) fn in_list(&mut self, nodes: &'a [Node]) -> Result<Expr> {
+        let subject = self.expression(&nodes[0])?;
+        self.with_subject(subject, &mut |binder, subject| {
+            let (mut items, mut constants): (Vec<_>, Vec<_>) =
+                binder.expressions(&nodes[1..])?.into_iter().partition(|item| item.reads(&|_| true));
+            let mut tests = Vec::new();
+            if constants.len() > 1
+                && let Ok(kind) = common_type(&[vec![subject.kind], kinds(&constants)].concat(), "IN")
+                && kind != Type::Record
+                && let Some(array) = kind.array()
+            {
+                constants.iter_mut().try_for_each(|constant| binder.coerce(constant, kind))?;
+                let test = binder.compare_with_array(
+                    "=",
+                    subject.clone(),
+                    Expr::new(Op::Array, constants, array),
+                )?;
+                tests.push(Expr { op: Op::Quantified(Quantifier::Any, Box::new(test.op)), ..test });
+            } else {
+                items.append(&mut constants);
+            }
+            for item in items {
+                tests.push(binder.compare_subject(subject, "=", item)?);
+            }
+            Ok(if tests.len() == 1 { tests.remove(0) } else { Expr::new(Op::Or, tests, Type::Bool) })
+        })
+    }
+
+    pub(super) fn null_if(&mut self, nodes: &'a [Node]) -> Result<Expr> {
+        let subject = self.expression(&nodes[0])?;
+        self.with_subject(subject, &mut |binder, subject| {
+            let other = binder.expression(&nodes[1])?;
+            let test = binder.compare_subject(subject, "=", other)?;
+            // PostgreSQL has operators for mixed operands of these types, so the first is not converted.
+            let compared = &test.operands[0];
+            let is_kept = compared.kind.is_integer()
+                || matches!(
+                    subject.kind,
+                    Type::Float4 | Type::Date | Type::Timestamp | Type::Name | Type::Bpchar
+                );
+            let result =
+                binder.copy(if is_kept && subject.kind != Type::Unknown { subject } else { compared })?;
+            let case = result.stand_in(Op::Case);
+            Ok(Expr { operands: vec![test, result.stand_in(Op::Constant(Value::Null)), result], ..case })
+        })
+    }
+}

@@ -1,0 +1,197 @@
+//! Finds the columns and tables that names refer to.
+use super::{Binder, column_of, intern};
+use crate::{
+    Column, Result, Type,
+    error::{error, fail},
+    plan::{Expr, Op, Slot},
+    syntax::tree::{Alias, Form, Node},
+};
+
+/// A column of a relation in the query.
+#[derive(Clone)]
+pub(super) struct Attribute {
+    pub column: Column,
+    pub slot: Slot,
+    /// What a set operation takes for it: the slot with its position in the select list, or a literal without a type.
+    pub target: Option<Box<Expr>>,
+}
+
+impl Attribute {
+    pub(super) fn reference(&self) -> Expr {
+        Expr { modifier: self.column.modifier, ..Expr::column(self.slot, self.column.kind) }
+    }
+}
+
+/// An item of `FROM` that can qualify a name.
+#[derive(Clone, Default)]
+pub(super) struct RangeVariable {
+    pub name: String,
+    pub schema: Option<String>,
+    pub columns: Vec<Attribute>,
+    pub primary_key: Vec<Slot>,
+    /// Whether it is a function whose rows are single values.
+    pub is_scalar: bool,
+}
+
+/// The names that a `FROM` clause provides.
+#[derive(Clone, Default)]
+pub(super) struct Scope {
+    pub variables: Vec<RangeVariable>,
+    /// What names without a qualifier can refer to.
+    pub columns: Vec<Attribute>,
+}
+
+impl Scope {
+    pub(super) fn extend(&mut self, mut other: Self) -> Result<()> {
+        for new in other.variables.iter().filter(|new| !new.name.is_empty()) {
+            let collides = |old: &RangeVariable| {
+                old.name == new.name
+                    && (old.schema == new.schema || old.schema.is_none() || new.schema.is_none())
+            };
+            if self.variables.iter().any(collides) {
+                fail!(DUPLICATE_ALIAS, "table name \"{}\" specified more than once", new.name);
+            }
+        }
+        self.variables.append(&mut other.variables);
+        self.columns.append(&mut other.columns);
+        Ok(())
+    }
+
+    pub(super) fn owner(&self, slot: Slot) -> Option<(&RangeVariable, &Attribute)> {
+        self.variables.iter().find_map(|variable| {
+            Some((variable, variable.columns.iter().find(|column| column.slot == slot)?))
+        })
+    }
+
+    pub(super) fn has(&self, slot: Slot) -> bool {
+        self.columns.iter().any(|column| column.slot == slot) || self.owner(slot).is_some()
+    }
+}
+
+pub(super) fn find_column<'c>(columns: &'c [Attribute], name: &str) -> Result<Option<&'c Attribute>> {
+    let mut found = columns.iter().filter(|attribute| attribute.column.name == name);
+    match (found.next(), found.next()) {
+        (_, Some(_)) => fail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous"),
+        (first, None) => Ok(first),
+    }
+}
+
+pub(super) fn rename(columns: &mut [Attribute], alias: &Alias) -> Result<()> {
+    let mut visible = columns.iter_mut().filter(|attribute| !attribute.column.is_hidden);
+    for name in &alias.columns {
+        let Some(attribute) = visible.next() else {
+            fail!(INVALID_COLUMN_REFERENCE @ alias.at, "\"{}\" has fewer than the {} columns specified", alias.name, alias.columns.len())
+        };
+        attribute.column.name.clone_from(name);
+    }
+    Ok(())
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn scope(&self) -> &Scope {
+        self.scopes.last().expect("an expression is bound inside a scope")
+    }
+
+    fn variable(&self, path: &[String]) -> Result<&RangeVariable> {
+        let matches = |variable: &&RangeVariable| match path {
+            [.., schema, name] => variable.name == *name && variable.schema.as_ref() == Some(schema),
+            _ => path.first() == Some(&variable.name),
+        };
+        let found = self.scopes.iter().rev().find_map(|scope| scope.variables.iter().find(matches));
+        found.ok_or_else(|| {
+            error!(UNDEFINED_TABLE, "missing FROM-clause entry for table \"{}\"", path.join("."))
+        })
+    }
+
+    pub(super) fn name(&mut self, path: &[String]) -> Result<Expr> {
+        let (name, qualifier) = path.split_last().expect("a path has a name");
+        if !qualifier.is_empty() {
+            let found = find_column(&self.variable(qualifier)?.columns, name)?;
+            return found
+                .map(Attribute::reference)
+                .ok_or_else(|| error!(UNDEFINED_COLUMN, "column {} does not exist", path.join(".")));
+        }
+        for scope in self.scopes.iter().rev() {
+            if let Some(attribute) = find_column(&scope.columns, name)? {
+                return Ok(attribute.reference());
+            }
+        }
+        if let Ok(variable) = self.variable(path) {
+            return if variable.is_scalar {
+                Ok(variable.columns[0].reference())
+            } else {
+                self.record(visible(&variable.columns, 0))
+            };
+        }
+        let error = error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist");
+        Err(
+            match self
+                .scope()
+                .columns
+                .iter()
+                .find(|attribute| attribute.column.name.eq_ignore_ascii_case(name))
+            {
+                Some(similar) => error.with_hint(format!(
+                    "Write \"{}\": a name in double quotes is case-sensitive.",
+                    similar.column.name
+                )),
+                None => error,
+            },
+        )
+    }
+
+    /// Returns the names and values that a node stands for, if it is a `*`.
+    pub(super) fn star(&mut self, node: &'a Node) -> Result<Option<Vec<(String, Expr)>>> {
+        let Form::Star(path) = &node.form else { return Ok(None) };
+        Ok(Some(match node.operands.first() {
+            Some(operand) => {
+                let record = self.expression(operand)?;
+                self.all_fields(&record)?
+            }
+            None if !path.is_empty() => {
+                visible(&self.variable(path).map_err(|error| error.at(node.at))?.columns, node.at)
+            }
+            None if self.scope().variables.is_empty() => {
+                fail!(SYNTAX_ERROR @ node.at, "SELECT * with no tables specified is not valid")
+            }
+            None => visible(&self.scope().columns, node.at),
+        }))
+    }
+
+    pub(super) fn record(&mut self, fields: Vec<(String, Expr)>) -> Result<Expr> {
+        self.count_expressions(fields.len() + self.records.len() / 100)?;
+        let modifier =
+            intern(&mut self.records, fields.iter().map(|(name, expr)| column_of(name, expr)).collect())
+                as i32;
+        let (names, operands) =
+            fields.into_iter().map(|(name, expr)| (std::sync::Arc::from(name), expr)).unzip();
+        Ok(Expr { modifier, ..Expr::new(Op::Row(names), operands, Type::Record) })
+    }
+
+    pub(super) fn fields_of(&self, record: &Expr) -> Result<&[Column]> {
+        match self.records.get(record.modifier as usize) {
+            Some(fields) if record.kind == Type::Record => Ok(fields),
+            _ if record.kind == Type::Jsonb => {
+                fail!(WRONG_OBJECT_TYPE @ record.at, "a struct is jsonb here: write column ->> 'field'")
+            }
+            _ => fail!(WRONG_OBJECT_TYPE @ record.at, "type {} has no known fields", record.kind),
+        }
+    }
+
+    pub(super) fn all_fields(&mut self, record: &Expr) -> Result<Vec<(String, Expr)>> {
+        self.count_expressions(self.fields_of(record)?.len() * record.size())?;
+        let columns = self.fields_of(record)?.iter().enumerate();
+        Ok(columns
+            .map(|(index, column)| (column.name.clone(), field(record.clone(), index, column)))
+            .collect())
+    }
+}
+
+pub(super) fn field(record: Expr, index: usize, column: &Column) -> Expr {
+    Expr { modifier: column.modifier, ..Expr::new(Op::Field(index), vec![record], column.kind) }
+}
+
+pub(super) fn visible(columns: &[Attribute], at: usize) -> Vec<(String, Expr)> {
+    let columns = columns.iter().filter(|attribute| !attribute.column.is_hidden);
+    columns.map(|attribute| (attribute.column.name.clone(), Expr { at, ..attribute.reference() })).collect()
+}

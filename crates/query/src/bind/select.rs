@@ -1,0 +1,249 @@
+//! Binds `SELECT`, and stacks the steps of its clauses.
+use super::{
+    Binder, Relation,
+    coercion::require_comparable,
+    column_of,
+    expression::{forbid_rows, forbid_windows},
+    intern,
+    scope::{Attribute, find_column},
+};
+use crate::{
+    Column, Result, Type,
+    error::fail,
+    plan::{Expr, Op, Plan, Slot, Slots, Step},
+    syntax::tree::{Body, Direction, Form, Node, Query, Select, SubqueryKind},
+};
+
+const MAX_TARGETS: usize = 1664;
+
+/// The select list. Expressions after the last name are there only for `ORDER BY` and `DISTINCT ON`.
+pub(super) struct Targets {
+    pub names: Vec<String>,
+    pub exprs: Vec<Expr>,
+}
+
+/// The index of a target, and how it is sorted.
+type SortTarget = (usize, Direction);
+
+impl Targets {
+    pub(super) fn pick(&self, keys: &[SortTarget]) -> Vec<Expr> {
+        keys.iter().map(|(index, _)| self.exprs[*index].clone()).collect()
+    }
+
+    pub(super) fn sort(&self, plan: Plan, keys: &[SortTarget]) -> Plan {
+        if keys.is_empty() {
+            plan
+        } else {
+            plan.then(Step::Sort(keys.iter().map(|key| key.1).collect()), self.pick(keys))
+        }
+    }
+
+    /// Returns the target that a node refers to by its name or its number.
+    fn find(&self, node: &Node, clause: &str) -> Result<Option<&Expr>> {
+        match &node.form {
+            Form::Name(path) if path.len() == 1 => {
+                let mut found = self
+                    .names
+                    .iter()
+                    .zip(&self.exprs)
+                    .filter(|(name, _)| **name == path[0])
+                    .map(|(_, expr)| expr);
+                let first = found.next();
+                if found.any(|other| Some(other) != first) {
+                    fail!(AMBIGUOUS_COLUMN @ node.at, "{clause} \"{}\" is ambiguous", path[0]);
+                }
+                Ok(first)
+            }
+            Form::Number(text) if let Ok(number) = text.parse::<i32>() => {
+                if !(1..=self.names.len() as i32).contains(&number) {
+                    fail!(INVALID_COLUMN_REFERENCE @ node.at, "{clause} position {number} is not in select list");
+                }
+                Ok(Some(&self.exprs[number as usize - 1]))
+            }
+            Form::Number(_) | Form::Literal(..) => {
+                fail!(SYNTAX_ERROR @ node.at, "non-integer constant in {clause}")
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn check_count(&self) -> Result<()> {
+        if self.exprs.len() > MAX_TARGETS {
+            fail!(TOO_MANY_COLUMNS, "target lists can have at most {MAX_TARGETS} entries");
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn select(&mut self, select: &'a Select, query: &'a Query) -> Result<Relation> {
+        let first_slot = self.program.slot_count;
+        let (mut plan, scope) = self.from(&select.from)?;
+        self.scopes.push(scope);
+        self.windows = &select.windows;
+        let mut targets = self.targets(select)?;
+        if let Some(filter) = &select.filter {
+            plan = plan.filtered(vec![self.condition(filter, "WHERE")?]);
+        }
+        let having = self.having(select)?;
+        let order = self.order_by(query, &mut targets)?;
+        let mut keys = Vec::new();
+        for node in &select.group_keys {
+            let is_input = matches!(&node.form, Form::Name(path) if !matches!(find_column(&self.scope().columns, &path[0]), Ok(None)));
+            keys.push(if is_input {
+                self.expression(node)
+            } else {
+                self.target_or_expression(node, &targets, "GROUP BY")
+            }?);
+        }
+        let distinct = self.distinct(select, &order, &mut targets)?;
+        plan = self.group(plan, (keys, &select.grouping_sets), having, &mut targets.exprs)?;
+        plan = self.add_windows(plan, &mut targets.exprs)?;
+        plan = self.add_expansions(plan, &mut targets.exprs)?;
+        let Relation { plan, columns } = self.project(plan, &mut targets, first_slot)?;
+        let plan = match select.distinct.as_deref() {
+            None => targets.sort(plan, &order),
+            Some([]) => targets.sort(plan.then(Step::Distinct, targets.pick(&distinct)), &order),
+            Some(_) => targets.sort(plan, &order).then(Step::Distinct, targets.pick(&distinct)),
+        };
+        Ok(Relation { plan: self.limit(plan, query, targets.pick(&order))?, columns })
+    }
+
+    fn targets(&mut self, select: &'a Select) -> Result<Targets> {
+        let mut targets = Targets { names: Vec::new(), exprs: Vec::new() };
+        for (node, label) in &select.targets {
+            let columns = match self.star(node)? {
+                Some(columns) => columns,
+                None => vec![(
+                    label.as_deref().unwrap_or_else(|| column_name(node)).to_owned(),
+                    self.expression(node)?,
+                )],
+            };
+            for (name, expr) in columns {
+                targets.names.push(name);
+                targets.exprs.push(expr);
+            }
+            targets.check_count()?;
+        }
+        Ok(targets)
+    }
+
+    fn having(&mut self, select: &'a Select) -> Result<Vec<Expr>> {
+        let mut having = self.expressions(select.having.as_slice())?;
+        for condition in &mut having {
+            forbid_windows(condition, "HAVING")?;
+            forbid_rows(condition, "HAVING")?;
+            self.require(condition, Type::Bool, "HAVING")?;
+        }
+        Ok(having)
+    }
+
+    fn target_or_expression(&mut self, node: &'a Node, targets: &Targets, clause: &str) -> Result<Expr> {
+        targets.check_count()?;
+        let expr = match targets.find(node, clause)? {
+            Some(target) => self.copy(target)?,
+            None => self.expression(node)?,
+        };
+        require_comparable(std::slice::from_ref(&expr)).map(|()| expr)
+    }
+
+    pub(super) fn order_by(&mut self, query: &'a Query, targets: &mut Targets) -> Result<Vec<SortTarget>> {
+        let mut order = Vec::<SortTarget>::new();
+        for key in &query.order {
+            let expr = self.target_or_expression(&key.node, targets, "ORDER BY")?;
+            let index = intern(&mut targets.exprs, expr);
+            if order.iter().all(|earlier| earlier.0 != index) {
+                order.push((index, key.direction));
+            }
+        }
+        Ok(order)
+    }
+
+    fn distinct(
+        &mut self,
+        select: &'a Select,
+        order: &[SortTarget],
+        targets: &mut Targets,
+    ) -> Result<Vec<SortTarget>> {
+        let Some(nodes) = &select.distinct else { return Ok(Vec::new()) };
+        let mut keys = Vec::new();
+        for node in nodes {
+            let expr = self.target_or_expression(node, targets, "DISTINCT ON")?;
+            intern(&mut keys, intern(&mut targets.exprs, expr));
+        }
+        if order.iter().take(keys.len()).any(|(index, _)| !keys.contains(index)) {
+            fail!(INVALID_COLUMN_REFERENCE @ nodes[0].at, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions");
+        }
+        if nodes.is_empty() {
+            if let Some(extra) = targets.exprs.get(targets.names.len()) {
+                fail!(INVALID_COLUMN_REFERENCE @ extra.at, "for SELECT DISTINCT, ORDER BY expressions must appear in select list");
+            }
+            require_comparable(&targets.exprs)?;
+            keys.extend(0..targets.exprs.len());
+        }
+        Ok(keys.into_iter().map(|index| (index, Direction::default())).collect())
+    }
+
+    /// Computes the targets, and replaces them with their slots. A column of this query keeps its slot.
+    fn project(&mut self, plan: Plan, targets: &mut Targets, first_slot: Slot) -> Result<Relation> {
+        let (mut plan, mut columns, mut kept) =
+            (plan.then(Step::Project, Vec::new()), Vec::new(), Slots::new());
+        for (index, expr) in targets.exprs.iter_mut().enumerate() {
+            let origin = expr.slot().and_then(|slot| self.scope().owner(slot)?.1.column.origin);
+            let literal = (expr.kind == Type::Unknown && expr.slot().is_none()).then(|| expr.clone());
+            let slot = match expr.slot() {
+                Some(slot) if slot >= first_slot && kept.insert(slot) => slot,
+                _ => {
+                    let slot = self.new_slot()?;
+                    plan.slots.push(slot);
+                    plan.exprs.push(expr.replace(Op::Column(slot)));
+                    slot
+                }
+            };
+            if let Some(name) = targets.names.get(index) {
+                columns.push(Attribute {
+                    column: Column { origin, ..column_of(name, expr) },
+                    slot,
+                    target: Some(Box::new(literal.unwrap_or_else(|| expr.clone()))),
+                });
+            }
+        }
+        Ok(Relation { plan, columns })
+    }
+}
+
+/// The name of a column without a label.
+pub(super) fn column_name(node: &Node) -> &str {
+    own_name(node).unwrap_or_else(|| match &node.form {
+        Form::Cast(kind, _) => kind.base_name(),
+        Form::Case { .. } => "case",
+        Form::Subscript | Form::Slice | Form::Collate => column_name(&node.operands[0]),
+        _ => "?column?",
+    })
+}
+
+/// The name that a node keeps inside a cast.
+fn own_name(node: &Node) -> Option<&str> {
+    match &node.form {
+        Form::Name(path) => path.last().map(String::as_str),
+        Form::Field(name) => Some(name),
+        Form::Call(call) => Some(&call.name),
+        Form::Cast(..) | Form::Subscript | Form::Slice | Form::Collate => own_name(&node.operands[0]),
+        Form::Case { .. } => own_name(node.operands.last()?),
+        Form::Row => Some("row"),
+        Form::Array | Form::Subquery(SubqueryKind::Array, _) => Some("array"),
+        Form::Subquery(SubqueryKind::Exists, _) => Some("exists"),
+        Form::Subquery(SubqueryKind::Scalar, query) => first_name(query),
+        _ => None,
+    }
+}
+
+fn first_name(query: &Query) -> Option<&str> {
+    match &query.body {
+        Body::Select(select) => {
+            select.targets.first().map(|(node, label)| label.as_deref().unwrap_or_else(|| column_name(node)))
+        }
+        Body::Values(_) => Some("column1"),
+        Body::SetOperation { sides, .. } => first_name(&sides[0]),
+    }
+}

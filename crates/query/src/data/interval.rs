@@ -1,0 +1,232 @@
+//! Intervals: their arithmetic and their text.
+use super::{
+    Zone,
+    calendar::{self, DAY, Date, HOUR, MINUTE, SECOND, out_of_range},
+};
+use crate::{Result, error::error};
+use std::fmt;
+
+/// A duration in three independent parts, because months and days vary in length.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Interval {
+    /// The months, of which a year has 12.
+    pub months: i32,
+    /// The days.
+    pub days: i32,
+    /// The microseconds.
+    pub micros: i64,
+}
+
+/// The spellings of each unit, of which the first is its name, and its months, days and microseconds.
+const UNITS: &[(&str, [i64; 3])] = &[
+    ("hour hours h hr hrs", [0, 0, HOUR]),
+    ("day days d", [0, 1, 0]),
+    ("minute minutes m min mins", [0, 0, MINUTE]),
+    ("second seconds s sec secs", [0, 0, SECOND]),
+    ("month months mon mons", [1, 0, 0]),
+    ("year years y yr yrs", [12, 0, 0]),
+    ("week weeks w", [0, 7, 0]),
+    ("millisecond milliseconds ms msec msecs", [0, 0, 1000]),
+    ("microsecond microseconds us usec usecs", [0, 0, 1]),
+    ("quarter qtr", [3, 0, 0]),
+    ("decade decades dec decs", [120, 0, 0]),
+    ("century centuries c cent", [1200, 0, 0]),
+    ("millennium millennia mil mils", [12_000, 0, 0]),
+];
+
+/// Returns the name of a unit, and its months, days and microseconds.
+pub(crate) fn unit(word: &str) -> Option<(&'static str, [i64; 3])> {
+    let (names, length) =
+        UNITS.iter().find(|(names, _)| names.split(' ').any(|name| name.eq_ignore_ascii_case(word)))?;
+    Some((names.split(' ').next()?, *length))
+}
+
+impl Interval {
+    pub(crate) fn from_micros(micros: i64) -> Self {
+        Self { months: 0, days: 0, micros }
+    }
+
+    pub(crate) fn from_parts([months, days, micros]: [i128; 3]) -> Result<Self> {
+        match (months.try_into(), days.try_into(), micros.try_into()) {
+            (Ok(months), Ok(days), Ok(micros)) => Ok(Self { months, days, micros }),
+            _ => Err(out_of_range("interval")),
+        }
+    }
+
+    pub(crate) fn parts(self) -> [i128; 3] {
+        [self.months.into(), self.days.into(), self.micros.into()]
+    }
+
+    /// The microseconds by which intervals are compared. A month counts as 30 days.
+    pub(crate) fn span(self) -> i128 {
+        let [months, days, micros] = self.parts();
+        (months * 30 + days) * i128::from(DAY) + micros
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Result<Self> {
+        Self::from_parts([0, 1, 2].map(|part| self.parts()[part] + other.parts()[part]))
+    }
+
+    pub(crate) fn negated(self) -> Result<Self> {
+        Self::from_parts(self.parts().map(|part| -part))
+    }
+
+    /// Multiplies or divides each part. Fractions of months and days move to the next smaller part.
+    pub(crate) fn scaled(self, scale: &dyn Fn(f64) -> f64) -> Result<Self> {
+        let round = |number: f64| (number * 1e6).round_ties_even() / 1e6;
+        let (months, days) = (scale(self.months.into()), scale(self.days.into()));
+        let more_days = round(months.fract() * 30.0);
+        let seconds = round((days.fract() + more_days - more_days.trunc()) * 86_400.0);
+        let micros = (scale(self.micros as f64) + seconds % 86_400.0 * 1e6).round_ties_even();
+        if micros.is_nan() {
+            return Err(out_of_range("interval"));
+        }
+        Self::from_parts(
+            [months, days.trunc() + more_days.trunc() + (seconds / 86_400.0).trunc(), micros]
+                .map(|part| part as i128),
+        )
+    }
+
+    /// Adds it to a timestamp. Months and days keep the local time of day.
+    pub(crate) fn add_to(self, mut instant: i64, zone: &Zone) -> Result<i64> {
+        if matches!(instant, i64::MIN | i64::MAX) {
+            return Ok(instant);
+        }
+        if self.months != 0 {
+            let (days, time) = calendar::split(zone.to_local(instant));
+            let Date { year, month, day } = Date::from_days(days);
+            let month = month + i64::from(self.months);
+            let days = calendar::month_start(year, month) + day.min(calendar::month_length(year, month)) - 1;
+            instant = zone.to_instant(calendar::timestamp(days, time)?);
+        }
+        if self.days != 0 {
+            instant = zone.to_instant(calendar::timestamp(self.days.into(), zone.to_local(instant))?);
+        }
+        calendar::timestamp(0, instant.saturating_add(self.micros))
+    }
+
+    /// Drops what is smaller than a unit of this length.
+    pub(crate) fn truncated(self, length: [i64; 3]) -> Self {
+        match length {
+            [0, 0, micros] => Self { micros: self.micros - self.micros % micros, ..self },
+            [0, ..] => Self { micros: 0, ..self },
+            [months, ..] => Self { months: self.months - self.months % months as i32, days: 0, micros: 0 },
+        }
+    }
+
+    /// Reads PostgreSQL's form, or that of ISO 8601. A last number without a unit has `default_unit`.
+    pub(crate) fn parse(text: &str, default_unit: &str) -> Result<Self> {
+        let parts = match text.strip_prefix('P') {
+            Some(rest) => iso_parts(rest),
+            None => verbose_parts(&text.to_ascii_lowercase(), default_unit),
+        };
+        let parts = parts.ok_or_else(|| {
+            error!(INVALID_DATETIME_FORMAT, "invalid input syntax for type interval: \"{text}\"")
+        })?;
+        Self::from_parts(parts)
+            .map_err(|_| error!(INTERVAL_FIELD_OVERFLOW, "interval field value out of range: \"{text}\""))
+    }
+}
+
+/// The amounts that have been read. No unit may occur twice.
+#[derive(Default)]
+struct Sum {
+    parts: [i128; 3],
+    units: Vec<&'static str>,
+}
+
+impl Sum {
+    fn add(&mut self, amount: &str, word: &str) -> Option<()> {
+        let (name, length) =
+            unit(word).filter(|(name, _)| *name != "quarter" && !self.units.contains(name))?;
+        self.units.push(name);
+        let sign = amount.parse::<f64>().ok()?.signum();
+        let (whole, fraction) = amount.split_once('.').unwrap_or((amount, ""));
+        let whole: i64 = if matches!(whole, "" | "-" | "+") { 0 } else { whole.parse().ok()? };
+        let fraction = sign * format!("0.{fraction}").parse::<f64>().ok()?;
+        let days = fraction * if name == "month" { 30.0 } else { length[1] as f64 };
+        let months = if name == "month" { 0.0 } else { fraction * length[0] as f64 };
+        let rest = [months, days.trunc(), days.fract() * DAY as f64 + fraction * length[2] as f64];
+        for (index, part) in self.parts.iter_mut().enumerate() {
+            *part += i128::from(whole) * i128::from(length[index]) + rest[index].round_ties_even() as i128;
+        }
+        Some(())
+    }
+
+    /// Adds fields such as `-1:30`. The sign counts for all, and those after the first are below `limit`.
+    fn add_fields(&mut self, text: &str, units: &[&str], limit: f64) -> Option<()> {
+        let sign = if text.starts_with('-') { "-" } else { "" };
+        for (index, field) in text.trim_start_matches(['-', '+']).split([':', '-']).enumerate() {
+            field.parse::<f64>().ok().filter(|number| index == 0 || *number < limit)?;
+            self.add(&[sign, field].concat(), units.get(index)?)?;
+        }
+        Some(())
+    }
+}
+
+/// Removes the longest prefix of such characters, and returns it.
+pub(super) fn take<'a>(text: &mut &'a str, belongs: fn(char) -> bool) -> &'a str {
+    let (prefix, rest) = text.split_at(text.find(|next| !belongs(next)).unwrap_or(text.len()));
+    *text = rest.trim_start_matches([' ', ',', '\t', '\n']);
+    prefix
+}
+
+fn verbose_parts(text: &str, default_unit: &str) -> Option<[i128; 3]> {
+    let text = text.trim_start_matches(['@', ' ']).trim();
+    let (mut rest, sign) = text.strip_suffix("ago").map_or((text, 1), |rest| (rest, -1));
+    let mut sum = Sum::default();
+    loop {
+        let sign_text = take(&mut rest, |next| matches!(next, '+' | '-'));
+        let digits = take(&mut rest, |next| matches!(next, '0'..='9' | '.' | ':' | '-'));
+        let amount = [sign_text, digits].concat();
+        match digits.matches(':').count() {
+            1 if digits.contains('.') => sum.add_fields(&amount, &["m", "s"], 60.0),
+            1.. => sum.add_fields(&amount, &["h", "m", "s"], 60.0),
+            0 if digits.contains('-') => sum.add_fields(&amount, &["y", "mon"], 12.0),
+            0 => match take(&mut rest, char::is_alphabetic) {
+                "" if rest.is_empty() => sum.add(&amount, default_unit),
+                "" if rest.contains(':') => sum.add(&amount, "day"),
+                word => sum.add(&amount, word),
+            },
+        }?;
+        if rest.is_empty() {
+            return Some(sum.parts.map(|part| part * sign));
+        }
+    }
+}
+
+fn iso_parts(text: &str) -> Option<[i128; 3]> {
+    let (date, time) = text.split_once('T').unwrap_or((text, ""));
+    let mut sum = Sum::default();
+    for (mut rest, meaning_of_m) in [(date, "month"), (time, "minute")] {
+        while !rest.is_empty() {
+            let amount = take(&mut rest, |next| matches!(next, '0'..='9' | '.' | '-'));
+            let word = take(&mut rest, char::is_uppercase);
+            sum.add(amount, if word == "M" { meaning_of_m } else { word })?;
+        }
+    }
+    (!text.is_empty()).then_some(sum.parts)
+}
+
+impl fmt::Display for Interval {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A positive part after a negative one shows its sign.
+        let (mut space, mut plus) = ("", "");
+        for (amount, unit) in [(self.months / 12, "year"), (self.months % 12, "mon"), (self.days, "day")] {
+            if amount != 0 {
+                let (sign, plural) = (if amount > 0 { plus } else { "" }, if amount == 1 { "" } else { "s" });
+                write!(formatter, "{space}{sign}{amount} {unit}{plural}")?;
+                (space, plus) = (" ", if amount < 0 { "+" } else { "" });
+            }
+        }
+        if self.micros != 0 || space.is_empty() {
+            write!(
+                formatter,
+                "{space}{}{}",
+                if self.micros < 0 { "-" } else { plus },
+                calendar::format_time(self.micros)
+            )?;
+        }
+        Ok(())
+    }
+}

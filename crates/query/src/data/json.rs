@@ -1,0 +1,198 @@
+//! The documents of `jsonb`. Numbers are exact, and keys are unique and sorted by length.
+mod reader;
+
+pub(crate) use reader::members;
+
+use super::{Type, Value, Zone, calendar, numeric};
+use base::ColdSort;
+use schema::data::Decimal;
+use std::{
+    cmp::Ordering,
+    fmt::{self, Write},
+    hash::{Hash, Hasher},
+    sync::Arc,
+};
+
+/// A JSON value. `Display` gives the text form of `jsonb`.
+#[derive(Clone, Debug)]
+pub enum Json {
+    /// JSON's null, which is not SQL's NULL.
+    Null,
+    /// A string.
+    String(Arc<str>),
+    /// A number.
+    Number(Arc<Decimal>),
+    /// True or false.
+    Bool(bool),
+    /// An array.
+    Array(Arc<[Json]>),
+    /// An object. Shorter keys come first, and those of one length are in the order of their bytes.
+    Object(Arc<[(Arc<str>, Json)]>),
+}
+
+impl Json {
+    /// Returns an object. Of equal keys, the last counts.
+    pub(crate) fn object(mut entries: Vec<(Arc<str>, Self)>) -> Self {
+        entries.reverse();
+        entries.cold_sort_by(|left, right| key_order(&left.0, &right.0));
+        entries.dedup_by(|left, right| left.0 == right.0);
+        Self::Object(entries.into())
+    }
+
+    pub(crate) fn items(&self) -> &[Self] {
+        if let Self::Array(items) = self { items } else { &[] }
+    }
+
+    pub(crate) fn entries(&self) -> &[(Arc<str>, Self)] {
+        if let Self::Object(entries) = self { entries } else { &[] }
+    }
+
+    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
+        let index = self.entries().binary_search_by(|entry| key_order(&entry.0, key)).ok()?;
+        Some(&self.entries()[index].1)
+    }
+
+    pub(crate) fn is_scalar(&self) -> bool {
+        !matches!(self, Self::Array(_) | Self::Object(_))
+    }
+
+    pub(crate) fn type_name(&self) -> &'static str {
+        ["null", "string", "number", "boolean", "array", "object"][self.rank()]
+    }
+
+    fn rank(&self) -> usize {
+        match self {
+            Self::Null => 0,
+            Self::String(_) => 1,
+            Self::Number(_) => 2,
+            Self::Bool(_) => 3,
+            Self::Array(_) => 4,
+            Self::Object(_) => 5,
+        }
+    }
+
+    /// Compares whole documents, among which PostgreSQL puts the empty array first.
+    pub(crate) fn compare_documents(&self, other: &Self) -> Ordering {
+        let is_empty = |json: &Self| matches!(json, Self::Array(items) if items.is_empty());
+        is_empty(other).cmp(&is_empty(self)).then_with(|| self.compare(other))
+    }
+
+    fn compare(&self, other: &Self) -> Ordering {
+        let shape = |json: &Self| (json.rank(), json.items().len() + json.entries().len());
+        match (self, other) {
+            (Self::String(left), Self::String(right)) => left.cmp(right),
+            (Self::Number(left), Self::Number(right)) => left.compare(right),
+            (Self::Bool(left), Self::Bool(right)) => left.cmp(right),
+            _ => shape(self).cmp(&shape(other)).then_with(|| {
+                let items = self.items().iter().zip(other.items()).map(|(left, right)| left.compare(right));
+                let entries = self.entries().iter().zip(other.entries());
+                let entries =
+                    entries.map(|(left, right)| left.0.cmp(&right.0).then_with(|| left.1.compare(&right.1)));
+                items.chain(entries).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+            }),
+        }
+    }
+
+    pub(crate) fn hash_into(&self, mut state: &mut dyn Hasher) {
+        match self {
+            Self::Null => state.write_u8(2),
+            Self::Bool(truth) => state.write_u8((*truth).into()),
+            Self::String(text) => state.write(text.as_bytes()),
+            Self::Number(number) => numeric::trim(number).hash(&mut state),
+            Self::Array(items) => items.iter().for_each(|item| item.hash_into(state)),
+            Self::Object(entries) => {
+                for (key, value) in entries.iter() {
+                    state.write(key.as_bytes());
+                    value.hash_into(state);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn heap_bytes(&self) -> usize {
+        2 * size_of::<Self>()
+            + match self {
+                Self::Null | Self::Bool(_) => 0,
+                Self::String(text) => text.len(),
+                Self::Number(number) => numeric::heap_bytes(number),
+                Self::Array(items) => items.iter().map(Self::heap_bytes).sum(),
+                Self::Object(entries) => entries
+                    .iter()
+                    .map(|(key, value)| size_of::<Self>() + key.len() + value.heap_bytes())
+                    .sum(),
+            }
+    }
+}
+
+fn key_order(left: &str, right: &str) -> Ordering {
+    (left.len(), left).cmp(&(right.len(), right))
+}
+
+impl fmt::Display for Json {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&match self {
+            Self::Null => "null".to_owned(),
+            Self::Bool(truth) => truth.to_string(),
+            Self::String(text) => quote(text),
+            Self::Number(number) => number.to_plain_string(),
+            Self::Array(items) => list(["[", ", ", "]"], &mut items.iter().map(Self::to_string)),
+            Self::Object(entries) => list(
+                ["{", ", ", "}"],
+                &mut entries.iter().map(|(key, value)| format!("{}: {value}", quote(key))),
+            ),
+        })
+    }
+}
+
+/// Joins texts, and puts brackets around them.
+pub(crate) fn list([open, separator, close]: [&str; 3], items: &mut dyn Iterator<Item = String>) -> String {
+    let mut out = open.to_owned();
+    for (index, item) in items.enumerate() {
+        out.push_str(if index > 0 { separator } else { "" });
+        out.push_str(&item);
+    }
+    out + close
+}
+
+pub(crate) fn quote(text: &str) -> String {
+    let mut out = String::from('"');
+    for next in text.chars() {
+        match next {
+            '"' | '\\' | '\n' | '\r' | '\t' => out.extend(next.escape_default()),
+            '\u{8}' => out.push_str("\\b"),
+            '\u{c}' => out.push_str("\\f"),
+            ..' ' => _ = write!(out, "\\u{:04x}", u32::from(next)),
+            _ => out.push(next),
+        }
+    }
+    out + "\""
+}
+
+/// Returns the text of `to_json`.
+pub(crate) fn encode(value: &Value, kind: Type, zone: &Zone) -> String {
+    let text = || value.to_text(kind, zone);
+    match value {
+        Value::Null => "null".to_owned(),
+        Value::Bool(truth) => truth.to_string(),
+        Value::Float(number) if number.is_finite() => text(),
+        _ if kind.is_integer() || matches!(kind, Type::Numeric | Type::Json | Type::Jsonb) => text(),
+        Value::Timestamp(micros) if !calendar::is_infinite(value) => {
+            let mut text = text().replacen(' ', "T", 1);
+            if kind == Type::TimestampTz && zone.offset(*micros) % calendar::HOUR == 0 {
+                text.insert_str(text.find(' ').unwrap_or(text.len()), ":00");
+            }
+            quote(&text)
+        }
+        Value::Array(items) => list(
+            ["[", ",", "]"],
+            &mut items.iter().map(|item| encode(item, kind.element().unwrap_or(Type::Text), zone)),
+        ),
+        Value::Record(fields) => {
+            let mut entries = fields
+                .iter()
+                .map(|field| format!("{}:{}", quote(&field.name), encode(&field.value, field.kind, zone)));
+            list(["{", ",", "}"], &mut entries)
+        }
+        _ => quote(&text()),
+    }
+}

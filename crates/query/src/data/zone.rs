@@ -1,0 +1,112 @@
+//! Time zones.
+use super::calendar::{CYCLE_DAYS, DAY, HOUR, MINUTE, SECOND};
+use crate::{Result, error::error};
+use jiff::{
+    Timestamp,
+    tz::{AmbiguousOffset, Offset, TimeZone},
+};
+
+/// A time zone.
+#[derive(Clone, Debug)]
+pub struct Zone(TimeZone);
+
+/// Abbreviations, with their minutes east of UTC. In a query they have no daylight saving time.
+const ABBREVIATIONS: &[(&str, i64)] = &[
+    ("z", 0),
+    ("utc", 0),
+    ("gmt", 0),
+    ("wet", 0),
+    ("bst", 60),
+    ("cet", 60),
+    ("met", 60),
+    ("cest", 120),
+    ("eet", 120),
+    ("eest", 180),
+    ("jst", 540),
+    ("kst", 540),
+    ("aest", 600),
+    ("aedt", 660),
+    ("edt", -240),
+    ("est", -300),
+    ("cdt", -300),
+    ("cst", -360),
+    ("mdt", -360),
+    ("mst", -420),
+    ("pdt", -420),
+    ("pst", -480),
+];
+
+impl Zone {
+    /// Returns UTC.
+    pub fn utc() -> Self {
+        Self(TimeZone::UTC)
+    }
+
+    /// Reads the setting `TimeZone`: a name, a number of hours east of UTC, or a POSIX zone such as `GMT+2`.
+    pub fn parse(name: &str) -> Result<Self> {
+        match name.parse::<f64>() {
+            Ok(hours) if hours.is_finite() => Self::fixed((hours * HOUR as f64) as i64),
+            _ => Self::named(name),
+        }
+    }
+
+    /// Reads the zone of a literal or of `AT TIME ZONE`, which may be an abbreviation.
+    pub(crate) fn in_query(name: &str) -> Result<Self> {
+        match ABBREVIATIONS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
+            Some((_, minutes)) => Self::fixed(minutes * MINUTE),
+            None => Self::named(name),
+        }
+    }
+
+    fn named(name: &str) -> Result<Self> {
+        if let Ok(zone) = TimeZone::get(name)
+            .or_else(|_| TimeZone::posix(name))
+            .or_else(|_| TimeZone::posix(&format!("UTC{name}")))
+        {
+            return Ok(Self(zone));
+        }
+        Err(error!(INVALID_PARAMETER_VALUE, "time zone \"{name}\" not recognized")
+            .with_hint("Use a name such as Europe/Paris."))
+    }
+
+    pub(crate) fn fixed(micros: i64) -> Result<Self> {
+        let offset =
+            i32::try_from(micros / SECOND).ok().and_then(|seconds| Offset::from_seconds(seconds).ok());
+        offset
+            .map(|offset| Self(TimeZone::fixed(offset)))
+            .ok_or_else(|| error!(INVALID_PARAMETER_VALUE, "time zone offset out of range"))
+    }
+
+    /// The microseconds east of UTC at an instant.
+    pub(crate) fn offset(&self, instant: i64) -> i64 {
+        i64::from(self.0.to_offset(in_range(instant)).seconds()) * SECOND
+    }
+
+    pub(crate) fn abbreviation(&self, instant: i64) -> String {
+        self.0.to_offset_info(in_range(instant)).abbreviation().to_owned()
+    }
+
+    pub(crate) fn to_local(&self, instant: i64) -> i64 {
+        shift(instant, self.offset(instant))
+    }
+
+    /// A local time that is skipped or repeated gets the later of its two instants.
+    pub(crate) fn to_instant(&self, local: i64) -> i64 {
+        let (AmbiguousOffset::Unambiguous { offset }
+        | AmbiguousOffset::Gap { before: offset, .. }
+        | AmbiguousOffset::Fold { after: offset, .. }) =
+            self.0.to_ambiguous_timestamp(Offset::UTC.to_datetime(in_range(local))).offset();
+        shift(local, -i64::from(offset.seconds()) * SECOND)
+    }
+}
+
+fn shift(micros: i64, offset: i64) -> i64 {
+    if matches!(micros, i64::MIN | i64::MAX) { micros } else { micros.saturating_add(offset) }
+}
+
+/// Returns an instant with the same rules within the years that `jiff` has.
+fn in_range(micros: i64) -> Timestamp {
+    let cycle = CYCLE_DAYS * DAY;
+    let micros = if micros > cycle { cycle + micros % cycle } else { micros.max(-cycle) };
+    Timestamp::from_second(micros.div_euclid(SECOND)).expect("the year is between 1570 and 2770")
+}

@@ -1,0 +1,135 @@
+//! What the caller provides: tables, their rows, further functions, and the settings of the session.
+use crate::{Result, Type, Value, Zone};
+use std::sync::Arc;
+
+/// Resolves names while a query is prepared.
+pub trait Catalog {
+    /// Returns the table of this name. Names without quotes arrive in lower case.
+    fn table(&self, schema: Option<&str>, name: &str) -> Result<Option<Arc<Table>>>;
+
+    /// Returns the signatures of the functions of this name that [`Environment::call`] runs.
+    ///
+    /// A signature is `format_type(oid, int4) text` or `pg_get_keywords() setof word text, catcode char`. Types have
+    /// the names of [`Type::name`], with `[]` for an array. A parameter may be `any`.
+    fn functions(&self, name: &str) -> Vec<&'static str>;
+}
+
+/// Serves a running query. Its methods may block.
+pub trait Environment: Send + Sync {
+    /// Starts to read a table. A query can read a table several times.
+    fn scan(&self, request: &ScanRequest) -> Result<Box<dyn Scan>>;
+
+    /// Runs a function of [`Catalog::functions`]. Arguments may be NULL.
+    ///
+    /// A function that returns rows returns an array of them. A row of several columns is an array too.
+    fn call(&self, name: &str, arguments: &[Value]) -> Result<Value>;
+
+    /// Casts an OID ([`Value::Int`]) or a name ([`Value::Text`]) to `regclass` or a similar type. Returns a
+    /// [`Value::object`].
+    fn resolve_object(&self, kind: Type, key: &Value) -> Result<Value>;
+
+    /// Fails if the query was canceled or has timed out. It is called about once in a thousand steps.
+    fn check_interrupt(&self) -> Result<()>;
+
+    /// Reports the bytes that the query holds in all, when they have changed by a MiB. An error ends the query.
+    fn reserve_memory(&self, bytes: usize) -> Result<()>;
+}
+
+/// The rows of a table.
+pub trait Scan: Send {
+    /// Writes the requested columns of the next row, or returns `false` at the end.
+    ///
+    /// `row` has a value for each column of the table, and still holds an earlier row.
+    fn next(&mut self, row: &mut [Value]) -> Result<bool>;
+}
+
+/// A relation that can be scanned.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Table {
+    /// Its OID in `pg_class`.
+    pub oid: u32,
+    /// The schema that it is in.
+    pub schema: String,
+    /// Its name within the schema.
+    pub name: String,
+    /// Its columns, in order.
+    pub columns: Vec<Column>,
+    /// The indexes of the columns of its primary key, if it has one.
+    pub key: Vec<usize>,
+}
+
+/// A column of a table or of a result.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Column {
+    /// Its name.
+    pub name: String,
+    /// Its type.
+    pub kind: Type,
+    /// PostgreSQL's type modifier, or -1.
+    pub modifier: i32,
+    /// Whether `*` leaves it out.
+    pub is_hidden: bool,
+    /// In a result: the OID of the table that it comes from, and its number there, counted from 1.
+    pub origin: Option<(u32, i16)>,
+}
+
+impl Column {
+    /// Returns a visible column without a modifier.
+    pub fn new(name: &str, kind: Type) -> Self {
+        Self { name: name.to_owned(), kind, modifier: -1, is_hidden: false, origin: None }
+    }
+}
+
+/// What a query needs of a table.
+#[derive(Clone, Debug)]
+pub struct ScanRequest {
+    /// The table, as the catalog returned it.
+    pub table: Arc<Table>,
+    /// The indexes of the columns that are read, in ascending order.
+    pub columns: Vec<usize>,
+    /// What all wanted rows satisfy. A scan may ignore any of them, because the query checks each row again.
+    pub constraints: Vec<Constraint>,
+    /// How many rows are probably read. It is a hint for the size of fetches, and must not end the scan.
+    pub limit: Option<u64>,
+}
+
+/// A condition on one column.
+#[derive(Clone, Debug)]
+pub struct Constraint {
+    /// The index of the column.
+    pub column: usize,
+    /// What its value satisfies.
+    pub condition: Condition,
+}
+
+/// A comparison with values that are not NULL.
+///
+/// They are of the same variant as the column's values, but may exceed its range, scale or precision.
+#[derive(Clone, Debug)]
+pub enum Condition {
+    /// Equal to one of these distinct values. There is at least one.
+    In(Vec<Value>),
+    /// Greater than this.
+    Greater(Value),
+    /// Greater than or equal to this.
+    AtLeast(Value),
+    /// Less than this.
+    Less(Value),
+    /// Less than or equal to this.
+    AtMost(Value),
+}
+
+/// The settings of one statement.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The session's `TimeZone`.
+    pub zone: Zone,
+    /// The result of `now()`, in microseconds since 1970.
+    pub now_micros: i64,
+    /// Starts the sequence of `random()`.
+    pub seed: u64,
+    /// The maximum size of the rows and values that the query holds at a time.
+    pub max_memory_bytes: usize,
+    /// The name of the setting for that maximum, for the error.
+    pub memory_setting: &'static str,
+}

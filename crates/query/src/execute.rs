@@ -1,0 +1,131 @@
+//! Runs a plan. Each step becomes a closure that writes the slots of its next row.
+//!
+//! A step that needs all of its input, such as a sort, reads it when it is opened. Every source of rows counts
+//! steps, so that an interrupt is noticed in any loop.
+mod aggregate;
+mod evaluate;
+mod frame;
+mod join;
+mod memory;
+mod pipeline;
+mod scan;
+mod sets;
+mod sort;
+mod window;
+
+pub(crate) use memory::Memory;
+pub(crate) use scan::bounds;
+
+use crate::{
+    Environment, Options, Result, Type, Value,
+    functions::Session,
+    plan::{Plan, Program, Slot, Step},
+    syntax::tree::JoinKind,
+};
+use memory::Reservation;
+use std::sync::Arc;
+
+/// Moves to the next row, or returns `false`. It is not called again after that.
+pub(crate) type Rows = Box<dyn FnMut(&mut Execution) -> Result<bool> + Send>;
+
+/// The state of one run of a program.
+pub(crate) struct Execution {
+    program: Arc<Program>,
+    session: Session,
+    slots: Vec<Value>,
+    parameters: Vec<Value>,
+    subject: Value,
+    constants: Vec<Option<Value>>,
+    constant_memory: Reservation,
+    /// The size of the operands that unfinished expressions hold.
+    operand_bytes: usize,
+    indexes: Vec<Option<Arc<join::Index>>>,
+}
+
+impl Execution {
+    pub(crate) fn new(program: Arc<Program>, environment: Arc<dyn Environment>, options: &Options) -> Self {
+        let session = Session::new(environment, options);
+        Self {
+            slots: vec![Value::Null; program.slot_count],
+            parameters: Vec::new(),
+            subject: Value::Null,
+            constants: vec![None; program.constants.len()],
+            constant_memory: Reservation::new(&session.memory),
+            operand_bytes: 0,
+            indexes: vec![None; program.index_count],
+            program,
+            session,
+        }
+    }
+
+    pub(crate) fn set_parameters(&mut self, mut values: Vec<Value>, kinds: &[Type]) -> Result<()> {
+        for (value, kind) in values.iter_mut().zip(kinds) {
+            if kind.element().unwrap_or(*kind).is_object() {
+                *value = self.session.cast(value, *kind, *kind, -1)?;
+            }
+        }
+        self.parameters = values;
+        Ok(())
+    }
+
+    pub(crate) fn start(&mut self) -> Result<Rows> {
+        let program = Arc::clone(&self.program);
+        for index in &program.eager_constants {
+            self.constant(*index)?;
+        }
+        self.open(&program.queries[program.queries.len() - 1].plan, None)
+    }
+
+    pub(crate) fn result_row(&self) -> Vec<Value> {
+        self.read(&self.program.queries[self.program.queries.len() - 1].outputs)
+    }
+
+    /// Starts a plan, of which the caller reads at most `limit` rows.
+    fn open(&mut self, plan: &Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
+        let shared = Arc::clone(plan);
+        match &plan.step {
+            Step::OneRow | Step::Values => Ok(pipeline::values(shared)),
+            Step::Scan(table) => self.scan(shared, table, limit),
+            Step::CommonTable(index) => self.common_table(shared, *index),
+            Step::Filter => self.filter(shared),
+            Step::Project => self.project(shared, limit),
+            Step::Expand => self.expand(shared),
+            Step::Join(JoinKind::Full) => self.full_join(shared),
+            Step::Join(kind) => self.join(shared, *kind),
+            Step::Index { .. } => self.lookup(shared),
+            Step::Aggregate { key_count, sets } => self.aggregate(plan, *key_count, sets),
+            Step::Window => self.window(plan),
+            Step::Sort(order) => self.sort(shared, order, limit),
+            Step::Distinct => self.distinct(shared),
+            Step::Limit => self.limit(shared),
+            Step::Append => self.append(plan, limit),
+            Step::Intersect | Step::Except => self.intersect_or_except(shared),
+            Step::Recursive { keeps_duplicates } => self.recursive(shared, *keeps_duplicates),
+            Step::WorkTable => self.work_table(shared),
+        }
+    }
+
+    fn read(&self, slots: &[Slot]) -> Vec<Value> {
+        slots.iter().map(|slot| self.slots[*slot].clone()).collect()
+    }
+
+    /// Writes a row that was kept. It counts as a step.
+    fn write(&mut self, slots: &[Slot], values: &[Value]) -> Result<()> {
+        for (slot, value) in slots.iter().zip(values) {
+            self.slots[*slot] = value.clone();
+        }
+        self.session.step()
+    }
+
+    fn write_nulls(&mut self, slots: &[Slot]) {
+        slots.iter().for_each(|slot| self.slots[*slot] = Value::Null);
+    }
+
+    fn reservation(&self) -> Reservation {
+        Reservation::new(&self.session.memory)
+    }
+}
+
+fn no_rows() -> Rows {
+    Box::new(|_| Ok(false))
+}

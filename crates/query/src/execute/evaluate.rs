@@ -1,0 +1,255 @@
+//! Evaluates expressions for the current row.
+use super::{Execution, memory::RowBuffer};
+use crate::{
+    Field, Result, Value,
+    error::fail,
+    functions::Call,
+    plan::{Comparison, Expr, Op},
+    syntax::tree::{Quantifier, SubqueryKind},
+};
+use base::ColdSort;
+use std::{cmp::Ordering, sync::Arc};
+
+impl Execution {
+    pub(super) fn evaluate(&mut self, expr: &Expr) -> Result<Value> {
+        if let Some(value) = self.stored(expr) {
+            return Ok(value.clone());
+        }
+        self.session.step()?;
+        let held = self.operand_bytes;
+        let result = self.compute(expr);
+        self.operand_bytes = held;
+        result
+    }
+
+    /// Replaces the content of `values` with those of the expressions.
+    pub(super) fn evaluate_into(&mut self, exprs: &[Expr], values: &mut Vec<Value>) -> Result<()> {
+        let held = self.operand_bytes;
+        values.clear();
+        for expr in exprs {
+            values.push(self.operand(expr)?);
+        }
+        self.operand_bytes = held;
+        Ok(())
+    }
+
+    pub(super) fn evaluate_all(&mut self, exprs: &[Expr]) -> Result<Vec<Value>> {
+        let mut values = Vec::with_capacity(exprs.len());
+        self.evaluate_into(exprs, &mut values).map(|()| values)
+    }
+
+    pub(super) fn satisfies(&mut self, conditions: &[Expr]) -> Result<bool> {
+        for condition in conditions {
+            if !self.evaluate(condition)?.is_true() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) fn call<'a>(&'a self, expr: &'a Expr, arguments: &'a [Value]) -> Call<'a> {
+        Call { arguments, expr, session: &self.session }
+    }
+
+    pub(super) fn constant(&mut self, index: usize) -> Result<Value> {
+        let program = Arc::clone(&self.program);
+        let value = self.evaluate(&program.constants[index])?;
+        self.constant_memory.grow(value.heap_bytes())?;
+        Ok(self.constants[index].insert(value).clone())
+    }
+
+    /// The value of an expression that needs no work.
+    #[inline]
+    fn stored<'a>(&'a self, expr: &'a Expr) -> Option<&'a Value> {
+        match &expr.op {
+            Op::Column(slot) => Some(&self.slots[*slot]),
+            Op::Constant(value) => Some(value),
+            Op::Parameter(index) => Some(&self.parameters[*index]),
+            Op::Once(index) => self.constants[*index].as_ref(),
+            Op::Subject => Some(&self.subject),
+            _ => None,
+        }
+    }
+
+    /// Evaluates a value that is held while others are computed.
+    fn operand(&mut self, expr: &Expr) -> Result<Value> {
+        if let Some(value) = self.stored(expr) {
+            return Ok(value.clone());
+        }
+        let value = self.evaluate(expr)?;
+        let bytes = value.heap_bytes();
+        if bytes > 0 {
+            self.operand_bytes += bytes;
+            self.session.memory.check(self.operand_bytes)?;
+        }
+        Ok(value)
+    }
+
+    fn compute(&mut self, expr: &Expr) -> Result<Value> {
+        match (&expr.op, expr.operands.as_slice()) {
+            (Op::Compare(comparison), [left, right])
+                if let (Some(left), Some(right)) = (self.stored(left), self.stored(right)) =>
+            {
+                Ok(compare(*comparison, left, right))
+            }
+            (Op::Once(index), _) => self.constant(*index),
+            (Op::And | Op::Or, operands) => {
+                let decisive = matches!(expr.op, Op::Or);
+                fold_truth(decisive, &mut operands.iter().map(|operand| self.evaluate(operand)))
+            }
+            (Op::Case, [branches @ .., default]) => {
+                for branch in branches.chunks(2) {
+                    if self.satisfies(&branch[..1])? {
+                        return self.evaluate(&branch[1]);
+                    }
+                }
+                self.evaluate(default)
+            }
+            (Op::Coalesce, operands) => {
+                let mut values = operands.iter().map(|operand| self.evaluate(operand));
+                values.find(|value| !matches!(value, Ok(Value::Null))).unwrap_or(Ok(Value::Null))
+            }
+            (Op::WithSubject, [subject, body]) => {
+                let subject = self.operand(subject)?;
+                let outer = std::mem::replace(&mut self.subject, subject);
+                let result = self.evaluate(body);
+                self.subject = outer;
+                result
+            }
+            (Op::Subquery { kind, index, .. }, _) => self.subquery(*kind, *index),
+            (op, operands) => {
+                let values: &[Value] = match operands {
+                    [only] => &[self.operand(only)?],
+                    [left, right] => &[self.operand(left)?, self.operand(right)?],
+                    _ => &self.evaluate_all(operands)?,
+                };
+                self.apply(op, expr, values)
+            }
+        }
+    }
+
+    /// Runs an operation that needs the values of all its operands.
+    fn apply(&self, op: &Op, expr: &Expr, values: &[Value]) -> Result<Value> {
+        Ok(match (op, values) {
+            (Op::Call(function), _) => function.run(&self.call(expr, values))?,
+            (Op::Compare(comparison), [left, right]) => compare(*comparison, left, right),
+            (Op::CompareRows(comparison), [left, right]) => compare_rows(*comparison, left, right),
+            (Op::Cast, [value]) => {
+                self.session.cast(value, expr.operands[0].kind, expr.kind, expr.modifier)?
+            }
+            (Op::Not | Op::SortedSet | Op::InSet | Op::Quantified(..), [.., Value::Null]) => Value::Null,
+            (Op::Not, [value]) => Value::Bool(!value.is_true()),
+            (Op::IsNull, [Value::Record(fields)]) => {
+                Value::Bool(fields.iter().all(|field| field.value.is_null()))
+            }
+            (Op::IsNull, [value]) => Value::Bool(value.is_null()),
+            (Op::IsNotNull, [value]) => Value::Bool(!value.has_null()),
+            (Op::Is(truth), [value]) => Value::Bool(*value == Value::from(*truth)),
+            (Op::IsDistinct, [left, right]) => Value::Bool(left != right),
+            (Op::Quantified(quantifier, test), [value, array]) => {
+                self.session.steps(array.items().len())?;
+                let mut results =
+                    array.items().iter().map(|item| self.apply(test, expr, &[value.clone(), item.clone()]));
+                fold_truth(*quantifier == Quantifier::Any, &mut results)?
+            }
+            (Op::InSet, [value, set]) => is_in_set(value, set.items()),
+            (Op::SortedSet, [array]) => {
+                let mut items = array.items().to_vec();
+                items.cold_sort_by(|left, right| (left.has_null(), left).cmp(&(right.has_null(), right)));
+                items.dedup();
+                Value::array(items)
+            }
+            (Op::Array, _) => Value::array(values.to_vec()),
+            (Op::Row(names), _) => {
+                let field = |index: usize| Field {
+                    name: Arc::clone(&names[index]),
+                    kind: expr.operands[index].kind.or_text(),
+                    value: values[index].detached(),
+                };
+                self.session.memory.check(crate::data::row_bytes(values))?;
+                Value::Record((0..values.len()).map(field).collect())
+            }
+            (Op::Field(index), [record]) => {
+                record.fields().get(*index).map(|field| field.value.clone()).into()
+            }
+            _ => unreachable!(
+                "the binder gives each operation its operands, and moves aggregates to their own step"
+            ),
+        })
+    }
+
+    fn subquery(&mut self, kind: SubqueryKind, index: usize) -> Result<Value> {
+        let program = Arc::clone(&self.program);
+        let query = &program.queries[index];
+        let mut rows = self.open(&query.plan, (kind != SubqueryKind::Array).then_some(2))?;
+        match kind {
+            SubqueryKind::Exists => rows(self).map(Value::Bool),
+            SubqueryKind::Scalar if !rows(self)? => Ok(Value::Null),
+            SubqueryKind::Scalar => {
+                let value = self.slots[query.outputs[0]].detached();
+                if rows(self)? {
+                    fail!(
+                        CARDINALITY_VIOLATION,
+                        "more than one row returned by a subquery used as an expression"
+                    );
+                }
+                Ok(value)
+            }
+            SubqueryKind::Array => {
+                let mut items = RowBuffer::new(self.reservation());
+                while rows(self)? {
+                    items.push(std::slice::from_ref(&self.slots[query.outputs[0]]))?;
+                }
+                Ok(items.take_array())
+            }
+        }
+    }
+}
+
+/// `OR` if true is decisive, and `AND` if false is. It stops at the first decisive value.
+fn fold_truth(decisive: bool, values: &mut dyn Iterator<Item = Result<Value>>) -> Result<Value> {
+    let mut result = Some(!decisive);
+    for value in values {
+        match value? {
+            Value::Null => result = None,
+            value if value.is_true() == decisive => return Ok(value),
+            _ => {}
+        }
+    }
+    Ok(result.into())
+}
+
+fn compare(comparison: Comparison, left: &Value, right: &Value) -> Value {
+    if left.is_null() || right.is_null() {
+        Value::Null
+    } else {
+        Value::Bool(comparison.accepts(left.cmp(right)))
+    }
+}
+
+fn compare_rows(comparison: Comparison, left: &Value, right: &Value) -> Value {
+    let mut is_unknown = left.is_null() || right.is_null();
+    for (Field { value: left, .. }, Field { value: right, .. }) in left.fields().iter().zip(right.fields()) {
+        if left.is_null() || right.is_null() {
+            is_unknown = true;
+        } else if left != right
+            && (!is_unknown || matches!(comparison, Comparison::Equal | Comparison::NotEqual))
+        {
+            return compare(comparison, left, right);
+        }
+    }
+    (!is_unknown).then_some(comparison.accepts(Ordering::Equal)).into()
+}
+
+fn is_in_set(value: &Value, set: &[Value]) -> Value {
+    let (complete, with_nulls) = set.split_at(set.partition_point(|item| !item.has_null()));
+    if complete.binary_search(value).is_ok() {
+        return Value::Bool(true);
+    }
+    let doubtful = if value.has_null() { set } else { with_nulls };
+    doubtful
+        .iter()
+        .all(|item| !compare_rows(Comparison::Equal, value, item).is_null())
+        .then_some(false)
+        .into()
+}

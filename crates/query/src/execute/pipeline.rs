@@ -1,0 +1,112 @@
+//! The steps that keep no rows.
+use super::{Execution, Rows, no_rows};
+use crate::{Result, Value, data::row_bytes, error::fail, functions::Series, plan::Plan};
+use std::sync::Arc;
+
+pub(super) fn values(plan: Arc<Plan>) -> Rows {
+    let width = plan.slots.len();
+    let mut rows = 0..plan.exprs.len().checked_div(width).unwrap_or(1);
+    Box::new(move |run| {
+        let Some(row) = rows.next() else { return Ok(false) };
+        let values = run.evaluate_all(&plan.exprs[row * width..][..width])?;
+        run.write(&plan.slots, &values).map(|()| true)
+    })
+}
+
+impl Execution {
+    pub(super) fn filter(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        self.keep_rows(&Arc::clone(&plan), move |run| run.satisfies(&plan.exprs))
+    }
+
+    /// Returns the rows of the first input that pass a test.
+    pub(super) fn keep_rows(
+        &mut self,
+        plan: &Plan,
+        mut test: impl FnMut(&mut Self) -> Result<bool> + Send + 'static,
+    ) -> Result<Rows> {
+        let mut input = self.open(&plan.inputs[0], None)?;
+        Ok(Box::new(move |run| {
+            while input(run)? {
+                if test(run)? {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        }))
+    }
+
+    pub(super) fn project(&mut self, plan: Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
+        let (mut input, mut memory) = (self.open(&plan.inputs[0], limit)?, self.reservation());
+        Ok(Box::new(move |run| {
+            if !input(run)? {
+                return Ok(false);
+            }
+            let mut bytes = 0;
+            for (slot, expr) in plan.slots.iter().zip(&plan.exprs) {
+                run.slots[*slot] = run.evaluate(expr)?;
+                bytes += run.slots[*slot].heap_bytes();
+                memory.grow_to(bytes)?;
+            }
+            Ok(true)
+        }))
+    }
+
+    pub(super) fn expand(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        let (mut input, mut memory) = (self.open(&plan.inputs[0], None)?, self.reservation());
+        let (mut running, mut number) = (Vec::<Series>::new(), 0);
+        Ok(Box::new(move |run| {
+            loop {
+                run.session.step()?;
+                let mut has_row = false;
+                for (slot, series) in plan.slots.iter().zip(&mut running) {
+                    let value = series.next();
+                    has_row |= value.is_some();
+                    run.slots[*slot] = value.into();
+                }
+                if has_row {
+                    number += 1;
+                    return run.write(&plan.slots[running.len()..], &[Value::Int(number)]).map(|()| true);
+                }
+                if !input(run)? {
+                    return Ok(false);
+                }
+                (running, number) = (Vec::new(), 0);
+                let mut bytes = 0;
+                for call in &plan.exprs {
+                    let arguments = run.evaluate_all(&call.operands)?;
+                    let series = call.function().run_for_rows(&run.call(call, &arguments))?;
+                    bytes += row_bytes(&arguments) + series.size_hint().0 * size_of::<Value>();
+                    memory.grow_to(bytes)?;
+                    running.push(series);
+                }
+            }
+        }))
+    }
+
+    pub(super) fn limit(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        let Ok(offset) = usize::try_from(self.evaluate(&plan.exprs[1])?.as_int()) else {
+            fail!(INVALID_ROW_COUNT_IN_OFFSET, "OFFSET must not be negative")
+        };
+        let end = match self.evaluate(&plan.exprs[0])? {
+            Value::Int(..0) => fail!(INVALID_ROW_COUNT_IN_LIMIT, "LIMIT must not be negative"),
+            Value::Int(0) => return Ok(no_rows()),
+            Value::Int(count) => Some(offset.saturating_add(count as usize)),
+            _ => None,
+        };
+        let with_ties = plan.exprs.len() > 2;
+        let mut input = self.open(&plan.inputs[0], end.filter(|_| !with_ties))?;
+        let (mut position, mut last_keys) = (0, Vec::new());
+        Ok(Box::new(move |run| {
+            if Some(position) == end {
+                return Ok(with_ties && input(run)? && run.evaluate_all(&plan.exprs[2..])? == last_keys);
+            }
+            while input(run)? {
+                position += 1;
+                if position > offset {
+                    return run.evaluate_into(&plan.exprs[2..], &mut last_keys).map(|()| true);
+                }
+            }
+            Ok(false)
+        }))
+    }
+}

@@ -1,0 +1,91 @@
+//! `DISTINCT`, set operations, and common tables.
+use super::{
+    Execution, Rows,
+    memory::{KeyTable, RowBuffer},
+};
+use crate::{
+    Result,
+    plan::{Plan, Step},
+};
+use std::sync::Arc;
+
+impl Execution {
+    pub(super) fn distinct(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        let (mut seen, mut key) = (KeyTable::new(self.reservation()), Vec::new());
+        self.keep_rows(&Arc::clone(&plan), move |run| {
+            run.evaluate_into(&plan.exprs, &mut key)?;
+            Ok(seen.insert(&key)?.1)
+        })
+    }
+
+    pub(super) fn append(&mut self, plan: &Plan, limit: Option<usize>) -> Result<Rows> {
+        let (mut input, mut second) = (self.open(&plan.inputs[0], limit)?, Some(Arc::clone(&plan.inputs[1])));
+        Ok(Box::new(move |run| {
+            while !input(run)? {
+                let Some(second) = second.take() else { return Ok(false) };
+                input = run.open(&second, limit)?;
+            }
+            Ok(true)
+        }))
+    }
+
+    pub(super) fn intersect_or_except(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        let (mut keys, mut counts, mut key) =
+            (KeyTable::new(self.reservation()), Vec::<usize>::new(), Vec::new());
+        let mut right = self.open(&plan.inputs[1], None)?;
+        while right(self)? {
+            self.evaluate_into(&plan.exprs, &mut key)?;
+            match keys.insert(&key)? {
+                (_, true) => counts.push(1),
+                (number, false) => counts[number] += 1,
+            }
+        }
+        self.keep_rows(&Arc::clone(&plan), move |run| {
+            run.evaluate_into(&plan.exprs, &mut key)?;
+            let partner =
+                keys.get(&key).filter(|number| counts[*number] > 0).inspect(|number| counts[*number] -= 1);
+            Ok(partner.is_some() == matches!(plan.step, Step::Intersect))
+        })
+    }
+
+    pub(super) fn common_table(&mut self, plan: Arc<Plan>, index: usize) -> Result<Rows> {
+        let mut input = self.open(&Arc::clone(&self.program.queries[index].plan), None)?;
+        Ok(Box::new(move |run| {
+            if !input(run)? {
+                return Ok(false);
+            }
+            run.write(&plan.slots, &run.read(&run.program.queries[index].outputs)).map(|()| true)
+        }))
+    }
+
+    pub(super) fn recursive(&mut self, plan: Arc<Plan>, keeps_duplicates: bool) -> Result<Rows> {
+        let (mut input, mut seen) = (self.open(&plan.inputs[0], None)?, KeyTable::new(self.reservation()));
+        let [mut round, mut previous] = [(); 2].map(|()| RowBuffer::new(self.reservation()));
+        Ok(Box::new(move |run| {
+            loop {
+                while input(run)? {
+                    let row = run.evaluate_all(&plan.exprs)?;
+                    if keeps_duplicates || seen.insert(&row)?.1 {
+                        return round.push(&row).map(|()| true);
+                    }
+                }
+                if round.count() == 0 {
+                    return Ok(false);
+                }
+                std::mem::swap(&mut previous, &mut round);
+                round = RowBuffer::new(run.reservation());
+                run.slots[plan.slots[0]] = previous.take_array();
+                input = run.open(&plan.inputs[1], None)?;
+            }
+        }))
+    }
+
+    pub(super) fn work_table(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        let values = self.evaluate(&plan.exprs[0])?;
+        let mut starts = (0..values.items().len()).step_by(plan.slots.len().max(1));
+        Ok(Box::new(move |run| {
+            let Some(start) = starts.next() else { return Ok(false) };
+            run.write(&plan.slots, &values.items()[start..]).map(|()| true)
+        }))
+    }
+}

@@ -1,0 +1,80 @@
+//! Sorts rows. Under a `LIMIT`, only those that can be among the first are kept.
+use super::{Execution, Rows, memory::RowBuffer};
+use crate::{Result, Value, plan::Plan, syntax::tree::Direction};
+use std::{cmp::Ordering, sync::Arc};
+
+/// Rows beyond twice the limit that are collected before the worst are dropped.
+const SPARE_ROWS: usize = 64;
+
+impl Execution {
+    pub(super) fn sort(
+        &mut self,
+        plan: Arc<Plan>,
+        order: &[Direction],
+        limit: Option<usize>,
+    ) -> Result<Rows> {
+        let (mut input, mut rows) = (self.open(&plan.inputs[0], None)?, RowBuffer::new(self.reservation()));
+        let (mut row, mut worst) = (Vec::new(), None);
+        while input(self)? {
+            self.evaluate_into(&plan.exprs, &mut row)?;
+            if worst.is_some_and(|worst| compare_keys(&row, rows.row(worst), order).is_ge()) {
+                continue;
+            }
+            row.extend(plan.live.iter().map(|slot| self.slots[*slot].clone()));
+            rows.push(&row)?;
+            if let Some(limit) = limit
+                && rows.count().saturating_sub(SPARE_ROWS) / 2 > limit
+            {
+                let all = std::mem::replace(&mut rows, RowBuffer::new(self.reservation()));
+                self.sorted_positions(&all, order)?[..limit]
+                    .iter()
+                    .try_for_each(|position| rows.push(all.row(*position)))?;
+                worst = limit.checked_sub(1);
+            }
+        }
+        let mut positions = self.sorted_positions(&rows, order)?.into_iter();
+        Ok(Box::new(move |run| {
+            let Some(position) = positions.next() else { return Ok(false) };
+            run.write(&plan.live, &rows.row(position)[plan.exprs.len()..]).map(|()| true)
+        }))
+    }
+
+    /// Sorts by the first values of each row. Equal rows keep their order.
+    ///
+    /// This merge sort can be interrupted, unlike that of the standard library.
+    pub(super) fn sorted_positions(&self, rows: &RowBuffer, order: &[Direction]) -> Result<Vec<usize>> {
+        let (mut positions, mut width): (Vec<usize>, _) = ((0..rows.count()).collect(), 1);
+        let is_before = |left, right| compare_keys(rows.row(left), rows.row(right), order).is_lt();
+        let mut first_run = Vec::new();
+        while width < positions.len() {
+            for runs in positions.chunks_mut(2 * width) {
+                self.session.step()?;
+                if runs.len() <= width || !is_before(runs[width], runs[width - 1]) {
+                    continue;
+                }
+                runs[..width].clone_into(&mut first_run);
+                let (mut first, mut second) = (0, width);
+                while first < width {
+                    self.session.step()?;
+                    let takes_second = second < runs.len() && is_before(runs[second], first_run[first]);
+                    runs[first + second - width] = if takes_second { runs[second] } else { first_run[first] };
+                    (first, second) = if takes_second { (first, second + 1) } else { (first + 1, second) };
+                }
+            }
+            width *= 2;
+        }
+        Ok(positions)
+    }
+}
+
+pub(super) fn compare_keys(left: &[Value], right: &[Value], order: &[Direction]) -> Ordering {
+    for ((left, right), direction) in left.iter().zip(right).zip(order) {
+        let is_reversed =
+            if left.is_null() || right.is_null() { direction.nulls_first } else { direction.is_descending };
+        match left.cmp(right) {
+            Ordering::Equal => {}
+            ordering => return if is_reversed { ordering.reverse() } else { ordering },
+        }
+    }
+    Ordering::Equal
+}

@@ -1,0 +1,131 @@
+//! Makes changed copies of `jsonb` documents.
+use super::{
+    Body::Strict,
+    Call, Entries,
+    json::{as_items, is_string, position},
+};
+use crate::{Json, Result, Value, data::json::quote, error::fail};
+
+pub(super) const FUNCTIONS: Entries = &[
+    ("||(jsonb, jsonb) jsonb", Strict(concatenate)),
+    ("-(jsonb, text) jsonb", Strict(|c| remove_keys(c, &c[1..]))),
+    ("-(jsonb, text[]) jsonb", Strict(|c| remove_keys(c, c[1].items()))),
+    ("-(jsonb, int4) jsonb", Strict(remove_index)),
+    (
+        "#-(jsonb, text[]) jsonb",
+        Strict(|c| edit(container(c)?, c[1].items(), Change::Remove).map(Value::Jsonb)),
+    ),
+    ("jsonb_set(jsonb, text[], jsonb, bool?) jsonb", Strict(set)),
+    ("jsonb_strip_nulls(jsonb) jsonb", Strict(|c| Ok(Value::Jsonb(strip_nulls(c[0].as_json()))))),
+    ("jsonb_pretty(jsonb) text", Strict(|c| pretty(c, c[0].as_json(), "\n").map(Value::from))),
+];
+
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Remove,
+    Replace(&'a Json),
+    ReplaceOrAdd(&'a Json),
+}
+
+fn container<'a>(call: &Call<'a>) -> Result<&'a Json> {
+    match call.arguments[0].as_json() {
+        json if json.is_scalar() => {
+            fail!(INVALID_PARAMETER_VALUE, "cannot change a part of the scalar {json}")
+        }
+        json => Ok(json),
+    }
+}
+
+fn concatenate(call: &Call<'_>) -> Result<Value> {
+    Ok(Value::Jsonb(match (call[0].as_json(), call[1].as_json()) {
+        (Json::Object(left), Json::Object(right)) => Json::object([&left[..], &right[..]].concat()),
+        (left, right) => Json::Array([as_items(left), as_items(right)].concat().into()),
+    }))
+}
+
+fn remove_keys(call: &Call<'_>, keys: &[Value]) -> Result<Value> {
+    let json = container(call)?;
+    let (mut items, mut entries) = (json.items().to_vec(), json.entries().to_vec());
+    for key in keys.iter().filter(|key| !key.is_null()).map(Value::as_str) {
+        call.session.steps(items.len() + entries.len())?;
+        items.retain(|item| !is_string(item, key));
+        entries.retain(|entry| *entry.0 != *key);
+    }
+    Ok(Value::Jsonb(if let Json::Array(_) = json {
+        Json::Array(items.into())
+    } else {
+        Json::Object(entries.into())
+    }))
+}
+
+fn remove_index(call: &Call<'_>) -> Result<Value> {
+    let array @ Json::Array(_) = container(call)? else {
+        fail!(INVALID_PARAMETER_VALUE, "cannot delete from object using integer index")
+    };
+    edit(array, &[call.output(1).into()], Change::Remove).map(Value::Jsonb)
+}
+
+fn set(call: &Call<'_>) -> Result<Value> {
+    let change = if call.get(3).is_none_or(Value::is_true) { Change::ReplaceOrAdd } else { Change::Replace };
+    // Reading the result checks its depth, which repeated calls could raise without end.
+    Json::parse(&edit(container(call)?, call[1].items(), change(call[2].as_json()))?.to_string())
+        .map(Value::Jsonb)
+}
+
+fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
+    let Some((key, rest)) = path.split_first() else { return Ok(json.clone()) };
+    let changed = |old: Option<&Json>| match (old, change) {
+        _ if !rest.is_empty() => old.map(|old| edit(old, rest, change)).transpose(),
+        (_, Change::Remove) | (None, Change::Replace(_)) => Ok(None),
+        (_, Change::Replace(new) | Change::ReplaceOrAdd(new)) => Ok(Some(new.clone())),
+    };
+    let Value::Text(key) = key else { fail!(NULL_VALUE_NOT_ALLOWED, "a path element is null") };
+    Ok(match json {
+        Json::Object(entries) => {
+            let mut entries = entries.to_vec();
+            entries.retain(|entry| *entry.0 != **key);
+            entries.extend(changed(json.get(key))?.map(|value| (key.as_str().into(), value)));
+            Json::object(entries)
+        }
+        Json::Array(items) if !items.is_empty() || matches!(change, Change::ReplaceOrAdd(_)) => {
+            let Ok(index) = key.parse() else {
+                fail!(INVALID_TEXT_REPRESENTATION, "the path element \"{key}\" is not an integer")
+            };
+            let found = position(index, items.len());
+            let (before, after) = items.split_at(found.unwrap_or(if index < 0 { 0 } else { items.len() }));
+            let (old, after) = after.split_at(found.is_some().into());
+            Json::Array([before, changed(old.first())?.as_slice(), after].concat().into())
+        }
+        _ => json.clone(),
+    })
+}
+
+fn strip_nulls(json: &Json) -> Json {
+    match json {
+        Json::Array(items) => Json::Array(items.iter().map(strip_nulls).collect()),
+        Json::Object(entries) => {
+            let kept = entries.iter().filter(|entry| !matches!(entry.1, Json::Null));
+            Json::object(kept.map(|(key, value)| (key.clone(), strip_nulls(value))).collect())
+        }
+        _ => json.clone(),
+    }
+}
+
+fn pretty(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
+    let (mut out, close) = match json {
+        Json::Array(_) => (String::from('['), "]"),
+        Json::Object(_) => (String::from('{'), "}"),
+        _ => return Ok(json.to_string()),
+    };
+    let (inner, entries) =
+        (format!("{new_line}    "), json.entries().iter().map(|(key, value)| (quote(key) + ": ", value)));
+    for (index, (label, value)) in
+        json.items().iter().map(|item| (String::new(), item)).chain(entries).enumerate()
+    {
+        call.append(
+            &mut out,
+            &[if index > 0 { "," } else { "" }, &inner, &label, &pretty(call, value, &inner)?].concat(),
+        )?;
+    }
+    Ok(out + new_line + close)
+}

@@ -1,0 +1,37 @@
+//! Pure: runs ad-hoc queries in PostgreSQL's dialect, with PostgreSQL's results, types and error codes.
+//!
+//! [`prepare`] parses a query, binds its names against a [`Catalog`], and plans it. [`Statement::execute`] returns a
+//! [`Cursor`], which reads tables through an [`Environment`] as its rows are requested.
+//!
+//! Each column of each relation in a query has a slot, and an execution has one array of slots. An operator produces
+//! a row by writing its slots. So an expression means the same anywhere in a plan: the planner moves filters without
+//! rewriting them, and a correlated subquery reads the slots of the outer query.
+//!
+//! Invariants: what is not supported is an error with a position. The depth of a query is limited, so that
+//! [`STACK_BYTES`] are enough. Rows that an operator keeps count against [`Options::max_memory_bytes`].
+//!
+//! Not here: the protocol, binary formats, the relations of `pg_catalog`, topics and clocks.
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod bind;
+mod data;
+mod environment;
+mod error;
+mod execute;
+mod functions;
+mod plan;
+mod statement;
+mod syntax;
+
+pub use data::{Field, Interval, Json, Type, Value, Zone};
+pub use environment::{
+    Catalog, Column, Condition, Constraint, Environment, Options, Scan, ScanRequest, Table,
+};
+pub use error::{Error, Result, SqlState};
+pub use functions::reference;
+pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
+pub use syntax::{Token, TokenKind, parse_type, quote_identifier, reserved_words, tokenize};
+
+#[cfg(test)]
+mod tests;

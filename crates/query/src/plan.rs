@@ -1,0 +1,158 @@
+//! Plans: trees of steps that read and write slots.
+mod explain;
+mod expr;
+mod joins;
+mod pruning;
+mod pushdown;
+
+pub(crate) use expr::{Comparison, Expr, Op};
+pub(crate) use pushdown::optimize;
+
+use crate::{
+    Table,
+    syntax::tree::{Direction, JoinKind},
+};
+use std::{collections::BTreeSet, sync::Arc};
+
+/// The index of a column among those of the whole statement.
+pub(crate) type Slot = usize;
+pub(crate) type Slots = BTreeSet<Slot>;
+
+/// Everything that an execution needs.
+#[derive(Default)]
+pub(crate) struct Program {
+    /// Subqueries and common tables. The last is the statement itself.
+    pub queries: Vec<Subplan>,
+    /// The expressions of [`Op::Once`].
+    pub constants: Vec<Expr>,
+    /// The constants that are evaluated even if no row needs them, as PostgreSQL does when it plans.
+    pub eager_constants: Vec<usize>,
+    pub slot_count: usize,
+    pub index_count: usize,
+}
+
+pub(crate) struct Subplan {
+    pub plan: Arc<Plan>,
+    pub outputs: Vec<Slot>,
+    pub usage: Usage,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Usage {
+    /// The statement, or a subquery in an expression.
+    Direct,
+    /// A common table that nothing reads.
+    Unused,
+    /// A common table that takes the place of its only reference.
+    Inlined,
+    /// A common table whose rows are computed once and kept.
+    Materialized,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Plan {
+    pub step: Step,
+    pub inputs: Vec<Arc<Plan>>,
+    pub exprs: Vec<Expr>,
+    /// The slots that this step writes.
+    pub slots: Vec<Slot>,
+    /// The slots of this step and its inputs that later steps read.
+    pub live: Vec<Slot>,
+}
+
+/// What a plan does, and what its expressions mean.
+#[derive(Clone, Default)]
+pub(crate) enum Step {
+    /// One row without columns.
+    #[default]
+    OneRow,
+    /// The expressions are the values, row after row.
+    Values,
+    /// The rows of a table for which all expressions are true. Its slots are consecutive.
+    Scan(Arc<Table>),
+    /// The rows of one of [`Program::queries`]. The expressions are the outer columns that it reads.
+    CommonTable(usize),
+    /// Keeps the rows for which all expressions are true.
+    Filter,
+    /// Writes each expression to a slot.
+    Project,
+    /// Runs functions that return rows, side by side. A further slot gets the number of the row.
+    Expand,
+    /// Runs the second input for each row of the first. The expressions are the conditions.
+    Join(JoinKind),
+    /// Keeps its input in a hash table until an outer column changes. Returns the rows for which the first half of
+    /// the expressions equals the second half, which reads only outer columns.
+    Index {
+        id: usize,
+        outer: Vec<Slot>,
+    },
+    /// The expressions are the keys and then the aggregates. Each set lists keys.
+    Aggregate {
+        key_count: usize,
+        sets: Vec<Vec<usize>>,
+    },
+    /// The expressions are window functions with the same partitions and order.
+    Window,
+    Sort(Vec<Direction>),
+    /// Keeps the first row for each value of the expressions.
+    Distinct,
+    /// The expressions are the count, the offset, and the keys of `WITH TIES`.
+    Limit,
+    /// Both inputs write the same slots, here and in the next three steps.
+    Append,
+    /// `INTERSECT ALL`. The expressions are the columns.
+    Intersect,
+    /// `EXCEPT ALL`. The expressions are the columns.
+    Except,
+    /// Runs the second input until it adds no rows. The slot holds the values of the last round as an array.
+    Recursive {
+        keeps_duplicates: bool,
+    },
+    /// The rows of the last round, which the expression reads.
+    WorkTable,
+}
+
+impl Plan {
+    pub(crate) fn new(step: Step, inputs: Vec<Self>, exprs: Vec<Expr>) -> Self {
+        Self { step, inputs: inputs.into_iter().map(Arc::new).collect(), exprs, ..Self::default() }
+    }
+
+    pub(crate) fn writing(self, slots: Vec<Slot>) -> Self {
+        Self { slots, ..self }
+    }
+
+    /// Returns a plan that has this one as its input.
+    pub(crate) fn then(self, step: Step, exprs: Vec<Expr>) -> Self {
+        Self::new(step, vec![self], exprs)
+    }
+
+    pub(crate) fn filtered(self, conditions: Vec<Expr>) -> Self {
+        if conditions.is_empty() { self } else { self.then(Step::Filter, conditions) }
+    }
+
+    pub(crate) fn visit(&self, visit: &mut dyn FnMut(&Self)) {
+        visit(self);
+        self.inputs.iter().for_each(|input| input.visit(visit));
+    }
+
+    pub(crate) fn written_slots(&self) -> Slots {
+        let mut slots = Slots::new();
+        self.visit(&mut |plan| slots.extend(&plan.slots));
+        slots
+    }
+
+    /// The slots that it reads but does not write.
+    pub(crate) fn outer_slots(&self) -> Vec<Slot> {
+        let mut read = Slots::new();
+        self.visit(&mut |plan| plan.exprs.iter().for_each(|expr| expr.add_slots(&mut read)));
+        read.difference(&self.written_slots()).copied().collect()
+    }
+
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.exprs.iter().any(Expr::is_volatile) || self.inputs.iter().any(|input| input.is_volatile())
+    }
+
+    fn pop_input(&mut self) -> Self {
+        Arc::unwrap_or_clone(self.inputs.pop().expect("the step has an input"))
+    }
+}

@@ -1,0 +1,52 @@
+//! Describes a plan for `EXPLAIN`.
+use super::{Plan, Program, Step, Usage};
+use crate::{execute::bounds, syntax::tree::JoinKind};
+
+impl Program {
+    pub(crate) fn explain(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (index, query) in self.queries.iter().enumerate().rev() {
+            if lines.is_empty() {
+                describe(&query.plan, 0, &mut lines);
+            } else if matches!(query.usage, Usage::Direct | Usage::Materialized) {
+                lines.push(format!("Subquery {index}"));
+                describe(&query.plan, 1, &mut lines);
+            }
+        }
+        lines
+    }
+}
+
+fn describe(plan: &Plan, depth: usize, lines: &mut Vec<String>) {
+    let label = match &plan.step {
+        Step::Scan(table) => {
+            let name = |slot: usize| table.columns[slot - plan.slots[0]].name.as_str();
+            let columns: Vec<_> = plan.live.iter().map(|slot| name(*slot)).collect();
+            let bounded: Vec<_> = bounds(plan).iter().map(|bound| name(bound.slot)).collect();
+            let bounds = if bounded.is_empty() { "" } else { ", bounds on " };
+            &format!("Scan {} ({}){bounds}{}", table.name, columns.join(", "), bounded.join(", "))
+        }
+        Step::CommonTable(index) => &format!("Rows of subquery {index}"),
+        Step::OneRow | Step::Values => "Values",
+        Step::Filter => "Filter",
+        Step::Project => "Project",
+        Step::Expand => "Function scan",
+        Step::Join(JoinKind::Inner) => "Join",
+        Step::Join(JoinKind::Left | JoinKind::Right) => "Left join",
+        Step::Join(JoinKind::Full) => "Full join",
+        Step::Index { .. } if plan.exprs.is_empty() => "Materialize",
+        Step::Index { .. } => "Hash",
+        Step::Aggregate { .. } => "Aggregate",
+        Step::Window => "Window",
+        Step::Sort(_) => "Sort",
+        Step::Distinct => "Distinct",
+        Step::Limit => "Limit",
+        Step::Append => "Append",
+        Step::Intersect => "Intersect",
+        Step::Except => "Except",
+        Step::Recursive { .. } => "Recursive union",
+        Step::WorkTable => "Work table",
+    };
+    lines.push("  ".repeat(depth) + label);
+    plan.inputs.iter().for_each(|input| describe(input, depth + 1, lines));
+}

@@ -1,0 +1,216 @@
+//! The position in the tokens, and the limits on the size of a tree.
+use super::{
+    Token, TokenKind,
+    keywords::is_reserved,
+    tokenize,
+    tree::{Form, Node},
+};
+use crate::{
+    Error, Result,
+    error::{error, fail},
+};
+
+const MAX_HEIGHT: usize = 1000;
+/// The maximum number of queries, items of `FROM` and `GROUP BY`, and windows. It bounds the size of a plan.
+const MAX_RELATIONS: usize = 1000;
+
+pub(super) struct Parser<'a> {
+    text: &'a str,
+    tokens: Vec<Token>,
+    /// For each opening parenthesis, the number of tokens up to its partner.
+    spans: Vec<usize>,
+    pub position: usize,
+    depth: usize,
+    relations: usize,
+    /// The greatest height of a node in what is being measured.
+    pub tallest: usize,
+}
+
+impl<'a> Parser<'a> {
+    pub(super) fn new(text: &'a str) -> Result<Self> {
+        let tokens = tokenize(text)?;
+        let (mut spans, mut open) = (vec![0; tokens.len()], Vec::new());
+        for (index, token) in
+            tokens.iter().enumerate().filter(|(_, token)| token.kind == TokenKind::Punctuation)
+        {
+            if token.text == "(" {
+                open.push(index);
+            } else if token.text == ")"
+                && let Some(start) = open.pop()
+            {
+                spans[start] = index - start;
+            }
+        }
+        Ok(Self { text, tokens, spans, position: 0, depth: 0, relations: 0, tallest: 0 })
+    }
+
+    /// The offset of the next token.
+    pub(super) fn at(&self) -> usize {
+        self.tokens.get(self.position).map_or(self.text.len(), |token| token.start)
+    }
+
+    pub(super) fn kind(&self, ahead: usize) -> Option<TokenKind> {
+        self.tokens.get(self.position + ahead).map(|token| token.kind)
+    }
+
+    /// The text of a word or a symbol. It is empty for other tokens.
+    pub(super) fn peek(&self, ahead: usize) -> &str {
+        match self.tokens.get(self.position + ahead) {
+            Some(Token {
+                kind: TokenKind::Word | TokenKind::Operator | TokenKind::Punctuation,
+                text,
+                ..
+            }) => text,
+            _ => "",
+        }
+    }
+
+    /// Consumes a token, and returns its text.
+    pub(super) fn advance(&mut self) -> String {
+        self.position += 1;
+        self.tokens.get(self.position - 1).map(|token| token.text.clone()).unwrap_or_default()
+    }
+
+    /// Consumes the words and symbols of a phrase, if all of them come next.
+    pub(super) fn eat(&mut self, phrase: &str) -> bool {
+        let is_next = phrase.starts_with(self.peek(0))
+            && phrase.split(' ').enumerate().all(|(index, word)| self.peek(index) == word);
+        if is_next {
+            self.position += phrase.split(' ').count();
+        }
+        is_next
+    }
+
+    /// Consumes the first phrase that comes next, and returns its meaning.
+    pub(super) fn choose<T: Copy>(&mut self, choices: &[(&str, T)]) -> Option<T> {
+        choices.iter().find(|(phrase, _)| self.eat(phrase)).map(|(_, meaning)| *meaning)
+    }
+
+    pub(super) fn expect(&mut self, phrase: &str) -> Result<()> {
+        if phrase.split(' ').all(|word| self.eat(word)) { Ok(()) } else { Err(self.unexpected()) }
+    }
+
+    pub(super) fn expect_end(&self) -> Result<()> {
+        if self.kind(0).is_none() { Ok(()) } else { Err(self.unexpected()) }
+    }
+
+    pub(super) fn unexpected(&self) -> Error {
+        match self.tokens.get(self.position) {
+            Some(token) => {
+                error!(SYNTAX_ERROR, "syntax error at or near \"{}\"", &self.text[token.start..token.end])
+            }
+            None => error!(SYNTAX_ERROR, "syntax error at end of input"),
+        }
+        .at(self.at())
+    }
+
+    /// Fails if one of these phrases of PostgreSQL comes next.
+    pub(super) fn refuse(&mut self, phrases: &[&str]) -> Result<()> {
+        let at = self.at();
+        match phrases.iter().find(|phrase| self.eat(phrase)) {
+            Some(phrase) => {
+                fail!(FEATURE_NOT_SUPPORTED @ at, "{} is not supported here", phrase.to_ascii_uppercase())
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn is_at_label(&self) -> bool {
+        matches!(self.kind(0), Some(TokenKind::Word | TokenKind::QuotedName))
+    }
+
+    pub(super) fn is_at_name(&self) -> bool {
+        self.is_at_label() && !is_reserved(self.peek(0))
+    }
+
+    /// Reads a name that may be a reserved word.
+    pub(super) fn label(&mut self) -> Result<String> {
+        if self.is_at_label() { Ok(self.advance()) } else { Err(self.unexpected()) }
+    }
+
+    pub(super) fn name(&mut self) -> Result<String> {
+        if self.is_at_name() { Ok(self.advance()) } else { Err(self.unexpected()) }
+    }
+
+    /// Reads names with dots between them, up to a `.*`.
+    pub(super) fn path(&mut self) -> Result<Vec<String>> {
+        let is_function = matches!((self.peek(0), self.peek(1)), ("left" | "right" | "current_schema", "("));
+        let mut path = vec![if is_function { self.advance() } else { self.name()? }];
+        while path.len() < 4 && self.peek(1) != "*" && self.eat(".") {
+            path.push(self.label()?);
+        }
+        Ok(path)
+    }
+
+    /// Reads one item or more, with commas between them.
+    pub(super) fn list<T>(&mut self, item: fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        let mut items = vec![item(self)?];
+        while self.eat(",") {
+            items.push(item(self)?);
+        }
+        Ok(items)
+    }
+
+    pub(super) fn list_in_parentheses<T>(&mut self, item: fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        self.expect("(")?;
+        let items = self.list(item)?;
+        self.expect(")").map(|()| items)
+    }
+
+    /// Whether a query comes next, and not an expression or a join that starts with a subquery.
+    pub(super) fn is_at_query(&self) -> bool {
+        let open = (0..MAX_HEIGHT).take_while(|ahead| self.peek(*ahead) == "(").count();
+        if !matches!(
+            (self.peek(open), self.peek(open + 1)),
+            ("select" | "with" | "table", _) | ("values", "(")
+        ) {
+            return false;
+        }
+        (0..open).all(|ahead| {
+            let after = self.peek(ahead + self.spans[self.position + ahead] + 1);
+            matches!(after, ")" | "union" | "intersect" | "except" | "order" | "limit" | "offset" | "fetch")
+        })
+    }
+
+    /// Runs a rule that can reach itself.
+    pub(super) fn nested<T>(&mut self, rule: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.depth += 1;
+        self.check_height(self.depth)?;
+        let result = rule(self);
+        self.depth -= 1;
+        result
+    }
+
+    /// Runs a rule, and also returns the height of its tallest node.
+    pub(super) fn measured<T>(&mut self, rule: impl FnOnce(&mut Self) -> Result<T>) -> Result<(T, usize)> {
+        let before = std::mem::take(&mut self.tallest);
+        let result = (rule(self)?, self.tallest);
+        self.tallest = self.tallest.max(before);
+        Ok(result)
+    }
+
+    pub(super) fn node(&mut self, form: Form, operands: Vec<Node>, at: usize) -> Result<Node> {
+        let below = operands.iter().map(|operand| operand.height).max().unwrap_or(0);
+        Ok(Node { form, operands, at, height: self.height_above(below)? })
+    }
+
+    pub(super) fn height_above(&mut self, below: usize) -> Result<usize> {
+        self.tallest = self.tallest.max(below + 1);
+        self.check_height(below + 1).map(|()| below + 1)
+    }
+
+    fn check_height(&self, height: usize) -> Result<()> {
+        if height > MAX_HEIGHT {
+            fail!(STATEMENT_TOO_COMPLEX @ self.at(), "the statement is nested more than {MAX_HEIGHT} levels deep");
+        }
+        Ok(())
+    }
+
+    pub(super) fn count_relation(&mut self) -> Result<()> {
+        self.relations += 1;
+        if self.relations > MAX_RELATIONS {
+            fail!(STATEMENT_TOO_COMPLEX @ self.at(), "the statement has more than {MAX_RELATIONS} queries, tables, group keys and windows");
+        }
+        Ok(())
+    }
+}
