@@ -1,6 +1,7 @@
 //! The object stores of Amazon, Google and Azure behind one asynchronous [`Bucket`], and the logins to these clouds.
 //!
-//! [`aws::Config`], [`google::Config`] and [`azure::Config`] open a bucket. Paths begin with `/`.
+//! [`aws::Config`], [`google::Config`] and [`azure::Config`] open a bucket. Paths begin with `/`. A [`Store`] is a part of a
+//! bucket, or a folder that behaves like one.
 //!
 //! Invariants:
 //! - An object appears only when it is whole.
@@ -14,15 +15,18 @@ pub mod aws;
 pub mod azure;
 mod connection;
 mod error;
+mod folder;
 pub mod google;
 mod listing;
 mod login;
 mod objects;
+mod store;
 mod usage;
 
 pub use connection::Connection;
 pub use error::{Error, ErrorKind, Result};
 pub use objects::{Bucket, Object, Page, Upload};
+pub use store::{RequestCounts, Store};
 pub use usage::Usage;
 
 /// A request. It is boxed, so that callers do not compile it again.

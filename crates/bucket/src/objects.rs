@@ -35,7 +35,7 @@ pub struct Object {
     pub size: u64,
     /// Milliseconds since 1970, in whole seconds, because only listings have more digits.
     pub modified_ms: i64,
-    e_tag: Option<String>,
+    pub(crate) e_tag: Option<String>,
 }
 
 /// A part of a listing.
@@ -107,6 +107,17 @@ impl Bucket {
                 .await
                 .map_err(&failed)
         })
+    }
+
+    /// Reads whichever version is there. The result is shorter than the range if the object is.
+    pub(crate) async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes> {
+        let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+        let failed = self.failed("read", path);
+        match self.backend.get_opts(&key(path)?, options).await {
+            Ok(found) => found.bytes().await.map_err(failed),
+            Err(error) if error.to_string().contains("status code: 416") => Ok(Bytes::new()),
+            Err(error) => Err(failed(error)),
+        }
     }
 
     /// Writes an object, and replaces what is there.

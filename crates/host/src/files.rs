@@ -63,6 +63,14 @@ pub trait FileSystem: Send + Sync + Debug {
     fn create_folder(&self, folder: &Path) -> io::Result<()>;
     /// Replaces a file that is in the way.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+
+    /// Renames a file, or fails with [`io::ErrorKind::AlreadyExists`]. On real files, only one of several processes gets the name.
+    fn rename_if_absent(&self, from: &Path, to: &Path) -> io::Result<()> {
+        match self.find(to)? {
+            Some(_) => Err(io::ErrorKind::AlreadyExists.into()),
+            None => self.rename(from, to),
+        }
+    }
     /// Removes a file.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// With everything in it.

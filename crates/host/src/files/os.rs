@@ -102,6 +102,11 @@ impl FileSystem for OsFileSystem {
         system::create_folder(&literal_path(folder), 0o750)
     }
 
+    fn rename_if_absent(&self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::hard_link(literal_path(from), literal_path(to))?;
+        self.remove_file(from)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         if !*IS_TRACKED {
             return fs::rename(from, to);
