@@ -20,9 +20,11 @@
 //!
 //! Sources: KIP-58 (minimum lag), KIP-354 (maximum lag), KIP-534 (delete horizon).
 mod choice;
+mod filter;
 mod key_map;
 mod offsets;
 mod output;
+mod remote;
 mod retained;
 mod round;
 mod transactions;
@@ -30,6 +32,7 @@ mod transactions;
 pub(crate) use choice::{DirtySegment, LogFacts, first_dirty};
 pub(crate) use offsets::CleanedOffsets;
 pub(crate) use output::{Output, discard};
+pub use remote::RemoteRound;
 pub(crate) use retained::LastBatch;
 
 use crate::{Log, TopicPartition, policy::millis};

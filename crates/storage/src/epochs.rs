@@ -12,6 +12,17 @@ pub(crate) struct LeaderEpochs {
 }
 
 impl LeaderEpochs {
+    /// Returns these epochs, continued by later ones, which win where the two differ.
+    pub(crate) fn followed_by(mut self, later: &[(i32, i64)]) -> Self {
+        if let Some(&(_, first)) = later.first() {
+            self.truncate_end(Offset(first));
+        }
+        for &(epoch, start) in later {
+            self.assign(LeaderEpoch(epoch), Offset(start));
+        }
+        self
+    }
+
     pub(crate) fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|&(epoch, _)| LeaderEpoch(epoch))
     }

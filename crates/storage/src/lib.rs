@@ -8,6 +8,7 @@
 //! ```text
 //! TOPIC-PARTITION/  00000000000000000000.log  .index  .timeindex  .txnindex  .snapshot
 //!                   leader-epoch-checkpoint  partition.metadata  mainstem-manifest  missing-offsets  damaged-batches
+//!                   mainstem-remote-prefix
 //! at the root       meta.properties  .lock  .kafka_cleanshutdown  recovery-point-offset-checkpoint
 //!                   replication-offset-checkpoint  log-start-offset-checkpoint  cleaner-offset-checkpoint  .mainstem-last-run
 //!                   .mainstem-scrubber  mainstem-NUMBER-MARKER.wal  TOPIC-PARTITION.ID-future/
@@ -26,7 +27,7 @@
 //! - An idle partition holds no open file and no buffer.
 //!
 //! Not here: what a topic accepts from a producer (`records::validate`), who may append (`broker`), replication
-//! decisions (`replication`), when the [`cleaner`] runs (`broker`), and tiering.
+//! decisions (`replication`), when the [`cleaner`] runs (`broker`), and the remote tier (`tier`).
 //!
 //! Sources: KIP-33 (time index), KIP-98 (producers, transactions), KIP-101 and KIP-279 (leader epochs), KIP-113 (moves), KIP-516 (topic
 //! ids), KIP-858 (directories), KIP-966 (clean shutdown).
@@ -85,7 +86,10 @@ pub use descriptors::raise_open_file_limit;
 pub use error::{Error, ProducerError};
 pub use file_records::FileRecords;
 pub use fs::FileSystem;
-pub use log::{DamageSummary, FlushCallback, Gap, Log, ReadAhead, ReadAheadStep};
+pub use log::{
+    DamageSummary, FlushCallback, Gap, Log, LogPin, ReadAhead, ReadAheadStep, Resumption, SegmentFacts,
+    empty_batch,
+};
 pub use manager::{
     CreateLog, DirectoryDescription, LogDescription, LogManager, MetaProperties, MoveDescription,
     MoveProgress, ScrubCounts,

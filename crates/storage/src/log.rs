@@ -26,6 +26,7 @@ mod manifest;
 mod moving;
 mod open;
 mod past_damage;
+mod pin;
 mod read;
 mod read_ahead;
 mod recovery;
@@ -34,16 +35,20 @@ mod replay;
 mod retention;
 mod round;
 mod scrub;
+mod tiered;
 mod transactions;
 mod truncate;
 
 pub(crate) use closing::close_all;
 pub use known_damage::DamageSummary;
 pub(crate) use open::OpenLog;
+pub use past_damage::empty_batch;
+pub use pin::LogPin;
 pub use read_ahead::{ReadAhead, ReadAheadStep};
 pub use repair::Gap;
 pub(crate) use round::flush_together;
 pub(crate) use scrub::ScrubCursor;
+pub use tiered::{Resumption, SegmentFacts};
 
 use crate::{
     ActiveProducer, Append, AppendInfo, DirectoryId, Durability, EpochEndOffset, Error, LogConfig,
@@ -103,12 +108,15 @@ pub struct Log {
     truncations: AtomicU64,
     pub(crate) checked: CheckedRanges,
     offsets: Offsets,
+    remote: tiered::RemotePrefix,
     /// Memory only.
     known_damage: Mutex<known_damage::KnownDamage>,
     /// Deleted or shut down. Set under the first two locks.
     closed: AtomicBool,
     /// A copy of it grows in another directory. Set under the first lock.
     is_moving: AtomicBool,
+    /// The first offset of each [`LogPin`]. No other lock is taken under it.
+    pins: Mutex<Vec<Arc<AtomicI64>>>,
     this: Weak<Log>,
 }
 
@@ -242,7 +250,7 @@ impl Log {
         self.writer.lock().unflushed_bytes
     }
 
-    /// Returns the first offset that can be read.
+    /// Returns the first offset that can be read from this disk. A tiered log has an [earlier one](Self::earliest_offset).
     pub fn log_start_offset(&self) -> Offset {
         Offset(self.offsets.start.load(Acquire))
     }
@@ -319,7 +327,7 @@ impl Log {
 
     /// Returns the newest leader epoch that the log knows.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
-        self.view.read().epochs.latest()
+        self.with_epochs(LeaderEpochs::latest)
     }
 
     /// The epoch of a new leader starts where the log ends.
@@ -340,13 +348,12 @@ impl Log {
 
     /// The largest epoch not above `epoch`, and where it ends. `None` if that cannot be said, -1 and -1 on the wire.
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEndOffset> {
-        let view = self.view.read();
-        view.epochs.end_offset_for(epoch, self.log_end_offset())
+        self.with_epochs(|epochs| epochs.end_offset_for(epoch, self.log_end_offset()))
     }
 
     /// The leader epoch that the record at `offset` has or would have.
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.view.read().epochs.epoch_at(offset)
+        self.with_epochs(|epochs| epochs.epoch_at(offset))
     }
 
     /// Returns the idempotent and transactional producers that the log remembers.

@@ -106,6 +106,8 @@ pub(crate) mod suffix {
 pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(crate) const MANIFEST: &str = "mainstem-manifest";
+/// Where a tiered log starts, and the leader epochs before its first segment.
+pub(crate) const REMOTE_PREFIX: &str = "mainstem-remote-prefix";
 pub(crate) const MISSING_OFFSETS: &str = "missing-offsets";
 pub(crate) const DAMAGED_BATCHES: &str = "damaged-batches";
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";

@@ -2,9 +2,10 @@
 use super::{
     Candidate, CleanableRange, Error, Pace, Report,
     choice::{self, Part, SegmentLimits},
-    key_map::{Fingerprint, KeyHasher, KeyMap, Limits},
+    filter::{BatchFilter, Outcome, kind_of},
+    key_map::{KeyHasher, KeyMap, Limits},
     output::{self, Output},
-    retained::{Kind, RetainedRecords, Retention, Rules, Verdict},
+    retained::{Kind, Rules},
     transactions::{TransactionEnd, Transactions},
 };
 use crate::{
@@ -15,20 +16,8 @@ use crate::{
     segment::{Closed, HeaderScan},
 };
 use base::Offset;
-use records::{
-    BatchHeader, Codec, Compression, KeyedRecord, RecordBatch, RecordVisitor, recompress, retain_records,
-    visit_records,
-};
+use records::BatchHeader;
 use std::sync::Arc;
-
-/// How much a batch may inflate to was decided when it was appended. It is read piece by piece.
-const NO_LIMIT: usize = usize::MAX;
-
-/// Keys of a batch with more records are not gathered before they are looked up.
-const GATHERED_RECORDS: i32 = 1 << 16;
-
-/// Records of a batch that may be in memory together without their compression, in bytes.
-const SMALL: usize = 1 << 20;
 
 pub(super) fn clean(
     candidate: &Candidate,
@@ -45,9 +34,8 @@ pub(super) fn clean(
     let mut round = Round {
         log,
         truncations: *truncations,
-        hasher,
+        filter: BatchFilter::new(hasher),
         pace,
-        gathered: Vec::new(),
         report: Report::default(),
     };
     round.prove_txn_indexes()?;
@@ -69,10 +57,9 @@ pub(super) fn clean(
 struct Round<'a> {
     log: &'a Log,
     truncations: u64,
-    hasher: KeyHasher,
+    filter: BatchFilter,
     pace: &'a mut Pace<'a>,
-    /// Memory for the keys of one batch.
-    gathered: Vec<(Fingerprint, KeyedRecord)>,
+
     report: Report,
 }
 
@@ -112,46 +99,13 @@ impl Round<'_> {
                 let is_data = kind_of(&header, body, &mut transactions) == Kind::Data;
                 if is_data
                     && header.last_offset() >= first_dirty
-                    && let Some(full_at) = self.map_batch(&mut keys, &header, body, first_dirty)
+                    && let Some(full_at) = self.filter.map_batch(&mut keys, &header, body, first_dirty)
                 {
                     return Ok((keys, full_at));
                 }
             }
         }
         Ok((keys, end))
-    }
-
-    /// Returns the offset of the first record for whose key there is no room.
-    ///
-    /// A batch that turns out to be unreadable must not leave keys in the map: readers could not get the records for which
-    /// older ones would go.
-    fn map_batch(
-        &mut self,
-        keys: &mut KeyMap,
-        header: &BatchHeader,
-        body: &[u8],
-        first_dirty: Offset,
-    ) -> Option<Offset> {
-        let is_long = header.record_count > GATHERED_RECORDS;
-        let gathered = match is_long {
-            true => self.visit(header, body, |_, _| {}).map(|()| Vec::new()),
-            false => self.gather(header, body),
-        };
-        let gathered = gathered.ok()?;
-        keys.touch(&gathered);
-        let mut full_at = None;
-        let mut insert = |record: KeyedRecord, key| {
-            let counts = record.has_key && record.offset >= first_dirty;
-            if counts && full_at.is_none() && !keys.insert(key, record.offset) {
-                full_at = Some(record.offset);
-            }
-        };
-        gathered.iter().for_each(|(key, record)| insert(*record, *key));
-        if is_long {
-            self.visit(header, body, insert).ok()?;
-        }
-        self.gathered = gathered;
-        full_at
     }
 
     /// Removes from all segments what the rules do not keep.
@@ -276,34 +230,13 @@ impl Round<'_> {
         if let Kind::Control(TransactionEnd::AbortedWithBatches(transaction)) = &kind {
             output.add_aborted(transaction);
         }
-        let mut staying = Bits::default();
-        let stay = rules.for_batch(header, kind);
-        let inflated = if stay == Retention::ByKey { inflate_small(header, body) } else { None };
-        let (plain, records) =
-            inflated.as_ref().map_or((header, body), |batch| (batch.header(), batch.body_slice()));
-        let kept = match stay {
-            Retention::None => Ok(RetainedRecords::default()),
-            Retention::All => {
-                staying.all = true;
-                Ok(RetainedRecords { records: header.record_count, has_tombstone: false })
-            }
-            Retention::ByKey => self.choose_records(plain, records, rules, past.has_unread, &mut staying),
-        };
-        let rewritten = kept.and_then(|kept| match rules.verdict(header, kind, kept) {
-            Verdict::Unchanged => Ok(output.keep(header, body)),
-            Verdict::Emptied => Ok(output.put(&header.emptied(), &[])),
-            Verdict::Removed => Ok(output.differ()),
-            Verdict::Rewritten { delete_horizon } => {
-                let keep = |index| staying.get(index);
-                let mut batch = retain_records(plain, records, NO_LIMIT, delete_horizon, keep)?;
-                if inflated.is_some() {
-                    batch = recompress(&batch, Codec::new(header.compression()?), NO_LIMIT)?;
-                }
-                Ok(output.put(batch.header(), batch.body_slice()))
-            }
-        });
-        match rewritten {
-            Ok(written) => written?,
+        let outcome = self.filter.clean(header, body, kind, rules, past.has_unread);
+        self.report.records_without_key += std::mem::take(&mut self.filter.records_without_key);
+        match outcome {
+            Ok(Outcome::Unchanged) => output.keep(header, body)?,
+            Ok(Outcome::Emptied) => output.put(&header.emptied(), &[])?,
+            Ok(Outcome::Removed) => output.differ()?,
+            Ok(Outcome::Rewritten(batch)) => output.put(batch.header(), batch.body_slice())?,
             Err(error) => {
                 let partition = self.log.partition();
                 tracing::warn!(%partition, offset = %header.base_offset, %error, "a batch cannot be read and is not compacted");
@@ -313,56 +246,6 @@ impl Round<'_> {
             }
         }
         Ok(())
-    }
-
-    fn choose_records(
-        &mut self,
-        header: &BatchHeader,
-        body: &[u8],
-        rules: &Rules<'_>,
-        keeps_tombstones: bool,
-        staying: &mut Bits,
-    ) -> Result<RetainedRecords, records::Error> {
-        let (mut kept, mut without_key) = (RetainedRecords::default(), 0);
-        let mut choose = |record: KeyedRecord, key| {
-            let stays = rules.keeps(header, &record, key, keeps_tombstones);
-            staying.push(stays);
-            kept.records += i32::from(stays);
-            kept.has_tombstone |= stays && !record.has_value;
-            without_key += u64::from(!stays && !record.has_key);
-        };
-        if header.record_count > GATHERED_RECORDS {
-            self.visit(header, body, choose)?;
-        } else {
-            let gathered = self.gather(header, body)?;
-            rules.keys.touch(&gathered);
-            gathered.iter().for_each(|(key, record)| choose(*record, *key));
-            self.gathered = gathered;
-        }
-        self.report.records_without_key += without_key;
-        Ok(kept)
-    }
-
-    /// The keys of a batch that is not long.
-    fn gather(
-        &mut self,
-        header: &BatchHeader,
-        body: &[u8],
-    ) -> Result<Vec<(Fingerprint, KeyedRecord)>, records::Error> {
-        let mut gathered = std::mem::take(&mut self.gathered);
-        gathered.clear();
-        self.visit(header, body, |record, key| gathered.push((key, record)))?;
-        Ok(gathered)
-    }
-
-    fn visit(
-        &self,
-        header: &BatchHeader,
-        body: &[u8],
-        each: impl FnMut(KeyedRecord, Fingerprint),
-    ) -> Result<(), records::Error> {
-        let mut fingerprints = Fingerprints { empty: self.hasher, current: self.hasher, each };
-        visit_records(header, body, NO_LIMIT, &mut fingerprints)
     }
 
     fn open(&self, segment: &Closed) -> Result<Arc<dyn LogFile>, Error> {
@@ -400,64 +283,5 @@ impl Round<'_> {
     fn count(&mut self, bytes_before: u64, bytes_after: u64) {
         self.report.bytes_before += bytes_before;
         self.report.bytes_after += bytes_after;
-    }
-}
-
-/// The batch without its compression, if it has one and is small. So its records are inflated once and not twice.
-fn inflate_small(header: &BatchHeader, body: &[u8]) -> Option<RecordBatch> {
-    if header.compression().ok()? == Compression::None || body.len() > SMALL {
-        return None;
-    }
-    let bytes = [&header.to_bytes()[..], body].concat();
-    let batch = RecordBatch::parse(bytes.into()).ok()?;
-    recompress(&batch, Codec::new(Compression::None), SMALL).ok()
-}
-
-fn kind_of(header: &BatchHeader, body: &[u8], transactions: &mut Transactions) -> Kind {
-    if header.is_control() {
-        let marker = Log::read_marker(header, body);
-        return Kind::Control(transactions.note_control(header, marker.as_ref()));
-    }
-    if transactions.note_data(header) { Kind::Aborted } else { Kind::Data }
-}
-
-/// Makes a fingerprint of each key.
-struct Fingerprints<F> {
-    empty: KeyHasher,
-    current: KeyHasher,
-    each: F,
-}
-
-impl<F: FnMut(KeyedRecord, Fingerprint)> RecordVisitor for Fingerprints<F> {
-    fn key_piece(&mut self, piece: &[u8]) {
-        self.current.write(piece);
-    }
-
-    fn record(&mut self, record: KeyedRecord) {
-        let key = std::mem::replace(&mut self.current, self.empty).finish();
-        (self.each)(record, key);
-    }
-}
-
-/// Which records of a batch stay, by index.
-#[derive(Debug, Default)]
-struct Bits {
-    all: bool,
-    length: usize,
-    words: Vec<u64>,
-}
-
-impl Bits {
-    fn push(&mut self, bit: bool) {
-        if self.length.is_multiple_of(64) {
-            self.words.push(0);
-        }
-        self.words[self.length / 64] |= u64::from(bit) << (self.length % 64);
-        self.length += 1;
-    }
-
-    fn get(&self, index: i32) -> bool {
-        let index = index as usize;
-        self.all || self.words[index / 64] >> (index % 64) & 1 == 1
     }
 }

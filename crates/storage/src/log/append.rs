@@ -216,7 +216,7 @@ impl Log {
             first_offset: header.base_offset,
             last_offset: header.last_offset(),
             log_append_time_ms,
-            log_start_offset: self.log_start_offset(),
+            log_start_offset: self.earliest_offset(),
             duplicate: false,
             durable: config.durability == Durability::Os,
         })
@@ -229,7 +229,7 @@ impl Log {
             last_offset,
             // As Kafka answers, also where the times are the producer's.
             log_append_time_ms: first.timestamp,
-            log_start_offset: self.log_start_offset(),
+            log_start_offset: self.earliest_offset(),
             duplicate: true,
             durable: config.durability == Durability::Os || last_offset < self.flushed_offset(),
         }

@@ -119,7 +119,10 @@ impl Log {
         if self.truncations() != truncations || self.is_moving.load(Acquire) || !self.has_unharmed(old) {
             return Ok(false);
         }
-        if old.iter().any(|segment| self.files.is_pinned(segment.base)) {
+        if self.is_tiered()
+            || self.pinned_from().is_some()
+            || old.iter().any(|segment| self.files.is_pinned(segment.base))
+        {
             return Ok(false);
         }
         self.leave_write_ahead_log(new.base..=old.last().map_or(new.base, |last| last.base))?;

@@ -49,6 +49,7 @@ impl Log {
     /// Writes the manifest for this recovery point, unless the file says the same. The caller holds the flush lock.
     pub(super) fn write_manifest(&self, end: Offset, mode: SyncMode) -> Result<(), Error> {
         let (manifest, before) = (self.manifest_at(end), *self.manifest.lock());
+        self.write_remote_prefix()?;
         let after = ManifestState::of(&manifest);
         let is_needless = manifest.start.max(end) == Offset::ZERO && before.written.is_none();
         if after.written == before.written || is_needless {
@@ -94,7 +95,7 @@ impl Log {
 
     /// Whether the manifest lacks the present log start offset.
     pub(crate) fn has_unwritten_start(&self) -> bool {
-        self.manifest.lock().start != Some(self.log_start_offset())
+        self.remote.is_unwritten() || self.manifest.lock().start != Some(self.log_start_offset())
     }
 
     /// Brings the manifest up to date, unless the log is closed.

@@ -149,7 +149,9 @@ impl Log {
             None => ManifestState::default(),
         };
 
+        let remote = super::tiered::RemotePrefix::read(&files, &listing, start)?;
         let log = Arc::new_cyclic(|this| Self {
+            remote,
             partition: open.partition,
             files,
             settings: open.settings,
@@ -196,6 +198,7 @@ impl Log {
             verifications: Mutex::default(),
             closed: AtomicBool::new(false),
             is_moving: AtomicBool::new(false),
+            pins: Mutex::default(),
             this: this.clone(),
         });
         log.reload_producers(&mut log.writer.lock(), trusted, Some(trusted))?;

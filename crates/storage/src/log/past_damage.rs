@@ -50,7 +50,7 @@ impl Log {
 }
 
 /// A batch as compaction leaves it when it has removed all its records.
-fn empty_batch(base_offset: Offset, last_offset_delta: i32, epoch: LeaderEpoch) -> BatchHeader {
+pub fn empty_batch(base_offset: Offset, last_offset_delta: i32, epoch: LeaderEpoch) -> BatchHeader {
     let mut header = BatchHeader {
         base_offset,
         batch_length: (HEADER_LEN - LOG_OVERHEAD) as i32,

@@ -5,7 +5,7 @@ use crate::{
     txn_index,
 };
 use base::Offset;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 impl Log {
     /// Learns about producers from the latest snapshot not beyond `max_snapshot` and the batches after it.
@@ -30,7 +30,12 @@ impl Log {
                 continue;
             }
             let segment = self.at_offset(segment, from);
-            self.files.must_be_there(self.replay(&segment, from, reindex_from, &mut producers))?;
+            self.files.must_be_there(self.replay(
+                &segment,
+                from..Offset::MAX,
+                reindex_from,
+                &mut producers,
+            ))?;
         }
         producers.stable_below(self.high_watermark().max(start));
         self.note_first_unstable(&producers);
@@ -59,19 +64,19 @@ impl Log {
         Ok((Producers::default(), Offset::ZERO))
     }
 
-    fn replay(
+    pub(super) fn replay(
         &self,
         segment: &Segment,
-        from: Offset,
+        offsets: Range<Offset>,
         reindex_from: Option<Offset>,
         producers: &mut Producers,
     ) -> Result<(), Error> {
         let base = segment.base();
-        let position = self.position_before(segment, from)?;
+        let position = self.position_before(segment, offsets.start)?;
         let file = self.files.open_to_read(base, FileKind::Log)?;
         let mut headers = HeaderScan::new(&*file, position, segment.size()).up_to(self.end_of(segment));
         while let Some((position, header)) = headers.next_sound(&self.files, base)? {
-            if header.last_offset() < from || !header.has_producer_id() {
+            if !offsets.contains(&header.last_offset()) || !header.has_producer_id() {
                 continue;
             }
             // A damaged marker ends nothing. One that cannot be read just now must not count as damaged.

@@ -30,6 +30,13 @@ impl Log {
         self.roll_to(&mut writer, self.log_end_offset(), now_ms)
     }
 
+    /// Moves the log end offset forward, over offsets whose records compaction has removed elsewhere.
+    pub fn skip_to(&self, end: Offset, now_ms: i64) -> Result<(), Error> {
+        let mut writer = self.writer.lock();
+        self.check_usable()?;
+        if end <= self.log_end_offset() { Ok(()) } else { self.roll_to(&mut writer, end, now_ms) }
+    }
+
     /// Closes the active segment and begins one at `base`, which is the log end offset, or beyond it where a leader's
     /// log has a gap.
     ///
@@ -90,7 +97,9 @@ impl Log {
     ///
     /// The active segment stays open until the next append, however old it is, unless all of it goes.
     pub fn delete_old_segments(&self, now_ms: i64) -> Result<usize, Error> {
-        let config = self.config();
+        let mut config = self.config();
+        // Only the tier knows what may leave this disk.
+        config.delete &= !self.is_tiered();
         // The times of closed segments, from their files if need be, before anyone waits.
         self.undisturbed(|| {
             let closed: Vec<_> = self.view.read().closed.values().cloned().collect();
@@ -141,9 +150,18 @@ impl Log {
     }
 
     /// Returns how many of `count` segments could be deleted.
-    fn delete_oldest(&self, flush: &FlushState, count: usize, due_ms: i64) -> Result<usize, Error> {
+    pub(super) fn delete_oldest(
+        &self,
+        flush: &FlushState,
+        count: usize,
+        due_ms: i64,
+    ) -> Result<usize, Error> {
         let oldest: Vec<_> = self.view.read().closed.values().take(count).cloned().collect();
-        let count = oldest.iter().take_while(|segment| !self.files.is_pinned(segment.base)).count();
+        let pinned_from = self.pinned_from().unwrap_or(Offset::MAX);
+        let count = oldest
+            .iter()
+            .take_while(|segment| segment.end <= pinned_from && !self.files.is_pinned(segment.base))
+            .count();
         let Some(last) = oldest[..count].last() else { return Ok(0) };
         {
             let _writer = self.writer.lock();
@@ -168,10 +186,11 @@ impl Log {
     }
 
     /// Lets the log start at `offset`, if that is later than now.
-    fn move_start(&self, offset: Offset) -> bool {
+    pub(super) fn move_start(&self, offset: Offset) -> bool {
         if offset <= self.log_start_offset() {
             return false;
         }
+        self.keep_epochs_before(offset);
         self.offsets.start.store(offset.0, Release);
         let mut view = self.view.write();
         view.epochs_unwritten |= view.epochs.truncate_start(offset);
@@ -192,6 +211,7 @@ impl Log {
         if offset > end {
             return Err(Error::OffsetOutOfRange { requested: offset, start: self.log_start_offset(), end });
         }
+        self.remote.raise_start(offset);
         self.move_start(offset);
         Ok(self.log_start_offset())
     }

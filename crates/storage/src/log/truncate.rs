@@ -1,12 +1,11 @@
 //! Taking back the end of the log, which a follower does where its leader's log says otherwise.
-use super::{FlushState, Log, Writer, read::Segment};
+use super::{FlushState, Log, Resumption, Writer, read::Segment};
 use crate::{
     Error,
     damaged_places::DamagedPlaces,
     index::{self, Indexes, OffsetEntry, TimeEntry},
     names::{self, suffix},
     open_files::FileKind,
-    producers::Producers,
     segment::{Active, Closed, Files, HeaderScan, WrittenEntries, relative},
     txn_index, wal,
 };
@@ -33,8 +32,11 @@ impl Log {
         }
         let _at_work = Truncation::begin(self, &flush)?;
         let first = self.view.read().segments()[0].base();
-        if offset <= first {
-            self.start_over(&mut writer, offset)?;
+        let (earliest, start) = (self.earliest_offset(), self.log_start_offset());
+        // Behind a remote tier, the log must keep the state of its producers, or get it from there again.
+        let starts_over = if earliest < start { offset < start } else { offset <= first };
+        if starts_over {
+            self.start_over(&mut writer, &Resumption::empty_at(offset.min(earliest)))?;
             return self.update_manifest(&flush).map(|()| true);
         }
         let segment = self.view.read().segment_at(offset);
@@ -60,11 +62,15 @@ impl Log {
 
     /// Removes everything and lets the log start and end at `offset`.
     pub fn truncate_fully_and_start_at(&self, offset: Offset) -> Result<(), Error> {
+        self.restart(&Resumption::empty_at(offset))
+    }
+
+    pub(super) fn restart(&self, resumption: &Resumption) -> Result<(), Error> {
         let flush = self.flush_lock.lock();
         let mut writer = self.writer.lock();
         self.check_usable()?;
         let _at_work = Truncation::begin(self, &flush)?;
-        self.start_over(&mut writer, offset)?;
+        self.start_over(&mut writer, resumption)?;
         self.update_manifest(&flush)
     }
 
@@ -108,18 +114,20 @@ impl Log {
         directory.write_checkpoint(names::HIGH_WATERMARKS, &marks)
     }
 
-    fn start_over(&self, writer: &mut Writer, offset: Offset) -> Result<(), Error> {
+    fn start_over(&self, writer: &mut Writer, resumption: &Resumption) -> Result<(), Error> {
+        let offset = resumption.end;
         writer.note_rewrite(Offset::ZERO);
         self.lower_checkpoints(offset)?;
         let segments = self.view.read().segments();
         for segment in segments.iter().rev() {
             self.files.discard(segment.base(), 0)?;
         }
+        let producers = self.store_resumption(writer, resumption)?;
         self.files.create_log_file(offset)?;
         self.offsets.folder_unsynced.store(true, Release);
         writer.reserved_end = 0;
-        *self.producers.lock() = Producers::default();
-        self.offsets.first_unstable.store(i64::MAX, Release);
+        self.note_first_unstable(&producers);
+        *self.producers.lock() = producers;
         {
             let mut view = self.view.write();
             let created_ms = view.active.created_ms;
@@ -134,9 +142,7 @@ impl Log {
             }
         }
         self.tail.clear();
-        for snapshot in std::mem::take(&mut writer.snapshots) {
-            self.remove_snapshot(Offset(snapshot));
-        }
+
         self.files.missing.remove(Offset::ZERO, Offset::MAX);
         self.files.write_missing()?;
         self.sync_names_of_segments()
@@ -204,6 +210,7 @@ impl Log {
             self.set_end(end);
             self.lower_marks(end);
             self.offsets.start.fetch_min(end.0, AcqRel);
+            self.remote.lower_start(end);
         }
         self.tail.truncate(end);
     }
