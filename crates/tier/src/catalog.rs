@@ -1,0 +1,128 @@
+//! What a store says about itself: whose it is, and which topics have objects in it.
+use crate::{Error, Pending};
+use base::TopicId;
+use bucket::{ErrorKind, Store};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// The key of the object with the cluster's id and the store's.
+const IDENTITY: &str = "cluster";
+const DELETED: &str = ".deleted";
+
+/// Returns the random id that the store got when it was claimed. Fails if another cluster has claimed it.
+pub fn store_id<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, Option<String>> {
+    Box::pin(async move {
+        let Some(content) = if_found(store.get(IDENTITY).await)? else { return Ok(None) };
+        let text = String::from_utf8_lossy(&content);
+        let value =
+            |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).filter(|id| id.len() <= 200);
+        match value("cluster.id=").zip(value("store.id=")) {
+            Some((owner, id)) if owner == cluster_id => Ok(Some(id.to_owned())),
+            Some((owner, _)) => Err(Error::WrongStore(format!(
+                "{store} belongs to the cluster {owner:?}, and this is {cluster_id:?}; give each cluster a bucket or a prefix of its own"
+            ))),
+            None => Err(Error::WrongStore(format!(
+                "{store}/{IDENTITY} is damaged, or was written by another program; restore it, or use another prefix"
+            ))),
+        }
+    })
+}
+
+/// Makes a store that of this cluster, unless somebody is faster. Returns its id.
+pub fn claim<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, String> {
+    Box::pin(async move {
+        let content = format!("cluster.id={cluster_id}\nstore.id={}\n", uuid::Uuid::new_v4().simple());
+        create(store, IDENTITY, &content.into()).await?;
+        store_id(store, cluster_id).await?.ok_or(Error::Conflict)
+    })
+}
+
+/// The topics that have objects in one timeline.
+#[derive(Debug)]
+pub struct Catalog {
+    store: Store,
+    timeline: String,
+}
+
+impl Catalog {
+    /// Sends no request.
+    pub fn new(store: Store, timeline: &str) -> Self {
+        Self { store, timeline: timeline.to_owned() }
+    }
+
+    /// Adds a topic. Call it before the topic's first object is written.
+    pub fn add(&self, topic: TopicId, name: &str) -> Pending<'_, ()> {
+        let name = Bytes::from(format!("{name}\n"));
+        Box::pin(async move { create(&self.store, &self.key(topic, ""), &name).await.map(drop) })
+    }
+
+    /// Returns all topics, and whether each is marked as deleted.
+    pub fn topics(&self) -> Pending<'_, BTreeMap<TopicId, bool>> {
+        Box::pin(async move {
+            let mut topics = BTreeMap::new();
+            for object in self.store.list(&format!("tier/{}/topics", self.timeline)).await? {
+                if let Ok(id) = name(&object.path).trim_end_matches(DELETED).parse::<TopicId>() {
+                    *topics.entry(id).or_insert(false) |= object.path.ends_with(DELETED);
+                }
+            }
+            Ok(topics)
+        })
+    }
+
+    /// Marks a topic as deleted. Returns the time of the first such mark.
+    pub fn mark_deleted(&self, topic: TopicId, now_ms: i64) -> Pending<'_, i64> {
+        Box::pin(async move {
+            let key = self.key(topic, DELETED);
+            let marked = if_found(self.store.get(&key).await)?
+                .and_then(|time| str::from_utf8(&time).ok()?.parse().ok());
+            if marked.is_none() {
+                self.store.put(&key, now_ms.to_string().into()).await?;
+            }
+            Ok(marked.unwrap_or(now_ms))
+        })
+    }
+
+    /// Takes that mark back, for a topic that a restore has brought back.
+    pub fn unmark(&self, topic: TopicId) -> Pending<'_, ()> {
+        Box::pin(async move { Ok(self.store.delete(&self.key(topic, DELETED)).await?) })
+    }
+
+    /// Deletes the objects of a topic.
+    pub fn purge(&self, topic: TopicId) -> Pending<'_, ()> {
+        Box::pin(async move { Ok(self.store.delete_all(&topic_folder(&self.timeline, topic)).await?) })
+    }
+
+    /// Removes a purged topic.
+    pub fn remove(&self, topic: TopicId) -> Pending<'_, ()> {
+        Box::pin(async move {
+            self.store.delete(&self.key(topic, "")).await?;
+            self.unmark(topic).await
+        })
+    }
+
+    fn key(&self, topic: TopicId, suffix: &str) -> String {
+        format!("tier/{}/topics/{topic}{suffix}", self.timeline)
+    }
+}
+
+pub(crate) fn topic_folder(timeline: &str, topic: TopicId) -> String {
+    format!("tier/{timeline}/{topic}")
+}
+
+/// Returns the last part of a key.
+pub(crate) fn name(key: &str) -> &str {
+    key.rsplit_once('/').map_or(key, |(_, name)| name)
+}
+
+/// Creates an object. Returns whether it has this content, which it can have after an error, too.
+pub(crate) async fn create(store: &Store, key: &str, content: &Bytes) -> Result<bool, Error> {
+    let Err(error) = store.create(key, content.clone()).await else { return Ok(true) };
+    Ok(store.get(key).await.or(Err(error))? == *content)
+}
+
+pub(crate) fn if_found(read: bucket::Result<Bytes>) -> Result<Option<Bytes>, Error> {
+    match read {
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        read => Ok(Some(read?)),
+    }
+}

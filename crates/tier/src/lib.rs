@@ -1,0 +1,48 @@
+//! The remote tier of a partition: its layout in a bucket, and what to upload and delete.
+//!
+//! The model: a partition's [`Archive`] has numbered [`Manifest`]s, of which the highest counts. A manifest lists objects by their
+//! offsets. Older entries move to immutable pages, which form a tree, so it grows with the logarithm of their number.
+//!
+//! ```text
+//! cluster                                       whose bucket this is
+//! tier/TIMELINE/topics/TOPIC-ID                 the topic's name; TOPIC-ID.deleted has the time of its deletion
+//! tier/TIMELINE/TOPIC-ID/PARTITION/manifests/NUMBER
+//!                                 /objects/OFFSET-NUMBER-RANDOM.log   batches, their index, a producer snapshot
+//!                                 /objects/OFFSET-NUMBER-RANDOM.page
+//!                                 /sweeps/TIME                        a manifest by which objects are deleted later
+//! ```
+//!
+//! Invariants:
+//! - A manifest is created only if its number is free. So a leader's first commit fences the leader before it.
+//! - An object names the manifest that was current when it was written, and only the next manifest can add it. If a later one lacks
+//!   it, it is garbage for good. No name is used twice.
+//! - Whatever refers to bytes has their checksum. Manifests and pages have a `.copy`, so a damaged object costs only its records.
+//!
+//! Not here: tasks, caches and clocks (`broker`).
+//!
+//! Sources: KIP-405, KIP-950 (disabling), KIP-1023 (new followers), KIP-1241 (delayed uploads).
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod archive;
+pub mod catalog;
+mod codec;
+mod error;
+mod manifest;
+mod object;
+pub mod policy;
+mod settings;
+mod sweep;
+#[cfg(test)]
+mod tests;
+
+pub use archive::Archive;
+pub use codec::Extent;
+pub use error::Error;
+pub use manifest::{Entry, Manifest, Walk};
+pub use object::{BLOCK_BYTES, Block, BlockBatches, Index, ObjectBuilder};
+pub use settings::{open_store, remote_url};
+pub use sweep::SweepScope;
+
+/// A request to the tier. It is boxed, so that callers do not compile it again.
+pub type Pending<'a, T> = bucket::Pending<'a, Result<T, Error>>;

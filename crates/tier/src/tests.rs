@@ -1,0 +1,207 @@
+use super::{policy::Retention, *};
+use base::{LeaderEpoch, Offset, TopicId};
+use bucket::Store;
+use bytes::Bytes;
+use config::TopicConfig;
+use host::{
+    Host,
+    files::MemoryFileSystem,
+    threads::{Pace, Threads},
+};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use storage::SegmentFacts;
+
+async fn archive() -> Archive {
+    let host = Host {
+        files: Arc::new(MemoryFileSystem::new()),
+        threads: Threads::Simulated(Pace::new(|| Duration::ZERO)),
+        ..Host::default()
+    };
+    let store = Store::in_folder(&host, "/bucket".into());
+    store.prepare().await.unwrap();
+    store.check_conditional_writes().await.unwrap();
+    Archive::new(store, "main", TopicId::NONE, 0)
+}
+
+/// Uploads objects of two batches with five offsets each. Their time is their first offset.
+async fn upload(archive: &Archive, mut manifest: Manifest, count: usize) -> Manifest {
+    for _ in 0..count {
+        let mut object = ObjectBuilder::new(manifest.end, manifest.end.0, 0);
+        object.push(&[0, 5].map(|delta| {
+            Bytes::copy_from_slice(
+                &storage::empty_batch(manifest.end.plus(delta), 4, LeaderEpoch(0)).to_bytes(),
+            )
+        }));
+        let entry = archive.upload(&manifest, object).await.unwrap();
+        manifest.push(entry);
+    }
+    manifest
+}
+
+async fn committed(archive: &Archive, count: usize) -> Manifest {
+    archive.commit(upload(archive, Manifest::new(LeaderEpoch(0), Offset::ZERO), count).await).await.unwrap()
+}
+
+async fn keys(archive: &Archive, end: &str) -> Vec<String> {
+    archive
+        .store
+        .list("tier")
+        .await
+        .unwrap()
+        .into_iter()
+        .map(|object| object.path)
+        .filter(|key| key.ends_with(end))
+        .collect()
+}
+
+fn topic(settings: &str) -> TopicConfig {
+    let mut topic = TopicConfig { remote_storage_enable: true, ..TopicConfig::default() };
+    settings
+        .split(' ')
+        .filter_map(|setting| setting.split_once('='))
+        .for_each(|(key, value)| topic.apply(key, value).unwrap());
+    topic
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_earlier_leader_commits_nothing_and_deletes_nothing_of_a_later_one() {
+    let archive = archive().await;
+    let old = committed(&archive, 1).await;
+    let mut new = Manifest { leader_epoch: LeaderEpoch(1), ..old.clone() };
+    // In the later rounds, the number that the old leader takes is free again.
+    for _ in 0..5 {
+        let uploaded = upload(&archive, new, 1).await;
+        assert_eq!(archive.sweep(&old, SweepScope::All).await.unwrap(), 0);
+        new = archive.commit(uploaded).await.unwrap();
+        assert!(matches!(archive.commit(upload(&archive, old.clone(), 1).await).await, Err(Error::Conflict)));
+        assert_eq!(archive.load().await.unwrap().as_ref(), Some(&new));
+    }
+    assert_eq!(archive.sweep(&new, SweepScope::All).await.unwrap(), 5);
+    archive.verify(&new).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_that_has_lost_the_manifest_takes_no_successor() {
+    let archive = archive().await;
+    let manifest = committed(&archive, 1).await;
+    archive.store.delete_all("tier").await.unwrap();
+    assert!(matches!(archive.commit(manifest).await, Err(Error::Conflict)));
+    assert_eq!(archive.load().await.unwrap(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_manifest_or_page_costs_nothing_and_a_damaged_object_is_named() {
+    let archive = archive().await;
+    let manifest = committed(&archive, 70).await;
+    for end in ["0001", ".page"] {
+        archive.store.put(&keys(&archive, end).await[0], "damaged".into()).await.unwrap();
+    }
+    assert_eq!(archive.load().await.unwrap().as_ref(), Some(&manifest));
+    archive.verify(&manifest).await.unwrap();
+    // No batch's own CRC covers its offset.
+    let key = keys(&archive, ".log").await.remove(9);
+    let mut content = archive.store.get(&key).await.unwrap().to_vec();
+    content[7] ^= 1;
+    archive.store.put(&key, content.into()).await.unwrap();
+    assert!(matches!(archive.verify(&manifest).await, Err(Error::Damaged(named)) if named == key));
+}
+
+#[tokio::test(start_paused = true)]
+async fn retention_and_cuts_reach_into_pages() {
+    let archive = archive().await;
+    let mut manifest = committed(&archive, 200).await;
+    archive
+        .expire(&mut manifest, Offset(55), Retention::total(&topic("retention.ms=100")), 0, 600)
+        .await
+        .unwrap();
+    archive.cut(&mut manifest, Offset(1105)).await.unwrap();
+    let manifest = archive.commit(manifest).await.unwrap();
+    assert_eq!((manifest.start.0, manifest.end.0, manifest.size()), (500, 1105, 121 * 61));
+    archive.postpone_sweep(&manifest, 7).await.unwrap();
+    for (horizon_ms, next, objects) in [(7, Some(7), 200), (8, None, 150)] {
+        assert_eq!(archive.sweep_postponed(horizon_ms).await.unwrap(), next);
+        assert_eq!(keys(&archive, ".log").await.len(), objects);
+    }
+    archive.verify(&manifest).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_million_objects_need_a_small_manifest_and_few_requests() {
+    let archive = archive().await;
+    let mut manifest = committed(&archive, 1).await;
+    let model = Entry { key: "k".into(), ..manifest.entries[0].clone() };
+    while manifest.objects() < 1_000_000 {
+        for _ in 0..40 {
+            manifest.push(Entry { start: manifest.end, end: manifest.end.plus(10), ..model.clone() });
+        }
+        while let Some(places) = manifest.next_page() {
+            let start = manifest.entries[places.start].start;
+            let (page, content) =
+                Entry::page(format!("{start}-{}", manifest.end).into(), &manifest.entries[places.clone()]);
+            // Only the pages that the lookup below may read.
+            if (page.start.0..page.end.0).contains(&1_234_567) {
+                archive.store.put(&page.key, content).await.unwrap();
+            }
+            manifest.entries.splice(places, [page]);
+        }
+        assert!(manifest.entries.len() < 256);
+    }
+    let mut walk = Walk::new(&manifest.entries, Offset(1_234_567));
+    assert_eq!(archive.next_object(&mut walk).await.unwrap().unwrap().start, Offset(1_234_560));
+    assert_eq!(archive.store.counts().get.load(Relaxed), 3);
+}
+
+#[test]
+fn a_log_relies_on_the_tier_up_to_where_their_epochs_part() {
+    let manifest = Manifest {
+        end: Offset(50),
+        epochs: vec![(1, 0), (3, 30)],
+        ..Manifest::new(LeaderEpoch(3), Offset(10))
+    };
+    for (epochs, log_end, expected) in [
+        (&[(1, 0), (3, 30), (4, 50)][..], 60, 50),
+        (&[(3, 40)], 45, 45),
+        (&[(1, 0), (4, 20)], 60, 20),
+        (&[(1, 0), (4, 35)], 60, 30),
+        (&[(4, 5)], 60, 10),
+    ] {
+        assert_eq!(manifest.common_end(epochs, Offset(log_end)), Offset(expected), "{epochs:?}");
+    }
+    let with_hole = Manifest { holes: vec![Offset(12)..Offset(15), Offset(20)..Offset(25)], ..manifest };
+    assert_eq!(with_hole.covered_end(&[], Offset(15)..Offset(60)), Offset(20));
+}
+
+#[test]
+fn segments_are_uploaded_and_leave_the_disk_as_the_settings_say() {
+    // It is 1000 now. The first has a time in the future, and the last is active.
+    let segments = [(10, 9999), (20, 500), (30, 900), (40, 990)].map(|(end, time)| SegmentFacts {
+        end: Offset(end),
+        size: 100,
+        largest_timestamp: Some(time),
+        modified_ms: 100,
+    });
+    for (settings, tier_end, stable_end, uploaded, expired) in [
+        ("", 0, 40, 3, 0),
+        ("", 15, 29, 1, 0),
+        ("remote.log.copy.disable=true", 0, 40, 0, 0),
+        ("remote.copy.lag.ms=500", 0, 40, 2, 0),
+        ("remote.copy.lag.ms=-1 local.retention.ms=600", 0, 40, 1, 1),
+        ("remote.copy.lag.ms=-1 local.retention.bytes=150", 0, 40, 2, 2),
+        ("retention.ms=1", 30, 40, 0, 4),
+    ] {
+        let topic = topic(settings);
+        let uploads = policy::uploads(&topic, &segments, Offset(tier_end), Offset(stable_end), 1000);
+        assert_eq!(
+            (uploads.len(), Retention::local(&topic).expired(&segments, 1000).len()),
+            (uploaded, expired),
+            "{settings}"
+        );
+    }
+    assert_eq!(
+        [0, 15, 20].map(|end| policy::local_bytes(&segments, Offset::ZERO, Offset(end))),
+        [400, 200, 200]
+    );
+}
