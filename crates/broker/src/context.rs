@@ -59,7 +59,10 @@ pub(crate) struct NodeContext {
     pub access_control: Option<AccessControl>,
     pub quotas: Quotas,
     pub client_metrics: ClientMetrics,
+    /// The id of the remote store, which is known before the registration.
+    pub store_id: std::sync::OnceLock<String>,
     broker_epoch: AtomicI64,
+    backup_horizon_ms: AtomicI64,
     /// The offset after the last metadata record that is applied here.
     applied: watch::Sender<Offset>,
     running: AtomicBool,
@@ -90,8 +93,12 @@ impl NodeContext {
             quotas: Quotas::new(&config),
             client_metrics: ClientMetrics::new(&config),
             broker_epoch: AtomicI64::new(BrokerEpoch::NONE.0),
+            backup_horizon_ms: AtomicI64::new(
+                config.backup().mainstem_backup_url.map_or(i64::MAX, |_| i64::MIN),
+            ),
             applied: watch::Sender::new(Offset::ZERO),
             running: AtomicBool::new(false),
+            store_id: Default::default(),
             contact: AtomicU8::new(Contact::Controller as u8),
             outdated_brokers: Mutex::default(),
             group_settings: GroupSettingsCache::default(),
@@ -120,6 +127,15 @@ impl NodeContext {
 
     pub(crate) fn set_broker_epoch(&self, epoch: BrokerEpoch) {
         self.broker_epoch.store(epoch.0, Ordering::Release);
+    }
+
+    /// No restore point names an object that tiered storage has dropped before this time.
+    pub(crate) fn backup_horizon_ms(&self) -> i64 {
+        self.backup_horizon_ms.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_backup_horizon_ms(&self, time_ms: i64) {
+        self.backup_horizon_ms.store(time_ms, Ordering::Relaxed);
     }
 
     /// Waits until the metadata up to `offset` is applied on this broker.

@@ -163,10 +163,10 @@ config! {
             Vec::new(), form::<ReplicaList>(ReplicaList::FORM);
         /// Size of the part of a tiered partition that stays on the local disk. -2 means `retention.bytes`.
         "local.retention.bytes" => local_retention_bytes: i64 = -2,
-            at_least(-2), falls_back_to(&["log.local.retention.bytes"]), NOT_YET;
+            at_least(-2), falls_back_to(&["log.local.retention.bytes"]);
         /// How long records of a tiered partition stay on the local disk. -2 means `retention.ms`.
         "local.retention.ms" => local_retention_ms: i64 = -2,
-            at_least(-2), falls_back_to(&["log.local.retention.ms"]), NOT_YET;
+            at_least(-2), falls_back_to(&["log.local.retention.ms"]);
         /// When a record counts as written. `flush`: when it is on the disk. `os`: when the operating system has it,
         /// which is faster, but a power cut can lose records. `default` is `flush` for topics with one replica and
         /// `os` for others.
@@ -206,17 +206,17 @@ config! {
         /// Bytes of a partition that can wait before they are copied to remote storage. -1 means as many as stay on
         /// the local disk.
         "remote.copy.lag.bytes" => remote_copy_lag_bytes: i64 = -1,
-            at_least(-1), falls_back_to(&["log.remote.copy.lag.bytes"]), NOT_YET;
+            at_least(-1), falls_back_to(&["log.remote.copy.lag.bytes"]);
         /// How long records can wait before they are copied to remote storage. -1 means as long as they stay on the
         /// local disk.
         "remote.copy.lag.ms" => remote_copy_lag_ms: i64 = 0,
-            at_least(-1), falls_back_to(&["log.remote.copy.lag.ms"]), NOT_YET;
+            at_least(-1), falls_back_to(&["log.remote.copy.lag.ms"]);
         /// Whether copying to remote storage is stopped. What is there already stays readable.
-        "remote.log.copy.disable" => remote_log_copy_disable: bool = false, NOT_YET;
+        "remote.log.copy.disable" => remote_log_copy_disable: bool = false;
         /// Whether the data in remote storage is deleted when `remote.storage.enable` is turned off.
-        "remote.log.delete.on.disable" => remote_log_delete_on_disable: bool = false, NOT_YET;
-        /// Whether old segments are moved to remote storage.
-        "remote.storage.enable" => remote_storage_enable: bool = false, NOT_YET;
+        "remote.log.delete.on.disable" => remote_log_delete_on_disable: bool = false;
+        /// Whether closed segments are copied to `mainstem.remote.url`, and leave the local disks as `local.retention.*` says.
+        "remote.storage.enable" => remote_storage_enable: bool = false;
         /// Size of each partition above which its oldest segments are removed. -1 means no limit.
         "retention.bytes" => retention_bytes: Option<ByteCount> = None, falls_back_to(&["log.retention.bytes"]);
         /// A segment is removed when its newest record is older than this. -1 keeps everything.

@@ -15,14 +15,10 @@ use crate::{
 };
 
 /// Settings that are refused unless they have their default, and why.
-const REFUSED: [(&[&str], &str); 4] = [
+const REFUSED: [(&[&str], &str); 3] = [
     (
         &["client.quota.callback.class"],
         "Mainstem loads no Java classes, so other quotas would apply; remove the setting, and set quotas for users and clients",
-    ),
-    (
-        &["remote.log.storage.system.enable", "remote.storage.enable"],
-        "there is no tiered storage yet, so records are only on the local disks; remove the setting",
     ),
     (
         &["cordoned.log.dirs"],

@@ -2,6 +2,7 @@
 //!
 //! [`ClusterState::fetch`] sends the requests. [`diagnose`] applies the rules without I/O, and each rule has a test.
 mod activity;
+mod backups;
 mod broker_problems;
 mod coordinators;
 mod offsets;
@@ -10,6 +11,7 @@ mod rules;
 mod state;
 #[cfg(test)]
 mod tests;
+mod tiers;
 
 pub(crate) use activity::REBALANCE_TIME;
 pub(crate) use offsets::{SINK_PREFIX, SQL_PREFIX};

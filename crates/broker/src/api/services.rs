@@ -1,5 +1,6 @@
 //! What a handler can reach.
 use crate::{
+    backups::Backups,
     cluster::{
         controller_client::ControllerClient, lease::Lease, other_brokers::OtherBrokers,
         producer_ids::ProducerIds, topic_creation::TopicCreator,
@@ -11,7 +12,7 @@ use crate::{
     },
     partitions::{
         cleaning::Cleaning, fetch_sessions::FetchSessions, replication_state::ReplicationState,
-        topics::Topics, validation::DecompressionPool,
+        tiering::Tiering, topics::Topics, validation::DecompressionPool,
     },
 };
 use parking_lot::Mutex;
@@ -32,11 +33,15 @@ pub(crate) struct Services {
     pub fetch_sessions: Mutex<FetchSessions>,
     pub replication: Arc<ReplicationState>,
     pub cleaning: Arc<Cleaning>,
+    /// `None` without a remote store.
+    pub tiering: Option<Arc<Tiering>>,
     pub decompression_pool: DecompressionPool,
     pub groups: Arc<GroupCoordinator>,
     pub persister: Arc<Persister>,
     pub share: Arc<SharePartitions>,
     pub transactions: Arc<TransactionCoordinator>,
+    /// Set during the start, if backups are on.
+    pub backups: std::sync::OnceLock<Backups>,
     /// What connections hold together.
     pub client_memory: Arc<ClientMemory>,
 }

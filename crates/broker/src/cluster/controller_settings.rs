@@ -3,6 +3,7 @@ use super::{dynamic_config, features};
 use crate::context::{
     NodeContext,
     config_view::{self, to_properties},
+    feature_levels::store_of,
     internal_topics,
     principal::Principal,
 };
@@ -40,6 +41,9 @@ impl ConfigSchema for ControllerSettings {
         if target == Target::Group {
             self.node.config.check_group_changes(&properties, &stored).map_err(|error| error.to_string())?;
         }
+        if target == Target::Topic {
+            check_tiering(&self.node, &resource.name, &properties, &stored)?;
+        }
         if target == Target::ClientMetrics {
             crate::context::client_metrics::Subscription::new(values)?;
         }
@@ -66,6 +70,30 @@ impl ConfigSchema for ControllerSettings {
             }
         };
         entries.into_iter().find(|entry| entry.name == key)?.value.map(Text::from)
+    }
+}
+
+/// Refuses settings of tiered storage that cannot hold.
+fn check_tiering(
+    node: &NodeContext,
+    topic: &str,
+    values: &Properties,
+    stored: &Properties,
+) -> Result<(), String> {
+    let [is_tiered, was_tiered] = [values, stored].map(|values| {
+        values.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    });
+    let has_store = || node.image().brokers().any(|broker| store_of(broker).is_some());
+    let refusal = |reason| Err(format!("cannot use `remote.storage.enable=true`: {reason}"));
+    match (was_tiered, is_tiered) {
+        (false, false) => Ok(()),
+        // Kafka has stored the value, and it has no effect here.
+        (true, _) if !has_store() => Ok(()),
+        _ if !has_store() => refusal("tiered storage is off; start the brokers with `mainstem.remote.url`"),
+        (false, _) if internal_topics::is_internal(topic) => {
+            refusal("brokers read this internal topic from their own disks")
+        }
+        _ => tier::policy::check(&config_view::proposed_topic_config(node, values), was_tiered),
     }
 }
 

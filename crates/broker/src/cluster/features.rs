@@ -2,7 +2,11 @@
 //!
 //! The ranges and the levels of a new cluster are those of Kafka 4.4, except that `metadata.version` starts lower. A cluster that exists
 //! keeps its levels until an operator raises them.
-use crate::context::{NodeContext, error::StartError, feature_levels::COORDINATORS_MARK};
+use crate::context::{
+    NodeContext,
+    error::StartError,
+    feature_levels::{COORDINATORS_MARK, STORE_MARK},
+};
 use ::metadata::{Error, MetadataImage, Record, VersionRange, feature};
 use base::CollectOrdered;
 use protocol::metadata_records::{ConfigRecord, FeatureLevelRecord};
@@ -57,6 +61,11 @@ pub(crate) fn registered() -> BTreeMap<Text, VersionRange> {
     let offered = SUPPORTED.iter().map(|feature| (feature.name, feature.range));
     let mark = (COORDINATORS_MARK, VersionRange { min: 0, max: 1 });
     offered.chain([mark]).map(|(name, range)| (Text::from_static(name), range)).collect_map()
+}
+
+/// What a registration says about the broker's remote store.
+pub(crate) fn store_mark(node: &NodeContext) -> Option<(Text, VersionRange)> {
+    Some((format!("{STORE_MARK}{}", node.store_id.get()?).into(), VersionRange { min: 0, max: 1 }))
 }
 
 /// Waits until the first records of a new cluster are applied. A controller can lead before it has committed them, and a broker

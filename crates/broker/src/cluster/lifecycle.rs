@@ -79,6 +79,7 @@ impl Lifecycle {
         listeners: Vec<AdvertisedListener>,
         last_refusal: &mut Option<quorum::Error>,
     ) -> Result<(), StartError> {
+        let restored = backup::restored_epoch(&*self.node.host.files, &self.node.config, &self.node.image());
         let registration = BrokerRegistrationRequest {
             broker_id: self.node.node_id.0,
             cluster_id: self.node.cluster_id.clone(),
@@ -92,7 +93,10 @@ impl Lifecycle {
             }),
             rack: self.node.config.node.broker_rack.clone().map(Text::from),
             log_dirs: self.directories(),
-            previous_broker_epoch: self.storage.previous_broker_epoch().unwrap_or(BrokerEpoch::NONE).0,
+            previous_broker_epoch: restored
+                .or(self.storage.previous_broker_epoch())
+                .unwrap_or(BrokerEpoch::NONE)
+                .0,
             ..Default::default()
         };
         let (start, session) = (Instant::now(), self.node.config.node.broker_session_timeout_ms);
@@ -175,7 +179,11 @@ impl Lifecycle {
 
     /// The features that this server can work with, as its registration names them.
     fn supported_features<F>(&self, feature: impl Fn(Text, VersionRange) -> F) -> Vec<F> {
-        features::registered().into_iter().map(|(name, range)| feature(name, range)).collect()
+        features::registered()
+            .into_iter()
+            .chain(features::store_mark(&self.node))
+            .map(|(name, range)| feature(name, range))
+            .collect()
     }
 
     /// The log directories that this server has. A folder that cannot be read does not say its id, so the registration keeps the ids

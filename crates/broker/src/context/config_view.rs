@@ -58,6 +58,11 @@ fn topic_config_and_errors(
     Dynamic::of(node, image).layers(node).topic_config_and_errors(&own)
 }
 
+/// The settings that a topic with `own` values would have.
+pub(crate) fn proposed_topic_config(node: &NodeContext, own: &Properties) -> TopicConfig {
+    Dynamic::of(node, &node.image()).layers(node).topic_config_and_errors(own).0
+}
+
 /// A topic's limits for single records.
 pub(crate) fn record_limits(node: &NodeContext, image: &MetadataImage, topic: &Text) -> RecordLimits {
     let own = set_on_topic(node, image, topic);

@@ -4,6 +4,9 @@ use std::{io, time::Duration};
 /// What errors call a log directory that is refused.
 pub(crate) const LOG_DIRECTORY: &str = "log directory";
 
+/// What they call the store of the remote tier.
+pub(crate) const REMOTE_STORE: &str = "remote store";
+
 /// Why a broker does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -63,7 +66,8 @@ impl StartError {
     pub fn has_advice(&self) -> bool {
         matches!(
             self,
-            Self::Features { .. } | Self::Storage(storage::Error::Malformed { what: LOG_DIRECTORY, .. })
+            Self::Features { .. }
+                | Self::Storage(storage::Error::Malformed { what: LOG_DIRECTORY | REMOTE_STORE, .. })
         )
     }
 }

@@ -10,6 +10,13 @@ use base::{BrokerEpoch, NodeId};
 /// A name among the features of a registration that says that this release has all coordinators. It never gets a level.
 pub(crate) const COORDINATORS_MARK: &str = "mainstem.coordinators";
 
+/// The beginning of such a name that ends with the id of the broker's remote store.
+pub(crate) const STORE_MARK: &str = "mainstem.remote.";
+
+pub(crate) fn store_of(broker: &BrokerRegistration) -> Option<&str> {
+    broker.features.keys().find_map(|name| name.strip_prefix(STORE_MARK))
+}
+
 impl NodeContext {
     /// Returns the level of a feature that this node works with.
     pub(crate) fn feature_level(&self, name: &str) -> i16 {

@@ -226,6 +226,11 @@ impl Cleaning {
                 return ControlFlow::Break(());
             }
             let now = Instant::now();
+            // The round could not replace a segment, and would have to begin again.
+            if self.has_threads && log.pinned_from().is_some() {
+                self.changed.wait_for(&mut shared, MIN_BACKOFF);
+                continue;
+            }
             if now >= until || !self.has_threads || shared.settings.bytes_per_second != rate {
                 return ControlFlow::Continue(());
             }
@@ -363,6 +368,10 @@ impl Cleaning {
             }
             let config = CompactionConfig::new(&topic.config);
             for (index, log) in topic.logs() {
+                // Its leader compacts it in the bucket.
+                if log.is_tiered() {
+                    continue;
+                }
                 // A lost marker decides which records stay, and a repair brings back what a tombstone has deleted.
                 if log.missing_from(base::Offset::ZERO).is_some() && replicas.has_others(topic.id, index) {
                     continue;

@@ -9,6 +9,7 @@
 use super::{
     Key,
     log_ends::{LogPrefix, WholeLog},
+    tiering::RemoteLog,
 };
 use crate::partitions::waiters::{Waiter, Waiters};
 use base::{LeaderEpoch, NodeId, Offset};
@@ -17,7 +18,7 @@ use parking_lot::Mutex;
 use records::BatchHeader;
 use replication::{Answer, FetchPosition, Follower, Step};
 use std::{
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use storage::{Gap, Log};
@@ -32,6 +33,8 @@ pub(crate) struct FollowerPartition {
     pub log: Arc<Log>,
     pub leader: NodeId,
     pub leader_epoch: LeaderEpoch,
+    /// Set once the topic is tiered.
+    pub tier: OnceLock<Arc<RemoteLog>>,
     /// `None` once the role has ended.
     role: Mutex<Option<Role>>,
     /// Consumers that wait for the high watermark.
@@ -101,13 +104,22 @@ impl FollowerPartition {
             may_have_joined: false,
         };
         let (role, waiters) = (Mutex::new(Some(role)), Waiters::default());
-        Arc::new(Self { key, log, leader, leader_epoch, role, waiters })
+        Arc::new(Self { key, log, leader, leader_epoch, tier: OnceLock::new(), role, waiters })
     }
 
     /// Ends the role. When this returns, nothing is being done to the log any more.
     pub(crate) fn end(&self) {
         *self.role.lock() = None;
+        self.tier.get().inspect(|tier| tier.end());
         self.waiters.wake_all();
+    }
+
+    /// Changes the log between two responses of the leader, unless the role has ended.
+    pub(super) fn change_log(
+        &self,
+        change: &dyn Fn(&Log) -> Result<(), storage::Error>,
+    ) -> Result<(), storage::Error> {
+        self.role.lock().as_ref().map_or(Ok(()), |_| change(&self.log))
     }
 
     /// Takes over what the metadata says. Returns whether that is new.
@@ -295,7 +307,7 @@ fn fill(log: &Log, gap: Gap, records: Bytes, now_ms: i64) -> Result<(), storage:
 }
 
 fn raise_log_start(log: &Log, to: Offset) -> Result<(), storage::Error> {
-    if to > log.log_start_offset() {
+    if to > log.earliest_offset() {
         // What a leader removes is committed.
         log.set_high_watermark(to.max(log.high_watermark()));
         log.increment_log_start_offset(to)?;
@@ -307,9 +319,7 @@ fn raise_log_start(log: &Log, to: Offset) -> Result<(), storage::Error> {
 fn begin_with_whole_batch(log: &Log, records: &[u8]) -> Result<(), storage::Error> {
     let end = log.log_end_offset();
     match BatchHeader::read(records) {
-        Ok(first)
-            if log.log_start_offset() == end && first.base_offset < end && end < first.next_offset() =>
-        {
+        Ok(first) if log.earliest_offset() == end && first.base_offset < end && end < first.next_offset() => {
             log.truncate_fully_and_start_at(first.base_offset)
         }
         _ => Ok(()),
@@ -321,7 +331,7 @@ fn carry_out(log: &Log, step: Step, records: Bytes, now_ms: i64) -> Result<Optio
     match step {
         Step::Append { log_start, high_watermark } => {
             raise_log_start(log, log_start)?;
-            let start = log.log_start_offset();
+            let start = log.earliest_offset();
             if !records.is_empty() {
                 begin_with_whole_batch(log, &records)?;
                 log.append_as_follower(records, now_ms)?;

@@ -9,3 +9,12 @@ pub(super) fn number(node: &NodeContext, key: &str) -> u64 {
     let dynamic = set(ConfigResource::broker(node.node_id)).or_else(|| set(ConfigResource::CLUSTER));
     dynamic.or_else(|| node.config.number(key).ok()?.try_into().ok()).unwrap_or(0)
 }
+
+/// The same for a switch that is off by default.
+pub(super) fn flag(node: &NodeContext, key: &str) -> bool {
+    let image = node.image();
+    let is_on = |value: &str| value.trim().eq_ignore_ascii_case("true");
+    let set = |resource| Some(is_on(image.config(&resource)?.get(key)?));
+    let dynamic = set(ConfigResource::broker(node.node_id)).or_else(|| set(ConfigResource::CLUSTER));
+    dynamic.unwrap_or_else(|| node.config.properties.get(key).is_some_and(|value| is_on(value)))
+}

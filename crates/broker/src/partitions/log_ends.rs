@@ -8,7 +8,7 @@ pub(crate) struct LogPrefix<'a>(pub &'a Log, pub Offset);
 
 impl LogEnds for LogPrefix<'_> {
     fn start(&self) -> Offset {
-        self.0.log_start_offset()
+        self.0.earliest_offset()
     }
 
     fn end(&self) -> Offset {
@@ -39,7 +39,7 @@ pub(crate) struct WholeLog<'a>(pub &'a Log);
 
 impl LogEnds for WholeLog<'_> {
     fn start(&self) -> Offset {
-        self.0.log_start_offset()
+        self.0.earliest_offset()
     }
 
     fn end(&self) -> Offset {
@@ -55,7 +55,7 @@ impl LogEnds for WholeLog<'_> {
     }
 
     fn first_epoch(&self) -> Option<LeaderEpoch> {
-        self.0.epoch_at(self.0.log_start_offset())
+        self.0.epoch_at(self.0.earliest_offset())
     }
 
     fn last_epoch(&self) -> Option<LeaderEpoch> {

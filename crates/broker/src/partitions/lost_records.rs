@@ -26,7 +26,7 @@ impl Partition {
     /// Returns where the log starts for consumers. The only replica starts behind its lost oldest records, so that a consumer who
     /// still needs them gets `OFFSET_OUT_OF_RANGE`. With followers it must not, because they would delete their copies.
     pub(crate) fn first_offset(&self) -> Offset {
-        let mut start = self.log.log_start_offset();
+        let mut start = self.log.earliest_offset();
         while let Some(gap) =
             self.log.missing_from(start).filter(|gap| gap.from <= start && !self.has_followers())
         {

@@ -10,6 +10,7 @@ use crate::partitions::{
     isr_proposals::Proposals,
     log_ends::WholeLog,
     refused_batches::ExcusedGaps,
+    tiering::RemoteLog,
     waiters::{Waiter, Waiters},
 };
 use ::metadata::{MetadataImage, UncleanElection};
@@ -25,7 +26,7 @@ use replication::{
 use std::{
     collections::BTreeSet,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{
             AtomicBool, AtomicI16, AtomicI32, AtomicI64,
             Ordering::{AcqRel, Acquire, Relaxed, Release},
@@ -42,6 +43,8 @@ pub(crate) struct Partition {
     pub index: i32,
     pub log: Arc<Log>,
     pub topic_id: TopicId,
+    /// Set once the topic is tiered.
+    pub tier: OnceLock<Arc<RemoteLog>>,
     leader_epoch: AtomicI32,
     /// Where the leader epoch began.
     epoch_start: AtomicI64,
@@ -67,6 +70,8 @@ pub(crate) struct Partition {
     in_doubt: Mutex<BTreeSet<ProducerId>>,
     /// Whether there are any, so that a produce request takes no lock for them.
     has_doubts: AtomicBool,
+    /// Whether the log's high watermark stands still for a restore point. Changed under the lock of `leader`.
+    is_held: AtomicBool,
     /// Why nothing more will be committed here: a flush failed, or the role has ended. 0 as long as there is no reason.
     ended: AtomicI16,
 }
@@ -96,6 +101,7 @@ impl Partition {
             topic_id,
             leader_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
             epoch_start: AtomicI64::new(0),
+            tier: OnceLock::new(),
             leader: Mutex::default(),
             has_followers: AtomicBool::new(false),
             has_enough_replicas: AtomicBool::new(false),
@@ -108,6 +114,7 @@ impl Partition {
             excused_gaps: Mutex::default(),
             in_doubt: Mutex::default(),
             has_doubts: AtomicBool::new(false),
+            is_held: AtomicBool::new(false),
             ended: AtomicI16::new(0),
         });
         partition.begin_epoch(leadership);
@@ -200,6 +207,11 @@ impl Partition {
 
     /// Another replica in this rack that a consumer should read from at an offset. `None` if the leader is as near (KIP-392).
     pub(crate) fn nearest(&self, rack: &str, offset: Offset, image: &MetadataImage) -> Option<NodeId> {
+        // Only the leader reads from the tier, and a follower may have deleted whatever is there.
+        if self.remote().is_some_and(|remote| remote.manifest().is_none_or(|manifest| offset < manifest.end))
+        {
+            return None;
+        }
         let is_there = |id: NodeId| {
             image.broker(id).is_some_and(|broker| broker.is_active() && broker.rack.as_deref() == Some(rack))
         };
@@ -290,7 +302,7 @@ impl Partition {
     /// The offset below which no live replica has records any more. `None` while one has not said that, or another broker leads.
     pub(crate) fn low_watermark(&self, image: &MetadataImage) -> Option<Offset> {
         let is_alive = |id| image.broker(id).is_some_and(|broker| !broker.fenced);
-        self.leader.lock().as_ref()?.low_watermark(self.log.log_start_offset(), is_alive)
+        self.leader.lock().as_ref()?.low_watermark(self.log.earliest_offset(), is_alive)
     }
 
     pub(crate) fn high_watermark(&self) -> Offset {
@@ -306,6 +318,26 @@ impl Partition {
     /// consumers more than the high watermark.
     pub(crate) fn knows_high_watermark(&self) -> bool {
         self.high_watermark().0 >= self.epoch_start.load(Acquire)
+    }
+
+    /// Commits nothing more until [`Self::release`], and returns the high watermark. Appends and replication go on.
+    pub(crate) fn hold(&self) -> Offset {
+        let _leader = self.leader.lock();
+        self.is_held.store(true, Relaxed);
+        self.high_watermark()
+    }
+
+    pub(crate) fn release(&self) {
+        self.update(|leader| {
+            self.is_held.store(false, Relaxed);
+            let high_watermark = Some(leader.high_watermark()).filter(|new| *new > self.high_watermark());
+            Progress { high_watermark, propose: None }
+        });
+    }
+
+    /// Whether the log up to the high watermark is all that was ever committed, and no transaction there is in doubt.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.knows_high_watermark() && !self.has_doubts.load(Acquire) && self.check_complete().is_ok()
     }
 
     /// Appends and, once the append is committed, lets readers see it.
@@ -357,6 +389,16 @@ impl Partition {
     /// Wakes `waiter` when the high watermark moves, and tells it this number. Look once more after the call.
     pub(crate) fn watch(&self, waiter: &Arc<Waiter>, number: usize) {
         self.waiters.register(waiter, number);
+    }
+
+    /// Has those look again who wait for records.
+    pub(crate) fn wake_readers(&self) {
+        self.waiters.wake_all();
+    }
+
+    /// Returns the remote tier, while the topic is tiered.
+    pub(crate) fn remote(&self) -> Option<&Arc<RemoteLog>> {
+        self.tier.get().filter(|_| self.log.is_tiered())
     }
 
     /// The same for a follower, which waits for the end of the log.
@@ -462,6 +504,7 @@ impl Partition {
     /// The partition is led elsewhere, or gone: whoever waits finds out for itself.
     pub(crate) fn close(&self) {
         *self.leader.lock() = None;
+        self.tier.get().inspect(|tier| tier.end());
         self.end(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.waiters.wake_all();
         self.followers.wake_all();
@@ -515,7 +558,8 @@ impl Partition {
         let Progress { high_watermark, propose } = {
             let mut leader = self.leader.lock();
             let Some(leader) = &mut *leader else { return false };
-            let progress = news(leader);
+            let mut progress = news(leader);
+            progress.high_watermark.take_if(|_| self.is_held.load(Relaxed));
             if let Some(high_watermark) = progress.high_watermark {
                 self.log.set_high_watermark(high_watermark);
             }

@@ -25,6 +25,7 @@ pub(crate) struct Topic {
     pub config: Arc<TopicConfig>,
     pub record_limits: RecordLimits,
     pub counters: Arc<TopicShards>,
+    pub tier_counters: Arc<super::tiering::Counters>,
     /// The partitions led here, by index.
     pub partitions: OrdMap<i32, Arc<Partition>>,
     /// The partitions that have a replica here and are led by another broker.
@@ -34,6 +35,16 @@ pub(crate) struct Topic {
 }
 
 impl Topic {
+    /// Whether its logs have a remote tier, on a broker that has a store.
+    pub(crate) fn is_tiered(&self) -> bool {
+        self.config.remote_storage_enable && !self.is_internal
+    }
+
+    /// Whether the bucket may have records of it.
+    pub(crate) fn tier_is_needed(&self) -> bool {
+        self.is_tiered() || self.config.remote_log_delete_on_disable
+    }
+
     /// The logs of all partitions that have a role here.
     pub(crate) fn logs(&self) -> impl Iterator<Item = (i32, &Arc<Log>)> {
         let led = self.partitions.iter().map(|(index, partition)| (*index, &partition.log));

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     api::{request::Pending, services::Services},
+    backups::BackupTarget,
     cluster::{
         balancer, broker_watch,
         controller_client::ControllerClient,
@@ -43,6 +44,7 @@ use crate::{
         maintenance,
         replicas::{Fetchers, LeaderTasks},
         scrubbing,
+        tiering::{Tiering, deleted_topics},
         topics::Topics,
         validation::DecompressionPool,
     },
@@ -152,7 +154,7 @@ impl Broker {
         let flushes = node.metrics.flushes.clone();
         storage.on_flush(move |took| flushes.lock().record_duration(took));
         let request_memory = node.config.network.queued_max_request_bytes;
-        let services = Arc::new(services(&node, &source, storage));
+        let services = Arc::new(services(&node, &source, storage, Tiering::open(&node)?));
         let mut broker = Self {
             fetchers: Arc::new(Fetchers::new(&node, services.replication.clone())),
             audit_writer: audit_destination::start_writer(&services),
@@ -182,6 +184,8 @@ impl Broker {
             features::wait_for_bootstrap(&node).await;
         }
         features::check_cluster(&node)?;
+        let backup_target = Box::pin(BackupTarget::open(&node)).await?;
+        Box::pin(Tiering::check_at_start(&node, broker.services.tiering.as_deref())).await?;
         controller_settings::warn_about_stored(&node);
         let proposals = Arc::default();
         if let Some(voter) = broker.source.voter() {
@@ -193,6 +197,13 @@ impl Broker {
         let lifecycle = broker.lifecycle();
         if roles.broker {
             broker.heartbeats = Some(lifecycle.join(advertised).await?);
+        }
+        if let Some(target) = backup_target {
+            broker
+                .services
+                .backups
+                .set(target.start(&node, &broker.services.topics)?)
+                .expect("a broker starts once");
         }
         broker.serve(0, bound)?;
         broker.start_background_work(proposals);
@@ -261,6 +272,7 @@ impl Broker {
     async fn stop(self) -> Result<(), storage::Error> {
         self.admin.set_stage(Stage::Stopping);
         self.services.node.set_running(false);
+        self.services.backups.get().inspect(|backups| backups.stop());
         // After the last broker has left, the topic has no leader.
         if let Some(writer) = &self.audit_writer {
             writer.announce_stop().await;
@@ -282,6 +294,7 @@ impl Broker {
             services.transactions.runtime.resign_all();
             services.persister.coordinator.runtime.resign_all();
             services.cleaning.stop();
+            services.tiering.iter().for_each(|tiering| tiering.stop());
             fetchers.stop();
             services.storage.shutdown(services.node.broker_epoch())
         });
@@ -315,8 +328,13 @@ impl Broker {
         let now_ms = node.now_ms();
         let loaded = tasks::blocking(&node.host.threads, move || loading.load(now_ms, &config));
         loaded.await.expect("opening logs does not panic")?;
-        let publisher =
-            MetadataPublisher::new(reconfigurer, topics.clone(), proposals.clone(), groups.clone());
+        let publisher = MetadataPublisher::new(
+            reconfigurer,
+            topics.clone(),
+            proposals.clone(),
+            groups.clone(),
+            self.services.tiering.clone(),
+        );
         self.tasks.push(tasks::spawn(publisher.run(node.metadata.changes())));
         Ok(())
     }
@@ -358,6 +376,9 @@ impl Broker {
         self.tasks.push(tasks::spawn(scrubbing::run(node.clone(), storage.clone(), self.fetchers.clone())));
         self.tasks.extend(leader_tasks.spawn());
         self.tasks.push(tasks::spawn(cleaning.clone().run(node.clone(), self.services.lease.clone())));
+        if let Some(tiering) = &self.services.tiering {
+            self.tasks.push(tasks::spawn(deleted_topics::run(tiering.clone(), topics.clone())));
+        }
         balancer::warn_about_marks_in_file(node);
         if let Some(voter) = controller.voter() {
             self.tasks.push(tasks::spawn(scrubbing::run_for_metadata(node.clone(), voter.clone())));
@@ -395,7 +416,12 @@ impl Broker {
 }
 
 /// Makes the services that handlers use, each with the handles that it needs.
-fn services(node: &Arc<NodeContext>, source: &MetadataSource, storage: Arc<LogManager>) -> Services {
+fn services(
+    node: &Arc<NodeContext>,
+    source: &MetadataSource,
+    storage: Arc<LogManager>,
+    tiering: Option<Arc<Tiering>>,
+) -> Services {
     let NodeContext { config, host, .. } = &**node;
     let controller = Arc::new(ControllerClient::new(node.clone(), source.voter().cloned()));
     let topics = Arc::new(Topics::default());
@@ -424,6 +450,7 @@ fn services(node: &Arc<NodeContext>, source: &MetadataSource, storage: Arc<LogMa
     Services {
         node: node.clone(),
         lease: Arc::default(),
+        backups: std::sync::OnceLock::new(),
         other_brokers: OtherBrokers::new(node.clone()),
         producer_ids,
         topic_creator,
@@ -431,6 +458,7 @@ fn services(node: &Arc<NodeContext>, source: &MetadataSource, storage: Arc<LogMa
         storage,
         fetch_sessions: Mutex::new(FetchSessions::new(slots, session_partitions)),
         replication: Arc::default(),
+        tiering,
         cleaning: Arc::new(Cleaning::new(&config.cleaner, &host.threads, topics.clone())),
         topics,
         decompression_pool: DecompressionPool::new(host.threads.clone()),
@@ -479,6 +507,8 @@ async fn open_storage(
     security: &Security,
     admin: &AdminPort,
 ) -> Result<LogManager, StartError> {
+    backup::check_finished(&*host.files, config)
+        .map_err(|why| identity::unusable(&config.metadata_log_dir(), why))?;
     super::identity_copy::restore(host, config);
     empty_folders::check(&*host.files, config)?;
     let mut options = StorageOptions::new(config.log_dirs());

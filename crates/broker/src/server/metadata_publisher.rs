@@ -14,6 +14,7 @@
 //! A log without a topic is deleted only if the metadata has a record of the topic's deletion. Otherwise it may be the
 //! metadata that lacks something, and the log is set aside.
 mod new_disk;
+mod tiers;
 
 use crate::{
     context::{
@@ -33,6 +34,7 @@ use crate::{
         partition::{Leadership, Partition},
         replicas::Fetchers,
         replication_state::ThrottledTopic,
+        tiering::Tiering,
         topics::{Topic, TopicTable, Topics},
     },
     server::reconfiguration::Reconfigurer,
@@ -63,10 +65,11 @@ pub(crate) struct MetadataPublisher {
     proposals: Arc<Proposals>,
     groups: Arc<GroupCoordinator>,
     transactions: Arc<TransactionCoordinator>,
+    tiering: Option<Arc<Tiering>>,
     reconfigurer: Reconfigurer,
     /// The image that is applied, or being applied.
     image: Arc<MetadataImage>,
-    /// Partitions led here whose logs found the disk full or no file descriptor left.
+    /// Partitions led here whose logs found the disk full or no file descriptor left, or wait for their remote tier.
     without_log: BTreeSet<(TopicId, i32)>,
     /// Partitions whose logs were not found at the start, while a log directory was offline. The logs may be there, so no new
     /// ones are made: those would begin again at offset 0.
@@ -90,6 +93,7 @@ impl MetadataPublisher {
         topics: Arc<Topics>,
         proposals: Arc<Proposals>,
         groups: Arc<GroupCoordinator>,
+        tiering: Option<Arc<Tiering>>,
     ) -> Self {
         Self {
             node: reconfigurer.node.clone(),
@@ -100,6 +104,7 @@ impl MetadataPublisher {
             groups,
             transactions: reconfigurer.transactions.clone(),
             reconfigurer,
+            tiering,
             image: Arc::default(),
             without_log: BTreeSet::new(),
             maybe_offline: BTreeSet::new(),
@@ -168,6 +173,7 @@ impl MetadataPublisher {
         let mut gone = self.remove_topics(&mut table, &changes.topics_deleted);
         for topic in &changes.topics_created {
             let topic = self.new_topic(&after, topic);
+            self.protect_tiered_logs(&topic);
             self.read_throttles(&topic);
             table.insert(Arc::new(topic));
         }
@@ -298,6 +304,7 @@ impl MetadataPublisher {
             Some(leader) if update.is_replica(here) => self.follow(&mut topic, update, leader),
             _ => self.leave(&mut topic, update),
         };
+        self.serve_tier(&topic, update);
         let replicas = update.partition.replication_factor();
         if update.before.as_ref().is_some_and(|before| before.replication_factor() != replicas)
             && let Some(log) = topic.log(update.index)
@@ -331,6 +338,9 @@ impl MetadataPublisher {
             return partition.configure(settings);
         }
         match self.open(&topic.config, update) {
+            Ok(log) if !self.may_lead(topic, update, &log, followed.is_some()) => {
+                self.without_log.insert((topic.id, index));
+            }
             Ok(log) => {
                 let partition = Partition::new((topic.id, index), log, leadership, self.proposals.clone());
                 partition.set_throttled(self.is_throttled_leader((topic.id, index), self.node.node_id));
@@ -563,6 +573,7 @@ impl MetadataPublisher {
             counters: Arc::new(self.node.metrics.of_new_topic()),
             partitions: Default::default(),
             followed: Default::default(),
+            tier_counters: Arc::default(),
             partition_count: topic.partitions.len(),
         }
     }
@@ -603,6 +614,7 @@ impl MetadataPublisher {
             topic.config = Arc::new(config);
             topic.record_limits = record_limits;
             self.read_throttles(&topic);
+            self.reconfigure_tiers(&topic);
             for (index, log) in topic.logs() {
                 let Some(decided) = image.partition(topic.id, index) else { continue };
                 log.set_config(LogConfig::new(&topic.config, decided.replication_factor()));

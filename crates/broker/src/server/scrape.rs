@@ -13,6 +13,7 @@ mod replication;
 mod requests;
 mod security;
 mod share;
+mod tiering;
 mod time_lag;
 mod transactions;
 
@@ -37,6 +38,10 @@ pub(crate) async fn text(services: &Services) -> String {
     logs::write(services, &mut encoder);
     disks::write(services, &mut encoder);
     cleaner::write(services, &mut encoder);
+    tiering::write(services, &mut encoder);
+    if let Some(backups) = services.backups.get() {
+        backups.write_metrics(services.node.now_ms(), &mut encoder);
+    }
     transactions::write(services, &mut encoder);
     groups::write(services, &mut encoder).await;
     share::write(services, &mut encoder).await;

@@ -33,9 +33,9 @@ known! {
         /// Used for topics that do not set `segment.index.bytes` themselves.
         "log.index.size.max.bytes": INT = "10485760", at_least(4), CLUSTER_WIDE, ACTED_ON;
         /// Used for topics that do not set `local.retention.bytes` themselves.
-        "log.local.retention.bytes": LONG = "-2", at_least(-2), CLUSTER_WIDE;
+        "log.local.retention.bytes": LONG = "-2", at_least(-2), CLUSTER_WIDE, ACTED_ON;
         /// Used for topics that do not set `local.retention.ms` themselves.
-        "log.local.retention.ms": LONG = "-2", at_least(-2), CLUSTER_WIDE;
+        "log.local.retention.ms": LONG = "-2", at_least(-2), CLUSTER_WIDE, ACTED_ON;
         /// Used for topics that do not set `message.timestamp.after.max.ms` themselves.
         "log.message.timestamp.after.max.ms": LONG = "3600000", at_least(0), CLUSTER_WIDE, ACTED_ON;
         /// Used for topics that do not set `message.timestamp.before.max.ms` themselves.
@@ -47,9 +47,9 @@ known! {
         /// Used for topics that do not set `preallocate` themselves.
         "log.preallocate": BOOLEAN = "false", CLUSTER_WIDE;
         /// Used for topics that do not set `remote.copy.lag.bytes` themselves.
-        "log.remote.copy.lag.bytes": LONG = "-1", at_least(-1), CLUSTER_WIDE;
+        "log.remote.copy.lag.bytes": LONG = "-1", at_least(-1), CLUSTER_WIDE, ACTED_ON;
         /// Used for topics that do not set `remote.copy.lag.ms` themselves.
-        "log.remote.copy.lag.ms": LONG = "0", at_least(-1), CLUSTER_WIDE;
+        "log.remote.copy.lag.ms": LONG = "0", at_least(-1), CLUSTER_WIDE, ACTED_ON;
         /// Used for topics that do not set `retention.bytes` themselves.
         "log.retention.bytes": LONG = "-1", HIGH, CLUSTER_WIDE, ACTED_ON;
         /// Used for topics that do not set `retention.ms` themselves, unless `log.retention.minutes` or

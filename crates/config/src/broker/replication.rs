@@ -63,7 +63,7 @@ known! {
         /// How long a request between a controller and a broker may take.
         "controller.socket.timeout.ms": INT = "30000";
         /// Whether a new follower skips the part of the log that is already in remote storage.
-        "follower.fetch.last.tiered.offset.enable": BOOLEAN = "false", CLUSTER_WIDE;
+        "follower.fetch.last.tiered.offset.enable": BOOLEAN = "false", CLUSTER_WIDE, ACTED_ON;
         /// Largest number of bytes that this broker copies each second for its replicas in
         /// `follower.replication.throttled.replicas` that are not in sync. 0 is refused.
         "follower.replication.throttled.rate": LONG =

@@ -111,7 +111,8 @@ fn marks_agree_with_the_code() {
     .concat();
     let (read, named) = (
         [&*others, &own].concat(),
-        [code_of_other_crates("broker"), code_of_other_crates("balance"), own].concat(),
+        [code_of_other_crates("broker"), code_of_other_crates("balance"), code_of_other_crates("tier"), own]
+            .concat(),
     );
     let fields = typed_keys();
     let mut wrong = Vec::new();

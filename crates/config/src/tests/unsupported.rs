@@ -23,7 +23,7 @@ fn a_change_is_obeyed_named_or_refused() {
     check_change(Topic, "preallocate", "false", "");
     check_change(Topic, "preallocate", "true", "`preallocate` has no effect");
     check_change(Topic, "remote.storage.enable", "FALSE", "");
-    check_change(Topic, "remote.storage.enable", "true", "cannot use `remote.storage.enable=true`");
+    check_change(Topic, "remote.storage.enable", "true", "");
     check_change(Topic, "leader.replication.throttled.replicas", "", "");
     check_change(Topic, "leader.replication.throttled.replicas", "0:1", "");
     check_change(Cluster, "follower.replication.throttled.rate", "9223372036854775807", "");
@@ -51,7 +51,7 @@ fn a_server_does_not_start_with_protection_that_it_lacks() {
         (&[("security.protocol", "PLAINTEXT"), ("ssl.keystore.filename", "a.jks")], ""),
         (&[("create.topic.policy.class.name", "a.B")], "the policy would refuse nothing"),
         (&[("alter.config.policy.class.name", "a.B")], "the policy would refuse nothing"),
-        (&[("remote.log.storage.system.enable", "true")], "no tiered storage"),
+        (&[("remote.log.storage.system.enable", "true")], ""),
         (&[("remote.log.storage.system.enable", "false")], ""),
         (&[("authoriser.class.name", "secret")], "did you mean `authorizer.class.name`?"),
         (&[("authorizer.clas.name", "secret")], "did you mean `authorizer.class.name`?"),

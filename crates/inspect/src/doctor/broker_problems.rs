@@ -6,7 +6,8 @@ use terminal::{byte_size, counted, word};
 pub(super) fn findings(state: &ClusterState) -> impl Iterator<Item = Finding> {
     state.broker_problems.iter().filter_map(|(broker, line)| {
         match line.split(' ').collect::<Vec<_>>()[..] {
-            ["isolated"] => Some(Finding {
+            [kind, ref words @ ..] if kind.starts_with("tier-") => super::tiers::finding(*broker, kind, words),
+["isolated"] => Some(Finding {
                 severity: Severity::Broken,
                 subject: format!("broker {broker}"),
                 what: "is cut off from the controllers and the other brokers, and serves no partition that has other replicas".to_owned(),

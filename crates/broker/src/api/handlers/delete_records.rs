@@ -102,7 +102,7 @@ fn delete_all(
                 known.and_then(|topic| delete(topic, wanted.partition_index, Offset(wanted.offset)));
             let (low_watermark, code) = match deleted {
                 Ok(partition) => {
-                    let low_watermark = partition.log.log_start_offset();
+                    let low_watermark = partition.log.earliest_offset();
                     moved.push(partition);
                     (low_watermark, ErrorCode::NONE)
                 }

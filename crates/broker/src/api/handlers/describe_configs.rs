@@ -2,7 +2,7 @@
 //!
 //! The broker also has two entries that are no settings, and that only those get who ask for them by name: `mainstem doctor` learns from
 //! [`CLEANER_PROBLEMS`] what keeps logs from being compacted, and from [`BROKER_PROBLEMS`] what else the broker knows to be wrong.
-//! Other brokers ask about transactions with keys that begin with [`INQUIRY`].
+//! Other brokers ask about transactions with keys that begin with [`INQUIRY`], and make restore points with [`BACKUP_REQUEST`].
 //!
 //! Versions: v1 synonyms; v3 type and documentation (KIP-524, KIP-569); v4 flexible.
 //! Errors, for each resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, INVALID_REQUEST for a broker
@@ -10,6 +10,7 @@
 use super::*;
 use crate::{
     api::{log_levels, services::Services},
+    backups::BACKUP_REQUEST,
     context::{config_view, contact::Contact},
     coordinators::transactions::INQUIRY,
     partitions::cleaning::{Cleaning, Problem},
@@ -39,7 +40,7 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 /// A line for each log that is not compacted as it should be: `PARTITION failed REASON` or `PARTITION late SECONDS`.
 const CLEANER_PROBLEMS: &str = "mainstem.cleaner.problems";
 /// A line for each other problem: `isolated`, `session-expired`, `damaged TOPIC INDEX PLACES OFFSET`, `missing TOPIC INDEX OFFSETS`,
-/// `set-aside TOPIC INDEX BYTES`, `metadata-damaged` or `metadata-repaired`.
+/// `set-aside TOPIC INDEX BYTES`, `backup KIND DETAIL`, `metadata-damaged` or `metadata-repaired`.
 const BROKER_PROBLEMS: &str = "mainstem.broker.problems";
 
 pub(crate) async fn handle(
@@ -47,7 +48,11 @@ pub(crate) async fn handle(
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
     if let [resource] = &request.resources[..]
-        && resource.configuration_keys.iter().flatten().any(|key| key.starts_with(INQUIRY))
+        && resource
+            .configuration_keys
+            .iter()
+            .flatten()
+            .any(|key| key.starts_with(INQUIRY) || key.starts_with(BACKUP_REQUEST))
         && context.access().has_on_cluster(permission!(ClusterAction on Cluster))
     {
         let results = vec![Box::pin(answer_inquiries(context, resource)).await];
@@ -85,7 +90,10 @@ async fn answer_inquiries(
 ) -> DescribeConfigsResult {
     let mut configs = Vec::new();
     for name in resource.configuration_keys.iter().flatten() {
-        let value = context.services().transactions.answer_inquiry(name).await;
+        let value = match context.services().backups.get().filter(|_| name.starts_with(BACKUP_REQUEST)) {
+            Some(backups) => backups.answer(name).await.map(Text::from),
+            None => context.services().transactions.answer_inquiry(name).await,
+        };
         configs.push(DescribeConfigsResourceResult { name: name.clone(), value, ..Default::default() });
         // Each inquiry goes through all transactional ids of a shard.
         tokio::task::yield_now().await;
@@ -177,6 +185,9 @@ fn broker_problems(services: &Services) -> Entry {
         Some(damage) if damage.found > 0 => lines.push("metadata-repaired".to_owned()),
         _ => {}
     }
+    if let Some(backups) = services.backups.get() {
+        lines.extend(backups.status.lock().problems(services.node.now_ms()));
+    }
     for log in services.storage.logs() {
         let (damage, storage::TopicPartition { topic, partition }) = (log.damage(), log.partition());
         if let Some(offset) = damage.first_damaged_offset {
@@ -185,6 +196,9 @@ fn broker_problems(services: &Services) -> Entry {
         let counts = [("missing", damage.missing_offsets), ("set-aside", damage.set_aside_bytes)];
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         lines.extend(counts.map(|(kind, count)| format!("{kind} {topic} {partition} {count}")));
+    }
+    if let Some(tiering) = &services.tiering {
+        lines.extend(crate::partitions::tiering::problems::lines(tiering, &services.topics.load()));
     }
     report(BROKER_PROBLEMS, &lines, "What this broker knows to be wrong with its session and its logs.")
 }

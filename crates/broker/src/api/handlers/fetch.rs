@@ -6,7 +6,7 @@
 //! Errors for the request: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH,
 //! FETCH_SESSION_TOPIC_ID_ERROR. For a partition: OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION,
 //! UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, KAFKA_STORAGE_ERROR,
-//! CORRUPT_MESSAGE, TOPIC_AUTHORIZATION_FAILED.
+//! CORRUPT_MESSAGE, TOPIC_AUTHORIZATION_FAILED, and for followers OFFSET_MOVED_TO_TIERED_STORAGE.
 //!
 //! The answer is held until there are `min_bytes` or `max_wait_ms` has passed; any partition with an error lets it go
 //! at once, and so does one with records in a segment before the last: more follows there than one read can tell.

@@ -8,6 +8,8 @@
 //! the version does not have, KAFKA_STORAGE_ERROR. A time after the last record is -1 without an error.
 //!
 //! To find a time, batches are read and inflated, which may take long; that is done on another thread.
+mod remote;
+
 use super::*;
 use crate::{
     context::tasks,
@@ -59,6 +61,17 @@ fn supported_from(timestamp: i64) -> Option<i16> {
 }
 
 pub(crate) async fn handle(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
+    match &context.services().tiering {
+        Some(tiering) => {
+            let mut response = list_local(context, request.clone()).await;
+            Box::pin(remote::complete(context, tiering, &request, &mut response)).await;
+            response
+        }
+        None => list_local(context, request).await,
+    }
+}
+
+async fn list_local(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let needs_records =
         |wanted: &ListOffsetsPartition| matches!(wanted.timestamp, marker::MAX_TIMESTAMP | 0..);
     if !request.topics.iter().flat_map(|topic| &topic.partitions).any(needs_records) {
@@ -160,10 +173,11 @@ fn look_up(
         marker::LATEST if !may_be_more => return Ok(at(last_fetchable, partition.leader_epoch())),
         marker::LATEST => return Err(ErrorCode::OFFSET_NOT_AVAILABLE),
         marker::EARLIEST | marker::EARLIEST_LOCAL => {
-            let start = partition.first_offset();
+            let local = (wanted.timestamp == marker::EARLIEST_LOCAL).then(|| log.log_start_offset());
+            let start = partition.first_offset().max(local.unwrap_or_default());
             return Ok(at(start, log.epoch_at(start).unwrap_or(LeaderEpoch::NONE)));
         }
-        // Nothing is tiered, so there is neither a latest tiered offset nor one that waits for its upload.
+        // Only a remote tier has these.
         marker::LATEST_TIERED | marker::EARLIEST_PENDING_UPLOAD => return Ok(ListedOffset::NOTHING),
         marker::MAX_TIMESTAMP => log.max_timestamp(),
         timestamp => log.offset_for_timestamp(timestamp),

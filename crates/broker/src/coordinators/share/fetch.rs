@@ -143,7 +143,7 @@ impl Fetch<'_> {
             return None;
         }
         let from: Offset = loaded.update(|locks, limits| {
-            locks.follow_log_start(loaded.partition.log.log_start_offset());
+            locks.follow_log_start(loaded.partition.log.earliest_offset());
             locks.next_offset(acquisition, limits)
         })??;
         let upper_bound = reading::upper_bound(&loaded.partition, self.read_committed);
@@ -174,7 +174,7 @@ impl Fetch<'_> {
                 break;
             }
             let read = Read { max_bytes: piece_bytes.min(room), ..read };
-            let piece = reading::read(&loaded.partition, read, self.read_committed).await;
+            let piece = reading::read_available(&loaded.partition, read, self.read_committed).await;
             match loaded.partition.check_complete() {
                 Err(_) if !records.is_empty() => break,
                 checked => checked?,
@@ -184,7 +184,7 @@ impl Fetch<'_> {
                 Ok(piece) => piece,
                 // The start of the log has moved since it was looked at.
                 Err(storage::Error::OffsetOutOfRange { .. })
-                    if read.from < loaded.partition.log.log_start_offset() =>
+                    if read.from < loaded.partition.log.earliest_offset() =>
                 {
                     continue;
                 }

@@ -1,10 +1,13 @@
 //! Reads batches of a partition for a share group, and says which of them have records to deliver.
-use crate::{context::read_threads::on_read_thread, partitions::partition::Partition};
+use crate::{
+    context::read_threads::on_read_thread,
+    partitions::{partition::Partition, tiering::TierRecords},
+};
 use base::{CollectOrdered, Offset};
 use bytes::Bytes;
 use group::share::locks::BatchSpan;
 use records::{Batches, RecordBatch};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, task::Poll};
 use storage::{Error, Read, RecordLocation, fs::cached_only};
 use wire::RecordBytes;
 
@@ -27,6 +30,32 @@ pub(super) async fn read(
     read: Read,
     read_committed: bool,
 ) -> Result<Piece, Error> {
+    match (read_local(partition, read, read_committed).await, partition.remote()) {
+        (Err(Error::OffsetOutOfRange { start, .. }), Some(remote)) if read.from < start => {
+            piece_of(remote.read(read).await?, read_committed)
+        }
+        (piece, _) => piece,
+    }
+}
+
+/// The same without waiting for a remote tier. The partition's waiters are woken when its records have come.
+pub(super) async fn read_available(
+    partition: &Arc<Partition>,
+    read: Read,
+    read_committed: bool,
+) -> Result<Piece, Error> {
+    match (read_local(partition, read, read_committed).await, partition.remote()) {
+        (Err(Error::OffsetOutOfRange { start, .. }), Some(remote)) if read.from < start => {
+            match remote.try_read(read)? {
+                Poll::Ready(found) => piece_of(found, read_committed),
+                Poll::Pending => Ok(Piece::default()),
+            }
+        }
+        (piece, _) => piece,
+    }
+}
+
+async fn read_local(partition: &Arc<Partition>, read: Read, read_committed: bool) -> Result<Piece, Error> {
     without_blocking(partition, move |partition| read_piece(partition, read, read_committed)).await
 }
 
@@ -65,8 +94,13 @@ fn read_piece(partition: &Partition, read: Read, read_committed: bool) -> Result
     if found.size == 0 && read.min_one_batch && !(log.has_gap() && partition.has_others_in_sync()) {
         found = log.cover_gap(read)?.unwrap_or_default();
     }
+    piece_of((found, aborted), read_committed)
+}
+
+fn piece_of((found, aborted): TierRecords, read_committed: bool) -> Result<Piece, Error> {
     let aborted: BTreeMap<_, _> = aborted
         .iter()
+        .filter(|_| read_committed)
         .map(|aborted| ((aborted.producer_id.0, aborted.first_offset), aborted.last_offset))
         .collect_map();
     let is_aborted = |batch: &RecordBatch| {

@@ -119,7 +119,7 @@ impl Task<'_> {
             }
         }
         let changes = loaded.update(|locks, limits| {
-            locks.follow_log_start(loaded.partition.log.log_start_offset());
+            locks.follow_log_start(loaded.partition.log.earliest_offset());
             locks.expire(Instant::now(), limits);
             locks.take_changes()
         });
@@ -176,12 +176,15 @@ impl Task<'_> {
         let (node, log) = (&self.shared.node, self.loaded.partition.log.clone());
         let latest = log.high_watermark();
         let age = match node.group_settings(self.loaded.key.group_id.as_str()).share_auto_offset_reset {
-            ShareOffsetReset::Earliest => return Ok(log.log_start_offset()),
+            ShareOffsetReset::Earliest => return Ok(log.earliest_offset()),
             ShareOffsetReset::ByDuration(age) => age,
             ShareOffsetReset::Latest => return Ok(latest),
         };
         let since = node.now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX)).max(0);
-        let found = on_read_thread(move || log.offset_for_timestamp(since)).await;
+        let mut found = on_read_thread(move || log.offset_for_timestamp(since)).await;
+        if let (Some(remote), &Ok(local)) = (self.loaded.partition.remote(), &found) {
+            found = remote.offset_for_timestamp(since).await.map(|older| older.or(local));
+        }
         let found = found.map_err(|error| ShareError::new(storage_error_code(&error), error))?;
         Ok(found.map_or(latest, |found| found.offset.min(latest)))
     }

@@ -165,7 +165,7 @@ async fn list_offsets(services: &Services, partitions: BTreeSet<(&String, i32)>,
             let offset = if timestamp == LATEST {
                 partition.high_watermark()
             } else {
-                partition.log.log_start_offset()
+                partition.log.earliest_offset()
             };
             offsets.entry(topic.clone()).or_default().insert(index, offset.0);
         } else if let Some(leader) = image.topic_named(topic).and_then(|topic| topic.partition(index)?.leader)

@@ -48,7 +48,7 @@ type LogGauge = (&'static str, &'static str, fn(&Log) -> i64);
 const LOG_GAUGES: [LogGauge; 4] = [
     ("kafka_log_log_size", "Bytes of the log.", |log| i64::try_from(log.size_in_bytes()).unwrap_or(i64::MAX)),
     ("kafka_log_log_logendoffset", "Log end offset.", |log| log.log_end_offset().0),
-    ("kafka_log_log_logstartoffset", "Log start offset.", |log| log.log_start_offset().0),
+    ("kafka_log_log_logstartoffset", "Log start offset.", |log| log.earliest_offset().0),
     ("kafka_log_log_numlogsegments", "Segments of the log.", |log| {
         i64::try_from(log.segment_count()).unwrap_or(i64::MAX)
     }),
@@ -57,7 +57,7 @@ const LOG_GAUGES: [LogGauge; 4] = [
 /// What only the leader tells.
 const PARTITION_GAUGES: [LogGauge; 2] = [
     ("kafka_topic_partition_current_offset", "High watermark.", |log| log.high_watermark().0),
-    ("kafka_topic_partition_oldest_offset", "Log start offset.", |log| log.log_start_offset().0),
+    ("kafka_topic_partition_oldest_offset", "Log start offset.", |log| log.earliest_offset().0),
 ];
 
 fn logs(table: &TopicTable, encoder: &mut Encoder) {

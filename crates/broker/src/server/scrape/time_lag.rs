@@ -15,6 +15,7 @@ use std::{
     collections::BTreeMap,
     ops::Range,
     sync::Arc,
+    task::Poll,
     time::{Duration, Instant},
 };
 use storage::Read;
@@ -103,7 +104,17 @@ fn read_here((partition, mut search): (Arc<Partition>, Search), deadline: Instan
     while !search.is_done() && Instant::now() < deadline {
         let (from, upper_bound) = (Offset(search.unread.start), partition.high_watermark());
         let read = Read { from, max_bytes: READ_BYTES as usize, upper_bound, min_one_batch: true };
-        let fetched = partition.log.read(read).ok().filter(|fetched| fetched.size > 0)?;
+        let fetched = match partition
+            .remote()
+            .filter(|_| from < partition.log.log_start_offset())
+            .map(|remote| remote.try_read(read))
+        {
+            None => partition.log.read(read).ok(),
+            Some(Poll::Ready(found)) => found.ok().map(|(fetched, _)| fetched),
+            // A later scrape finds it in the cache.
+            Some(Poll::Pending) => None,
+        };
+        let fetched = fetched.filter(|fetched| fetched.size > 0)?;
         search.look_at(fetched.chunks.concat().into())?;
     }
     search.is_done().then_some(search)

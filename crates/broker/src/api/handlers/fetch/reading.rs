@@ -11,6 +11,7 @@ use crate::{
         fetch_sessions::{AdmittedFetch, Interest, LastResponse, PartitionKey, Registration, TopicKey},
         followed::FollowerPartition,
         partition::{Partition, compare_epochs, storage_error_code},
+        tiering::RemoteLog,
         topics::{Topic, TopicTable},
         waiters::Waiter,
     },
@@ -21,7 +22,7 @@ use protocol::{
     fetch::response::{AbortedTransaction, EpochEndOffset, PartitionData},
 };
 use replication::{Allowance, FetchPosition};
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc, task::Poll, time::Duration};
 use storage::{FileRecords, Log, Read, RecordLocation, fs::cached_only};
 use tokio::time::Instant;
 use wire::RecordBytes;
@@ -46,6 +47,8 @@ pub(super) struct Part {
     pub file: Option<FileRecords>,
     /// There are records that the fetcher does not have, or it is a follower that may join the in-sync replicas.
     pub has_more: bool,
+    /// Its records are on their way from the remote tier.
+    is_loading: bool,
     /// It must not wait.
     is_urgent: bool,
     /// What the throttle allowed, if it applies.
@@ -100,6 +103,10 @@ impl Parts {
         part.file = None;
     }
 
+    fn is_loading(&self) -> bool {
+        self.parts.iter().any(|part| part.is_loading)
+    }
+
     /// The time until which a fetch waits for changes.
     fn wait_until(&self, deadline: Instant) -> Instant {
         self.paused_until.map_or(deadline, |until| until.min(deadline))
@@ -120,10 +127,11 @@ impl Parts {
 impl Fetch {
     /// Looks at all partitions, and then at those that change, until there is enough to say or no more time.
     pub(super) async fn read_when_ready(self: &Arc<Self>) -> Vec<Part> {
-        let deadline = Instant::now() + self.limits.max_wait;
+        let begun = Instant::now();
         let everything: Vec<usize> = (0..self.admitted.wanted.len()).collect();
         let mut found = self.look_at(Parts::default(), &everything).await;
-        if self.is_enough(&found) || self.limits.max_wait.is_zero() || everything.is_empty() {
+        let deadline = begun + self.max_wait(&found);
+        if self.is_enough(&found) || deadline == begun || everything.is_empty() {
             return found.parts;
         }
         let waiter = Arc::new(Waiter::default());
@@ -230,7 +238,7 @@ impl Fetch {
     }
 
     fn is_enough(&self, found: &Parts) -> bool {
-        found.bytes >= self.limits.min_bytes || found.urgent > 0
+        found.bytes >= self.limits.min_bytes && (found.bytes > 0 || !found.is_loading()) || found.urgent > 0
     }
 
     fn watch(&self, waiter: &Arc<Waiter>, places: &[usize]) {
@@ -255,7 +263,8 @@ impl Fetch {
                     return source.log().log_end_offset() > interest.fetch_offset;
                 }
                 let marks = ReadBounds::of(source.log());
-                marks.high_watermark.0 != part.data.high_watermark
+                part.is_loading
+                    || marks.high_watermark.0 != part.data.high_watermark
                     || marks.last_stable_offset.0 != part.data.last_stable_offset
             })
         };
@@ -288,10 +297,14 @@ impl Fetch {
         let topics = self.context.services().topics.load();
         for &place in places {
             let (key, interest) = &self.admitted.wanted[place];
-            let part = self
-                .read_one(&topics, key, interest, found)
-                .unwrap_or_else(|code| failed(self.context.version(), key, code));
-            found.put(place, part);
+            let mut part = self.read_one(&topics, key, interest, found);
+            // The records may have left the disk for the remote tier during the read.
+            if matches!(part, Err(ErrorCode::OFFSET_OUT_OF_RANGE))
+                && self.context.services().tiering.is_some()
+            {
+                part = self.read_one(&topics, key, interest, found);
+            }
+            found.put(place, part.unwrap_or_else(|code| failed(self.context.version(), key, code)));
         }
     }
 
@@ -334,12 +347,13 @@ impl Fetch {
             partition_index: key.partition,
             high_watermark: high_watermark.0,
             last_stable_offset: last_stable_offset.0,
-            log_start_offset: log.log_start_offset().0,
+            log_start_offset: log.earliest_offset().0,
             aborted_transactions: limits.read_committed.then(Vec::new),
             records: Some(RecordBytes::new()),
             ..Default::default()
         };
-        let mut part = Part { data, file: None, has_more: false, is_urgent: false, allowance: None };
+        let mut part =
+            Part { data, file: None, has_more: false, is_loading: false, is_urgent: false, allowance: None };
         let from = interest.fetch_offset;
         if let Some(diverging) = diverging {
             part.data.diverging_epoch = diverging;
@@ -363,6 +377,14 @@ impl Fetch {
         if from >= upper_bound {
             return Ok(part);
         }
+        let remote = match (&source, &limits.follower) {
+            _ if !log.is_tiered() || from >= log.log_start_offset() => None,
+            (_, Some(_)) => return Err(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE),
+            (Source::Leader(partition), None) => {
+                Some(partition.tier.get().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?)
+            }
+            (Source::Follower(_), None) => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        };
         part.allowance = self.allowance(&source);
         let bytes_left = limits.max_bytes.saturating_sub(before.bytes);
         let bytes_left = match part.allowance {
@@ -379,6 +401,9 @@ impl Fetch {
             return Ok(part);
         }
         let mut read = Read { from, max_bytes, upper_bound, min_one_batch };
+        if let Some(remote) = remote {
+            return self.read_remote(remote, key, read, part);
+        }
         // Asked only where there is damage: it takes the lock that producers need.
         let leads_alone = || matches!(&source, Source::Leader(partition) if !partition.has_others_in_sync());
         // Nobody has more than a leader that is the last one in sync. So followers get all that it can read.
@@ -417,6 +442,50 @@ impl Fetch {
         // More lies behind the end of the segment than one read can tell.
         part.is_urgent = part.record_bytes() > 0 && log.is_on_older_segment(from, upper_bound);
         Ok(part)
+    }
+
+    /// Adds the records that have come from the remote tier, and never waits for it.
+    #[cold]
+    fn read_remote(
+        &self,
+        remote: &Arc<RemoteLog>,
+        key: &PartitionKey,
+        mut read: Read,
+        mut part: Part,
+    ) -> Result<Part, ErrorCode> {
+        if !self.context.services().client_memory.has_room_for_records(read.max_bytes.min(tier::BLOCK_BYTES))
+        {
+            read.max_bytes = read.max_bytes.min(SHORT);
+        }
+        match remote.try_read(read) {
+            Poll::Pending => part.is_loading = true,
+            Poll::Ready(Ok((found, aborted))) => {
+                part.is_urgent = found.size > 0;
+                part.data.records = Some(found.chunks.into_iter().collect());
+                part.data.aborted_transactions = self.limits.read_committed.then(|| on_wire(aborted));
+            }
+            Poll::Ready(Err(storage::Error::OffsetOutOfRange { .. })) => {
+                return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+            }
+            // The response waits, because consumers ask again at once.
+            Poll::Ready(Err(error)) => {
+                part = Part {
+                    is_urgent: false,
+                    ..failed(self.context.version(), key, storage_error_code(&error))
+                }
+            }
+        }
+        Ok(part)
+    }
+
+    /// A fetch with nothing else to send gives the remote tier some time, however short its own limit is.
+    fn max_wait(&self, found: &Parts) -> Duration {
+        match &self.context.services().tiering {
+            Some(tiering) if found.bytes == 0 && found.is_loading() => {
+                self.limits.max_wait.max(tiering.duration("remote.fetch.max.wait.ms"))
+            }
+            _ => self.limits.max_wait,
+        }
     }
 
     /// The replica here that answers this fetch.
@@ -537,7 +606,7 @@ fn fetched_by(
 fn compare(log: &Log, interest: &Interest) -> Result<Option<EpochEndOffset>, ErrorCode> {
     let from = interest.fetch_offset;
     // Before the epochs: who is that far behind must begin anew and not truncate.
-    if from < log.log_start_offset() {
+    if from < log.earliest_offset() {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     if interest.last_fetched_epoch != LeaderEpoch::NONE {
@@ -554,12 +623,15 @@ fn aborted(log: &Log, from: Offset, to: Offset) -> Result<Vec<AbortedTransaction
     if planted::TransactionBug::AbortsNotListed.is_planted() {
         return Ok(Vec::new());
     }
-    let transactions = log.aborted_transactions(from, to)?;
+    log.aborted_transactions(from, to).map(on_wire)
+}
+
+fn on_wire(transactions: Vec<storage::AbortedTransaction>) -> Vec<AbortedTransaction> {
     let entry = |transaction: storage::AbortedTransaction| AbortedTransaction {
         producer_id: transaction.producer_id.0,
         first_offset: transaction.first_offset.0,
     };
-    Ok(transactions.into_iter().map(entry).collect())
+    transactions.into_iter().map(entry).collect()
 }
 
 fn is_damaged(log: &Log, read: Read) -> bool {
@@ -581,5 +653,5 @@ fn failed(version: i16, key: &PartitionKey, code: ErrorCode) -> Part {
         records: Some(RecordBytes::new()),
         ..Default::default()
     };
-    Part { data, file: None, has_more: false, is_urgent: true, allowance: None }
+    Part { data, file: None, has_more: false, is_loading: false, is_urgent: true, allowance: None }
 }

@@ -7,7 +7,7 @@
 //! The loop then finds out who it is, and closes the connection, so that the name is looked up again.
 use super::{
     Fetcher, FollowerPartition, Key, RECONNECT,
-    requests::{EARLIEST, LATEST, read},
+    requests::{EARLIEST, EARLIEST_LOCAL, LATEST, read},
     resting::Resting,
     space::PausedMoves,
 };
@@ -306,7 +306,7 @@ impl FetchLoop {
         let lag_time_max = self.fetcher.common.config.replica_lag_time_max_ms;
         // One time for all, so that partitions that are refused together are asked for together.
         let now = (Instant::now(), unix_ms());
-        let mut out_of_range = Vec::new();
+        let (mut out_of_range, mut tiered) = (Vec::new(), Vec::new());
         for topic in response.responses {
             for data in topic.partitions {
                 let key = (TopicId(topic.topic_id), data.partition_index);
@@ -315,6 +315,9 @@ impl FetchLoop {
                     continue;
                 };
                 self.moved.insert(key);
+                if data.error_code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE.0 {
+                    tiered.push(followed);
+                }
                 match read(data, position) {
                     // Something is missing here, and perhaps there, too.
                     Some((Answer::Records { .. }, records))
@@ -327,6 +330,12 @@ impl FetchLoop {
                     }
                     None => out_of_range.push((followed, position)),
                 }
+            }
+        }
+        if !tiered.is_empty() {
+            // These rest, while their own tasks ask the bucket.
+            for (key, start) in Box::pin(self.fetcher.list(&tiered, EARLIEST_LOCAL)).await {
+                partitions[&key].tier.get().inspect(|tier| tier.skip_to(start));
             }
         }
         if out_of_range.is_empty() {

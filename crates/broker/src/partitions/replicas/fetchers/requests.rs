@@ -25,6 +25,7 @@ use wire::Text;
 /// What ListOffsets takes for the ends of a log.
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
+pub(super) const EARLIEST_LOCAL: i64 = -4;
 
 impl Fetcher {
     pub(super) fn request(&self, named: SessionFields, wait: Duration, max_bytes: usize) -> FetchRequest {

@@ -1,0 +1,163 @@
+//! Tiered storage: the tasks and the cache around the crate `tier`.
+//!
+//! Each replica of a tiered topic has one task. On the leader it is the only writer of the manifest (`leader`, `upload`,
+//! `compaction`). On all replicas it deletes local segments that the manifest covers (`local`). Readers go through a cache (`reader`),
+//! whose loads run on a thread of their own. So no produce request, local read or election waits for the bucket.
+mod cache;
+mod compaction;
+pub(crate) mod deleted_topics;
+mod empty_leader;
+mod leader;
+mod local;
+pub(crate) mod problems;
+mod reader;
+mod remote_log;
+mod startup;
+mod upload;
+
+pub(crate) use reader::TierRecords;
+pub(crate) use remote_log::{RemoteLog, Role};
+
+use super::{Key, live_settings, pace::Pace};
+use crate::context::{NodeContext, feature_levels::store_of, tasks};
+use base::NodeId;
+use bucket::Store;
+use host::threads::TaskThread;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
+    time::Duration,
+};
+use tier::{Archive, catalog::Catalog};
+use tokio::sync::Semaphore;
+
+/// Objects that are in memory for their upload.
+const UPLOADS: usize = 4;
+/// Reads of objects at the same time, and also of manifests.
+const READS: usize = 32;
+/// Clocks of brokers may differ by this much.
+const CLOCK_SKEW_MS: i64 = 60_000;
+
+/// This broker's handle of the remote store.
+#[derive(Debug)]
+pub(crate) struct Tiering {
+    node: Arc<NodeContext>,
+    pub store: Store,
+    /// The store lies in this node's log directory, and is made when a topic needs it.
+    is_private: bool,
+    /// Whether the store was found to be the cluster's.
+    is_verified: AtomicBool,
+    pub cache: cache::Cache,
+    uploads: Semaphore,
+    reads: Semaphore,
+    manifest_reads: Semaphore,
+    compactions: Semaphore,
+    copy_pace: tokio::sync::Mutex<Pace>,
+    fetch_pace: tokio::sync::Mutex<Pace>,
+    empty_leaders: Mutex<BTreeMap<Key, empty_leader::Lookup>>,
+    /// By name. They start with their first task. `None` after the stop.
+    threads: Mutex<Option<BTreeMap<&'static str, TaskThread>>>,
+}
+
+/// What Kafka counts for each tiered topic.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    pub copy_requests: AtomicU64,
+    pub copy_bytes: AtomicU64,
+    pub copy_errors: AtomicU64,
+    pub fetch_requests: AtomicU64,
+    pub fetch_bytes: AtomicU64,
+    pub fetch_errors: AtomicU64,
+    pub delete_requests: AtomicU64,
+    pub delete_errors: AtomicU64,
+    pub resume_requests: AtomicU64,
+    pub resume_errors: AtomicU64,
+}
+
+impl Tiering {
+    fn new(node: Arc<NodeContext>, store: Store, is_private: bool) -> Self {
+        Self {
+            cache: cache::Cache::new(live_settings::number(&node, "mainstem.remote.cache.bytes")),
+            node,
+            store,
+            is_private,
+            is_verified: AtomicBool::new(false),
+            uploads: Semaphore::new(UPLOADS),
+            reads: Semaphore::new(READS),
+            manifest_reads: Semaphore::new(READS),
+            compactions: Semaphore::new(1),
+            copy_pace: Pace::new("remote.log.manager.copy.max.bytes.per.second").into(),
+            fetch_pace: Pace::new("remote.log.manager.fetch.max.bytes.per.second").into(),
+            empty_leaders: Mutex::default(),
+            threads: Mutex::new(Some(BTreeMap::new())),
+        }
+    }
+
+    /// Ends all tasks, without waiting for the bucket.
+    pub(crate) fn stop(&self) {
+        let threads = self.threads.lock().take();
+        threads.into_iter().flat_map(BTreeMap::into_values).for_each(TaskThread::abandon);
+    }
+
+    /// Returns a setting in milliseconds, as it is now.
+    pub(crate) fn duration(&self, key: &str) -> Duration {
+        Duration::from_millis(live_settings::number(&self.node, key).min(u32::MAX.into()))
+    }
+
+    fn interval(&self) -> Duration {
+        self.duration("remote.log.manager.task.interval.ms")
+    }
+
+    /// Returns a registered broker that could not read the store. Until there is none, all records stay on the local disks.
+    fn unprepared_broker(&self) -> Option<NodeId> {
+        let own = self.node.store_id.get().map(String::as_str);
+        self.node.image().brokers().find(|broker| store_of(broker) != own).map(|broker| broker.id)
+    }
+
+    /// No restore point needs what became garbage before this time.
+    fn deletion_horizon_ms(&self) -> i64 {
+        self.node.backup_horizon_ms().saturating_sub(CLOCK_SKEW_MS)
+    }
+
+    fn archive(&self, (topic, index): Key) -> Archive {
+        Archive::new(self.store.clone(), self.node.image().timeline(), topic, index)
+    }
+
+    fn catalog(&self) -> Catalog {
+        Catalog::new(self.store.clone(), self.node.image().timeline())
+    }
+
+    fn spawn(&self, thread: &'static str, task: bucket::Pending<'static, ()>) {
+        if let Some(threads) = &mut *self.threads.lock() {
+            let start = || {
+                self.node
+                    .host
+                    .threads
+                    .tasks(thread.to_owned(), READS)
+                    .expect("the system has room for a thread")
+            };
+            threads.entry(thread).or_insert_with(start).spawn(task);
+        }
+    }
+
+    /// Does work that computes for long, or waits for a disk.
+    async fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        match tasks::blocking(&self.node.host.threads, work).await {
+            Ok(done) => done,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            // The thread is stopping.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    /// Waits until a rate allows the next request, which has so many bytes.
+    async fn keep_pace(&self, pace: &tokio::sync::Mutex<Pace>, bytes: u64) {
+        let mut pace = pace.lock().await;
+        pace.next_step(&self.node).await;
+        pace.charge(bytes);
+    }
+}

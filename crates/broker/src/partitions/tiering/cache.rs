@@ -1,0 +1,172 @@
+//! Keeps pages, indexes and blocks that were read from the bucket, in bounded memory. Readers of the same piece share one request.
+//!
+//! A block stays until a reader has reached its end, or for some seconds. If all blocks are such, further readers wait. Otherwise a
+//! fetch of many partitions would displace each block before its first use.
+use base::ColdSort;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+use tier::{BlockBatches, Entry, Error, Extent, Index};
+use tokio::sync::SetOnce;
+
+/// How long a piece is safe after its load or its last use.
+const PROTECTED: Duration = Duration::from_secs(3);
+/// How long readers get an error before the request is repeated.
+const ERROR_LIFETIME: Duration = Duration::from_secs(1);
+const MAX_IDLE: Duration = Duration::from_secs(60);
+/// What a piece counts for at least, which bounds their number.
+const MIN_BYTES: u64 = 8 << 10;
+
+#[derive(Clone, Debug)]
+pub(super) enum Piece {
+    Page(Arc<[Entry]>),
+    Index(Arc<Index>),
+    Block(Arc<BlockBatches>),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Slot {
+    /// The result of the load, and its time.
+    pub loaded: SetOnce<(Result<Piece, Error>, Instant)>,
+    /// How far the first reader of a block reads ahead. It leaves 0.
+    pub read_ahead_bytes: AtomicU64,
+    /// A reader has reached the end of the piece.
+    pub is_spent: AtomicBool,
+}
+
+/// How much of the cache a load may find in use.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Priority {
+    /// Half of it, not counting what can be displaced.
+    ReadAhead,
+    /// All of it.
+    Records,
+    /// A little more, since blocks are found through pages and indexes.
+    Index,
+}
+
+#[derive(Debug)]
+pub(crate) struct Cache {
+    capacity: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    items: BTreeMap<(Arc<str>, u64), Item>,
+    bytes: u64,
+}
+
+#[derive(Debug)]
+struct Item {
+    slot: Arc<Slot>,
+    bytes: u64,
+    used: Instant,
+}
+
+impl Cache {
+    pub(super) fn new(capacity: u64) -> Self {
+        Self { capacity, state: Mutex::default() }
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.state.lock().bytes
+    }
+
+    /// Returns the slot of a piece, and whether the caller must load it. `None` if there is no room now.
+    pub(super) fn slot(
+        &self,
+        key: &Arc<str>,
+        extent: Extent,
+        priority: Priority,
+        now: Instant,
+    ) -> Option<(Arc<Slot>, bool)> {
+        let (mut state, key) = (self.state.lock(), (key.clone(), extent.position));
+        if let Some(item) = state.items.get_mut(&key) {
+            let is_retry = matches!(item.slot.loaded.get(), Some((Err(_), at)) if now.saturating_duration_since(*at) >= ERROR_LIFETIME);
+            if is_retry {
+                item.slot = Arc::default();
+            }
+            item.used = now;
+            return Some((item.slot.clone(), is_retry));
+        }
+        let limit = match priority {
+            Priority::ReadAhead => self.capacity / 2,
+            Priority::Records => self.capacity,
+            Priority::Index => self.capacity + self.capacity / 8,
+        };
+        if state.bytes >= limit {
+            state.shrink(limit - limit / 16, now);
+        }
+        if state.bytes >= limit {
+            return None;
+        }
+        let (slot, bytes) = (Arc::<Slot>::default(), MIN_BYTES.max(extent.length.into()));
+        state.bytes += bytes;
+        state.items.insert(key, Item { slot: slot.clone(), bytes, used: now });
+        Some((slot, true))
+    }
+
+    pub(super) fn drop_idle(&self) {
+        self.state.lock().remove(&|item| item.slot.loaded.initialized() && item.used.elapsed() > MAX_IDLE);
+    }
+}
+
+impl State {
+    /// Drops the least recently used of the pieces that no reader is about to need.
+    fn shrink(&mut self, target: u64, now: Instant) {
+        let is_free = |item: &Item| {
+            item.slot.loaded.get().is_some_and(|(_, at)| {
+                item.slot.is_spent.load(Relaxed)
+                    || now.saturating_duration_since(item.used.max(*at)) > PROTECTED
+            })
+        };
+        let mut free: Vec<_> =
+            self.items.values().filter(|item| is_free(item)).map(|item| (item.used, item.bytes)).collect();
+        free.cold_sort_by_key(|(used, _)| *used);
+        let mut left = self.bytes;
+        let last = free.iter().find(|(_, bytes)| {
+            left -= bytes;
+            left <= target
+        });
+        if let Some(&(newest, _)) = last.or(free.last()) {
+            self.remove(&|item| item.used <= newest && is_free(item));
+        }
+    }
+
+    fn remove(&mut self, goes: &dyn Fn(&Item) -> bool) {
+        self.items.retain(|_, item| !goes(item));
+        self.bytes = self.items.values().map(|item| item.bytes).sum();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_is_not_displaced_before_its_reader_is_done_or_gone() {
+        let (cache, start) = (Cache::new(2 * MIN_BYTES), Instant::now());
+        let load = |key: &str, priority, seconds| {
+            let now = start + Duration::from_secs(seconds);
+            let (slot, is_new) = cache.slot(&key.into(), Extent::default(), priority, now)?;
+            assert_eq!(slot.loaded.set((Ok(Piece::Index(Arc::default())), now)).is_ok(), is_new);
+            Some(slot)
+        };
+        let first = load("a", Priority::Records, 0).unwrap();
+        assert!(load("b", Priority::ReadAhead, 0).is_none());
+        assert!(load("b", Priority::Records, 0).is_some());
+        assert!(load("c", Priority::Records, 1).is_none());
+        first.is_spent.store(true, Relaxed);
+        assert!(load("c", Priority::Records, 2).is_some());
+        assert!(load("d", Priority::Records, 3).is_none());
+        assert!(load("d", Priority::Records, 4).is_some());
+        assert_eq!(cache.bytes(), 2 * MIN_BYTES);
+    }
+}

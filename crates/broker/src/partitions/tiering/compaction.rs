@@ -1,0 +1,115 @@
+//! Compacts a partition in the bucket. One commit swaps the whole cleaned prefix, and its small objects become large ones.
+//!
+//! The local cleaner leaves tiered logs alone, and replicas drop their copies of that prefix. So no tombstone or marker goes before
+//! the records that it decides about.
+use super::RemoteLog;
+use crate::{cluster::dynamic_config, context::clock::unix_ms};
+use base::Offset;
+use bytes::Bytes;
+use std::{collections::VecDeque, sync::Arc};
+use storage::{
+    AbortedTransaction, Read,
+    cleaner::{Cleaner, CompactionConfig},
+};
+use tier::{Block, Entry, Error, Index, Manifest, ObjectBuilder, Pending, Walk};
+
+impl RemoteLog {
+    /// Compacts the first `count` entries, and returns the manifest to commit.
+    pub(super) fn compact<'a>(&'a self, base: &'a Manifest, count: usize) -> Pending<'a, Manifest> {
+        Box::pin(async move {
+            let (tiering, node, old) = (&self.tiering, &self.tiering.node, &base.entries[..count]);
+            let _memory = tiering.compactions.acquire().await;
+            let (first_dirty, end) = (base.clean_end.max(base.start), old[count - 1].end);
+            let settings = dynamic_config::current(node, &node.image())
+                .map_or_else(|_| node.config.cleaner.clone(), |config| config.cleaner);
+            let cleaner = Cleaner::new(
+                settings.log_cleaner_dedupe_buffer_size,
+                settings.log_cleaner_io_buffer_load_factor,
+            );
+            let config = self.config();
+            let mut round =
+                cleaner.remote_round(first_dirty..end, &CompactionConfig::new(&config), unix_ms());
+
+            let mut scan = Scan::new(self, old, first_dirty);
+            while round.clean_end() == end
+                && let Some((batches, aborted)) = scan.next().await?
+            {
+                round = tiering
+                    .blocking(move || round.map(batches, aborted).map(|()| round))
+                    .await
+                    .map_err(unreadable)?;
+            }
+
+            let (mut scan, mut entries) = (Scan::new(self, old, base.start), Vec::new());
+            let time_ms = old.iter().map(|entry| entry.time_ms).fold(0, i64::max);
+            let mut object = ObjectBuilder::new(base.start, time_ms, 0);
+            while let Some((batches, aborted)) = scan.next().await? {
+                let kept;
+                (kept, round) = tiering.blocking(move || (round.clean(batches, aborted), round)).await;
+                // Retention removes whole objects, so none grows beyond a segment.
+                if object.is_full() || object.size() >= config.segment_size().0 {
+                    let next = ObjectBuilder::new(object.offsets.end, time_ms, 0);
+                    entries.push(self.put(base, std::mem::replace(&mut object, next)).await?);
+                }
+                object.push(&kept.map_err(unreadable)?);
+            }
+            object.offsets.end = end;
+            if let Some((last, _)) = &scan.object {
+                object.producers = self.archive.producers(last).await?;
+            }
+            entries.push(self.put(base, object).await?);
+            entries.extend_from_slice(&base.entries[count..]);
+            Ok(Manifest { entries, clean_end: round.clean_end(), ..base.clone() })
+        })
+    }
+}
+
+fn unreadable(error: records::Error) -> Error {
+    storage::Error::InvalidBatch(Arc::new(error)).into()
+}
+
+/// Reads blocks in order, past the readers' cache.
+struct Scan<'a> {
+    remote: &'a RemoteLog,
+    walk: Walk,
+    from: Offset,
+    object: Option<(Entry, Index)>,
+    blocks: VecDeque<Block>,
+}
+
+impl<'a> Scan<'a> {
+    fn new(remote: &'a RemoteLog, entries: &[Entry], from: Offset) -> Self {
+        Self { remote, walk: Walk::new(entries, from), from, object: None, blocks: VecDeque::new() }
+    }
+
+    async fn next(&mut self) -> Result<Option<(Bytes, Vec<AbortedTransaction>)>, Error> {
+        let (remote, archive) = (self.remote, &self.remote.archive);
+
+        loop {
+            let Some(((entry, index), block)) = self.object.as_ref().zip(self.blocks.pop_front()) else {
+                let Some(entry) = archive.next_object(&mut self.walk).await? else { return Ok(None) };
+                let index = archive
+                    .index(&entry)
+                    .await
+                    .inspect_err(|error| remote.note_read(&entry, None, Some(error)))?;
+                self.blocks.extend(index.blocks_from(self.from));
+                self.object = Some((entry, index));
+                continue;
+            };
+            remote.tiering.keep_pace(&remote.tiering.fetch_pace, block.extent.length.into()).await;
+            let batches = archive
+                .block(entry, &block)
+                .await
+                .inspect_err(|error| remote.note_read(entry, Some(&block), Some(error)))?;
+            let mut found = batches.read(Read {
+                from: self.from,
+                max_bytes: usize::MAX,
+                upper_bound: entry.end,
+                min_one_batch: true,
+            });
+            if let Some(batches) = found.chunks.pop() {
+                return Ok(Some((batches, index.aborted(found.base_offset..found.next_offset))));
+            }
+        }
+    }
+}

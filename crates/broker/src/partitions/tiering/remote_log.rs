@@ -1,0 +1,225 @@
+//! The remote tier of one replica, for as long as the replica has one role, and the loop of its task.
+use super::{Counters, Tiering, leader::Writer, problems::Problems};
+use crate::partitions::{Key, followed::FollowerPartition, partition::Partition, topics::Topic};
+use base::Offset;
+use config::TopicConfig;
+use parking_lot::Mutex;
+use std::{
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+use storage::Log;
+use tier::{Archive, Error, Manifest, Pending};
+use tokio::sync::{Notify, watch};
+
+/// A request that takes longer is a problem, though it goes on.
+const SLOW: Duration = Duration::from_secs(20);
+
+#[derive(Debug)]
+pub(crate) enum Role {
+    Leader(Weak<Partition>),
+    Follower(Weak<FollowerPartition>),
+}
+
+#[derive(Debug)]
+pub(crate) struct RemoteLog {
+    pub(super) tiering: Arc<Tiering>,
+    pub(super) log: Arc<Log>,
+    pub(super) archive: Archive,
+    pub(super) counters: Arc<Counters>,
+    pub(super) role: Role,
+    config: Mutex<Arc<TopicConfig>>,
+    /// What the leader's readers go by.
+    pub(super) manifest: watch::Sender<Option<Arc<Manifest>>>,
+    /// The bucket was seen to have another manifest.
+    pub(super) is_stale: AtomicBool,
+    /// A reader waits for the manifest.
+    pub(super) wanted: Notify,
+    /// Where the leader's disk begins, if this follower needs earlier records.
+    pub(super) leader_start: Mutex<Option<Offset>>,
+    /// The closed segments that are not uploaded, and their bytes.
+    pub copy_lag: Mutex<(u64, u64)>,
+    /// The expired objects that are not deleted, and their bytes.
+    pub delete_lag: Mutex<(u64, u64)>,
+    pub(super) problems: Mutex<Problems>,
+    pub(super) changed: Notify,
+    ended: Notify,
+}
+
+impl RemoteLog {
+    /// Starts the task. For a topic that is no longer tiered, it deletes what is left in the bucket.
+    pub(crate) fn start(
+        tiering: &Arc<Tiering>,
+        topic: &Topic,
+        key: Key,
+        log: &Arc<Log>,
+        role: Role,
+    ) -> Arc<Self> {
+        let remote = Arc::new(Self {
+            tiering: tiering.clone(),
+            log: log.clone(),
+            archive: tiering.archive(key),
+            counters: topic.tier_counters.clone(),
+            role,
+            config: Mutex::new(topic.config.clone()),
+            manifest: watch::Sender::new(None),
+            is_stale: AtomicBool::new(false),
+            wanted: Notify::new(),
+            leader_start: Mutex::default(),
+            copy_lag: Mutex::default(),
+            delete_lag: Mutex::default(),
+            problems: Mutex::default(),
+            changed: Notify::new(),
+            ended: Notify::new(),
+        });
+        let task = remote.clone();
+        tiering.spawn(
+            "tier-writer",
+            Box::pin(async move {
+                tokio::select! {
+                    biased;
+                    () = task.ended.notified() => {}
+                    () = task.run() => {}
+                }
+            }),
+        );
+        remote
+    }
+
+    /// Takes over the topic's settings, and looks for work at once.
+    pub(crate) fn configure(&self, config: &Arc<TopicConfig>) {
+        self.config.lock().clone_from(config);
+        self.changed.notify_one();
+    }
+
+    pub(crate) fn end(&self) {
+        self.ended.notify_one();
+    }
+
+    /// Lets a follower skip what its leader has only in the tier.
+    pub(crate) fn skip_to(&self, leader_start: Offset) {
+        *self.leader_start.lock() = Some(leader_start);
+        self.changed.notify_one();
+    }
+
+    /// Returns the leader's manifest, once it is read from the bucket.
+    pub(crate) fn manifest(&self) -> Option<Arc<Manifest>> {
+        self.manifest.borrow().clone()
+    }
+
+    pub(super) fn config(&self) -> Arc<TopicConfig> {
+        self.config.lock().clone()
+    }
+
+    pub(super) fn wake_readers(&self) {
+        if let Role::Leader(partition) = &self.role
+            && let Some(partition) = partition.upgrade()
+        {
+            partition.wake_readers();
+        }
+    }
+
+    async fn run(&self) {
+        let (mut writer, mut failures) = (Writer::default(), 0_u32);
+        let (mut polled_end, mut first_failure) = (Offset::NONE, Instant::now());
+        loop {
+            let has_more = match &self.role {
+                Role::Leader(partition) => match partition.upgrade() {
+                    Some(partition) => Box::pin(writer.step(self, &partition)).await,
+                    None => return,
+                },
+                Role::Follower(followed) => match followed.upgrade() {
+                    Some(followed) => Box::pin(self.follow(&followed, &mut polled_end)).await.map(|()| false),
+                    None => return,
+                },
+            };
+            failures = if has_more.is_ok() { 0 } else { failures.saturating_add(1) };
+            if failures == 1 {
+                first_failure = Instant::now();
+            }
+            self.note_step(has_more.as_ref().err(), first_failure.elapsed());
+            let tiering = &self.tiering;
+            let pause = match has_more {
+                Ok(true) => continue,
+                Ok(false) => tiering.interval(),
+                Err(_) => {
+                    let max = tiering
+                        .duration("remote.log.manager.task.retry.backoff.max.ms")
+                        .min(tiering.interval().max(Duration::from_secs(1)));
+                    let initial = tiering.duration("remote.log.manager.task.retry.backoff.ms").min(max);
+                    transport::Backoff { initial, max }.wait(failures, rand::random())
+                }
+            };
+            let _ = tokio::time::timeout(pause, self.changed.notified()).await;
+            if self.is_stale.swap(false, Relaxed) {
+                writer.detach();
+            }
+        }
+    }
+
+    /// Reads the latest manifest from the bucket.
+    pub(super) fn load_manifest(&self) -> Pending<'_, Option<Manifest>> {
+        Box::pin(async move {
+            // After a start, thousands of partitions queue here. One with a reader goes ahead.
+            let _permit = tokio::select! {
+                biased;
+                permit = self.tiering.manifest_reads.acquire() => permit.ok(),
+                () = self.wanted.notified() => None,
+            };
+            self.watched(self.tiering.load_manifest(&self.archive)).await
+        })
+    }
+
+    /// Waits for a request, and reports it if it is slow.
+    pub(super) async fn watched<T>(&self, mut request: Pending<'_, T>) -> Result<T, Error> {
+        loop {
+            match tokio::time::timeout(SLOW, &mut request).await {
+                Ok(done) => return done,
+                Err(_) => {
+                    self.note_request(format!(
+                        "a request to {} takes more than {SLOW:?}",
+                        self.tiering.store
+                    ));
+                }
+            }
+        }
+    }
+
+    pub(super) async fn on_log<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Log) -> Result<T, storage::Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let log = self.log.clone();
+        Ok(self.tiering.blocking(move || work(&log)).await?)
+    }
+}
+
+impl Tiering {
+    pub(super) fn load_manifest<'a>(&'a self, archive: &'a Archive) -> Pending<'a, Option<Manifest>> {
+        Box::pin(async move {
+            self.verify_once().await?;
+            match archive.load().await? {
+                // A folder whose disk is not mounted looks empty.
+                None => self.verify().await.map(|()| None),
+                found => Ok(found),
+            }
+        })
+    }
+
+    /// Tells a replica's task about the topic's settings, and starts it if it `is_needed`.
+    pub(crate) fn serve(self: &Arc<Self>, topic: &Topic, index: i32, is_needed: bool) {
+        let (slot, log, role) = match (topic.partitions.get(&index), topic.followed.get(&index)) {
+            (Some(led), _) => (&led.tier, &led.log, Role::Leader(Arc::downgrade(led))),
+            (_, Some(followed)) => (&followed.tier, &followed.log, Role::Follower(Arc::downgrade(followed))),
+            (None, None) => return,
+        };
+        if let Some(remote) = slot.get() {
+            remote.configure(&topic.config);
+        } else if is_needed {
+            slot.get_or_init(|| RemoteLog::start(self, topic, (topic.id, index), log, role));
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Opens the remote store, and makes sure that it is the one of all brokers.
+//!
+//! A store gets a random id when a cluster claims it, and brokers register with that id. So a broker can start during an outage: it
+//! knows the id from the metadata, and compares before its first request.
+use super::Tiering;
+use crate::context::{
+    NodeContext,
+    error::{REMOTE_STORE, StartError},
+    feature_levels::store_of,
+};
+use ::metadata::{ConfigResourceType, MetadataImage};
+use base::NodeId;
+use bucket::ErrorKind;
+use std::{
+    path::Path,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use tier::{Error, catalog};
+
+/// How long the start waits for a store that the cluster has used before, and for a new one.
+const TIMEOUT: Duration = Duration::from_secs(3);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Tiering {
+    /// Returns `None` if the node has no remote store. It sends no request.
+    pub(crate) fn open(node: &Arc<NodeContext>) -> Result<Option<Arc<Self>>, StartError> {
+        let settings = &node.config.properties;
+        if !node.config.node.process_roles.broker {
+            return Ok(None);
+        }
+        let Some(url) = tier::remote_url(settings) else {
+            return match settings.get("remote.log.storage.system.enable").is_some_and(|value| is_true(value)) {
+                true => Err(refusal(
+                    "it is missing beside `remote.log.storage.system.enable=true`, and Mainstem loads no plug-in in Java; set it to s3://BUCKET, gs://BUCKET, az://CONTAINER or file:///FOLDER".to_owned(),
+                )),
+                false => Ok(None),
+            };
+        };
+        let store = tier::open_store(&url, settings, &node.host).map_err(refusal)?;
+        let is_private = url.strip_prefix("file://").is_some_and(|path| {
+            node.config.log_dirs().iter().any(|directory| Path::new(path) == directory.join("remote"))
+        });
+        Ok(Some(Arc::new(Self::new(node.clone(), store, is_private))))
+    }
+
+    /// Refuses a wrong or missing store. Call it when the metadata is there, before the registration.
+    pub(crate) async fn check_at_start(node: &NodeContext, tiering: Option<&Self>) -> Result<(), StartError> {
+        let image = node.image();
+        let stores = || image.brokers().filter_map(|broker| Some((broker, store_of(broker)?)));
+        // While no topic is tiered, a cluster that has stopped may change its store.
+        let is_in_use = stores().next().is_some() && has_tiered_topic(&image);
+        let required = stores()
+            .find(|(broker, _)| is_in_use || broker.id != node.node_id && broker.is_active())
+            .map(|(broker, id)| (broker.id, id));
+        let Some(tiering) = tiering else {
+            return match is_in_use && node.config.node.process_roles.broker {
+                true => Err(refusal(
+                    "it is not set or turned off, and topics have `remote.storage.enable=true`; set it as it was when they were tiered".to_owned(),
+                )),
+                false => Ok(()),
+            };
+        };
+        let known = required.map(|(_, id)| id).or_else(|| store_of(image.broker(node.node_id)?));
+        let timeout = if known.is_some() { TIMEOUT } else { FIRST_TIMEOUT };
+        let outage = match tokio::time::timeout(timeout, tiering.identify(required)).await {
+            Ok(Ok(id)) => {
+                node.store_id.get_or_init(|| id);
+                return Ok(());
+            }
+            Ok(Err(Error::Store(error))) if error.kind == ErrorKind::Unavailable => error.to_string(),
+            Ok(Err(Error::Store(error))) => {
+                return Err(refusal(format!("{error}; check the bucket's name, the login and its rights")));
+            }
+            Ok(Err(error)) => return Err(refusal(error.to_string())),
+            Err(_) => format!("{} does not respond", tiering.store),
+        };
+        let id = known.ok_or_else(|| refusal(format!("{outage}; check the URL and the endpoint")))?;
+        tracing::warn!(error = outage, "the broker starts without its remote store, and keeps trying");
+        node.store_id.get_or_init(|| id.to_owned());
+        Ok(())
+    }
+
+    async fn identify(&self, required: Option<(NodeId, &str)>) -> Result<String, Error> {
+        let (store, cluster_id) = (&self.store, &*self.node.cluster_id);
+        let found = match self.is_private {
+            true => Some(format!("of-node-{}", self.node.node_id)),
+            false => {
+                if required.is_none() {
+                    store.prepare().await?;
+                }
+                match store.is_missing_folder().await {
+                    true => None,
+                    false => catalog::store_id(store, cluster_id).await?,
+                }
+            }
+        };
+        if let Some((broker, _)) = required.filter(|(_, id)| found.as_deref() != Some(*id)) {
+            return Err(Error::WrongStore(format!(
+                "{store} is not the store with which broker {broker} has registered; give all brokers the same one, or copy all its objects here"
+            )));
+        }
+        if !self.is_private {
+            store.check_conditional_writes().await?;
+        }
+        match found {
+            Some(id) => Ok(id),
+            None => catalog::claim(store, cluster_id).await,
+        }
+    }
+
+    pub(super) async fn verify_once(&self) -> Result<(), Error> {
+        if self.is_verified.load(Relaxed) { Ok(()) } else { self.verify().await }
+    }
+
+    /// Fails unless the store is the one with which this broker has registered.
+    pub(super) async fn verify(&self) -> Result<(), Error> {
+        let (store, cluster_id) = (&self.store, &*self.node.cluster_id);
+        if self.is_private {
+            store.prepare().await?;
+        }
+        match catalog::store_id(store, cluster_id).await? {
+            None if self.is_private => drop(catalog::claim(store, cluster_id).await?),
+            id if self.is_private || id.as_ref() == self.node.store_id.get() => {}
+            _ => {
+                return Err(Error::WrongStore(format!(
+                    "{store} is not this cluster's store: its object `cluster` is missing or another one"
+                )));
+            }
+        }
+        self.is_verified.store(true, Relaxed);
+        Ok(())
+    }
+}
+
+fn has_tiered_topic(image: &MetadataImage) -> bool {
+    image.configs().any(|(resource, values)| {
+        resource.resource_type == ConfigResourceType::Topic
+            && values.get("remote.storage.enable").is_some_and(|value| is_true(value))
+    })
+}
+
+fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+fn refusal(why: String) -> StartError {
+    storage::Error::Malformed { path: "`mainstem.remote.url`".into(), what: REMOTE_STORE, why }.into()
+}
