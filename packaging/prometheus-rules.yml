@@ -76,6 +76,20 @@ groups:
         for: 15m
         annotations:
           summary: "A disk of {{ $labels.instance }} is nearly full"
+      - alert: MainstemRemoteTierFails
+        expr: max(mainstem_remote_problems) > 0
+        for: 2m
+        annotations:
+          summary: "Tiered storage fails or has lost records; mainstem doctor says why"
+      - alert: MainstemBackupIsLate
+        expr: max(mainstem_backup_age_seconds) / max(mainstem_backup_interval_seconds) > 3
+        for: 5m
+        annotations:
+          summary: "The cluster makes no restore points; mainstem doctor says why"
+      - alert: MainstemBackupIsDamaged
+        expr: max(mainstem_backup_damaged_objects) > 0
+        annotations:
+          summary: "Objects of restore points are damaged or missing"
   - name: mainstem-platform
     rules:
       - alert: MainstemPartIsBroken

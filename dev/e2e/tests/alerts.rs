@@ -289,3 +289,33 @@ fn clients_hold_most_of_their_memory() {
         eventually("the memory is taken", || used().filter(|used| *used >= expected));
     }
 }
+
+#[test]
+fn the_bucket_of_backups_fails() {
+    use host::files::FileSystem;
+    let node =
+        Node::single(&[("mainstem.backup.url", "file:///bucket"), ("mainstem.backup.interval.ms", "200")]);
+    eventually("there is a restore point", || {
+        node.metric("mainstem_backup_points").filter(|points| *points > 0.0)
+    });
+    let damaged = Alert::silent("MainstemBackupIsDamaged", [&node]);
+    node.disk.plant("/bucket/backup/damaged/main/1-1", Vec::new());
+    damaged.expect([&node]);
+    let late = Alert::silent("MainstemBackupIsLate", [&node]);
+    eventually("the alert fires", || {
+        // A write that is under way can make the folder again.
+        let _ = node.disk.remove_folder("/bucket".as_ref());
+        late.fires([&node]).then_some(())
+    });
+}
+
+#[test]
+fn the_remote_tier_fails() {
+    use host::files::FileSystem;
+    let node = Node::single(&[("mainstem.remote.url", "file:///bucket")]);
+    let alert = Alert::silent("MainstemRemoteTierFails", [&node]);
+    node.disk.remove_folder("/bucket".as_ref()).unwrap();
+    node.create("t", &[&[1]], &[("remote.storage.enable", "true")]);
+    node.wait_until_writable("t");
+    alert.expect([&node]);
+}

@@ -16,7 +16,7 @@ pub(crate) use table::TABLE;
 
 use crate::{layout::BROKERS, machine::name, scenario::Scenario};
 use history::{
-    Event, History, Record, compaction::Write, lost_tail::LostTail, share::Deliveries,
+    Event, History, Record, compaction::Write, lost_tail::LostTail, restore::Moment, share::Deliveries,
     transactions::TransactionHistory,
 };
 use host::network::{Member, Network};
@@ -41,6 +41,7 @@ const MS: Duration = Duration::from_millis(1);
 #[derive(Debug, Default)]
 pub(crate) struct Observations {
     pub(crate) scenario: Scenario,
+    pub(crate) is_tiered: bool,
     pub(crate) history: History,
     pub(crate) transactions: TransactionHistory,
     pub(crate) deliveries: Deliveries,
@@ -48,6 +49,8 @@ pub(crate) struct Observations {
     pub(crate) writes: Vec<Write>,
     /// Set by an unclean election.
     pub(crate) lost_tail: Option<LostTail>,
+    /// Whether the cluster has gone back to a restore point.
+    is_restored: bool,
     /// How often producers have begun to abort.
     pub(crate) aborts: u32,
     /// What must never happen.
@@ -78,6 +81,19 @@ pub(crate) struct Observations {
 }
 
 impl Observations {
+    pub(crate) fn moment(&self) -> Moment {
+        Moment::of(&self.history, &self.transactions, &self.writes)
+    }
+
+    /// Notes that the cluster was restored to this moment, or a later one.
+    pub(crate) fn restore(&mut self, moment: Moment) {
+        moment.go_back(&mut self.history, &mut self.transactions, &mut self.writes);
+        self.is_restored = true;
+        self.transactional_ends = Default::default();
+        self.deliveries.forget_acceptances();
+        self.topics.clear();
+    }
+
     /// Notes that the main topic is about to get leaders that lack its last records.
     pub(crate) fn lose_tail(&mut self) {
         self.lost_tail = Some(LostTail::begin(&mut self.history));
@@ -110,7 +126,8 @@ impl Shared {
     }
 
     fn has_lost_tail(&self) -> bool {
-        self.seen().lost_tail.is_some()
+        let seen = self.seen();
+        seen.lost_tail.is_some() || seen.is_restored
     }
 
     fn is_over(&self) -> bool {
@@ -135,8 +152,11 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
     shared.seen().transacting = transactions::GROUPS.len();
     let scenario = shared.seen().scenario;
     // These readers cannot go back to a truncation.
-    if scenario != Scenario::Tail {
+    if !matches!(scenario, Scenario::Tail | Scenario::Disks) {
         work.push(Box::pin(reader::read(client())));
+        if shared.seen().is_tiered {
+            work.push(Box::pin(reader::read_again(client())));
+        }
         work.push(Box::pin(committed::follow(client())));
     }
     work.push(Box::pin(groups::commit(client(), groups::BUSY)));
@@ -146,7 +166,7 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
         work.push(Box::pin(share::consume(client())));
     }
     match scenario {
-        Scenario::Machines => work.push(Box::pin(topics::change(client()))),
+        Scenario::Machines | Scenario::Disks => work.push(Box::pin(topics::change(client()))),
         Scenario::Files => work.push(Box::pin(leaders::prefer_victim(client()))),
         Scenario::Tail => {}
     }

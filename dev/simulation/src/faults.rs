@@ -5,6 +5,7 @@
 //! any time, because its machine still has what it wrote. The one machine can also get a new disk, if it is no controller: a voter must
 //! not forget its votes while other faults happen.
 mod commits;
+mod disks;
 mod files;
 mod losses;
 
@@ -99,10 +100,22 @@ impl Faults {
         self.note(world, format!("node {id} is killed in a commit, for {} ms", length.as_millis()));
     }
 
+    /// Changes the state of the bucket, about every two seconds.
+    pub(crate) fn harm_bucket(&mut self, world: &World) {
+        if self.random.one_in(400) {
+            let state = self.random.pick(&["works", "works", "is down", "loses responses"]);
+            world.bucket.is_down.store(state == "is down", Relaxed);
+            world.bucket.loses_responses.store(state == "loses responses", Relaxed);
+            self.note(world, format!("the bucket {state}"));
+        }
+    }
+
     /// Repairs everything.
     pub(crate) fn end(&mut self, world: &mut World) {
         self.repairs.push((world.now, Repair::Network));
         self.repair(world, |_| true);
+        world.bucket.is_down.store(false, Relaxed);
+        world.bucket.loses_responses.store(false, Relaxed);
         for machine in &mut world.machines {
             machine.wall_clock = WallClockError::NONE;
         }

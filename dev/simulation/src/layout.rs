@@ -11,6 +11,7 @@ const FIRST_SEPARATE: i32 = 11;
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) scenario: Scenario,
+    pub(crate) is_tiered: bool,
     pub(crate) controllers: Vec<i32>,
     /// A broker that first starts so long after the others.
     pub(crate) late: Option<(i32, Duration)>,
@@ -22,13 +23,19 @@ impl Layout {
     pub(crate) fn choose(random: &mut Random, scenario: Scenario) -> Self {
         if scenario == Scenario::Tail {
             // A controller must elect while most brokers are down.
-            return Self { scenario, controllers: vec![FIRST_SEPARATE], late: None, distant: None };
+            return Self {
+                scenario,
+                controllers: vec![FIRST_SEPARATE],
+                is_tiered: false,
+                late: None,
+                distant: None,
+            };
         }
         let count = random.pick(&[1, 1, 2, 3, 3, 3, 3, 3, 4, 5]);
         // More machines take longer to simulate, so most clusters combine the roles.
         let combined = if random.one_in(3) { 0 } else { BROKERS.len() };
         let controllers = BROKERS.into_iter().take(combined).chain(FIRST_SEPARATE..).take(count).collect();
-        let mut layout = Self { scenario, controllers, late: None, distant: None };
+        let mut layout = Self { scenario, controllers, is_tiered: false, late: None, distant: None };
         if random.one_in(4) {
             layout.late = Some((random.pick(&BROKERS), Duration::from_millis(1000 + random.below(3000))));
         }

@@ -1,5 +1,9 @@
 //! A machine of the cluster, with its disk and the process of its node.
-use crate::layout::{BROKERS, Layout};
+use crate::{
+    bucket::{BUCKET_URL, Bucket, Mounts},
+    layout::{BROKERS, Layout},
+};
+use backup::{Point, Repository, RestoreOptions};
 use broker::Broker;
 use config::ServerConfig;
 use host::{
@@ -41,6 +45,7 @@ pub(crate) struct Machine {
     /// Longest time that the disk takes for a piece of work, in microseconds.
     pub(crate) slowness: Arc<AtomicU64>,
     pub(crate) wall_clock: WallClockError,
+    pub(crate) bucket: Arc<Bucket>,
     config: ServerConfig,
     state: State,
     random: Random,
@@ -70,7 +75,7 @@ impl Machine {
     pub(crate) fn new(
         id: i32,
         layout: &Layout,
-        network: &SimulatedNetwork,
+        (network, bucket): (&SimulatedNetwork, &Arc<Bucket>),
         mut random: Random,
         syncs: bool,
     ) -> Self {
@@ -84,6 +89,7 @@ impl Machine {
             disk: formatted_disk(id, &mut random),
             slowness: Arc::new(AtomicU64::new(USUAL_SLOWNESS)),
             wall_clock: WallClockError::NONE,
+            bucket: bucket.clone(),
             config: ServerConfig::from_properties(settings(id, layout, syncs))
                 .expect("the settings are sound"),
             state: State::Down(late + Duration::from_millis(random.below(500))),
@@ -126,12 +132,41 @@ impl Machine {
         ended.flatten()
     }
 
-    fn start(&mut self) -> Process {
-        let host = Host {
-            files: Arc::new(self.disk.clone()),
+    /// Kills the process, and starts none until [`Self::restore`].
+    pub(crate) fn stay_down(&mut self, network: &SimulatedNetwork) {
+        self.kill(network, Duration::MAX);
+        self.state = State::Down(Duration::MAX);
+    }
+
+    /// Gives a machine that is down an empty disk, and restores the newest point to it.
+    pub(crate) fn restore(
+        &mut self,
+        options: &RestoreOptions,
+        timeline: &str,
+        back_at: Duration,
+    ) -> Result<Point, backup::Error> {
+        (self.disk, self.state) = (MemoryFileSystem::new(), State::Down(back_at));
+        let host = self.host();
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        runtime.expect("a runtime without sockets needs nothing").block_on(async {
+            let repository =
+                Repository::find(&host, &self.config, BUCKET_URL, Some(timeline)).await?.remove(0);
+            let point = repository.point_at(None).await?;
+            Box::pin(backup::restore(&host, &self.config, (&repository, &point), options)).await?;
+            Ok(point)
+        })
+    }
+
+    fn host(&mut self) -> Host {
+        Host {
+            files: Arc::new(Mounts { disk: self.disk.clone(), bucket: self.bucket.clone() }),
             network: Network::Simulated(self.member.clone()),
             threads: Threads::Simulated(self.pace()),
-        };
+        }
+    }
+
+    fn start(&mut self) -> Process {
+        let host = self.host();
         let config = self.config.clone();
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without sockets needs nothing");
@@ -282,6 +317,8 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
     ]
     .iter()
     .chain(layout.scenario.settings())
+    .chain(layout.scenario.bucket_settings())
+    .chain(crate::tiers::BROKER_SETTINGS.iter().filter(|_| layout.is_tiered))
     .map(|&(key, value)| (key.to_owned(), value.to_owned()))
     .chain(roles)
     .collect()

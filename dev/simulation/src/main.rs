@@ -9,6 +9,7 @@
 //! again, and can be looked at.
 #![forbid(unsafe_code)]
 
+mod bucket;
 mod clients;
 mod faults;
 mod layout;
@@ -17,6 +18,7 @@ mod replicas;
 mod run;
 mod scenario;
 mod seeds;
+mod tiers;
 mod world;
 
 use planted::{StorageBug, TransactionBug};
@@ -28,12 +30,14 @@ const USAGE: &str = "\
 mainstem-simulation [--seeds FIRST..END] [--jobs N]   run many simulations (default: 0..200, on all cores)
 mainstem-simulation --seed N [--log LEVEL]            run one, and print what happened
 
-  --scenario NAME   what fails: machines (default), files, or the tail of a log
+  --scenario NAME   what fails: machines (default), files, the tail of a log, or all disks
+  --tiered          topics keep only their newest records on the disks, and the bucket fails too
   --no-power-cuts   no machine loses what was not synced
   --plant BUG       turn a fault on, such as AbortsNotListed; a simulation must find it
 ";
 
 const NO_POWER_CUTS: &str = "--no-power-cuts";
+const TIERED: &str = "--tiered";
 const PLANT: &str = "--plant";
 const SCENARIO: &str = "--scenario";
 
@@ -71,6 +75,7 @@ impl Bug {
 #[derive(Clone, Copy, Debug)]
 struct Variant {
     has_power_cuts: bool,
+    is_tiered: bool,
     scenario: Scenario,
     bug: Option<Bug>,
 }
@@ -80,7 +85,12 @@ impl Variant {
     fn arguments(self) -> Vec<String> {
         let power_cuts = (!self.has_power_cuts).then(|| NO_POWER_CUTS.to_owned());
         let bug = self.bug.into_iter().flat_map(|bug| [PLANT.to_owned(), bug.name()]);
-        [SCENARIO.to_owned(), self.scenario.name()].into_iter().chain(power_cuts).chain(bug).collect()
+        [SCENARIO.to_owned(), self.scenario.name()]
+            .into_iter()
+            .chain(power_cuts)
+            .chain(self.is_tiered.then(|| TIERED.to_owned()))
+            .chain(bug)
+            .collect()
     }
 }
 
@@ -104,7 +114,12 @@ fn main() -> ExitCode {
         eprint!("{USAGE}");
         return ExitCode::from(2);
     };
-    let variant = Variant { has_power_cuts: !words.contains(&NO_POWER_CUTS), scenario, bug };
+    let variant = Variant {
+        has_power_cuts: !words.contains(&NO_POWER_CUTS),
+        is_tiered: words.contains(&TIERED),
+        scenario,
+        bug,
+    };
     let result = match option("--seed") {
         Some(seed) => seed.parse().ok().map(|seed| one(seed, variant, option("--log").copied())),
         None => seeds::range(option("--seeds").copied().unwrap_or("0..200"))
@@ -134,7 +149,7 @@ fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
         if let Some(bug) = variant.bug {
             bug.plant();
         }
-        run::run(seed, variant.scenario, variant.has_power_cuts)
+        run::run(seed, variant)
     });
     let Ok(outcomes) = simulation.expect("the system has room for a thread").join() else { return false };
     for (time, what) in &outcomes.log {

@@ -7,7 +7,7 @@ use crate::{
 use bytes::Bytes;
 use history::ReplicaLog;
 use records::{Batches, RecordBatch};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 pub(crate) const METADATA: &str = "__cluster_metadata-0";
 /// Each replica of these is compacted at another time.
@@ -26,7 +26,11 @@ fn read(machine: &Machine) -> Result<Logs, String> {
         // any more whose it was, and the partition got a new one.
         let is_replica = !["-delete", "-stray"].iter().any(|end| folder.ends_with(end));
         if path.extension().is_some_and(|extension| extension == "log") && is_replica {
-            texts.entry(folder).or_default().extend(content);
+            let text = match texts.entry(folder) {
+                Entry::Occupied(text) => text.into_mut(),
+                Entry::Vacant(text) => text.insert(crate::tiers::batches_before(machine, &path)?),
+            };
+            text.extend(content);
         }
     }
     let mut logs = Logs::new();

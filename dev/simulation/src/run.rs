@@ -1,5 +1,6 @@
 //! One simulation from its beginning to its end.
 use crate::{
+    Variant,
     clients::{self, Observations, Shared, TOPIC},
     faults::{Faults, PowerCuts},
     layout::BROKERS,
@@ -36,7 +37,8 @@ pub(crate) struct Outcomes {
     pub(crate) log: Vec<(Duration, String)>,
 }
 
-pub(crate) fn run(seed: u64, scenario: Scenario, has_power_cuts: bool) -> Outcomes {
+pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
+    let Variant { scenario, has_power_cuts, is_tiered, .. } = variant;
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         PANICS.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(panic.to_string());
@@ -46,9 +48,10 @@ pub(crate) fn run(seed: u64, scenario: Scenario, has_power_cuts: bool) -> Outcom
     system::simulate(seed);
     let mut random = Random::new(seed);
     let mut faults = Faults::new(Random::new(random.number()), has_power_cuts);
-    let mut world = World::new(&mut random, scenario, faults.power_cuts == PowerCuts::Any);
+    let mut world = World::new(&mut random, variant, faults.power_cuts == PowerCuts::Any);
     let shared = Shared::default();
     shared.seen().scenario = scenario;
+    shared.seen().is_tiered = is_tiered;
     clients::spawn(&world.clients, &world.client, &shared, Random::new(random.number()));
 
     let mut violations = Vec::new();
@@ -58,18 +61,25 @@ pub(crate) fn run(seed: u64, scenario: Scenario, has_power_cuts: bool) -> Outcom
     if !run_until(&mut world, START, &|seen| acknowledged(seen) > 0) {
         violations.push(format!("a new cluster does not acknowledge a record within {START:?}"));
     }
+    if is_tiered && !world.run_until(START, &|world| !world.bucket.names("tier".as_ref()).is_empty()) {
+        violations.push(format!("a new cluster uploads nothing within {START:?}"));
+    }
     match scenario {
         _ if !violations.is_empty() => {}
         Scenario::Machines => {
             let end = world.now + FAULTS;
             while world.now < end {
                 faults.act(&mut world);
+                if is_tiered {
+                    faults.harm_bucket(&world);
+                }
                 let committing = shared.seen().committing;
                 faults.interrupt_commit(&mut world, committing);
                 world.step();
             }
         }
         Scenario::Files => faults.lose_files(&mut world, &shared, seed.is_multiple_of(8)),
+        Scenario::Disks => violations.extend(faults.lose_disks(&mut world, &shared).err()),
         Scenario::Tail => faults.lose_tail(&mut world, &shared),
     }
     faults.end(&mut world);

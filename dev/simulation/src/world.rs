@@ -2,10 +2,10 @@
 //!
 //! Each machine works until the end of the step, one after the other. Then the network moves on. What a machine sends in a step
 //! arrives in a later one, as if all of them had worked at the same time.
-use crate::{layout::Layout, machine::Machine, scenario::Scenario};
+use crate::{Variant, bucket::Bucket, layout::Layout, machine::Machine};
 use host::network::{Member, SimulatedNetwork};
 use mainstem_simulation::{Random, system};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::{
     runtime::{Builder, Runtime},
     time::{Instant, sleep_until},
@@ -17,6 +17,7 @@ pub(crate) struct World {
     pub(crate) now: Duration,
     pub(crate) network: SimulatedNetwork,
     pub(crate) layout: Layout,
+    pub(crate) bucket: Arc<Bucket>,
     /// The brokers come first.
     pub(crate) machines: Vec<Machine>,
     /// Where programs of users run. Nothing happens to it.
@@ -27,11 +28,13 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(random: &mut Random, scenario: Scenario, syncs: bool) -> Self {
+    pub(crate) fn new(random: &mut Random, variant: Variant, syncs: bool) -> Self {
         let slowest = Duration::from_millis(random.pick(&[2, 10, 40]));
         let network = SimulatedNetwork::new(random.number(), Duration::from_micros(200)..slowest);
-        let layout = Layout::choose(random, scenario);
-        let machine = |id| Machine::new(id, &layout, &network, Random::new(random.number()), syncs);
+        let layout = Layout { is_tiered: variant.is_tiered, ..Layout::choose(random, variant.scenario) };
+        let bucket = Bucket::new();
+        let machine =
+            |id| Machine::new(id, &layout, (&network, &bucket), Random::new(random.number()), syncs);
         let machines = layout.machines().into_iter().map(machine).collect();
         let clients = Builder::new_current_thread().enable_time().start_paused(true).build();
         Self {
@@ -39,6 +42,7 @@ impl World {
             client: network.member("client"),
             network,
             layout,
+            bucket,
             machines,
             clients: clients.expect("a runtime without sockets needs nothing"),
             ends: Vec::new(),

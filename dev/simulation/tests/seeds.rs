@@ -86,3 +86,17 @@ fn a_leader_logs_the_replicas_that_leave_and_join() {
     };
     assert!((0..50).any(has_both));
 }
+
+#[test]
+fn a_cluster_that_loses_every_disk_is_restored_without_a_gap_or_a_torn_transaction() {
+    let (is_kept, output) = run(&["--scenario", "disks", "--seeds", "0..3"]);
+    assert!(is_kept, "{output}");
+}
+
+#[test]
+fn tiered_topics_keep_the_same_promises() {
+    for (scenario, seeds) in [("machines", "0..6"), ("files", "0..2"), ("tail", "0..2"), ("disks", "0..2")] {
+        let (is_kept, output) = run(&["--tiered", "--scenario", scenario, "--seeds", seeds]);
+        assert!(is_kept, "{output}");
+    }
+}

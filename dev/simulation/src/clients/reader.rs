@@ -9,6 +9,7 @@ use protocol::{
     },
 };
 use records::Batches;
+use std::collections::BTreeMap;
 
 const READ_UNCOMMITTED: i8 = 0;
 
@@ -30,6 +31,34 @@ pub(super) async fn read(mut client: Client) {
             }
         }
         client.rest(300).await;
+    }
+}
+
+/// Reads from the beginning again and again, which soon lies in the remote tier. No offset may be skipped or change.
+pub(super) async fn read_again(mut client: Client) {
+    let (mut positions, mut first_seen) = ([Position::default(); PARTITIONS as usize], BTreeMap::new());
+    while !client.shared.is_over() {
+        client.rest(200).await;
+        let partition = client.random.below(PARTITIONS as u64) as i32;
+        let position = &mut positions[partition as usize];
+        let Some(data) = fetch(&mut client, partition, position, READ_UNCOMMITTED).await else { continue };
+        let mut is_right = ![ErrorCode::OFFSET_OUT_OF_RANGE, ErrorCode::CORRUPT_MESSAGE]
+            .contains(&ErrorCode(data.error_code));
+        let from = position.offset;
+        for batch in Batches::new(data.records.unwrap_or_default().into_bytes()).flatten() {
+            is_right &= batch.base_offset.0 == position.offset
+                && *first_seen.entry((partition, position.offset)).or_insert(batch.crc) == batch.crc;
+            position.offset = batch.next_offset().0;
+        }
+        if !is_right {
+            client.shared.violation(format!(
+                "partition {partition} lacks records from offset {from} on; the error code is {}",
+                data.error_code
+            ));
+        }
+        if position.offset == data.high_watermark {
+            position.offset = 0;
+        }
     }
 }
 

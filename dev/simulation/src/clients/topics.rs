@@ -75,11 +75,12 @@ pub(super) async fn create(
         name: Text::from(*name),
         value: Some(Text::from(*value)),
     };
+    let tiered = if client.shared.seen().is_tiered { crate::tiers::TOPIC_SETTINGS } else { &[] };
     let topic = CreatableTopic {
         name: Text::from(name),
         num_partitions: partitions,
         replication_factor: 3,
-        configs: settings.iter().map(setting).collect(),
+        configs: settings.iter().chain(tiered).map(setting).collect(),
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 2000, ..Default::default() };
