@@ -104,7 +104,7 @@ impl MetadataImage {
     }
 
     /// The minimum of in-sync replicas that is set. A partition cannot need more than it has.
-    fn min_in_sync_replicas(&self, topic: &Text) -> usize {
+    pub fn min_in_sync_replicas(&self, topic: &Text) -> usize {
         let set = self.topic_setting(topic, MIN_IN_SYNC_REPLICAS);
         let set = set.and_then(|value| value.trim().parse().ok());
         set.unwrap_or(self.election_defaults.0.min_in_sync_replicas)

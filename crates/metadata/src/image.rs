@@ -15,6 +15,7 @@ use wire::Text;
 
 mod apply;
 mod deleted_topics;
+pub(crate) mod restore;
 mod snapshot;
 #[cfg(test)]
 mod tests;

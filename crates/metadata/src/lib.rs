@@ -31,6 +31,7 @@ pub use changes::{Change, Changes, PartitionUpdate};
 pub use error::Error;
 pub use image::{
     ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, QuotaEntity, UncleanElection,
+    restore::{MAIN_TIMELINE, Restore},
 };
 pub use protocol::MetadataRecord as Record;
 pub use topic::{DirectoryId, LeaderRecoveryState, Partition, Topic};

@@ -40,11 +40,18 @@ pub(crate) struct Situation<'a> {
     /// Whether the log may have lost epochs of the stored producer id. If one were given out again, partitions would fence the new
     /// producer, or drop its batches as duplicates.
     pub may_lack_epochs: bool,
+    /// Lower ids are from before a restore.
+    pub first_id: ProducerId,
     pub spare_id: Option<ProducerId>,
 }
 
 impl Situation<'_> {
     pub(crate) fn decide(&self, action: &Action) -> Result<Decision, Error> {
+        if let Action::Add(sent, ..) | Action::Verify(sent, _) | Action::End(sent, ..) = *action
+            && let Some(stored) = self.stored.filter(|stored| self.is_restored(stored))
+        {
+            return Err(fenced(sent, stored));
+        }
         match *action {
             Action::Init(init) => self.init(init),
             Action::Add(sent, ref partitions, version) => self.add(sent, partitions, version),
@@ -90,10 +97,10 @@ impl Situation<'_> {
         Ok(match stored.state {
             State::Ongoing => Decision::Abort(stored.fenced(self.now_ms)),
             State::Prepare(_) => Decision::Wait,
-            _ if is_behind && !stored.is_retired() => {
+            _ if is_behind && !stored.is_retired() && !self.is_restored(stored) => {
                 empty(stored.producer, stored.previous_id, stored.version)
             }
-            _ if stored.is_exhausted() || self.may_lack_epochs => {
+            _ if stored.is_exhausted() || self.may_lack_epochs || self.is_restored(stored) => {
                 // Only a producer that has named the old id may come back with it.
                 let id = self.new_id()?;
                 empty(first_epoch(id), sent.map_or(id, |_| stored.producer.id), stored.version)
@@ -206,6 +213,11 @@ impl Situation<'_> {
         } else {
             Err(Error::UnknownProducer(sent.id))
         }
+    }
+
+    /// A producer from before a restore may have written records that the restore point lacks, so it must not commit.
+    fn is_restored(&self, stored: &Transaction) -> bool {
+        stored.producer.id.0 < self.first_id.0
     }
 
     fn new_id(&self) -> Result<ProducerId, Error> {

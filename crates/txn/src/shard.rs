@@ -7,7 +7,7 @@ use crate::{
     table::{Entry, Table},
     timeouts::Timeouts,
 };
-use base::Offset;
+use base::{Offset, ProducerId};
 use coordinator::{
     Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError,
     ReplayResult, Token,
@@ -45,6 +45,8 @@ pub struct Shard {
     unconfirmed: Option<UnconfirmedBatch>,
     /// See [`Request::TailLost`].
     tail_lost_ms: Option<i64>,
+    /// See [`Shard::fencing_below`].
+    first_id: ProducerId,
 }
 
 /// The next step of the search for expired ids.
@@ -112,7 +114,14 @@ impl Shard {
             next_expiry: None,
             unconfirmed: None,
             tail_lost_ms: None,
+            first_id: ProducerId::NONE,
         }
+    }
+
+    /// Fences the producers with lower ids, which are from before a restore, and aborts their open transactions.
+    #[must_use]
+    pub fn fencing_below(self, first_id: ProducerId) -> Self {
+        Self { first_id, ..self }
     }
 
     /// Returns the numbers for metrics.
@@ -134,6 +143,7 @@ impl Shard {
                 initialized_by,
                 may_lack_epochs: entry
                     .is_some_and(|entry| Some(entry.history.initialized_ms) < self.tail_lost_ms),
+                first_id: self.first_id,
                 spare_id: pending.spare_id,
             };
             let reply = match situation.decide(&pending.action) {
@@ -261,7 +271,10 @@ impl Coordinator for Shard {
         let mut out = Transition::default();
         for (id, entry) in &self.table.entries {
             let Entry { transaction, written_to, .. } = &**entry;
-            self.timeouts.update(id, transaction, now);
+            match transaction.producer.id.0 < self.first_id.0 {
+                true => self.timeouts.update(id, &Transaction { timeout_ms: 0, ..transaction.clone() }, now),
+                false => self.timeouts.update(id, transaction, now),
+            }
             if let State::Prepare(end) = transaction.state {
                 out.effects.push(WriteMarkers::new(id, transaction, end, *written_to));
             }

@@ -79,8 +79,13 @@ impl TransactionCoordinator {
             tasks::spawn(writer.clone().write_all(shard.clone(), effect));
         };
         let threads = node.host.threads.clone();
+        let context = node.clone();
+        let new_shard = move || match context.image().restore() {
+            Some(restore) => Shard::new(config).fencing_below(restore.first_producer_id),
+            None => Shard::new(config),
+        };
         Self {
-            runtime: CoordinatorRuntime::new(options, threads, move || Shard::new(config), write_markers),
+            runtime: CoordinatorRuntime::new(options, threads, new_shard, write_markers),
             markers,
             config,
             node: node.clone(),

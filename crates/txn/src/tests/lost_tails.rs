@@ -74,3 +74,22 @@ fn no_lost_epoch_is_given_out_again() {
     assert_eq!(player.act(init(None)), continues(2, 0));
     assert_eq!(player.act(init(None)), continues(2, 1));
 }
+
+#[test]
+fn no_producer_from_before_a_restore_commits() {
+    for version in [V1, V2] {
+        let mut player = Player::at_epoch(3);
+        player.restore();
+        assert_eq!(player.act(add(3, version)), fenced(3, 3));
+
+        let mut player = Player::at_epoch(3);
+        assert_eq!(player.act(add(3, version)), DONE);
+        player.restore();
+        assert!(matches!(player.act(end(3, Commit, version)), Err(Error::Fenced { .. })));
+        player.pass(1);
+        player.write_markers();
+        assert_eq!(player.stored().state, State::Complete(Abort));
+        assert_eq!(player.act(init(None)), continues(2, 0));
+        assert_eq!(player.act(Action::Add(producer(2, 0), partitions(&[0]), version)), DONE);
+    }
+}

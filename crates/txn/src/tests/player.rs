@@ -54,7 +54,11 @@ pub(super) struct Player {
 }
 
 pub(super) fn replayed(records: &[CoordinatorRecord]) -> Driver<Shard> {
-    let mut driver = Driver::new(Shard::new(TransactionConfig::default()), Duration::from_secs(5));
+    replayed_by(Shard::new(TransactionConfig::default()), records)
+}
+
+fn replayed_by(shard: Shard, records: &[CoordinatorRecord]) -> Driver<Shard> {
+    let mut driver = Driver::new(shard, Duration::from_secs(5));
     for (offset, record) in (0..).zip(records) {
         driver.replay(Position::at(Offset(offset)), record).unwrap();
     }
@@ -88,7 +92,17 @@ impl Player {
 
     /// Another broker takes over.
     pub(super) fn reload(&mut self) {
-        self.driver = replayed(&self.log.records);
+        self.load(ProducerId::NONE);
+    }
+
+    /// A restored cluster takes over.
+    pub(super) fn restore(&mut self) {
+        self.load(ProducerId(self.next_producer_id));
+    }
+
+    fn load(&mut self, first_id: ProducerId) {
+        self.driver =
+            replayed_by(Shard::new(TransactionConfig::default()).fencing_below(first_id), &self.log.records);
         self.markers.clear();
         let outcome = self.driver.loaded(&mut self.log, self.now);
         self.keep(outcome);
