@@ -5,6 +5,7 @@
 //! | `context` | `NodeContext`: host, settings, ids, metadata feed, broker epoch, metrics. It owns no service |
 //! | `cluster` | the controller client, the source of metadata, registration and heartbeats, features, producer ids |
 //! | `partitions` | leaders, followers, replication, validation, retention, compaction |
+//! | `backups` | restore points: the hold of all high watermarks, and the broker that asks for it |
 //! | `coordinators` | the runtime for any coordinator, groups, transactions and their markers |
 //! | `api` | `Services`, dispatch, one handler per API |
 //! | `server` | start and shutdown, sockets, the admin port, the metadata publisher |
@@ -26,6 +27,7 @@
 #![warn(missing_docs)]
 
 mod api;
+mod backups;
 mod cluster;
 mod context;
 mod coordinators;

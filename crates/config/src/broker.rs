@@ -4,6 +4,7 @@
 //! are only checked and shown.
 
 mod access;
+mod backup;
 mod cleaner;
 mod group;
 mod http;
@@ -26,6 +27,7 @@ mod ssl;
 mod transaction;
 
 pub use access::{AuthorizerConfig, DelegationTokenConfig};
+pub use backup::BackupConfig;
 pub use cleaner::CleanerConfig;
 pub use group::GroupConfig;
 pub use log::LogConfig;
@@ -67,6 +69,7 @@ pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLo
         ("SASL", [SaslConfig::settings(), OAuthBearerConfig::settings(), &sasl::known()].concat()),
         ("Access control", [AuthorizerConfig::settings(), DelegationTokenConfig::settings()].concat()),
         ("Tiered storage", remote::known()),
+        ("Backup", BackupConfig::settings().to_vec()),
         ("Security of the admin port", http::known()),
         ("Metrics", metrics::known()),
     ]

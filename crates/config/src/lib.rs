@@ -40,8 +40,8 @@ mod value;
 
 pub use alter::{Target, check_all, check_changes};
 pub use broker::{
-    AuthorizerConfig, CleanerConfig, ClientQuotaConfig, DelegationTokenConfig, GroupConfig, LogConfig,
-    MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig, OAuthBearerConfig, QuorumConfig,
+    AuthorizerConfig, BackupConfig, CleanerConfig, ClientQuotaConfig, DelegationTokenConfig, GroupConfig,
+    LogConfig, MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig, OAuthBearerConfig, QuorumConfig,
     QuotaConfig, ReplicaSelector, ReplicationConfig, SaslConfig, ServerConfig, ShareCoordinatorConfig,
     SslConfig, TransactionConfig, WithoutEffect,
 };

@@ -132,6 +132,10 @@ pub enum StorageBug {
     IncompleteStateServed,
     /// The marker of a producer's next transaction also ends one whose marker is lost.
     LostMarkerIgnored,
+    /// Brokers report their high watermarks for a restore point at different times, and do not hold them.
+    BackupWithoutHold,
+    /// The copy of a compacted log is continued, although the cleaner has passed its end.
+    BackupMissesTombstones,
 }
 
 thread_local! {
@@ -145,6 +149,8 @@ impl StorageBug {
         Self::LostSegmentsIgnored,
         Self::IncompleteStateServed,
         Self::LostMarkerIgnored,
+        Self::BackupWithoutHold,
+        Self::BackupMissesTombstones,
     ];
 
     /// Turns this fault on for the calling thread, in place of any other.

@@ -105,7 +105,8 @@ impl Catalog {
     }
 }
 
-pub(crate) fn topic_folder(timeline: &str, topic: TopicId) -> String {
+/// Returns the folder that has one for each partition of a topic.
+pub fn topic_folder(timeline: &str, topic: TopicId) -> String {
     format!("tier/{timeline}/{topic}")
 }
 

@@ -184,8 +184,8 @@ impl Broker {
             features::wait_for_bootstrap(&node).await;
         }
         features::check_cluster(&node)?;
-        let backup_target = Box::pin(BackupTarget::open(&node)).await?;
         Box::pin(Tiering::check_at_start(&node, broker.services.tiering.as_deref())).await?;
+        let backup_target = Box::pin(BackupTarget::open(&node)).await?;
         controller_settings::warn_about_stored(&node);
         let proposals = Arc::default();
         if let Some(voter) = broker.source.voter() {

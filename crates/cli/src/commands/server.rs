@@ -124,7 +124,7 @@ fn without_effect(keys: &WithoutEffect) -> Option<String> {
 
 /// Merges the sources. An unknown key in a file may be for another version of Kafka, so it is a warning. On the command
 /// line it is an error.
-fn server_config(
+pub(super) fn server_config(
     mut properties: Properties,
     environment: impl IntoIterator<Item = (String, String)>,
     overrides: Vec<(String, String)>,

@@ -198,6 +198,7 @@ impl ServerConfig {
         self.resolve_listeners()?;
         self.check_roles()?;
         self.check_pairs()?;
+        self.check_backup()?;
         self.check_ranges()?;
         self.check_group_defaults()
     }

@@ -1,6 +1,7 @@
 //! Pure: the rules that turn the state of a cluster into findings.
 use super::{
-    Area, ClusterState, Finding, Severity, broker_problems, coordinators, offsets, partitions::ReplicaCheck,
+    Area, ClusterState, Finding, Severity, backups, broker_problems, coordinators, offsets,
+    partitions::ReplicaCheck,
 };
 use crate::{Mark, is_internal};
 use base::ColdSort;
@@ -30,6 +31,7 @@ pub(crate) fn diagnose_area(
         Area::Partitions => {
             marks(state, &mut findings);
             findings.extend(broker_problems::findings(state));
+            findings.extend(backups::findings(state));
             topics(state, &mut findings);
             log_dirs(state, &mut findings);
             compaction(state, &mut findings);

@@ -185,7 +185,11 @@ impl Log {
         Ok(Some(First::Batch(position, first)))
     }
 
-    fn read_segment(&self, segment: &Segment, read: &Read) -> Result<Option<FetchedRecords>, Error> {
+    pub(super) fn read_segment(
+        &self,
+        segment: &Segment,
+        read: &Read,
+    ) -> Result<Option<FetchedRecords>, Error> {
         let (position, first) = match self.first_batch(segment, read)? {
             None => return Ok(None),
             Some(First::Nothing(found)) => return Ok(Some(found)),

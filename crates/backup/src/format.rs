@@ -1,0 +1,251 @@
+//! Pure: the bytes of points, indexes and metadata.
+//!
+//! Each object is a version, its fields in the primitive encoding of Kafka's protocol, and a CRC-32C of both.
+use crate::copy::{Chunk, Index, LogCopy};
+use base::{Offset, TopicId};
+use bytes::Bytes;
+use metadata::{MetadataImage, Record};
+use std::fmt;
+use uuid::Uuid;
+use wire::{DecodeError, Reader, Sink};
+
+pub(crate) const VERSION: i16 = 0;
+/// Maximum number of ids by which a point knows its cluster.
+const MAX_LINEAGE: usize = 64;
+
+/// The name of an object with data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ObjectId {
+    /// The number of the point for which it was written.
+    pub point: u64,
+    /// Tells it from the others of that point.
+    pub random: u64,
+}
+
+impl ObjectId {
+    /// Reads what `Display` writes.
+    pub fn parse(name: &str) -> Option<Self> {
+        let (point, random) = name.split_once('-')?;
+        Some(Self { point: point.parse().ok()?, random: u64::from_str_radix(random, 16).ok()? })
+    }
+
+    fn write(self, out: &mut Vec<u8>) {
+        out.put_uuid(Uuid::from_u64_pair(self.point, self.random));
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
+        let (point, random) = reader.read_uuid()?.as_u64_pair();
+        Ok(Self { point, random })
+    }
+}
+
+impl fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:020}-{:016x}", self.point, self.random)
+    }
+}
+
+/// A restore point.
+#[derive(Clone, Debug)]
+pub struct Point {
+    /// Counts the points of a timeline from 1.
+    pub number: u64,
+    /// When the cluster had this state, in milliseconds since 1970.
+    pub time_ms: i64,
+    /// The id of the cluster.
+    pub cluster_id: String,
+    /// The name of the restore that made the cluster. Empty if there was none.
+    pub owner: String,
+    /// The number of topics.
+    pub topics: u64,
+    /// The number of partitions.
+    pub partitions: u64,
+    /// The size of the batches that a restore downloads.
+    pub bytes: u64,
+    /// See [`lineage`].
+    pub(crate) lineage: Vec<Uuid>,
+    /// See [`crate::retention`].
+    pub(crate) defaults: Vec<(String, String)>,
+    pub(crate) metadata: ObjectId,
+    /// By broker.
+    pub(crate) indexes: Vec<(i32, ObjectId)>,
+}
+
+/// Returns random ids that a cluster keeps for long. One that was formatted anew with the same cluster id has none of them.
+fn lineage(image: &MetadataImage) -> impl Iterator<Item = Uuid> {
+    let topics = image.topics_from("__").chain(image.topics()).map(|topic| topic.id.0);
+    let directories = image.brokers().flat_map(|broker| &broker.directories).map(|directory| directory.0);
+    directories.chain(topics)
+}
+
+/// Returns the name of the restore that made a cluster, or nothing.
+pub(crate) fn owner(image: &MetadataImage) -> &str {
+    image.restore().map_or("", |restore| restore.name)
+}
+
+impl Point {
+    /// Returns a point without logs.
+    pub(crate) fn new(metadata: ObjectId, time_ms: i64, cluster_id: &str, image: &MetadataImage) -> Self {
+        Self {
+            number: metadata.point,
+            time_ms,
+            cluster_id: cluster_id.to_owned(),
+            owner: owner(image).to_owned(),
+            topics: image.topic_count() as u64,
+            partitions: image.partition_count() as u64,
+            bytes: 0,
+            lineage: lineage(image).take(MAX_LINEAGE).collect(),
+            metadata,
+            indexes: Vec::new(),
+            defaults: Vec::new(),
+        }
+    }
+
+    /// Whether a cluster with this metadata goes on from the one that made the point, or has adopted its timeline.
+    pub(crate) fn is_continued_by(&self, image: &MetadataImage) -> bool {
+        image.restore().is_some() || lineage(image).any(|id| self.lineage.contains(&id))
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = begin();
+        self.metadata.write(&mut out);
+        out.put_i64(self.time_ms);
+        put_field(&mut out, self.cluster_id.as_bytes());
+        put_field(&mut out, self.owner.as_bytes());
+        for count in [self.topics, self.partitions, self.bytes] {
+            out.put_i64(count.cast_signed());
+        }
+        put_len(&mut out, self.lineage.len());
+        self.lineage.iter().for_each(|id| out.put_uuid(*id));
+        put_len(&mut out, self.defaults.len());
+        for (key, value) in &self.defaults {
+            put_field(&mut out, key.as_bytes());
+            put_field(&mut out, value.as_bytes());
+        }
+        put_len(&mut out, self.indexes.len());
+        for (broker, index) in &self.indexes {
+            out.put_i32(*broker);
+            index.write(&mut out);
+        }
+        seal(out)
+    }
+
+    pub(crate) fn decode(reader: &mut Reader) -> Result<Self, DecodeError> {
+        let metadata = ObjectId::read(reader)?;
+        Ok(Self {
+            number: metadata.point,
+            metadata,
+            time_ms: reader.read_i64()?,
+            cluster_id: reader.read_string(true)?.to_string(),
+            owner: reader.read_string(true)?.to_string(),
+            topics: reader.read_i64()?.cast_unsigned(),
+            partitions: reader.read_i64()?.cast_unsigned(),
+            bytes: reader.read_i64()?.cast_unsigned(),
+            lineage: reader.read_array(true, Reader::read_uuid)?,
+            defaults: reader.read_array(true, |reader| {
+                Ok((reader.read_string(true)?.to_string(), reader.read_string(true)?.to_string()))
+            })?,
+            indexes: reader.read_array(true, |reader| Ok((reader.read_i32()?, ObjectId::read(reader)?)))?,
+        })
+    }
+}
+
+pub(crate) fn encode_index(index: &Index) -> Bytes {
+    let mut out = begin();
+    for ((topic, partition), copy) in index {
+        out.put_uuid(topic.0);
+        out.put_i32(*partition);
+        for number in [copy.start.0, copy.from.0, copy.end.0, copy.writer] {
+            out.put_i64(number);
+        }
+        put_field(&mut out, &copy.tiered);
+        put_len(&mut out, copy.chunks.len());
+        for chunk in &copy.chunks {
+            chunk.object.write(&mut out);
+            for number in [chunk.position, chunk.size, chunk.crc, chunk.last_header_crc] {
+                out.put_u32(number);
+            }
+            out.put_i64(chunk.end.0);
+            out.put_i64(chunk.shared_ms.unwrap_or(-1));
+        }
+    }
+    seal(out)
+}
+
+pub(crate) fn decode_index(reader: &mut Reader) -> Result<Index, DecodeError> {
+    let mut index = Index::new();
+    while !reader.is_empty() {
+        let key = (TopicId(reader.read_uuid()?), reader.read_i32()?);
+        let copy = LogCopy {
+            start: Offset(reader.read_i64()?),
+            from: Offset(reader.read_i64()?),
+            end: Offset(reader.read_i64()?),
+            writer: reader.read_i64()?,
+            tiered: reader.read_bytes(true)?,
+            chunks: reader.read_array(true, decode_chunk)?,
+        };
+        index.insert(key, copy);
+    }
+    Ok(index)
+}
+
+fn decode_chunk(reader: &mut Reader) -> Result<Chunk, DecodeError> {
+    Ok(Chunk {
+        object: ObjectId::read(reader)?,
+        position: reader.read_u32()?,
+        size: reader.read_u32()?,
+        crc: reader.read_u32()?,
+        last_header_crc: reader.read_u32()?,
+        end: Offset(reader.read_i64()?),
+        shared_ms: Some(reader.read_i64()?).filter(|ms| *ms >= 0),
+    })
+}
+
+pub(crate) fn encode_metadata(image: &MetadataImage) -> Bytes {
+    let mut out = begin();
+    for record in image.to_records() {
+        put_field(
+            &mut out,
+            &metadata::record::encode(&record).expect("the metadata log has held the record"),
+        );
+    }
+    seal(out)
+}
+
+pub(crate) fn decode_metadata(reader: &mut Reader) -> Result<Vec<Record>, DecodeError> {
+    let mut records = Vec::new();
+    while !reader.is_empty() {
+        records.push(metadata::record::decode(reader.read_bytes(true)?)?);
+    }
+    Ok(records)
+}
+
+pub(crate) fn crc(bytes: &[u8]) -> u32 {
+    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
+}
+
+/// Returns the version and the fields of an object. `None` if it does not match its checksum.
+pub(crate) fn unseal(object: &Bytes) -> Option<(i16, Reader)> {
+    let (body, _) = object.split_last_chunk().filter(|(body, sum)| crc(body) == u32::from_be_bytes(**sum))?;
+    let mut reader = Reader::new(object.slice(..body.len()));
+    Some((reader.read_i16().ok()?, reader))
+}
+
+fn begin() -> Vec<u8> {
+    VERSION.to_be_bytes().to_vec()
+}
+
+fn seal(mut out: Vec<u8>) -> Bytes {
+    let sum = crc(&out);
+    out.put_u32(sum);
+    out.into()
+}
+
+fn put_len(out: &mut Vec<u8>, length: usize) {
+    out.put_array_len(length, true).expect("no field has two billion elements");
+}
+
+fn put_field(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_len(out, bytes.len());
+    out.extend_from_slice(bytes);
+}

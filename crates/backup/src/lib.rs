@@ -1,0 +1,43 @@
+//! Restore points of a running cluster in a bucket, and the restore from one.
+//!
+//! A restore point is the metadata and every log up to its high watermark, all of one moment. So a restore is a recovery from a crash. The
+//! broker finds that moment; this crate copies the logs, lets old points expire, and formats new nodes.
+//!
+//! ```text
+//! backup/cluster                         the id of the cluster
+//! backup/points/TIMELINE/NUMBER          a point; it names the metadata, and the index of each broker
+//! backup/data/TIMELINE/NUMBER-RANDOM     metadata, an index, or record batches, first written for that point
+//! backup/damaged/TIMELINE/NUMBER-RANDOM  marks an object that later points must not use
+//! backup/owners/TIMELINE/NUMBER-NAME     the restored clusters that have adopted the timeline
+//! ```
+//!
+//! Invariants:
+//! - No object is changed, and no name is used twice. A point is written after everything that it names.
+//! - A point names only its own objects and those of the point before it. So what the oldest point does not name, and is not newer, is garbage.
+//! - Every byte that a restore reads has a checksum.
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod bootstrap;
+mod copy;
+mod download;
+mod error;
+mod expiry;
+mod format;
+mod marker;
+mod repository;
+mod restore;
+mod retention;
+#[cfg(test)]
+mod tests;
+mod tiered;
+mod upload;
+mod verify;
+
+pub use error::Error;
+pub use format::{ObjectId, Point};
+pub use marker::{check_finished, check_plan, restored_epoch};
+pub use repository::{Repository, check_name};
+pub use restore::{RestoreOptions, RestoreReport, restore};
+pub use upload::{LogCut, Uploader};
+pub use verify::Damage;

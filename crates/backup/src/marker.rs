@@ -1,0 +1,72 @@
+//! The file in which a log directory says how it was restored. It keeps a node from serving half a restore, or another point than its cluster.
+use crate::bootstrap::first_epoch;
+use base::BrokerEpoch;
+use config::ServerConfig;
+use host::files::{self, FileSystem};
+use metadata::MetadataImage;
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+pub(crate) const FILE: &str = "mainstem-restore";
+/// The file has this at first, and then the plan.
+pub(crate) const UNFINISHED: &str = "unfinished";
+
+pub(crate) fn folders(config: &ServerConfig) -> Vec<PathBuf> {
+    let mut folders = config.log_dirs();
+    folders.extend(Some(config.metadata_log_dir()).filter(|apart| !folders.contains(apart)));
+    folders
+}
+
+pub(crate) fn read(fs: &dyn FileSystem, folder: &Path) -> Option<String> {
+    fs.read(&folder.join(FILE)).ok().map(|text| String::from_utf8_lossy(&text).into_owned())
+}
+
+pub(crate) fn write(fs: &dyn FileSystem, folder: &Path, text: &str) -> io::Result<()> {
+    files::replace_file(fs, &folder.join(FILE), text.as_bytes())?;
+    fs.sync_folder(folder)
+}
+
+/// Refuses log directories whose restore was interrupted. The error says why, and what to do.
+pub fn check_finished(fs: &dyn FileSystem, config: &ServerConfig) -> Result<(), String> {
+    match folders(config).iter().any(|folder| read(fs, folder).as_deref() == Some(UNFINISHED)) {
+        true => Err("its restore has not finished; run `mainstem restore` again".to_owned()),
+        false => Ok(()),
+    }
+}
+
+/// Refuses log directories that were not restored like their cluster.
+pub fn check_plan(fs: &dyn FileSystem, config: &ServerConfig, image: &MetadataImage) -> Result<(), String> {
+    let id = config.node.node_id;
+    let is_awaited = || {
+        let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
+        first_epoch(image, id).is_some()
+            && partitions.any(|partition| partition.leader.is_none() && partition.replicas.contains(&id))
+    };
+    let own = folders(config).iter().find_map(|folder| read(fs, folder));
+    match (own, image.restore().map(|restore| restore.plan)) {
+        (Some(own), Some(plan)) if own != plan => Err(format!(
+            "it was restored with `{own}`, and the cluster with `{plan}`; empty it, and run `mainstem restore` with the options of the cluster"
+        )),
+        // Without features, the first metadata has not arrived.
+        (Some(own), None) if image.features().next().is_some() => Err(format!(
+            "it was restored with `{own}`, and the controllers were not; check their addresses, and run `mainstem restore` on every node of the new cluster"
+        )),
+        (None, Some(plan)) if is_awaited() => Err(format!(
+            "the cluster expects restored partitions there; empty it, and run `mainstem restore` with `{plan}`"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the epoch of which a restored broker has every record, until it has registered for the first time.
+pub fn restored_epoch(
+    fs: &dyn FileSystem,
+    config: &ServerConfig,
+    image: &MetadataImage,
+) -> Option<BrokerEpoch> {
+    let is_restored =
+        |folder: &PathBuf| read(fs, folder).as_deref() == image.restore().map(|restore| restore.plan);
+    first_epoch(image, config.node.node_id).filter(|_| folders(config).iter().all(is_restored))
+}

@@ -1,0 +1,332 @@
+//! The restore points of one timeline in a bucket: the keys of its objects, and reads that check them.
+use crate::{
+    Error, ObjectId, Point,
+    copy::{Chunk, Index, LogCopy},
+    format,
+};
+use base::{CollectOrdered, NodeId};
+use bucket::{ErrorKind, Pending, Store};
+use bytes::Bytes;
+use config::ServerConfig;
+use host::Host;
+use metadata::MetadataImage;
+use std::{
+    collections::BTreeSet,
+    fmt::Display,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+use wire::{DecodeError, Reader};
+
+const CLUSTER: &str = "backup/cluster";
+pub(crate) const POINTS: &str = "points";
+pub(crate) const DATA: &str = "data";
+pub(crate) const DAMAGED: &str = "damaged";
+const OWNERS: &str = "owners";
+const PARALLEL_READS: usize = 32;
+const MISSING: &str = "is missing";
+const MISMATCH: &str = "does not match its checksum";
+
+/// The restore points of one timeline.
+#[derive(Clone, Debug)]
+pub struct Repository {
+    pub(crate) store: Store,
+    timeline: Arc<str>,
+}
+
+/// Checks the name of a timeline or a restore, which becomes a part of keys.
+pub fn check_name(name: &str) -> Result<String, String> {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
+    match (1..=64).contains(&name.len()) && name.bytes().all(is_allowed) {
+        true => Ok(name.to_owned()),
+        false => Err("expected up to 64 lower-case letters, digits, `-` and `_`".to_owned()),
+    }
+}
+
+impl Repository {
+    /// Sends no request.
+    pub fn new(store: Store, timeline: &str) -> Self {
+        Self { store, timeline: timeline.into() }
+    }
+
+    /// Returns the timelines at a URL that have points, or the one with this name. None is an error.
+    pub async fn find(
+        host: &Host,
+        config: &ServerConfig,
+        url: &str,
+        timeline: Option<&str>,
+    ) -> Result<Vec<Self>, Error> {
+        let store = tier::open_store(url, &config.properties, host).map_err(Error::Refused)?;
+        let objects = store.list(&format!("backup/{POINTS}")).await?;
+        let names = objects.iter().filter_map(|object| object.path.split('/').nth(2));
+        let names: BTreeSet<&str> =
+            names.filter(|name| timeline.is_none_or(|wanted| wanted == *name)).collect_set();
+        if names.is_empty() {
+            let which = timeline.map(|name| format!(" in the timeline `{name}`")).unwrap_or_default();
+            return Err(Error::NotFound(format!("{store} has no restore point{which}")));
+        }
+        Ok(names.into_iter().map(|name| Self::new(store.clone(), name)).collect())
+    }
+
+    /// Returns the name of the timeline.
+    pub fn timeline(&self) -> &str {
+        &self.timeline
+    }
+
+    /// Returns how many requests of each kind were sent.
+    pub fn request_counts(&self) -> [(&'static str, u64); 4] {
+        let bucket::RequestCounts { get, put, list, delete, .. } = self.store.counts();
+        [("get", get), ("put", put), ("list", list), ("delete", delete)]
+            .map(|(kind, count)| (kind, count.load(Relaxed)))
+    }
+
+    /// Marks the bucket as this cluster's. Refuses one of another cluster, and a store that cannot keep two writers apart.
+    pub async fn claim(&self, cluster_id: &str) -> Result<(), Error> {
+        let (store, id) = (&self.store, Bytes::from(cluster_id.to_owned()));
+        store.prepare().await?;
+        let found = match Error::unless_damaged(self.get(CLUSTER).await)? {
+            Some(found) => found,
+            None => self.create(CLUSTER.to_owned(), id.clone()).await.map(|()| id.clone())?,
+        };
+        if found != id {
+            let other = String::from_utf8_lossy(&found[..found.len().min(64)]).escape_debug().to_string();
+            return Err(Error::Refused(format!(
+                "{store} has the restore points of cluster `{other}`, and this is cluster `{cluster_id}`; set mainstem.backup.url to another prefix, \
+                 or get that cluster back with `mainstem restore`"
+            )));
+        }
+        match store.create(CLUSTER, id).await {
+            Err(error) if error.kind == ErrorKind::Exists => Ok(()),
+            Err(error) => Err(error.into()),
+            Ok(()) => Err(Error::Refused(format!(
+                "{store} ignores conditional writes; use a store that supports If-None-Match"
+            ))),
+        }
+    }
+
+    /// Returns the numbers of the points, the oldest first.
+    pub async fn numbers(&self) -> Result<Vec<u64>, Error> {
+        Ok(self.names(POINTS).await?.iter().filter_map(|name| name.parse().ok()).collect())
+    }
+
+    /// Reads a point.
+    pub async fn point(&self, number: u64) -> Result<Point, Error> {
+        let key = self.point_key(number);
+        decode(&key, &self.get(&key).await?, Point::decode)
+    }
+
+    /// Reads all points, the oldest first. The inner errors are damage.
+    pub async fn points(&self) -> Result<Vec<Result<Point, Error>>, Error> {
+        let mut points = Vec::new();
+        for numbers in self.numbers().await?.chunks(PARALLEL_READS) {
+            let mut requests = Vec::new();
+            for &number in numbers {
+                let repository = self.clone();
+                requests.push(tokio::spawn(async move { repository.point(number).await }));
+            }
+            for request in requests {
+                match request.await? {
+                    // It has just expired.
+                    Err(Error::Damaged(_, MISSING)) => {}
+                    point @ (Ok(_) | Err(Error::Damaged(..))) => points.push(point),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(points)
+    }
+
+    /// Returns the first of these points that is not damaged.
+    pub async fn first_intact(
+        &self,
+        numbers: &mut (dyn Iterator<Item = u64> + Send),
+    ) -> Result<Option<Point>, Error> {
+        for number in numbers {
+            if let Some(point) = Error::unless_damaged(self.point(number).await)? {
+                return Ok(Some(point));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the newest point that is not later than a time. Damage is an error, because an older point must be somebody's choice.
+    pub async fn point_at(&self, time_ms: Option<i64>) -> Result<Point, Error> {
+        let mut damage = None;
+        let points = match (time_ms, self.numbers().await?.pop()) {
+            (None, Some(newest)) => vec![self.point(newest).await],
+            _ => self.points().await?,
+        };
+        for point in points.into_iter().rev() {
+            match point {
+                Ok(point) if time_ms.is_none_or(|at| point.time_ms <= at) => {
+                    return damage.map_or(Ok(point), Err);
+                }
+                Ok(_) => damage = None,
+                Err(error @ Error::Damaged(..)) => damage = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        let which = if time_ms.is_some() { " from that time or before" } else { "" };
+        Err(damage.unwrap_or_else(|| {
+            Error::NotFound(format!(
+                "{} has no restore point{which} in the timeline `{}`",
+                self.store, self.timeline
+            ))
+        }))
+    }
+
+    /// Writes a point whose logs the brokers have uploaded. It fails if another one with this number was faster.
+    pub async fn commit(
+        &self,
+        (number, time_ms): (u64, i64),
+        (cluster_id, image, config): (&str, &MetadataImage, &ServerConfig),
+        indexes: Vec<(NodeId, ObjectId)>,
+    ) -> Result<Point, Error> {
+        let mut point =
+            Point::new(ObjectId { point: number, random: rand::random() }, time_ms, cluster_id, image);
+        point.defaults = crate::retention::defaults(&config.properties);
+        for (broker, id) in indexes {
+            let index = Error::unless_damaged(self.index(id).await)?.ok_or_else(|| {
+                Error::Refused(format!("{} lacks what broker {broker} has uploaded; mainstem.backup.url must be the same place for all brokers", self.store))
+            })?;
+            point.bytes += index.values().map(LogCopy::bytes).sum::<u64>();
+            point.indexes.push((broker.0, id));
+        }
+        self.create_data(point.metadata, format::encode_metadata(image)).await?;
+        self.check_owner(image).await?;
+        // A point of this number may have come and expired meanwhile.
+        if self.numbers().await?.last().map_or(1, |last| last + 1) != number {
+            return Err(Error::Refused(format!("another broker has written restore point {number}")));
+        }
+        self.create(self.point_key(number), point.encode()).await?;
+        Ok(point)
+    }
+
+    /// Refuses a cluster that has only its id in common with the newest point. Its empty points would replace the real ones.
+    pub fn check_lineage(&self, newest: &Point, image: &MetadataImage) -> Result<(), Error> {
+        if newest.is_continued_by(image) {
+            return Ok(());
+        }
+        Err(Error::Refused(format!(
+            "{} has the restore points of an earlier cluster with this id; get it back with `mainstem restore`, or set mainstem.backup.url to another prefix",
+            self.store
+        )))
+    }
+
+    /// Refuses a cluster whose timeline another one has adopted.
+    pub async fn check_owner(&self, image: &MetadataImage) -> Result<(), Error> {
+        match self.owners().await?.pop().filter(|owner| owner != format::owner(image)) {
+            Some(owner) => Err(Error::Refused(format!(
+                "the restored cluster `{owner}` has adopted the restore points in {}; stop this cluster, or set mainstem.backup.url to another prefix",
+                self.store
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the names of the restores that have adopted the timeline, in order.
+    pub(crate) async fn owners(&self) -> Result<Vec<String>, Error> {
+        Ok(self
+            .names(OWNERS)
+            .await?
+            .iter()
+            .filter_map(|name| Some(name.split_once('-')?.1.to_owned()))
+            .collect())
+    }
+
+    pub(crate) async fn add_owner(&self, number: usize, name: &str) -> Result<(), Error> {
+        self.create(self.key(OWNERS, &format!("{number:020}-{name}")), name.to_owned().into()).await
+    }
+
+    /// Returns the objects that were found damaged, and have not expired yet.
+    pub async fn damaged_objects(&self) -> Result<BTreeSet<ObjectId>, Error> {
+        self.objects(DAMAGED).await
+    }
+
+    /// Has the brokers upload the records of an object again.
+    pub async fn mark_damaged(&self, id: ObjectId) -> Result<(), Error> {
+        self.create(self.key(DAMAGED, &id), id.to_string().into()).await
+    }
+
+    pub(crate) async fn objects(&self, kind: &str) -> Result<BTreeSet<ObjectId>, Error> {
+        Ok(self.names(kind).await?.iter().filter_map(|name| ObjectId::parse(name)).collect_set())
+    }
+
+    pub(crate) async fn index(&self, id: ObjectId) -> Result<Index, Error> {
+        let key = self.key(DATA, &id);
+        decode(&key, &self.get(&key).await?, format::decode_index)
+    }
+
+    /// Returns the copies of all logs of a point.
+    pub(crate) async fn logs(&self, point: &Point) -> Result<Index, Error> {
+        let mut all = Index::new();
+        for (_, id) in &point.indexes {
+            all.extend(self.index(*id).await?);
+        }
+        Ok(all)
+    }
+
+    pub(crate) async fn image(&self, point: &Point) -> Result<MetadataImage, Error> {
+        let (key, mut image) = (self.key(DATA, &point.metadata), MetadataImage::default());
+        let records = decode(&key, &self.get(&key).await?, format::decode_metadata)?;
+        image
+            .apply_all(&records)
+            .map_err(|_| Error::Damaged(key, "has records that contradict each other"))?;
+        Ok(image)
+    }
+
+    pub(crate) async fn chunk(&self, chunk: &Chunk) -> Result<Bytes, Error> {
+        let (key, position) = (self.key(DATA, &chunk.object), u64::from(chunk.position));
+        let bytes = self
+            .store
+            .read(&key, position..position + u64::from(chunk.size))
+            .await
+            .map_err(|error| missing(&key, error))?;
+        if format::crc(&bytes) == chunk.crc { Ok(bytes) } else { Err(Error::Damaged(key, MISMATCH)) }
+    }
+
+    pub(crate) fn create_data(&self, id: ObjectId, bytes: Bytes) -> Pending<'static, Result<(), Error>> {
+        self.create(self.key(DATA, &id), bytes)
+    }
+
+    /// A store may respond with an error to a write that it has finished, so that is looked up.
+    fn create(&self, key: String, bytes: Bytes) -> Pending<'static, Result<(), Error>> {
+        let store = self.store.clone();
+        Box::pin(async move {
+            let Err(error) = store.create(&key, bytes.clone()).await else { return Ok(()) };
+            if store.get(&key).await.is_ok_and(|found| found == bytes) { Ok(()) } else { Err(error.into()) }
+        })
+    }
+
+    async fn get(&self, key: &str) -> Result<Bytes, Error> {
+        self.store.get(key).await.map_err(|error| missing(key, error))
+    }
+
+    async fn names(&self, kind: &str) -> Result<Vec<String>, Error> {
+        let objects = self.store.list(&format!("backup/{kind}/{}", self.timeline)).await?;
+        Ok(objects.iter().filter_map(|object| Some(object.path.rsplit_once('/')?.1.to_owned())).collect())
+    }
+
+    pub(crate) fn point_key(&self, number: u64) -> String {
+        self.key(POINTS, &format!("{number:020}"))
+    }
+
+    pub(crate) fn key(&self, kind: &str, name: &(dyn Display + Sync)) -> String {
+        format!("backup/{kind}/{}/{name}", self.timeline)
+    }
+}
+
+fn missing(key: &str, error: bucket::Error) -> Error {
+    if error.kind == ErrorKind::NotFound { Error::Damaged(key.to_owned(), MISSING) } else { error.into() }
+}
+
+fn decode<T>(key: &str, object: &Bytes, read: fn(&mut Reader) -> Result<T, DecodeError>) -> Result<T, Error> {
+    match format::unseal(object) {
+        Some((format::VERSION, mut reader)) => {
+            read(&mut reader).map_err(|_| Error::Damaged(key.to_owned(), "cannot be decoded"))
+        }
+        Some((version, _)) => Err(Error::Refused(format!(
+            "{key} has format version {version}; use a newer version of Mainstem"
+        ))),
+        None => Err(Error::Damaged(key.to_owned(), MISMATCH)),
+    }
+}

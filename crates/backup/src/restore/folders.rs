@@ -1,0 +1,101 @@
+//! What a restore does to the log directories before and after it writes the logs.
+use crate::{
+    Error,
+    marker::{self, UNFINISHED},
+};
+use base::BrokerEpoch;
+use config::{ServerConfig, TopicConfig};
+use host::{Host, files::FileSystem};
+use metadata::Record;
+use std::{io, path::Path};
+use storage::{LogConfig, LogManager, StorageOptions};
+
+const METADATA_LOG: &str = "__cluster_metadata-0";
+const META_PROPERTIES: &str = "meta.properties";
+/// What a new file system has, and what `kafka-storage format` writes. That tool names the first voters of a dynamic quorum.
+const FORMATTED: [&str; 5] = ["lost+found", ".lock", META_PROPERTIES, "bootstrap.checkpoint", METADATA_LOG];
+
+pub(super) fn check_unused(
+    fs: &dyn FileSystem,
+    config: &ServerConfig,
+    cluster_id: &str,
+) -> Result<(), Error> {
+    let folders = marker::folders(config);
+    let is_unfinished = marker::check_finished(fs, config).is_err();
+    for folder in &folders {
+        let names = |folder: &Path| fs.list(folder).unwrap_or_default().into_iter().map(|entry| entry.name);
+        let is_ours = is_unfinished && marker::read(fs, folder).is_some();
+        let identity = config::read_properties(&fs.read(&folder.join(META_PROPERTIES)).unwrap_or_default())
+            .unwrap_or_default();
+        let used = names(folder)
+            .find(|name| !is_ours && !FORMATTED.contains(&name.as_str()) && !name.ends_with(".tmp"))
+            .or_else(|| names(&folder.join(METADATA_LOG)).find(|name| !name.ends_with(".checkpoint")));
+        let why = match (used, identity.get("cluster.id")) {
+            (Some(name), _) => format!("is not empty: it has `{name}`"),
+            (None, Some(other)) if other != cluster_id => {
+                format!("is formatted for cluster `{other}`, and the restore point is of `{cluster_id}`")
+            }
+            (None, _) => continue,
+        };
+        return Err(Error::Refused(format!(
+            "{} {why}; nothing was changed; restore into an empty folder",
+            folder.display()
+        )));
+    }
+    Ok(())
+}
+
+/// Locks and formats the folders, and removes what an unfinished restore has left.
+pub(super) fn begin(host: &Host, config: &ServerConfig, cluster_id: &str) -> Result<LogManager, Error> {
+    let mut options = StorageOptions::new(config.log_dirs());
+    (options.file_system, options.threads) = (host.files.clone(), host.threads.clone());
+    options.metadata_directory = Some(config.metadata_log_dir());
+    let lock = LogManager::open(options.clone())?;
+    for folder in marker::folders(config) {
+        clear(&*host.files, &folder).map_err(|error| Error::Folder(folder, error))?;
+    }
+    drop(lock);
+    let storage = LogManager::open(options)?;
+    storage.format(cluster_id, config.node.node_id)?;
+    storage.load(0, &|_| LogConfig::new(&TopicConfig::default(), 1))?;
+    Ok(storage)
+}
+
+fn clear(fs: &dyn FileSystem, folder: &Path) -> io::Result<()> {
+    marker::write(fs, folder, UNFINISHED)?;
+    for entry in fs
+        .list(folder)?
+        .iter()
+        .filter(|entry| entry.name != marker::FILE && !FORMATTED.contains(&entry.name.as_str()))
+    {
+        let path = folder.join(&entry.name);
+        if entry.is_folder { fs.remove_folder(&path) } else { fs.remove_file(&path) }?;
+    }
+    Ok(())
+}
+
+/// Makes the logs durable, and leaves the first records for the controllers.
+pub(super) fn finish(
+    host: &Host,
+    config: &ServerConfig,
+    storage: &LogManager,
+    records: &[Record],
+    plan: &str,
+) -> Result<(), Error> {
+    // A shutdown passes over a full disk and an offline directory.
+    storage.logs().iter().try_for_each(|log| log.flush())?;
+    storage.checkpoint_high_watermarks()?;
+    storage.checkpoint_log_start_offsets()?;
+    storage.shutdown(BrokerEpoch::NONE)?;
+    let (fs, dir) = (&*host.files, config.metadata_log_dir());
+    if config.node.process_roles.controller {
+        // Without that folder, a directory with logs counts as one that has lost its metadata.
+        let written = fs
+            .create_folder(&dir.join(METADATA_LOG))
+            .and_then(|()| quorum::bootstrap::write_records_on(fs, &dir, records));
+        written.map_err(|error| Error::Folder(dir, error))?;
+    }
+    marker::folders(config)
+        .into_iter()
+        .try_for_each(|folder| marker::write(fs, &folder, plan).map_err(|error| Error::Folder(folder, error)))
+}

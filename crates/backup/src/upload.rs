@@ -1,0 +1,277 @@
+//! Copies what is new in the logs that a broker leads.
+use crate::{
+    Error, ObjectId, Repository,
+    copy::{Chunk, Index, LogCopy, MIN_OWN_BYTES},
+    format,
+};
+use base::{LeaderEpoch, NodeId, Offset, TopicId};
+use bytes::Bytes;
+use host::threads::Threads;
+use planted::StorageBug;
+use records::{Batches, HEADER_LEN};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
+use storage::{LogPin, Read};
+use tokio::task::JoinHandle;
+
+const OBJECT_BYTES: usize = 8 << 20;
+const PARALLEL_WRITES: usize = 4;
+
+/// A log at the moment of a restore point.
+#[derive(Debug)]
+pub struct LogCut {
+    /// The id of the topic, and the index of the partition.
+    pub partition: (TopicId, i32),
+    /// Keeps the records until they are read.
+    pub pin: Arc<LogPin>,
+    /// The epoch in which this broker leads.
+    pub leader_epoch: LeaderEpoch,
+    /// The log start offset.
+    pub start: Offset,
+    /// The high watermark.
+    pub end: Offset,
+    /// What tiered storage has of it.
+    pub tiered: Option<Arc<tier::Manifest>>,
+}
+
+/// Uploads a broker's part of each restore point.
+#[derive(Debug)]
+pub struct Uploader {
+    repository: Repository,
+    threads: Threads,
+    broker: NodeId,
+    process: i64,
+    /// The number of the point that is being made.
+    point: u64,
+    /// What earlier attempts at that point have copied. So a first upload of many hours survives outages and elections.
+    copies: Index,
+    /// Objects that chunks name, and that the bucket has not confirmed.
+    unconfirmed: BTreeSet<ObjectId>,
+    writes: VecDeque<JoinHandle<Result<ObjectId, Error>>>,
+    shared: Option<(ObjectId, Vec<u8>)>,
+}
+
+/// Consecutive batches of a log.
+#[derive(Default)]
+struct Piece {
+    bytes: Vec<u8>,
+    end: Offset,
+    last_header_crc: u32,
+    /// Whether some offset has no record.
+    has_gaps: bool,
+}
+
+impl Uploader {
+    /// Returns the uploader of a broker.
+    pub fn new(repository: Repository, threads: Threads, broker: NodeId) -> Self {
+        Self {
+            repository,
+            threads,
+            broker,
+            process: rand::random(),
+            point: 0,
+            copies: Index::new(),
+            unconfirmed: BTreeSet::new(),
+            writes: VecDeque::new(),
+            shared: None,
+        }
+    }
+
+    /// Copies logs for the point with this number, and returns their index. `retained` is the time from the oldest point that is wanted until
+    /// now. The future may be dropped at any time.
+    pub async fn upload(
+        &mut self,
+        point: u64,
+        cuts: Vec<LogCut>,
+        retained: std::ops::Range<i64>,
+    ) -> Result<ObjectId, Error> {
+        self.prepare(point, &cuts).await?;
+        // The cleaner waits for these.
+        let (compacted, others): (Vec<_>, Vec<_>) =
+            cuts.into_iter().partition(|cut| cut.pin.log().config().compact);
+        let mut index = Index::new();
+        for cut in compacted.into_iter().chain(others) {
+            self.drop_diverged(&cut).await?;
+            while !self.extend(&cut, &retained).await? {
+                self.copy_of(&cut).truncate(0);
+            }
+            index.insert(cut.partition, self.copy_of(&cut).clone());
+        }
+        self.write_shared();
+        let id = self.new_object();
+        self.write(id, format::encode_index(&index));
+        self.wait_for_writes(0).await?;
+        Ok(id)
+    }
+
+    /// Finds the copies to go on from.
+    async fn prepare(&mut self, point: u64, cuts: &[LogCut]) -> Result<(), Error> {
+        self.writes.drain(..).for_each(|write| write.abort());
+        self.shared = None;
+        if std::mem::replace(&mut self.point, point) != point {
+            self.copies.clear();
+        }
+        let previous = Error::unless_damaged(self.repository.point(point.saturating_sub(1)).await)?;
+        let indexes = previous.map(|previous| previous.indexes).unwrap_or_default();
+        let (own, others): (Vec<_>, Vec<_>) =
+            indexes.into_iter().partition(|(broker, _)| *broker == self.broker.0);
+        for (_, id) in own.into_iter().chain(others) {
+            if cuts.iter().all(|cut| self.copies.contains_key(&cut.partition)) {
+                break;
+            }
+            let mut index = Error::unless_damaged(self.repository.index(id).await)?.unwrap_or_default();
+            for (key, copy) in cuts.iter().filter_map(|cut| index.remove_entry(&cut.partition)) {
+                self.copies.entry(key).or_insert(copy);
+            }
+        }
+        let mut unusable = self.repository.damaged_objects().await?;
+        unusable.append(&mut self.unconfirmed);
+        for copy in self.copies.values_mut() {
+            copy.truncate_at(&|chunk| unusable.contains(&chunk.object));
+        }
+        Ok(())
+    }
+
+    fn copy_of(&mut self, cut: &LogCut) -> &mut LogCopy {
+        self.copies.entry(cut.partition).or_default()
+    }
+
+    /// Drops the chunks that the log has deleted, or has lost in an unclean election or a restore.
+    async fn drop_diverged(&mut self, cut: &LogCut) -> Result<(), Error> {
+        let (log, writer) = (cut.pin.log(), self.process ^ i64::from(cut.leader_epoch.0));
+        let is_compacted = log.config().compact;
+        let copy = self.copies.entry(cut.partition).or_default();
+        copy.start = cut.start;
+        copy.tiered = cut.tiered.as_deref().map(tier::Manifest::encode).unwrap_or_default();
+        let from = cut.tiered.as_ref().map_or(cut.start, |tiered| tiered.end.max(cut.start));
+        copy.fit(from, cut.end, is_compacted);
+        if is_compacted && copy.bytes() > 2 * log.size_in_bytes() {
+            copy.truncate(0);
+        }
+        while let Some(last) = copy.chunks.last().copied().filter(|_| copy.writer != writer) {
+            if read(&self.threads, cut, last.end.plus(-1), 1).await?.last_header_crc == last.last_header_crc {
+                break;
+            }
+            copy.truncate(if is_compacted { 0 } else { copy.chunks.len() - 1 });
+        }
+        copy.writer = writer;
+        Ok(())
+    }
+
+    /// Adds the rest of the log to its copy. Returns `false` if the cleaner was there first: it may have removed a tombstone or a marker
+    /// whose records the copy has.
+    async fn extend(&mut self, cut: &LogCut, retained: &std::ops::Range<i64>) -> Result<bool, Error> {
+        let log = cut.pin.log();
+        let copy = self.copies.entry(cut.partition).or_default();
+        let mut piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
+        // The bucket may have what a damaged log has lost.
+        if let Some(first) = copy.first_to_merge(piece.bytes.len(), retained.start).filter(|_| !log.has_gap())
+        {
+            copy.truncate(first);
+            piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
+        }
+        let needs_all = log.config().compact
+            && !copy.chunks.is_empty()
+            && !StorageBug::BackupMissesTombstones.is_planted();
+        let shared_ms = (piece.bytes.len() < MIN_OWN_BYTES).then_some(retained.end);
+        while !(needs_all && piece.has_gaps) {
+            if piece.bytes.is_empty() {
+                self.copy_of(cut).end = cut.end;
+                return Ok(true);
+            }
+            let chunk = self.store(piece, shared_ms);
+            let copy = self.copy_of(cut);
+            copy.chunks.push(chunk);
+            copy.end = chunk.end;
+            if !needs_all {
+                cut.pin.release_below(chunk.end);
+            }
+            self.wait_for_writes(PARALLEL_WRITES - 1).await?;
+            piece = read(&self.threads, cut, chunk.end, OBJECT_BYTES).await?;
+        }
+        Ok(false)
+    }
+
+    fn store(&mut self, piece: Piece, shared_ms: Option<i64>) -> Chunk {
+        let Piece { bytes, end, last_header_crc, .. } = piece;
+        let (size, crc) = (bytes.len() as u32, format::crc(&bytes));
+        let chunk = |object, position| Chunk { object, position, size, crc, last_header_crc, end, shared_ms };
+        if shared_ms.is_none() {
+            let object = self.new_object();
+            self.write(object, bytes.into());
+            return chunk(object, 0);
+        }
+        let (object, mut all) = self.shared.take().unwrap_or_else(|| (self.new_object(), Vec::new()));
+        let position = all.len();
+        all.extend_from_slice(&bytes);
+        self.shared = Some((object, all));
+        if position + bytes.len() >= OBJECT_BYTES {
+            self.write_shared();
+        }
+        chunk(object, position as u32)
+    }
+
+    fn new_object(&mut self) -> ObjectId {
+        let id = ObjectId { point: self.point, random: rand::random() };
+        self.unconfirmed.insert(id);
+        id
+    }
+
+    fn write_shared(&mut self) {
+        if let Some((id, bytes)) = self.shared.take() {
+            self.write(id, bytes.into());
+        }
+    }
+
+    fn write(&mut self, id: ObjectId, bytes: Bytes) {
+        let repository = self.repository.clone();
+        self.writes
+            .push_back(tokio::spawn(async move { repository.create_data(id, bytes).await.map(|()| id) }));
+    }
+
+    async fn wait_for_writes(&mut self, max_left: usize) -> Result<(), Error> {
+        while self.writes.len() > max_left
+            && let Some(write) = self.writes.pop_front()
+        {
+            self.unconfirmed.remove(&write.await??);
+        }
+        Ok(())
+    }
+}
+
+async fn read(threads: &Threads, cut: &LogCut, from: Offset, max_bytes: usize) -> Result<Piece, Error> {
+    if from >= cut.end {
+        return Ok(Piece::default());
+    }
+    let (pin, upper_bound) = (cut.pin.clone(), cut.end);
+    let piece = threads
+        .blocking(move || read_piece(&pin, Read { from, max_bytes, upper_bound, min_one_batch: true }))
+        .await?;
+    piece.map_err(|error| Error::Log(cut.pin.log().partition().to_string(), Box::new(error)))
+}
+
+/// Reads across segments, until it has at least half of the maximum.
+fn read_piece(pin: &LogPin, read: Read) -> Result<Piece, storage::Error> {
+    let mut piece = Piece { end: read.from, ..Piece::default() };
+    while piece.end < read.upper_bound && piece.bytes.len() * 2 < read.max_bytes {
+        let found =
+            pin.read(Read { from: piece.end, max_bytes: read.max_bytes - piece.bytes.len(), ..read })?;
+        if found.is_empty() {
+            piece.has_gaps = true;
+            break;
+        }
+        for batch in Batches::new(found.clone()) {
+            let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
+            piece.has_gaps |= batch.base_offset > piece.end || batch.record_count <= batch.last_offset_delta;
+            (piece.end, piece.last_header_crc) =
+                (batch.next_offset(), format::crc(&batch.bytes()[..HEADER_LEN]));
+        }
+        match piece.bytes.is_empty() {
+            true => piece.bytes = found.into(),
+            false => piece.bytes.extend_from_slice(&found),
+        }
+    }
+    Ok(piece)
+}

@@ -1,0 +1,146 @@
+//! Makes restore points while the cluster runs.
+//!
+//! The [`coordinator`] has each [`participant`] hold its high watermarks, and releases them when the last one has. So there is a moment at which
+//! all had the offsets that go into the point. Whatever was written because of a commit is in the point only together with that commit.
+//!
+//! Everything here runs on a thread of its own, which exists only if backups are on. The crate `backup` has the objects in the bucket.
+mod coordinator;
+mod messages;
+mod participant;
+mod status;
+
+pub(crate) use messages::BACKUP_REQUEST;
+
+use crate::{
+    cluster::identity,
+    context::{NodeContext, error::StartError},
+    partitions::topics::Topics,
+};
+use backup::{Error, Point, Repository};
+use host::threads::TaskThread;
+use messages::{Inbox, Request};
+use parking_lot::Mutex;
+use status::Status;
+use std::{sync::Arc, time::Duration};
+use telemetry::{Encoder, Kind};
+
+/// How long a start waits for the bucket. An outage must not keep a broker down.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// A cluster without topics has nothing to serve, so it insists on its bucket.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What handlers see of backups.
+#[derive(Debug)]
+pub(crate) struct Backups {
+    pub status: Arc<Mutex<Status>>,
+    inbox: Inbox,
+    repository: Repository,
+    thread: Mutex<Option<TaskThread>>,
+}
+
+/// A bucket that was not refused.
+pub(crate) struct BackupTarget {
+    repository: Repository,
+    newest: Option<Point>,
+}
+
+impl BackupTarget {
+    /// Checks the restore of this node, if there was one, and the bucket, if backups are on.
+    pub(crate) async fn open(node: &NodeContext) -> Result<Option<Self>, StartError> {
+        let NodeContext { host, config, .. } = node;
+        backup::check_plan(&*host.files, config, &node.image())
+            .map_err(|why| identity::unusable(&config.metadata_log_dir(), why))?;
+        let Some(url) = config.backup().mainstem_backup_url.filter(|_| config.node.process_roles.broker)
+        else {
+            return Ok(None);
+        };
+        let repository = Repository::new(
+            tier::open_store(&url, &config.properties, host).map_err(refusal)?,
+            node.image().timeline(),
+        );
+        let newest = async {
+            repository.claim(&node.cluster_id).await?;
+            repository.first_intact(&mut repository.numbers().await?.into_iter().rev()).await
+        };
+        let is_empty = node.image().topic_count() == 0;
+        let outage =
+            match tokio::time::timeout(if is_empty { FIRST_TIMEOUT } else { START_TIMEOUT }, newest).await {
+                Ok(Ok(newest)) => return Ok(Some(Self { repository, newest })),
+                Ok(Err(error)) if error.is_refusal() => return Err(refusal(error.to_string())),
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => format!("{url} does not respond"),
+            };
+        if is_empty {
+            return Err(refusal(format!("{outage}; check the URL and the endpoint")));
+        }
+        // The coordinator repeats these checks.
+        tracing::warn!(
+            error = outage,
+            "the broker starts without the bucket of its backups, and keeps trying"
+        );
+        Ok(Some(Self { repository, newest: None }))
+    }
+
+    /// Starts the backups of a broker that has registered.
+    pub(crate) fn start(self, node: &Arc<NodeContext>, topics: &Arc<Topics>) -> Result<Backups, StartError> {
+        let Self { repository, newest } = self;
+        let checked = newest.iter().try_for_each(|point| repository.check_lineage(point, &node.image()));
+        checked.map_err(|error: Error| refusal(error.to_string()))?;
+        let thread = node.host.threads.tasks("backup".to_owned(), 8).map_err(StartError::Threads)?;
+        let status = Arc::new(Mutex::new(Status::new(
+            node.config.backup().mainstem_backup_interval_ms,
+            node.now_ms(),
+            newest,
+        )));
+        let (inbox, calls) = Inbox::new();
+        thread.spawn(Box::pin(participant::run(
+            node.clone(),
+            topics.clone(),
+            repository.clone(),
+            status.clone(),
+            calls,
+        )));
+        thread.spawn(Box::pin(coordinator::run(
+            node.clone(),
+            repository.clone(),
+            status.clone(),
+            inbox.clone(),
+        )));
+        Ok(Backups { status, inbox, repository, thread: Mutex::new(Some(thread)) })
+    }
+}
+
+impl Backups {
+    /// Returns the value for a key that the coordinator has sent.
+    pub(crate) async fn answer(&self, key: &str) -> Option<String> {
+        Some(messages::encode_response(self.inbox.call(Request::parse(key)?).await))
+    }
+
+    pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {
+        self.status.lock().write_metrics(now_ms, encoder);
+        let mut family = encoder.family(
+            "mainstem_backup_requests_total",
+            Kind::Counter,
+            "Requests to the bucket of backups.",
+        );
+        for (operation, count) in self.repository.request_counts() {
+            family.sample(&[("operation", operation)], count);
+        }
+    }
+
+    /// Drops the attempt that is under way. Nobody waits for a folder that hangs.
+    pub(crate) fn stop(&self) {
+        if let Some(thread) = self.thread.lock().take() {
+            thread.abandon();
+        }
+    }
+}
+
+fn refusal(why: String) -> StartError {
+    storage::Error::Malformed {
+        path: "mainstem.backup.url".into(),
+        what: crate::context::error::REMOTE_STORE,
+        why,
+    }
+    .into()
+}

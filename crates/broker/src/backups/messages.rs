@@ -1,0 +1,105 @@
+//! What the coordinator of a restore point and the brokers tell each other.
+//!
+//! Kafka's protocol has no such request. So a request is a key of DescribeConfigs, and the response is its value. A broker that knows no
+//! backups gives no value.
+use ::metadata::MetadataImage;
+use base::{LeaderEpoch, NodeId, TopicId};
+use std::fmt;
+use tokio::sync::{mpsc, oneshot};
+
+/// The first word of a key.
+pub(crate) const BACKUP_REQUEST: &str = "mainstem.backup.request ";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Opens the connection, and finds what would fail a hold. The response is that of [`Self::Hold`].
+    Prepare,
+    /// The response has the [`fingerprint`] of the broker's partitions, and its metadata offset.
+    Hold,
+    /// Succeeds if the hold has lasted until now.
+    Release,
+    /// Begins the upload, or asks about it. The response names the index, or is empty while there is none.
+    Upload,
+    Cancel,
+}
+
+const STEPS: [Step; 5] = [Step::Prepare, Step::Hold, Step::Release, Step::Upload, Step::Cancel];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Request {
+    pub step: Step,
+    pub coordinator: NodeId,
+    pub point: u64,
+    /// A random number.
+    pub attempt: u64,
+}
+
+/// The error is a sentence for people.
+pub(super) type Response = Result<String, String>;
+pub(super) type Call = (Request, oneshot::Sender<Response>);
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{BACKUP_REQUEST}{} {} {} {}",
+            self.step as usize, self.coordinator, self.point, self.attempt
+        )
+    }
+}
+
+impl Request {
+    pub(super) fn parse(key: &str) -> Option<Self> {
+        let mut words = key.strip_prefix(BACKUP_REQUEST)?.split(' ');
+        Some(Self {
+            step: *STEPS.get(words.next()?.parse::<usize>().ok()?)?,
+            coordinator: NodeId(words.next()?.parse().ok()?),
+            point: words.next()?.parse().ok()?,
+            attempt: words.next()?.parse().ok()?,
+        })
+    }
+}
+
+pub(super) fn encode_response(response: Response) -> String {
+    response.map_or_else(|why| format!("error {why}"), |value| format!("ok {value}"))
+}
+
+pub(super) fn parse_response(value: &str) -> Response {
+    match value.split_once(' ') {
+        Some(("ok", value)) => Ok(value.to_owned()),
+        Some(("error", why)) => Err(why.to_owned()),
+        _ => Err("it takes no part; it needs mainstem.backup.url, and brokers need the rights ClusterAction and DescribeConfigs on the cluster".to_owned()),
+    }
+}
+
+/// Returns the broker that makes restore points.
+pub(super) fn coordinator(image: &MetadataImage) -> Option<NodeId> {
+    image.live_brokers().map(|broker| broker.id).min()
+}
+
+/// Returns a number for a partition in a leader epoch. Combined by XOR, these stand for all that a broker leads.
+pub(super) fn fingerprint(topic: TopicId, index: i32, epoch: LeaderEpoch) -> u64 {
+    let (high, low) = topic.0.as_u64_pair();
+    let words = [high, low, index.cast_unsigned().into(), epoch.0.cast_unsigned().into(), 0, 0];
+    words
+        .into_iter()
+        .fold(0, |hash: u64, word| (hash ^ (hash >> 32) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+}
+
+/// Leads to the participant of this broker.
+#[derive(Clone, Debug)]
+pub(super) struct Inbox(mpsc::Sender<Call>);
+
+impl Inbox {
+    pub(super) fn new() -> (Self, mpsc::Receiver<Call>) {
+        let (sender, calls) = mpsc::channel(8);
+        (Self(sender), calls)
+    }
+
+    pub(super) async fn call(&self, request: Request) -> Response {
+        let (sender, response) = oneshot::channel();
+        // Then the sender of the response is dropped, too.
+        let _ = self.0.send((request, sender)).await;
+        response.await.unwrap_or_else(|_| Err("it has dropped the attempt".to_owned()))
+    }
+}

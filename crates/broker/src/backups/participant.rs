@@ -1,0 +1,179 @@
+//! A broker's part in a restore point: it holds the partitions that it leads, and then uploads them.
+//!
+//! It gives up by itself when the coordinator falls silent, so neither a hold nor a pin outlasts an attempt.
+use super::{
+    messages::{self, Call, Request, Response, Step},
+    status::Status,
+};
+use crate::{
+    context::NodeContext,
+    partitions::{partition::Partition, topics::Topics},
+};
+use backup::{LogCut, Repository, Uploader};
+use config::BackupConfig;
+use parking_lot::Mutex;
+use planted::StorageBug;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, timeout, timeout_at},
+};
+
+/// How long a request waits for the end of the upload.
+const POLL_WAIT: Duration = Duration::from_secs(1);
+/// Longest time between two requests of an attempt.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+
+struct Participant {
+    node: Arc<NodeContext>,
+    topics: Arc<Topics>,
+    config: BackupConfig,
+    status: Arc<Mutex<Status>>,
+    calls: mpsc::Receiver<Call>,
+    /// The request that has ended the last attempt.
+    next: Option<Call>,
+}
+
+/// Partitions that commit nothing until this is dropped.
+struct Hold(Vec<Arc<Partition>>);
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|partition| partition.release());
+    }
+}
+
+pub(super) async fn run(
+    node: Arc<NodeContext>,
+    topics: Arc<Topics>,
+    repository: Repository,
+    status: Arc<Mutex<Status>>,
+    calls: mpsc::Receiver<Call>,
+) {
+    let mut uploader = Uploader::new(repository, node.host.threads.clone(), node.node_id);
+    let mut participant =
+        Participant { config: node.config.backup(), node, topics, status, calls, next: None };
+    while let Some((request, sender)) = participant.receive().await {
+        let response = match request.step {
+            Step::Prepare => participant.describe(&participant.led()),
+            Step::Hold => {
+                if let Some(cuts) = participant.cut(request, sender).await {
+                    participant.upload(request, &mut uploader, cuts).await;
+                }
+                continue;
+            }
+            Step::Release => Err(format!(
+                "its hold has reached mainstem.backup.max.hold.ms, {:?}",
+                participant.config.mainstem_backup_max_hold_ms
+            )),
+            Step::Upload | Step::Cancel => continue,
+        };
+        let _ = sender.send(response);
+    }
+}
+
+impl Participant {
+    async fn receive(&mut self) -> Option<Call> {
+        while self.next.is_none() {
+            let (request, sender) = self.calls.recv().await?;
+            match messages::coordinator(&self.node.image()) == Some(request.coordinator) {
+                true => self.next = Some((request, sender)),
+                false => drop(sender.send(Err("it knows another coordinator".to_owned()))),
+            }
+        }
+        self.next.take()
+    }
+
+    /// Waits for the next step of an attempt. Any other request ends the attempt.
+    async fn expect(&mut self, expected: Request, deadline: Instant) -> Option<oneshot::Sender<Response>> {
+        self.next = timeout_at(deadline, self.receive()).await.ok()?;
+        self.next.take_if(|(request, _)| *request == expected).map(|(_, sender)| sender)
+    }
+
+    fn led(&self) -> Vec<Arc<Partition>> {
+        self.topics.load().iter().flat_map(|topic| topic.partitions.values()).cloned().collect()
+    }
+
+    fn describe(&self, partitions: &[Arc<Partition>]) -> Response {
+        for partition in partitions {
+            let name = partition.log.partition();
+            if !partition.is_settled() {
+                return Err(format!(
+                    "{name} has a new leader or has lost records, and waits for its replicas"
+                ));
+            }
+            if partition.log.is_tiered() && manifest(partition).is_none() {
+                return Err(format!("{name} has not read its manifest from tiered storage yet"));
+            }
+        }
+        Ok(format!("{} {}", fingerprint(partitions), self.node.applied_offset()))
+    }
+
+    /// Holds all partitions until the coordinator releases them. Returns their logs at that moment.
+    async fn cut(&mut self, request: Request, sender: oneshot::Sender<Response>) -> Option<Vec<LogCut>> {
+        let (hold, begun) = (Hold(self.led()), Instant::now());
+        // Before the hold: a leader that was not settled then may have had too low a high watermark.
+        let (before, is_settled) = (fingerprint(&hold.0), self.describe(&hold.0));
+        let cuts = hold.0.iter().map(|partition| cut(partition)).collect();
+        sender.send(is_settled.and_then(|_| self.describe(&hold.0))).ok()?;
+        if StorageBug::BackupWithoutHold.is_planted() {
+            drop(Hold(hold.0.clone()));
+        }
+        let sender = self
+            .expect(
+                Request { step: Step::Release, ..request },
+                begun + self.config.mainstem_backup_max_hold_ms,
+            )
+            .await;
+        // A partition that has come meanwhile was not held.
+        let is_unchanged =
+            fingerprint(&self.led()) == before && hold.0.iter().all(|partition| partition.leads());
+        drop(hold);
+        self.status.lock().last_hold = begun.elapsed();
+        sender?.send(is_unchanged.then(String::new).ok_or_else(|| "a leader has changed".to_owned())).ok()?;
+        is_unchanged.then_some(cuts)
+    }
+
+    async fn upload(&mut self, request: Request, uploader: &mut Uploader, cuts: Vec<LogCut>) -> Option<()> {
+        let now_ms = self.node.now_ms();
+        let mut upload =
+            Box::pin(uploader.upload(request.point, cuts, self.config.retained_since_ms(now_ms)..now_ms));
+        loop {
+            let sender = self
+                .expect(Request { step: Step::Upload, ..request }, Instant::now() + COORDINATOR_TIMEOUT)
+                .await?;
+            match timeout(POLL_WAIT, &mut upload).await {
+                Ok(index) => {
+                    return sender
+                        .send(index.map(|id| id.to_string()).map_err(|error| error.to_string()))
+                        .ok();
+                }
+                Err(_) => sender.send(Ok(String::new())).ok()?,
+            }
+        }
+    }
+}
+
+/// The order matters: the pin keeps what the manifest lacks, and a later high watermark is beyond both the manifest and the start.
+fn cut(partition: &Partition) -> LogCut {
+    let pin = Arc::new(partition.log.pin());
+    let tiered = manifest(partition).inspect(|manifest| pin.release_below(manifest.end));
+    LogCut {
+        partition: (partition.topic_id, partition.index),
+        pin,
+        leader_epoch: partition.leader_epoch(),
+        start: partition.log.earliest_offset(),
+        end: partition.hold(),
+        tiered,
+    }
+}
+
+fn manifest(partition: &Partition) -> Option<Arc<tier::Manifest>> {
+    partition.tier.get()?.manifest().filter(|_| partition.log.is_tiered())
+}
+
+fn fingerprint(partitions: &[Arc<Partition>]) -> u64 {
+    partitions.iter().fold(0, |all, partition| {
+        all ^ messages::fingerprint(partition.topic_id, partition.index, partition.leader_epoch())
+    })
+}

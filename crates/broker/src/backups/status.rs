@@ -1,0 +1,97 @@
+//! What a broker knows about the backups of its cluster, for metrics, `mainstem doctor` and the log.
+use backup::Point;
+use std::time::{Duration, Instant};
+use telemetry::Encoder;
+
+/// Attempts fail whenever leaders change. That is a problem only after this long.
+const FAILURE_TOLERANCE: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(crate) struct Status {
+    interval: Duration,
+    started_ms: i64,
+    pub(super) newest: Option<Point>,
+    pub(super) points: usize,
+    pub(super) damaged_objects: usize,
+    pub(super) last_hold: Duration,
+    pub(super) expiry_failure: Option<String>,
+    failed_attempts: u64,
+    failing_since: Option<Instant>,
+    /// The latest reason, once attempts have failed for too long.
+    failure: Option<String>,
+}
+
+impl Status {
+    pub(super) fn new(interval: Duration, started_ms: i64, newest: Option<Point>) -> Self {
+        Self { interval, started_ms, newest, ..Self::default() }
+    }
+
+    pub(super) fn note_attempt(&mut self, begun: Instant, failure: Option<String>) {
+        let Some(reason) = failure else {
+            self.failing_since = None;
+            if self.failure.take().is_some() {
+                tracing::info!("backups work again");
+            }
+            return;
+        };
+        self.failed_attempts += 1;
+        tracing::debug!(reason, "an attempt at a restore point has failed");
+        if self.failing_since.get_or_insert(begun).elapsed() >= FAILURE_TOLERANCE
+            && self.failure.replace(reason.clone()).is_none()
+        {
+            tracing::error!(reason, "no restore point can be made; the broker keeps trying");
+        }
+    }
+
+    fn age(&self, now_ms: i64) -> Duration {
+        let since_ms = self.newest.as_ref().map_or(self.started_ms, |point| point.time_ms);
+        Duration::from_millis(u64::try_from(now_ms - since_ms).unwrap_or(0))
+    }
+
+    /// Returns lines for `mainstem doctor`.
+    pub(crate) fn problems(&self, now_ms: i64) -> Vec<String> {
+        // A broker that is not the coordinator learns of a point up to one interval late.
+        let (age, max_age) =
+            (self.age(now_ms), self.interval.saturating_mul(3).saturating_add(FAILURE_TOLERANCE * 2));
+        let lines = [
+            self.failure.as_ref().map(|reason| format!("backup failed {reason}")),
+            (age > max_age).then(|| format!("backup late {}", age.as_secs())),
+            self.expiry_failure.as_ref().map(|reason| format!("backup unexpired {reason}")),
+            (self.damaged_objects > 0).then(|| format!("backup damaged {}", self.damaged_objects)),
+        ];
+        lines.into_iter().flatten().map(|line| line.replace('\n', " ")).collect()
+    }
+
+    pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {
+        let help =
+            "Age of the newest restore point that this broker knows. Without one, the time since its start.";
+        encoder.gauge("mainstem_backup_age_seconds", help, self.age(now_ms).as_secs_f64());
+        encoder.gauge(
+            "mainstem_backup_interval_seconds",
+            "The wanted time between two restore points.",
+            self.interval.as_secs_f64(),
+        );
+        encoder.gauge("mainstem_backup_points", "Restore points in the bucket.", self.points);
+        let bytes = self.newest.as_ref().map_or(0, |point| point.bytes);
+        encoder.gauge(
+            "mainstem_backup_size_bytes",
+            "Records in the newest restore point, without those in tiered storage.",
+            bytes,
+        );
+        encoder.gauge(
+            "mainstem_backup_hold_seconds",
+            "How long the last attempt has delayed commits on this broker.",
+            self.last_hold.as_secs_f64(),
+        );
+        encoder.gauge(
+            "mainstem_backup_damaged_objects",
+            "Objects of restore points that were found damaged or missing.",
+            self.damaged_objects,
+        );
+        encoder.counter(
+            "mainstem_backup_failed_attempts_total",
+            "Attempts at a restore point that were dropped.",
+            self.failed_attempts,
+        );
+    }
+}

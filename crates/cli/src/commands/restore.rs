@@ -1,0 +1,98 @@
+//! `mainstem restore`: formats a node of a new cluster from a restore point.
+use super::backup::{PointArguments, describe};
+use crate::{
+    failure::{Exit, Failure},
+    output,
+};
+use backup::RestoreOptions;
+use clap::Args;
+use config::ServerConfig;
+use host::Host;
+use terminal::{byte_size, counted};
+
+/// Format the empty log directories of a node from a restore point.
+///
+/// Run it on every node of the new cluster, with that node's settings and the same other options. Then start the nodes.
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem restore --from s3://backups/kafka --at 2h --override log.dirs=/var/tmp/drill
+  mainstem restore -c server.properties --adopt
+  mainstem restore -c server.properties --point 812 --name march --brokers 1,2,3 --adopt")]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    point: PointArguments,
+    /// Comma-separated ids of all new brokers. Replicas go to neighbours in this list. Default: this node alone.
+    #[arg(long, value_name = "IDS", value_delimiter = ',', requires = "name")]
+    brokers: Vec<i32>,
+    /// A name that no earlier restore had. Default for a single node: a random one.
+    #[arg(long, value_name = "NAME", value_parser = backup::check_name)]
+    name: Option<String>,
+    /// Replication factor of all topics. Default: that of each topic, up to the number of brokers.
+    #[arg(long, value_name = "N")]
+    replication_factor: Option<usize>,
+    /// Replace the old cluster: fence it from the bucket, and continue its timeline. Without this, its objects are only read.
+    #[arg(long)]
+    adopt: bool,
+    /// Leave out the records of damaged objects. Transactions among them can be torn.
+    #[arg(long)]
+    skip_damaged: bool,
+    /// Set `retention.ms=-1` on all topics, so that records stay that have expired since the point.
+    #[arg(long)]
+    keep_records: bool,
+}
+
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let config = arguments.point.bucket.settings()?;
+    let options = arguments.options(&config)?;
+    let (repository, point) = arguments.point.choose(&config).await?;
+    let folders = output::joined(config.log_dirs().iter().map(|path| path.display()));
+    note!("restoring {} into {folders}", describe(&point));
+    let report =
+        Box::pin(backup::restore(&Host::default(), &config, (&repository, &point), &options)).await?;
+    for warning in &report.warnings {
+        note!("warning: {warning}");
+    }
+    for damage in &report.skipped {
+        note!("warning: left out {damage}");
+    }
+    let (replicas, size) = (counted(report.replicas, "partition"), byte_size(report.bytes));
+    output::say(&format!(
+        "restored node {} of cluster {}: {replicas}, {size}",
+        config.node.node_id, point.cluster_id
+    ))?;
+    if !arguments.brokers.is_empty() {
+        output::say(&format!("every other node needs: {}", report.plan))?;
+    }
+    Ok(())
+}
+
+impl Arguments {
+    fn options(&self, config: &ServerConfig) -> Result<RestoreOptions, Failure> {
+        if !["log.dirs", "log.dir"].iter().any(|key| config.properties.contains_key(*key)) {
+            let failure = Failure::new(Exit::Usage, "no log directory is named");
+            return Err(
+                failure.next_step("use -c with the settings of the new node, or --override log.dirs=DIR")
+            );
+        }
+        let roles = config.node.process_roles;
+        if self.brokers.is_empty()
+            && !(roles.broker && roles.controller && config.controller_addresses().len() <= 1)
+        {
+            let failure = Failure::new(Exit::Usage, "these settings are for a cluster of several nodes");
+            return Err(failure.next_step(
+                "give all of them the same --brokers and --name, such as `--brokers 1,2,3 --name march`",
+            ));
+        }
+        let mut options = RestoreOptions::default();
+        options.name = self
+            .name
+            .clone()
+            .unwrap_or_else(|| format!("restore-{:08x}", uuid::Uuid::new_v4().as_fields().0));
+        options.brokers =
+            if self.brokers.is_empty() { vec![config.node.node_id.0] } else { self.brokers.clone() };
+        (options.replication_factor, options.adopts, options.skips_damage) =
+            (self.replication_factor, self.adopt, self.skip_damaged);
+        options.keeps_records = self.keep_records;
+        Ok(options)
+    }
+}
