@@ -23,12 +23,13 @@
 //! ```
 //!
 //! The check takes time in proportion to the length of the history. Other questions have modules of their own: [`transactions`],
-//! [`compaction`], [`share`] groups, and a [`lost_tail`].
+//! [`compaction`], [`share`] groups, a [`lost_tail`], and a [`restore`].
 #![forbid(unsafe_code)]
 
 mod check;
 pub mod compaction;
 pub mod lost_tail;
+pub mod restore;
 pub mod share;
 #[cfg(test)]
 mod tests;

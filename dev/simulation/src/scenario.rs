@@ -1,4 +1,5 @@
 //! The kinds of simulations. They differ in what fails, and so in what is promised.
+use crate::bucket::BUCKET_URL;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Scenario {
@@ -9,13 +10,15 @@ pub(crate) enum Scenario {
     Files,
     /// A broker that is behind is elected. Only records from before may be lost.
     Tail,
+    /// Machines and the bucket fail, then every disk is lost, and the cluster is restored. Only what followed the restore point may be lost.
+    Disks,
 }
 
 /// The broker whose files or whose tail are lost.
 pub(crate) const VICTIM: i32 = 3;
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 3] = [Self::Machines, Self::Files, Self::Tail];
+    pub(crate) const ALL: [Self; 4] = [Self::Machines, Self::Files, Self::Tail, Self::Disks];
 
     pub(crate) fn name(self) -> String {
         format!("{self:?}").to_lowercase()
@@ -24,6 +27,19 @@ impl Scenario {
     /// Whether logs are compacted, and a share group reads.
     pub(crate) fn runs_everything(self) -> bool {
         self != Self::Machines
+    }
+
+    pub(crate) fn bucket_settings(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Disks => &[
+                ("mainstem.backup.url", BUCKET_URL),
+                ("mainstem.backup.interval.ms", "300"),
+                ("mainstem.backup.retention.ms", "3000"),
+                // Some machines are far away.
+                ("mainstem.backup.max.hold.ms", "500"),
+            ],
+            _ => &[],
+        }
     }
 
     /// Settings of the nodes, beyond those that all simulations have.

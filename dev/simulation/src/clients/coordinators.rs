@@ -57,7 +57,9 @@ impl Client {
                 match code {
                     Some(ErrorCode::NONE) => return Reply { success: response, is_in_doubt },
                     Some(code) if !RETRIABLE.contains(&code) => {
-                        if !FENCING.contains(&code) {
+                        let is_forgotten =
+                            code == ErrorCode::INVALID_PRODUCER_ID_MAPPING && self.shared.seen().is_restored;
+                        if !FENCING.contains(&code) && !is_forgotten {
                             self.shared.violation(format!("{:?} for {key:?} got {code:?}", R::KEY));
                         }
                         return Reply { success: None, is_in_doubt };

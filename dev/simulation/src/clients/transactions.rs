@@ -199,6 +199,7 @@ impl Instance {
                     return Outcome::Acknowledged { offset: offset.filter(|offset| *offset >= 0) };
                 }
                 Some(code) if FENCING.contains(&code) => break,
+                Some(ErrorCode::INVALID_PRODUCER_ID_MAPPING) if client.shared.seen().is_restored => break,
                 Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) if client.shared.has_lost_tail() => break,
                 // A former leader that is cut off lacks the batches before this one.
                 Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::CONCURRENT_TRANSACTIONS) => {}
