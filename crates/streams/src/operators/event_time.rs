@@ -158,8 +158,7 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
         let Some(clock) = self.clock else { return Ok(()) };
         let mut context = OperatorContext { context, store: self.store, clock: self.clock };
         let pending = guarded(|| self.operator.advance(&mut context))?;
-        let clock = context.context.engine.clocks.get(clock);
-        (clock.pending, clock.follows_writers) = (pending.unwrap_or(i64::MAX), pending.is_some());
+        context.context.engine.clocks.get(clock).pending = pending.unwrap_or(i64::MAX);
         Ok(())
     }
 

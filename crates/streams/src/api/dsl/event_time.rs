@@ -76,6 +76,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
 
 impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
     /// Returns the final results of windows without their keys. Each has the last millisecond of its window as its timestamp.
+    ///
+    /// Behind a repartition topic, the windows then also close in partitions that get no later record.
     pub fn to_final_results(&self) -> KStream<K, V> {
         let make = stateless(
             |context: &mut Context<'_, StreamRecord<K, V>>, record: StreamRecord<Windowed<K>, V>| {
@@ -85,6 +87,6 @@ impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
                 context.forward(record.with_key(None).at(timestamp))
             },
         );
-        self.to_stream().then("KSTREAM-MAP-", make)
+        self.to_stream().then_as("KSTREAM-MAP-", make, Role::FinalResults)
     }
 }

@@ -55,9 +55,17 @@ pub(crate) struct OperatorClock {
     pub(crate) first_unmatched: i64,
     /// Whether a join waits for watermarks although each side comes in the order of one source partition.
     pub(crate) has_ordered_sides: bool,
-    /// Whether results may wait for which the clock goes beyond `latest`, as far as the writers are.
+    /// Whether it goes beyond `latest` while results wait, as far as the writers are.
     pub(crate) follows_writers: bool,
+    /// False until a commit has found out what is pending.
+    pub(crate) knows_pending: bool,
     pub(crate) throttle: EmitThrottle,
+}
+
+impl OperatorClock {
+    pub(crate) fn awaits_writers(&self) -> bool {
+        self.follows_writers && self.watermark.is_some() && (self.pending < i64::MAX || !self.knows_pending)
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -83,6 +91,7 @@ impl Clocks {
             first_unmatched: i64::MAX,
             has_ordered_sides: false,
             follows_writers: kind == ClockKind::EventTime,
+            knows_pending: false,
             throttle,
         });
         ClockId(self.operators.len() - 1)

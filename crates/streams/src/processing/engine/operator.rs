@@ -158,6 +158,8 @@ pub(crate) struct NodeTraits {
     pub(crate) rejoins: bool,
     /// Whether an aggregate behind it subtracts its old values.
     pub(crate) feeds_regroup: bool,
+    /// Whether later operators wait for its final results, so that a partition without records must not keep them.
+    pub(crate) follows_writers: bool,
     /// Whether another operator uses one of its stores.
     pub(crate) shares_stores: bool,
 }
@@ -174,7 +176,9 @@ pub(crate) struct InitContext<'a> {
 
 impl InitContext<'_> {
     pub(crate) fn clock(&mut self, name: &Arc<str>, kind: ClockKind) -> ClockId {
-        self.clocks.register(name, kind, Some(self.node))
+        let clock = self.clocks.register(name, kind, Some(self.node));
+        self.clocks.get(clock).follows_writers |= self.traits.follows_writers;
+        clock
     }
 
     pub(crate) fn store(&self, name: &str) -> Result<StoreId, Error> {

@@ -46,6 +46,7 @@ impl Task {
                     return engine.settle().map(|()| true);
                 }
                 limit = limit.min(clock.pending);
+                clock.knows_pending = true;
             }
             for child in slot.children.iter() {
                 closing.limits[*child] = closing.limits[*child].min(limit);

@@ -138,8 +138,8 @@ impl Task {
                     ClockKind::EventTime if of_all == i64::MAX => clock.latest - 1,
                     _ => of_all,
                 };
-                if clock.follows_writers && clock.watermark.is_some() {
-                    of_all = of_all.max(watermark.idle_time.min(of_active));
+                if clock.awaits_writers() && of_all < i64::MAX {
+                    of_all = of_all.max(watermark.idle_time.min(of_active).min(self.engine.clocks.wall_time));
                     clock.latest = clock.latest.max(of_all);
                 }
                 let time = of_all.max(seen.min(of_active)).min(clock.latest);
@@ -167,13 +167,13 @@ impl Task {
     pub(crate) fn has_own_disorder(&self) -> bool {
         self.watermarks.was_on
             || self.has_windows_behind_outer_join()
-            || self.clocks().any(|clock| clock.kind == ClockKind::EventTime)
+            || self.clocks().any(|clock| clock.follows_writers)
     }
 
     /// Whether it has seen records beyond its watermark.
     pub(crate) fn awaits_watermark(&self) -> bool {
         self.clocks()
-            .any(|clock| clock.watermark.is_some_and(|time| time < clock.latest || clock.follows_writers))
+            .any(|clock| clock.watermark.is_some_and(|time| time < clock.latest || clock.awaits_writers()))
     }
 
     /// Whether it knows of watermarks whose offsets it has not reached.

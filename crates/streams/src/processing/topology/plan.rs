@@ -82,6 +82,8 @@ pub(crate) enum Role {
     Regroup,
     /// Goes by watermarks, although its store has no windows.
     EventTime,
+    /// Makes a stream of the final results of windows.
+    FinalResults,
     Async(Concurrency),
     /// A sink with a user's partitioner.
     Partitioner,

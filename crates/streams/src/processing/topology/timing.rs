@@ -17,6 +17,11 @@ pub(super) fn annotate(plan: &mut Plan) {
             (Role::TableJoin, &[left, right]) => {
                 plan.nodes[at].traits.rejoins = !ancestors[left].is_disjoint(&ancestors[right]);
             }
+            (Role::FinalResults, _) => {
+                for ancestor in &ancestors[at] {
+                    plan.nodes[*ancestor].traits.follows_writers = true;
+                }
+            }
             (Role::Regroup, _) => {
                 for ancestor in &ancestors[at] {
                     plan.nodes[*ancestor].traits.feeds_regroup = true;
