@@ -228,7 +228,10 @@ impl Server {
             Err(_) => {
                 let seconds = REGISTRY_TIMEOUT.as_secs();
                 let message = format!("The schema registry has not answered within {seconds} seconds.");
-                Err(Failure::internal(message + " Check the setting ksql.schema.registry.url."))
+                Err(Failure::internal(
+                    message
+                        + " Check the setting ksql.schema.registry.url. A slow function in WebAssembly can also be the cause.",
+                ))
             }
         }
     }

@@ -52,7 +52,7 @@ pub(super) fn needed(
              For example: CREATE {keyword} {source} (...) WITH (KAFKA_TOPIC='{name}', PARTITIONS=1, ...);"
         ))
     };
-    if create.is_source {
+    if matches!(statement, Statement::CreateSource(it) if it.read_only) {
         return Err(missing());
     }
     let partitions = partitions.ok_or_else(missing)?;

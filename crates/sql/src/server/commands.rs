@@ -101,7 +101,10 @@ impl Server {
                     | Statement::Define { .. }
                     | Statement::Undefine(_)
             );
-            if !allowed {
+            if !allowed
+                && parsed.statement.as_function_text().is_none()
+                && parsed.statement.as_view().is_none()
+            {
                 return Err(failed(&Error::new(
                     "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, SET, UNSET and DEFINE.",
                 )));

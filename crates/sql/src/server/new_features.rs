@@ -67,6 +67,18 @@ impl Server {
     }
 }
 
+/// Warns of a retention in the session that a new Top-N does not obey.
+pub(super) fn retention_notice(write: &Write) -> Option<Notice> {
+    const RETENTION: &str = "mainstem.sql.state.retention.ms";
+    write.command.streams_properties.get(RETENTION).filter(|value| *value != "-1")?;
+    let mut operators = write.query()?.physical_plan.steps().into_iter().filter_map(|step| step.operator());
+    let is_ranking = operators.any(|(it, _)| {
+        it.window.is_none() && matches!(it.kind, OperatorKind::TopN(_) | OperatorKind::LastRow)
+    });
+    is_ranking
+        .then(|| Notice::new(RETENTION, "a Top-N, and a table of last rows, keep each partition for ever"))
+}
+
 fn new_feature(write: &Write) -> Option<&'static str> {
     let kinds = [("view/", "a view"), ("function/", "a user's function")];
     let by_kind = kinds.iter().find(|(kind, _)| write.id.0.starts_with(kind)).map(|(_, feature)| *feature);

@@ -26,6 +26,8 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 pub(crate) struct Caller {
     /// The header `Authorization`.
     pub authorization: Option<String>,
+    /// Whether the rows of a table end with a final item too, so that their end differs from that of a closed query.
+    pub needs_final_item: bool,
 }
 
 /// The other servers, as one caller reaches them.

@@ -1,5 +1,5 @@
 //! Merges what all servers know about a persistent query, for SHOW QUERIES and EXPLAIN. An error on one server is the query's.
-use super::{Caller, Server, applications::Phase};
+use super::{Server, applications::Phase};
 use crate::engine::{QueryState, QueryStatus, Response};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ impl Server {
     }
 
     pub(super) async fn host_statuses(&self) -> Value {
-        let caller = Caller { authorization: self.1.credentials().map(web::Credentials::to_header) };
+        let caller = self.caller_for_peers();
         Box::pin(self.cluster_status(&caller)).await["clusterStatus"].take()
     }
 }

@@ -222,6 +222,7 @@ impl Server {
                     Box::pin(self.check_releases(piece, &write)).await?;
                     let mut warnings = with_clause_notices(&parsed.statement, &write);
                     warnings.extend(Box::pin(self.compaction_notices(&write)).await);
+                    warnings.extend(super::new_features::retention_notice(&write));
                     if write.query().is_some() {
                         warnings.extend(self.review_session(session)?);
                         warnings.extend(Box::pin(self.limit_query(&mut write)).await?);

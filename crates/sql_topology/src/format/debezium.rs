@@ -27,11 +27,23 @@ pub(super) fn read(events: &Codec, bytes: &[u8]) -> Result<Option<Vec<Value>>, R
     let Some(mut event) = events.read(Some(bytes))? else { return Ok(None) };
     match (event.pop(), event[0].as_str()) {
         (_, Some("d")) => Ok(None),
-        (Some(Value::Struct(row)), Some("c" | "r" | "u")) => Ok(Some(row.into())),
+        (Some(Value::Struct(row)), Some("c" | "r" | "u")) => {
+            row.iter().try_for_each(check).map(|()| Some(row.into()))
+        }
         (_, Some("t")) => Err("the source table was truncated, which deletes no rows here".into()),
         (_, Some(op)) => {
             Err(format!("the change event with op '{op}' has no row in its field `after`").into())
         }
         (_, None) => Err("this is no change event of Debezium: it has no field `op`".into()),
     }
+}
+
+/// Refuses the values that Debezium's defaults make of long texts and of microseconds.
+fn check(value: &Value) -> Result<(), RowError> {
+    const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
+    const YEAR_10000_MS: u64 = 253_402_300_800_000;
+    match value {
+Value::Timestamp(time) if time.unsigned_abs() >= YEAR_10000_MS => Err(format!("{time} is no time in milliseconds; declare a BIGINT, or set time.precision.mode=connect").into()),
+_ if value.as_bytes().or(value.as_str().map(str::as_bytes)) == Some(UNAVAILABLE) => Err("the event lacks a long value that has not changed; set REPLICA IDENTITY FULL on the source table".into()),
+_ => Ok(()), }
 }

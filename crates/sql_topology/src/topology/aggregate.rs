@@ -182,7 +182,11 @@ fn by_value(change: impl Fn(&Key, &Row, &mut Row)) -> impl Fn(&Key, &Row, Row) -
 pub(super) fn logged(result: std::result::Result<Value, RowError>, scratch: &mut Scratch) -> Option<Value> {
     let log = |error: RowError| {
         let message = format!("Error computing an aggregate function: {error}");
+        let is_fatal = error.is_fatal();
         scratch.log.push(LogEntry { message, cause: error.0.into_owned() });
+        if is_fatal {
+            super::evaluator::stop_if_fatal(scratch);
+        }
     };
     result.map_err(log).ok()
 }

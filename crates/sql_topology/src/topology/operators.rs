@@ -8,6 +8,7 @@ mod frames;
 mod functions;
 mod groups;
 mod horizon;
+mod layout_check;
 mod over;
 mod queue;
 mod stream_join;
@@ -125,6 +126,7 @@ impl TopologyBuilder<'_> {
             }
             _ => return Err(Error::new(format!("a step of kind {} is not allowed here", step.label()))),
         };
+        let make = layout_check::checked(make, &plan, &columns, expressions);
         let key_columns: Vec<usize> = match plan.kind {
             OperatorKind::Aggregate => {
                 columns.clear();
@@ -192,6 +194,7 @@ impl TopologyBuilder<'_> {
             )
         } else {
             let (routing, plan) = (routing(plan, &Vec::from_iter(0..right.key.len())), Arc::clone(plan));
+            let host = Arc::clone(&self.host);
             let versions =
                 records(right.flow).flat_map_records(move |Record { key, value, timestamp, .. }| {
                     let Some(Key { columns, .. }) = key else { return Vec::new() };
@@ -202,9 +205,10 @@ impl TopologyBuilder<'_> {
                         timestamp,
                     )]
                 });
-            (Box::new(move || Box::new(TemporalJoin::new(&plan, widths[1]))), versions)
+            (Box::new(move || Box::new(TemporalJoin::new(&plan, widths[1], &host))), versions)
         };
         let rows = self.inputs(left.flow, plan, &plan.partition, false);
+        let make = layout_check::checked(make, plan, &columns, condition);
         let both = self.routed(step, "Left", &rows).merge(&self.routed(step, "Right", &others));
         let flow = Flow::Stream(operate(&both, &self.name(step, "State"), plan, make));
         Ok(Relation { flow, key: Vec::new(), columns, window: None })
@@ -213,13 +217,15 @@ impl TopologyBuilder<'_> {
     /// Returns the rows or the changes of an input, under the keys that choose their tasks.
     fn inputs(&self, flow: Flow, plan: &Operator, key: &[usize], is_right: bool) -> KStream<Bytes, Input> {
         let (routing, host, is_keyed) = (routing(plan, key), Arc::clone(&self.host), plan.is_keyed);
-        // The key of a table cannot be NULL, and GROUP BY on a table leaves out each row with a NULL in its key.
+        // The key of a table cannot be NULL, and GROUP BY on a table leaves out each row with a NULL in its key. Records without
+        // a key are in any partition.
         let is_grouped = plan.reads_table && matches!(plan.kind, OperatorKind::Aggregate);
-        let required = if is_grouped || (plan.is_table && top_n::key_columns(plan, 0).count() == 1) {
-            key.to_vec()
-        } else {
-            Vec::new()
-        };
+        let required =
+            if is_grouped || is_keyed || (plan.is_table && top_n::key_columns(plan, 0).count() == 1) {
+                key.to_vec()
+            } else {
+                Vec::new()
+            };
         let has_key = move |row: &Row, is_new: bool| {
             let has_key = required.iter().all(|column| !row[*column].is_null());
             if !has_key && is_new {

@@ -108,7 +108,7 @@ impl Server {
                 }
             };
         let (scope, last) = (selection.scope, sender.clone());
-        let is_inferred = inferred.is_some();
+        let (is_inferred, needs_final_item) = (inferred.is_some(), caller.needs_final_item);
         let running = Box::pin(async move {
             let _permit = permit;
             let end = run.until_end(records, scope).await;
@@ -121,7 +121,7 @@ impl Server {
                 }
                 Err(Stop::Failed(reason)) => Item::Failed(reason),
                 // ksqlDB says nothing more when it has sent the rows of a table.
-                _ if scope == Scope::Latest => return,
+                _ if scope == Scope::Latest && !needs_final_item => return,
                 Ok(()) => Item::Final("Query Completed"),
                 Err(Stop::LimitReached) => Item::Final("Limit Reached"),
                 Err(Stop::Disconnected) => return,

@@ -110,6 +110,25 @@ fn a_long_frame_has_its_rows_in_the_store() {
 }
 
 #[test]
+fn a_huge_value_leaves_no_rounding_error_behind() {
+    let mut bench = bench();
+    bench.must("CREATE STREAM o AS SELECT SUM(CASE WHEN x = 0 THEN 1e30 ELSE 1e0 END) OVER (ORDER BY ts ROWS 49 PRECEDING) AS v FROM a;");
+    (0..=50).for_each(|n| bench.must(&format!("INSERT INTO a VALUES (1, {n}, {n});")));
+    assert_eq!(bench.last_value("O")["V"], 50.0);
+}
+
+#[test]
+fn a_version_that_rows_have_missed_is_logged() {
+    let mut bench = bench();
+    bench.must("CREATE STREAM o AS SELECT a.k, t.x FROM a JOIN t FOR SYSTEM_TIME AS OF a.ts ON a.k = t.k;");
+    bench.must(
+        "INSERT INTO a VALUES (1, 0, 20); INSERT INTO t VALUES (1, 7, 15); INSERT INTO a VALUES (1, 0, 21);",
+    );
+    assert_eq!(results(&bench), "1=7");
+    assert!(bench.log().concat().contains("up to 5 ms later"), "{:?}", bench.log());
+}
+
+#[test]
 fn deduplication_goes_by_event_time() {
     check(
         &format!("{GRACE} {RETENTION} CREATE STREAM o AS {FIRST}"),

@@ -44,16 +44,13 @@ fn windows(random: &mut Random, name: &str) -> (String, String) {
         ("HOP", ", INTERVAL '4' SECOND", "(at_ms / 2000 + ahead) * 2000 AS till FROM #, (SELECT 1 AS ahead UNION SELECT 2)"),
         ("CUMULATE", ", INTERVAL '4' SECOND", "at_ms / 4000 * 4000 + ahead AS till FROM #, (SELECT 2000 AS ahead UNION SELECT 4000) WHERE till > at_ms"),
     ]);
-    // The closing records must reach each task, because a source may have partitions without records.
+    // The closing records must reach the windows of a push query.
     let all = format!("(SELECT k, g, x, f, ROWTIME AS at_ms FROM {name})");
     (
         format!(
-            "(SELECT *, UNIX_TIMESTAMP(window_end) AS till FROM TABLE({function}(TABLE {all}, DESCRIPTOR(at_ms), INTERVAL '2' SECOND{lengths})) WHERE k IS NOT NULL AND g IS NOT NULL AND f IS NOT NULL)"
+            "(SELECT *, UNIX_TIMESTAMP(window_end) AS till FROM TABLE({function}(TABLE {all}, DESCRIPTOR(at_ms), INTERVAL '2' SECOND{lengths})) )"
         ),
-        format!(
-            "(SELECT * FROM (SELECT *, {}) WHERE k || g || f IS NOT NULL)",
-            end.replace('#', &stream(name))
-        ),
+        format!("(SELECT *, {})", end.replace('#', &stream(name))),
     )
 }
 

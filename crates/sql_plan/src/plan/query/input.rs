@@ -54,22 +54,20 @@ impl<'a> OperatorInput<'a> {
         operator.reads_table = self.stage.kind == SourceKind::Table;
         let times = if operator.reads_table { Vec::new() } else { time_columns(&self.stage.step) };
         let has_window = has_window(&self.stage, keys);
-        let (mut routing, mut widest) = (Vec::new(), i64::MAX);
+        let mut narrowest = i64::MAX;
         for key in keys {
             let index = self.key(key)?;
             operator.partition.push(index);
             match time_of(key, &times).filter(|_| has_window) {
-                Some(time) if time.window.is_some() && time.latest - time.earliest < widest => {
-                    (operator.window, widest) = (Some((index, -time.earliest)), time.latest - time.earliest);
+                Some(time) if time.window.is_some() && time.latest - time.earliest < narrowest => {
+                    (operator.window, narrowest) =
+                        (Some((index, -time.earliest)), time.latest - time.earliest);
                 }
                 Some(_) => {}
-                None => {
-                    operator.routing.push(index);
-                    routing.push(key.clone());
-                }
+                None => operator.routing.push(index),
             }
         }
-        operator.is_keyed = !routing.is_empty() && is_source_key(&self.stage.step, &routing);
+
         Ok(operator)
     }
 
@@ -94,15 +92,13 @@ pub(super) fn has_window(stage: &Stage, keys: &[Expression]) -> bool {
 }
 
 /// Whether these expressions are the key of the stream that a step reads, and its rows are still in their partitions.
-fn is_source_key(step: &Step, keys: &[Expression]) -> bool {
+pub(super) fn is_source_key(step: &Step, keys: &[Expression]) -> bool {
     match step {
         Step::StreamSource(it) => {
             it.source_schema.key().map(|key| Expression::column(&key.name)).eq(keys.iter().cloned())
         }
         Step::StreamFilter(it) => is_source_key(&it.source, keys),
-        Step::StreamFlatMap(it) => {
-            step.operator().is_none_or(|(it, _)| it.keeps_key()) && is_source_key(&it.source, keys)
-        }
+
         Step::StreamSelect(it) => {
             let definition = |key: &Expression| {
                 Some(

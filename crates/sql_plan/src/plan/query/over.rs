@@ -1,7 +1,7 @@
 //! OVER: deduplication, Top-N, and functions over the earlier rows of a partition.
 use super::{
     Key, KeyOrigin, Result, Stage,
-    input::OperatorInput,
+    input::{OperatorInput, is_source_key},
     kind_of,
     options::SET_RETENTION,
     times::{integer, is_event_time, needs_event_time},
@@ -148,6 +148,9 @@ fn ranked(
     }
     operator.order = sort_columns(input, &window.order_by)?;
     operator.is_table = operator.window.is_none() || names.options.wants_table;
+    operator.is_keyed = operator.window.is_none()
+        && window.partition_by.len() == 1
+        && is_source_key(&input.stage.step, &window.partition_by);
     if is_deduplication && first.descending && others.is_empty() {
         operator.kind = OperatorKind::LastRow;
     } else if !operator.reads_table {
@@ -198,7 +201,9 @@ fn running(
             return needs_event_time(&format!("ORDER BY in {what}"), &first.value);
         }
         _ => {
-            return Err(Error::new(format!("{what} needs ORDER BY with the event time, in ascending order.")));
+            return Err(Error::new(format!(
+                "{what} needs ORDER BY with the event time, in ascending order."
+            )));
         }
     };
     let operator = input.operator(OperatorKind::Over(frames), &window.partition_by)?;

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     analyse::{Alias, Names, SelectedColumn},
     catalogue::WINDOW_BOUNDS,
-    plan::{FixedWindows, KeyPart, Operator, OperatorKind, Step},
+    plan::{FixedWindows, GroupByStep, KeyPart, Operator, OperatorKind, Step},
     text::{Error, Expression, Field, Query, SourceKind, SqlType, WINDOWS_FUNCTION},
 };
 
@@ -88,7 +88,7 @@ pub(super) fn stored_windows(alias: &Alias) -> Rows {
 /// Takes the window out of the key of a table. Final results become a stream, and others a table with a bound in its key.
 pub(super) fn window_results(rows: Rows) -> Rows {
     let (SourceKind::Table, Some(window)) = (rows.stage.kind, rows.stage.window) else { return rows };
-    let Rows { stage, mut key, key_parts } = rows;
+    let Rows { mut stage, mut key, key_parts } = rows;
     let steps = stage.step.steps();
     let aggregate =
         steps.iter().position(|step| matches!(step, Step::StreamWindowedAggregate(_))).unwrap_or(0);
@@ -96,7 +96,9 @@ pub(super) fn window_results(rows: Rows) -> Rows {
     let is_constant = matches!(steps.get(aggregate + 1), Some(Step::StreamGroupBy(it)) if it.group_by_expressions == [Expression::Integer(1)]);
     let is_hidden = key.iter().any(|name| name.starts_with(HIDDEN_KEY));
     let mut operator = Operator::new(OperatorKind::WindowResults);
-    if !is_final {
+    if is_final {
+        repartition_groups(&mut stage.step);
+    } else {
         let start = key.len();
         let [start_name, end_name] = [KeyPart::WindowStart, KeyPart::WindowEnd].map(|bound| {
             key_parts
@@ -122,4 +124,22 @@ pub(super) fn window_results(rows: Rows) -> Rows {
         Stage { step: operator.step("WindowResults", stage.step, Vec::new()), kind, window: None, ..stage };
     let rows = Rows { stage, key: key.clone(), key_parts: vec![None; key_parts.len()] };
     if is_final && !is_hidden { with_key(rows, key) } else { rows }
+}
+
+/// A task learns the time of the other partitions only behind a repartition topic. Without that, one that gets no records would
+/// hold back all later windows.
+fn repartition_groups(step: &mut Step) {
+    match step {
+        Step::StreamGroupByKey(it) => {
+            let Step::StreamSelect(rows) = &*it.source else { return };
+            *step = Step::StreamGroupBy(GroupByStep {
+                properties: it.properties.clone(),
+                source: it.source.clone(),
+                internal_formats: it.internal_formats.clone(),
+                group_by_expressions: rows.key_column_names.iter().map(Expression::column).collect(),
+            });
+        }
+        Step::StreamGroupBy(_) => {}
+        _ => step.parts_mut().1.into_iter().for_each(repartition_groups),
+    }
 }

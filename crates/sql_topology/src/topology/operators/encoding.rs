@@ -144,7 +144,7 @@ pub(super) fn write_value(bytes: &mut Vec<u8>, value: &Value) {
         Value::Bytes(content) => bytes.extend_from_slice(content),
         Value::Array(items) | Value::Struct(items) => items.iter().for_each(|item| write_value(bytes, item)),
         Value::Map(entries) => {
-            entries.iter().flat_map(|(key, value)| [key, value]).for_each(|it| write_value(bytes, it))
+            entries.iter().flat_map(|(key, value)| [key, value]).for_each(|it| write_value(bytes, it));
         }
         _ => {}
     }

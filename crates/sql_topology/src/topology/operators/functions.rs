@@ -145,6 +145,18 @@ impl Function {
         })
     }
 
+    /// Whether a value is so much larger than a result that its rounding error shows there.
+    pub(super) fn dominates(&self, arguments: &[Value], result: &Value) -> bool {
+        let limit = result
+            .as_f64()
+            .filter(|result| result.is_finite())
+            .map_or(f64::MAX.sqrt(), |result| result.abs() * 1e4);
+        arguments[self.arguments.clone()]
+            .iter()
+            .filter_map(Value::as_f64)
+            .any(|value| value.is_nan() || value.abs() > limit)
+    }
+
     fn prefix(&self, group: &[u8]) -> Vec<u8> {
         let mut prefix = [group, b"v"].concat();
         write_number(&mut prefix, self.arguments.start as i64);
@@ -189,7 +201,7 @@ impl Function {
         match self.method {
             Method::Distinct { counts_rows: false } if old > 0 => return Ok(()),
             Method::Distinct { .. } => {
-                *state = Value::Int64(state.as_i64().unwrap_or(0) + new.signum() - old.signum())
+                *state = Value::Int64(state.as_i64().unwrap_or(0) + new.signum() - old.signum());
             }
             _ => {
                 write_row(&mut entry, arguments);

@@ -1,4 +1,4 @@
-//! The latest time that expired state has covered. A row up to it may have missed something, and a later one has not.
+//! A time in an operator's store that only grows, such as the latest one that expired state has covered.
 use super::{
     Context, Outcome,
     encoding::{from_sortable, sortable},

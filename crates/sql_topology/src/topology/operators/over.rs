@@ -183,7 +183,7 @@ impl WindowFunction {
         store: &mut GroupStore<'_, '_, '_>,
         (frame, time): (Frame, i64),
         state: &mut FrameState,
-        (rows, mut added): (&FrameRows, Range<i64>),
+        (rows, added): (&FrameRows, Range<i64>),
     ) -> Outcome<Value> {
         let (old_start, last) = (state.start, added.end - 1);
         match frame.preceding {
@@ -208,26 +208,34 @@ impl WindowFunction {
             }
             Self::Aggregate(function) => function,
         };
-        let (mut removed, size) = (old_start..state.start, added.end - state.start);
+        let (removed, whole) = (old_start..state.start, state.start..added.end);
         state.removed += state.start - old_start;
-        // A list would lose the wrong one of equal values. Rounding errors last until each row has been replaced.
-        let can_remove =
+        let apply =
+            |store: &mut GroupStore<'_, '_, '_>, accumulator: &mut Accumulator, numbers: [Range<i64>; 2]| {
+                for number in numbers.into_iter().flatten() {
+                    let row = rows.get(store, number)?;
+                    function.change(store, accumulator, &row, whole.contains(&number).then_some(number))?;
+                }
+                function.result(store, accumulator)
+            };
+        // A list would lose the wrong one of equal values. Rounding errors add up until the function starts again.
+        let can_undo =
             function.aggregation.can_undo() && !matches!(function.aggregation.result, SqlType::Array(_));
-        let is_worn = function.is_inexact && (size <= SMALL_FRAME || state.removed >= size);
-        if !removed.is_empty() && !function.has_entries() && (!can_remove || is_worn) {
-            (state.accumulator, state.removed, removed, added.start) =
-                (function.start(), 0, 0..0, state.start);
+        let has_drifted = function.is_inexact && state.removed + SMALL_FRAME >= whole.end - whole.start;
+        if removed.is_empty() || function.has_entries() || (can_undo && !has_drifted) {
+            let result = apply(store, &mut state.accumulator, [removed.clone(), added])?;
+            let mut is_accurate = true;
+            if function.is_inexact {
+                for number in removed {
+                    is_accurate &= !function.dominates(&rows.get(store, number)?, &result);
+                }
+            }
+            if is_accurate {
+                return Ok(result);
+            }
         }
-        for number in removed.chain(added) {
-            let row = rows.get(store, number)?;
-            function.change(
-                store,
-                &mut state.accumulator,
-                &row,
-                (number >= state.start).then_some(number),
-            )?;
-        }
-        function.result(store, &mut state.accumulator)
+        (state.accumulator, state.removed) = (function.start(), 0);
+        apply(store, &mut state.accumulator, [0..0, whole.clone()])
     }
 }
 

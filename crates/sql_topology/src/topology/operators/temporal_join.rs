@@ -10,8 +10,9 @@ use super::{
     waiting::{WaitingRows, send},
 };
 use crate::{
+    eval::LogEntry,
     plan::{JoinType, Operator, OperatorKind},
-    topology::{edges::Key, rows::Row},
+    topology::{Host, edges::Key, rows::Row},
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -25,6 +26,9 @@ pub(super) struct TemporalJoin {
     /// The keys, by the times of their versions.
     expiry: Queue,
     horizon: Horizon,
+    /// The time of the latest row that has left.
+    joined: Horizon,
+    host: Arc<Host>,
 }
 
 /// The time of a version, and its row unless it is a deletion.
@@ -45,13 +49,15 @@ fn version_at(context: &Context<'_, '_>, key: &[u8], time: i64) -> Outcome<Optio
 }
 
 impl TemporalJoin {
-    pub(super) fn new(plan: &Arc<Operator>, width: usize) -> Self {
+    pub(super) fn new(plan: &Arc<Operator>, width: usize, host: &Arc<Host>) -> Self {
         Self {
             plan: Arc::clone(plan),
             width,
             rows: WaitingRows::new(false),
             expiry: Queue::new(b'e'),
             horizon: Horizon::new(b'x'),
+            joined: Horizon::new(b'y'),
+            host: Arc::clone(host),
         }
     }
 }
@@ -73,6 +79,15 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
         if time <= horizon && version_at(context, &key, horizon + 1)?.is_some_and(|(next, _)| next > time) {
             return context.drop_late();
         }
+        if let delay @ 0.. = self.joined.get(context)? - time {
+            let message = format!(
+                "A version of the table has come after rows that are up to {delay} ms later. Those with its key have missed it."
+            );
+            (self.host.log)(LogEntry {
+                message,
+                cause: "mainstem.sql.grace.period.ms is too short".to_owned(),
+            });
+        }
         if self.plan.retention_ms.is_some() {
             self.expiry.push(context, time, &key);
         }
@@ -86,6 +101,7 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
         while let Some(mut record) = self.rows.pop(context, due, self.width)? {
             let (key, start) =
                 (key_of(GROUP, &record.value, &plan.partition), record.value.len() - self.width);
+            self.joined.raise(context, record.timestamp)?;
             let version = match newest.get(context, &key, &mut |context| version_at(context, &key, due))? {
                 _ if plan.partition.iter().any(|column| record.value[*column].is_null()) => None,
                 Some((time, _)) if *time > record.timestamp => version_at(context, &key, record.timestamp)?,
@@ -109,6 +125,7 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
 
     fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
         self.horizon.flush(context)?;
+        self.joined.flush(context)?;
         self.rows.queue.flush(context)?;
         self.expiry.flush(context)
     }

@@ -215,12 +215,7 @@ impl Clause<'_> {
         left.columns.extend(right.columns);
         let both =
             Stage { step: Step::union(format!("{}/Sides", self.context), left.step, right.step), ..left };
-        Ok(both.operated(
-            &self.context,
-            Operator { window: None, is_keyed: false, ..operator },
-            expressions,
-            Vec::new(),
-        ))
+        Ok(both.operated(&self.context, Operator { window: None, ..operator }, expressions, Vec::new()))
     }
 }
 
