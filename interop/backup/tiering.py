@@ -290,6 +290,18 @@ def a_topic_is_compacted_in_the_bucket(folder: Path, _: S3) -> None:
         until("deletion of objects", lambda: sum(it.stat().st_size for it in folder.glob("bucket/**/*.log")) < MIB)
 
 
+def a_lost_object_is_uploaded_again_before_its_segment_goes(folder: Path, _: S3) -> None:
+    with Cluster(folder, [1], in_folder(folder)) as cluster:
+        cluster.start()
+        cluster.run("topic", "create", "t", "-p", 1, "-c", "remote.storage.enable=true", "-c", f"segment.bytes={MIB}")
+        written = write(cluster, "t", records(350))
+        until("upload", lambda: cluster.metric("kafka_server_brokertopicmetrics_remotelogmetadatacount") == 3)
+        sorted(folder.glob("bucket/**/*.log"))[1].unlink()
+        cluster.run("topic", "alter", "t", "-c", "local.retention.ms=1")
+        until("deletion of segments", lambda: local_start(cluster, 1) == 350)
+        assert read(cluster, "t") == written
+
+
 def uploads_wait_until_all_brokers_have_the_store(folder: Path, _: S3) -> None:
     with Cluster(folder, [1, 2], in_folder(folder)) as cluster:
         file, right = cluster.files[1], cluster.files[1].read_text()
@@ -333,6 +345,7 @@ CHECKS = [
     a_new_replica_copies_only_the_tail_and_an_empty_leader_goes_on,
     a_topic_is_compacted_in_the_bucket,
     uploads_wait_until_all_brokers_have_the_store,
+    a_lost_object_is_uploaded_again_before_its_segment_goes,
     more_partitions_than_the_cache_holds_are_read_together,
 ]
 

@@ -6,7 +6,7 @@ use crate::{
 use base::{LeaderEpoch, Offset, TopicId};
 use bucket::{ErrorKind, Store};
 use bytes::Bytes;
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 use storage::Resumption;
 
 /// The end of the key of a second copy.
@@ -223,6 +223,31 @@ impl Archive {
                 break;
             }
             Ok(resumption)
+        })
+    }
+
+    /// Returns the first of these offsets whose object is missing, cut short or replaced. It reads only indexes.
+    pub fn first_lost<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+        offsets: Range<Offset>,
+    ) -> Pending<'a, Option<Offset>> {
+        Box::pin(async move {
+            let (mut walk, mut checked) = (Walk::new(&manifest.entries, offsets.start), offsets.start);
+            let check = async {
+                while checked < offsets.end
+                    && let Some(entry) = self.next_object(&mut walk).await?
+                {
+                    self.index(&entry).await?;
+                    checked = entry.end;
+                }
+                Ok(())
+            };
+            match check.await {
+                Ok(()) => Ok(None),
+                Err(Error::Damaged(_)) => Ok(Some(checked)),
+                Err(error) => Err(error),
+            }
         })
     }
 

@@ -3,6 +3,9 @@ use crate::{Archive, Error, Manifest, Pending, Walk, archive::COPY, catalog::nam
 use base::Offset;
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
 
+/// The end of the name of a postponed sweep with [`SweepScope::Expired`].
+const EXPIRED: &str = ".expired";
+
 /// Where there may be garbage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SweepScope {
@@ -15,6 +18,16 @@ pub enum SweepScope {
 impl Archive {
     /// Deletes garbage, and returns the number of objects. The manifest must have been committed, but need not be the latest.
     pub fn sweep<'a>(&'a self, manifest: &'a Manifest, scope: SweepScope) -> Pending<'a, u64> {
+        self.sweep_except(manifest, scope, None)
+    }
+
+    /// A restore brings objects back, so the `latest` manifest can have what an earlier one lacks.
+    fn sweep_except<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+        scope: SweepScope,
+        latest: Option<&'a Manifest>,
+    ) -> Pending<'a, u64> {
         Box::pin(async move {
             let last = if scope == SweepScope::All { Offset::MAX } else { manifest.start };
             let (folder, mut token, mut deleted) = (format!("{}/objects", self.folder), None, 0);
@@ -30,7 +43,10 @@ impl Archive {
                         && !manifest.holes.iter().any(|hole| hole.contains(start))
                 });
                 if let Some((first, last)) = objects.first().zip(objects.last()) {
-                    let live = self.live_keys(manifest, first.0..=last.0).await?;
+                    let mut live = self.live_keys(manifest, first.0..=last.0).await?;
+                    if let Some(latest) = latest {
+                        live.extend(self.live_keys(latest, first.0..=last.0).await?);
+                    }
                     for &(_, _, key) in &objects {
                         if !live.contains(key.trim_end_matches(COPY)) {
                             self.store.delete(key).await?;
@@ -62,22 +78,32 @@ impl Archive {
     }
 
     /// Stores a committed manifest for a later sweep, because restore points may need its garbage.
-    pub fn postpone_sweep<'a>(&'a self, manifest: &'a Manifest, now_ms: i64) -> Pending<'a, ()> {
+    pub fn postpone_sweep<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+        scope: SweepScope,
+        now_ms: i64,
+    ) -> Pending<'a, ()> {
+        let suffix = if scope == SweepScope::All { "" } else { EXPIRED };
         Box::pin(async move {
-            Ok(self.store.put(&format!("{}/{now_ms:020}", self.sweeps()), manifest.encode()).await?)
+            Ok(self.store.put(&format!("{}/{now_ms:020}{suffix}", self.sweeps()), manifest.encode()).await?)
         })
     }
 
     /// Carries out the sweeps that were postponed before a time. Returns the time of the next one.
-    pub fn sweep_postponed(&self, before_ms: i64) -> Pending<'_, Option<i64>> {
+    pub fn sweep_postponed<'a>(&'a self, latest: &'a Manifest, before_ms: i64) -> Pending<'a, Option<i64>> {
         Box::pin(async move {
             for object in self.store.list(&self.sweeps()).await? {
-                let Ok(time_ms) = name(&object.path).parse::<i64>() else { continue };
+                let Ok(time_ms) = name(&object.path).trim_end_matches(EXPIRED).parse::<i64>() else {
+                    continue;
+                };
                 if time_ms >= before_ms {
                     return Ok(Some(time_ms));
                 }
                 if let Some(manifest) = Manifest::decode(self.store.get(&object.path).await?) {
-                    match self.sweep(&manifest, SweepScope::All).await {
+                    let scope =
+                        if object.path.ends_with(EXPIRED) { SweepScope::Expired } else { SweepScope::All };
+                    match self.sweep_except(&manifest, scope, Some(latest)).await {
                         // A sweep by a later manifest has taken its pages, and its garbage too.
                         Ok(_) | Err(Error::Damaged(_)) => {}
                         Err(error) => return Err(error),

@@ -120,9 +120,9 @@ async fn retention_and_cuts_reach_into_pages() {
     archive.cut(&mut manifest, Offset(1105)).await.unwrap();
     let manifest = archive.commit(manifest).await.unwrap();
     assert_eq!((manifest.start.0, manifest.end.0, manifest.size()), (500, 1105, 121 * 61));
-    archive.postpone_sweep(&manifest, 7).await.unwrap();
+    archive.postpone_sweep(&manifest, SweepScope::All, 7).await.unwrap();
     for (horizon_ms, next, objects) in [(7, Some(7), 200), (8, None, 150)] {
-        assert_eq!(archive.sweep_postponed(horizon_ms).await.unwrap(), next);
+        assert_eq!(archive.sweep_postponed(&manifest, horizon_ms).await.unwrap(), next);
         assert_eq!(keys(&archive, ".log").await.len(), objects);
     }
     archive.verify(&manifest).await.unwrap();
@@ -204,4 +204,18 @@ fn segments_are_uploaded_and_leave_the_disk_as_the_settings_say() {
         [0, 15, 20].map(|end| policy::local_bytes(&segments, Offset::ZERO, Offset(end))),
         [400, 200, 200]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_sweep_of_the_earlier_cluster_spares_what_a_restore_has_brought_back() {
+    let archive = archive().await;
+    let point = committed(&archive, 3).await;
+    let mut emptied = point.clone();
+    emptied.clear(point.end);
+    let emptied = archive.commit(emptied).await.unwrap();
+    archive.commit_restored(&point, LeaderEpoch(9)).await.unwrap();
+    archive.postpone_sweep(&emptied, SweepScope::Expired, 0).await.unwrap();
+    let restored = archive.load().await.unwrap().unwrap();
+    assert_eq!(archive.sweep_postponed(&restored, 1).await.unwrap(), None);
+    archive.verify(&restored).await.unwrap();
 }

@@ -30,7 +30,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tier::{Archive, catalog::Catalog};
 use tokio::sync::Semaphore;
@@ -39,6 +39,8 @@ use tokio::sync::Semaphore;
 const UPLOADS: usize = 4;
 /// Reads of objects at the same time, and also of manifests.
 const READS: usize = 32;
+/// How long one slow request makes the store count as slow.
+const SLOW_PERIOD: Duration = Duration::from_secs(180);
 /// Clocks of brokers may differ by this much.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
@@ -51,6 +53,7 @@ pub(crate) struct Tiering {
     is_private: bool,
     /// Whether the store was found to be the cluster's.
     is_verified: AtomicBool,
+    last_slow: Mutex<Option<Instant>>,
     pub cache: cache::Cache,
     uploads: Semaphore,
     reads: Semaphore,
@@ -93,6 +96,7 @@ impl Tiering {
             copy_pace: Pace::new("remote.log.manager.copy.max.bytes.per.second").into(),
             fetch_pace: Pace::new("remote.log.manager.fetch.max.bytes.per.second").into(),
             empty_leaders: Mutex::default(),
+            last_slow: Mutex::default(),
             threads: Mutex::new(Some(BTreeMap::new())),
         }
     }
@@ -114,8 +118,16 @@ impl Tiering {
 
     /// Returns a registered broker that could not read the store. Until there is none, all records stay on the local disks.
     fn unprepared_broker(&self) -> Option<NodeId> {
-        let own = self.node.store_id.get().map(String::as_str);
-        self.node.image().brokers().find(|broker| store_of(broker) != own).map(|broker| broker.id)
+        self.node.image().brokers().find(|broker| !self.is_known_to(broker)).map(|broker| broker.id)
+    }
+
+    fn is_known_to(&self, broker: &::metadata::BrokerRegistration) -> bool {
+        store_of(broker) == self.node.store_id.get().map(String::as_str)
+    }
+
+    /// While this holds, objects are small and nothing is read ahead. Otherwise every request on a slow link could reach its timeout.
+    fn is_slow(&self) -> bool {
+        self.last_slow.lock().is_some_and(|at| at.elapsed() < SLOW_PERIOD)
     }
 
     /// No restore point needs what became garbage before this time.

@@ -245,6 +245,7 @@ fn every_problem_has_a_finding_with_a_next_step() {
         (reporting(&[1], "tier-unled 1 no route"), Broken, "no records of 1 partition,"),
         (reporting(&[1], "tier-waiting 3"), Warning, "broker 3 has no remote store"),
         (reporting(&[1], "tier-stuck t 0 s3://b/m"), Broken, "s3://b/m is damaged"),
+        (reporting(&[1], "tier-lost t 0 5"), Warning, "lost the object with offset 5"),
         (reporting(&[1], "tier-fenced t 0 9"), Broken, "later epoch 9"),
         (reporting(&[1], "tier-missing t 0 5 10"), Broken, "5 to 9 in neither tier"),
         (reporting(&[1], "tier-damaged t 0 5 10 s3://b/k"), Broken, "s3://b/k is damaged"),

@@ -38,6 +38,18 @@ pub(super) fn finding(broker: i32, kind: &str, words: &[&str]) -> Option<Finding
             format!("uploads nothing, because broker {other} has no remote store or another one"),
             format!("start broker {other} with this release and the same `mainstem.remote.url`, or unregister it"),
         ),
+        ("tier-stuck", [topic, index, url @ ..]) => (
+            Broken,
+            format!("{topic}-{index}"),
+            format!("cannot work on its remote tier, because {} is damaged or missing", url.join(" ")),
+            "put the object back; of a manifest, you can delete both copies, which gives up the last change".to_owned(),
+        ),
+        ("tier-lost", [topic, index, from]) => (
+            Warning,
+            format!("{topic}-{index} on broker {broker}"),
+            format!("keeps its segments, because the bucket has lost the object with offset {from}"),
+            format!("if this stays, let broker {broker} lead the partition, so that it uploads them again"),
+        ),
         ("tier-fenced", [topic, index, epoch]) => (
             Broken,
             format!("{topic}-{index}"),

@@ -1,5 +1,5 @@
 //! Lets a leader with an empty disk continue the manifest. Otherwise it would give out the offsets of the tier's records again.
-use super::Tiering;
+use super::{Tiering, local::resumption};
 use crate::partitions::Key;
 use base::LeaderEpoch;
 use std::sync::{Arc, OnceLock};
@@ -56,7 +56,7 @@ impl Tiering {
     async fn find_end(&self, key: Key) -> Result<Option<Resumption>, Error> {
         let (archive, _permit) = (self.archive(key), self.manifest_reads.acquire().await);
         match self.load_manifest(&archive).await? {
-            Some(manifest) => archive.resumption(&manifest, manifest.end).await.map(Some),
+            Some(manifest) => resumption(&archive, &manifest, manifest.end).await.map(Some),
             None => Ok(None),
         }
     }

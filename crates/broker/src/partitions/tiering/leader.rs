@@ -148,11 +148,13 @@ impl Round<'_> {
         let (local_start, earliest) = (log.log_start_offset(), log.earliest_offset());
         let first = if log.is_start_confirmed() { earliest } else { local_start };
         let mut manifest = loaded.unwrap_or_else(|| Manifest::new(self.partition.leader_epoch(), first));
-        // This replica can fill a hole that another has left.
+        // This replica can upload again what another has left out, or the bucket has lost.
+        let lost_from = remote.lost_from.lock().take();
         let holes = manifest
             .holes
             .iter()
             .map(|hole| hole.start)
+            .chain(lost_from)
             .filter(|start| *start >= local_start && !log.has_gap());
         let common_end =
             holes.fold(manifest.common_end(&log.leader_epochs(), log.log_end_offset()), Offset::min);
@@ -275,14 +277,14 @@ impl Round<'_> {
         }
         let horizon_ms = remote.tiering.deletion_horizon_ms();
         if writer.oldest_postponed_ms.is_some_and(|time_ms| time_ms < horizon_ms) {
-            writer.oldest_postponed_ms = remote.archive.sweep_postponed(horizon_ms).await?;
+            writer.oldest_postponed_ms = remote.archive.sweep_postponed(&manifest, horizon_ms).await?;
         }
         let Some(scope) = writer.garbage else { return Ok(()) };
         if now_ms < horizon_ms {
             let deleted = remote.archive.sweep(&manifest, scope).await?;
             remote.counters.delete_requests.fetch_add(deleted, Relaxed);
         } else if now_ms - writer.last_postponed_ms >= POSTPONE_INTERVAL_MS {
-            remote.archive.postpone_sweep(&manifest, now_ms).await?;
+            remote.archive.postpone_sweep(&manifest, scope, now_ms).await?;
             writer.last_postponed_ms = now_ms;
             writer.oldest_postponed_ms.get_or_insert(now_ms);
         } else {

@@ -6,8 +6,8 @@ use crate::{
 };
 use base::{LeaderEpoch, Offset};
 use std::sync::{Arc, atomic::Ordering::Relaxed};
-use storage::{Log, SegmentFacts};
-use tier::{Error, Manifest, Pending, policy::Retention};
+use storage::{Log, Resumption, SegmentFacts};
+use tier::{Archive, Error, Manifest, Pending, policy::Retention};
 
 impl RemoteLog {
     /// Does what is due on a follower. Of a compacted topic, it reads the manifest once for each new segment, up to `polled_end`.
@@ -91,7 +91,13 @@ impl RemoteLog {
                 self.is_stale.store(true, Relaxed);
                 return Err(Error::Conflict);
             }
-            let Some(end) = stored.and_then(|manifest| deletable(Some(&manifest))) else { return Ok(()) };
+            let Some(stored) = stored else { return Ok(()) };
+            let Some(end) = deletable(Some(&stored)) else { return Ok(()) };
+            if let Some(offset) = self.archive.first_lost(&stored, local.start..end).await? {
+                *self.lost_from.lock() = Some(offset);
+                self.is_stale.store(true, Relaxed);
+                return Err(Error::Missing(offset..end));
+            }
             self.on_log(move |log| log.delete_tiered(end, unix_ms()).map(drop)).await
         })
     }
@@ -105,7 +111,7 @@ impl RemoteLog {
         let takes_only_tail = self.log.size_in_bytes() == 0
             && live_settings::flag(&self.tiering.node, "follower.fetch.last.tiered.offset.enable");
         let from = if takes_only_tail { manifest.end } else { leader_start };
-        let resumption = self.watched(self.archive.resumption(&manifest, from)).await?;
+        let resumption = self.watched(resumption(&self.archive, &manifest, from)).await?;
         let followed = followed.clone();
         let resume = move |log: &Log| {
             if !lacks_records_before(log, leader_start) {
@@ -125,4 +131,26 @@ impl RemoteLog {
 
 fn lacks_records_before(log: &Log, offset: Offset) -> bool {
     log.log_end_offset() < offset || log.has_gap() && log.log_start_offset() < offset
+}
+
+/// Returns where a log can begin. A damaged snapshot must not keep the partition from having replicas.
+pub(super) fn resumption<'a>(
+    archive: &'a Archive,
+    manifest: &'a Manifest,
+    from: Offset,
+) -> Pending<'a, Resumption> {
+    Box::pin(async move {
+        match archive.resumption(manifest, from).await {
+            Err(error @ Error::Damaged(_)) => {
+                tracing::error!(%error, "a replica begins without the state of earlier producers, so it would not recognise their repeated batches");
+                Ok(Resumption {
+                    start: manifest.start,
+                    end: manifest.end,
+                    epochs: manifest.epochs.clone(),
+                    producers: Default::default(),
+                })
+            }
+            found => found,
+        }
+    })
 }

@@ -73,6 +73,7 @@ impl RemoteLog {
 /// tier-waiting BROKER                          tier-fenced TOPIC PARTITION EPOCH
 /// tier-failing PARTITIONS REASON               tier-missing TOPIC PARTITION FROM TO
 /// tier-unled PARTITIONS REASON                 tier-damaged TOPIC PARTITION FROM TO URL
+/// tier-stuck TOPIC PARTITION URL               tier-lost TOPIC PARTITION FROM
 /// ```
 pub(crate) fn lines(tiering: &Tiering, topics: &TopicTable) -> Vec<String> {
     let (mut lines, mut failing, mut is_in_use) = (Vec::new(), Vec::new(), false);
@@ -99,6 +100,12 @@ pub(crate) fn lines(tiering: &Tiering, topics: &TopicTable) -> Vec<String> {
             }
             match (&problems.step, &problems.request) {
                 (Some(Error::Fenced(epoch)), _) => lines.push(format!("tier-fenced {name} {epoch}")),
+                (Some(Error::Damaged(key)), _) => {
+                    lines.push(format!("tier-stuck {name} {}/{key}", tiering.store))
+                }
+                (Some(Error::Missing(offsets)), _) => {
+                    lines.push(format!("tier-lost {name} {}", offsets.start))
+                }
                 (Some(error), _) => failing.push(error.to_string()),
                 (None, Some((at, problem))) if at.elapsed() < REMEMBERED => failing.push(problem.clone()),
                 _ => {}

@@ -141,7 +141,7 @@ impl Reader {
             let slot = self.slot(&entry, Some(*block)).await;
             let (window, reader, end) =
                 (slot.read_ahead_bytes.swap(0, Relaxed), self.clone(), block.end.min(entry.end));
-            if window > 0 {
+            if window > 0 && !self.remote.tiering.is_slow() {
                 self.remote.tiering.spawn(
                     "tier-reader",
                     Box::pin(async move {
@@ -217,6 +217,13 @@ impl Reader {
                 }
                 let (batches, offsets) = (self.block_once(&entry, *block).await?, start..entry.end);
                 let found = self.remote.tiering.blocking(move || batches.find_time(timestamp, offsets)).await;
+                // The first record of that time may be a lost one.
+                let is_next = |hole: &&Range<Offset>| {
+                    hole.end > start && found.is_some_and(|found| found.offset == hole.end)
+                };
+                if let Some(hole) = self.manifest.holes.iter().find(is_next) {
+                    return Err(Error::Missing(hole.clone()));
+                }
                 if found.is_some() {
                     return Ok(found);
                 }

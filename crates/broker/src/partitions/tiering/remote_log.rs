@@ -1,7 +1,7 @@
 //! The remote tier of one replica, for as long as the replica has one role, and the loop of its task.
 use super::{Counters, Tiering, leader::Writer, problems::Problems};
 use crate::partitions::{Key, followed::FollowerPartition, partition::Partition, topics::Topic};
-use base::Offset;
+use base::{NodeId, Offset};
 use config::TopicConfig;
 use parking_lot::Mutex;
 use std::{
@@ -36,6 +36,8 @@ pub(crate) struct RemoteLog {
     pub(super) manifest: watch::Sender<Option<Arc<Manifest>>>,
     /// The bucket was seen to have another manifest.
     pub(super) is_stale: AtomicBool,
+    /// The bucket has lost the object with this offset, which the disk still has.
+    pub(super) lost_from: Mutex<Option<Offset>>,
     /// A reader waits for the manifest.
     pub(super) wanted: Notify,
     /// Where the leader's disk begins, if this follower needs earlier records.
@@ -67,6 +69,7 @@ impl RemoteLog {
             config: Mutex::new(topic.config.clone()),
             manifest: watch::Sender::new(None),
             is_stale: AtomicBool::new(false),
+            lost_from: Mutex::default(),
             wanted: Notify::new(),
             leader_start: Mutex::default(),
             copy_lag: Mutex::default(),
@@ -97,6 +100,12 @@ impl RemoteLog {
 
     pub(crate) fn end(&self) {
         self.ended.notify_one();
+    }
+
+    /// Whether a leader's log start says nothing about the tier. A broker without the store takes its local start for it.
+    pub(crate) fn is_unknown_to(&self, leader: NodeId) -> bool {
+        self.log.is_tiered()
+            && self.tiering.node.image().broker(leader).is_none_or(|broker| !self.tiering.is_known_to(broker))
     }
 
     /// Lets a follower skip what its leader has only in the tier.
@@ -179,6 +188,7 @@ impl RemoteLog {
             match tokio::time::timeout(SLOW, &mut request).await {
                 Ok(done) => return done,
                 Err(_) => {
+                    *self.tiering.last_slow.lock() = Some(Instant::now());
                     self.note_request(format!(
                         "a request to {} takes more than {SLOW:?}",
                         self.tiering.store

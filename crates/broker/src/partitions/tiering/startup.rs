@@ -30,6 +30,11 @@ impl Tiering {
             return Ok(None);
         }
         let Some(url) = tier::remote_url(settings) else {
+            if settings.contains_key("mainstem.remote.url") {
+                tracing::warn!(
+                    "`mainstem.remote.url` has no effect beside `remote.log.storage.system.enable=false`"
+                );
+            }
             return match settings.get("remote.log.storage.system.enable").is_some_and(|value| is_true(value)) {
                 true => Err(refusal(
                     "it is missing beside `remote.log.storage.system.enable=true`, and Mainstem loads no plug-in in Java; set it to s3://BUCKET, gs://BUCKET, az://CONTAINER or file:///FOLDER".to_owned(),

@@ -4,7 +4,7 @@ use crate::{context::clock::unix_ms, partitions::partition::Partition};
 use base::Offset;
 use std::sync::atomic::Ordering::Relaxed;
 use storage::{Log, Read, SegmentFacts};
-use tier::{Entry, Error, Manifest, ObjectBuilder, Pending};
+use tier::{BLOCK_BYTES, Entry, Error, Manifest, ObjectBuilder, Pending};
 
 /// A commit follows the segment with which one of these is reached.
 const COMMIT_BYTES: u64 = 256 << 20;
@@ -26,9 +26,11 @@ impl RemoteLog {
                 while manifest.end < segment.end {
                     self.tiering.keep_pace(&self.tiering.copy_pace, 0).await;
                     let _memory = self.tiering.uploads.acquire().await;
+                    let max_bytes = if self.tiering.is_slow() { BLOCK_BYTES as u64 } else { u64::MAX };
                     let object;
-                    (object, from) =
-                        self.on_log(move |log| read_object(log, from, segment, is_last_copy)).await?;
+                    (object, from) = self
+                        .on_log(move |log| read_object(log, from, segment, max_bytes, is_last_copy))
+                        .await?;
                     manifest.push(self.put(base, object).await?);
                 }
                 if manifest.size() - base.size() >= COMMIT_BYTES {
@@ -72,13 +74,14 @@ fn read_object(
     log: &Log,
     from: Offset,
     segment: SegmentFacts,
+    max_bytes: u64,
     is_last_copy: bool,
 ) -> Result<(ObjectBuilder, Offset), storage::Error> {
     if log.flushed_offset() < segment.end {
         log.flush()?;
     }
     let (mut object, mut next) = (ObjectBuilder::new(from, segment.modified_ms, segment.size), from);
-    while next < segment.end && !object.is_full() {
+    while next < segment.end && !object.is_full() && object.size() < max_bytes {
         match log.read(Read {
             from: next,
             max_bytes: READ_BYTES,

@@ -308,7 +308,7 @@ impl FetchLoop {
         let now = (Instant::now(), unix_ms());
         let (mut out_of_range, mut tiered) = (Vec::new(), Vec::new());
         for topic in response.responses {
-            for data in topic.partitions {
+            for mut data in topic.partitions {
                 let key = (TopicId(topic.topic_id), data.partition_index);
                 let (Some(followed), Some(position)) = (partitions.get(&key), self.session.position(key))
                 else {
@@ -317,6 +317,13 @@ impl FetchLoop {
                 self.moved.insert(key);
                 if data.error_code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE.0 {
                     tiered.push(followed);
+                }
+                if followed.tier.get().is_some_and(|tier| tier.is_unknown_to(followed.leader)) {
+                    // To begin where that leader's log does would delete the remote tier.
+                    data.log_start_offset = 0;
+                    if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE.0 {
+                        data.error_code = ErrorCode::REPLICA_NOT_AVAILABLE.0;
+                    }
                 }
                 match read(data, position) {
                     // Something is missing here, and perhaps there, too.
