@@ -31,6 +31,8 @@ pub(crate) struct Description {
     pub columns: Vec<Column>,
     pub parameters: Vec<Type>,
     pub tables: Vec<Arc<Table>>,
+    /// An estimate of the size of the plan, without long literals.
+    pub plan_bytes: usize,
 }
 
 pub(crate) fn bind(
@@ -72,7 +74,11 @@ pub(crate) fn bind(
         Type::Record | Type::Array(Type::Record) => Column { modifier: -1, ..column },
         _ => column,
     });
-    Ok((binder.program, Description { columns: columns.collect(), parameters, tables: binder.tables }))
+    let plan_bytes = 2 * size_of::<Expr>() * (binder.expression_count + binder.program.slot_count);
+    Ok((
+        binder.program,
+        Description { plan_bytes, columns: columns.collect(), parameters, tables: binder.tables },
+    ))
 }
 
 struct Binder<'a> {

@@ -1,5 +1,6 @@
 //! What the caller provides: tables, their rows, further functions, and the settings of the session.
 use crate::{Result, Type, Value, Zone};
+use sql_plan::functions::Functions;
 use std::sync::Arc;
 
 /// Resolves names while a query is prepared.
@@ -12,6 +13,11 @@ pub trait Catalog {
     /// A signature is `format_type(oid, int4) text` or `pg_get_keywords() setof word text, catcode char`. Types have
     /// the names of [`Type::name`], with `[]` for an array. A parameter may be `any`.
     fn functions(&self, name: &str) -> Vec<&'static str>;
+
+    /// Returns the functions of persistent queries, including those that users have created.
+    fn streaming_functions(&self) -> &Functions {
+        Functions::built_in()
+    }
 }
 
 /// Serves a running query. Its methods may block.

@@ -90,7 +90,7 @@ impl Execution {
             Step::Filter => self.filter(shared),
             Step::Project => self.project(shared, limit),
             Step::Expand => self.expand(shared),
-            Step::Join(JoinKind::Full) => self.full_join(shared),
+            Step::Join(kind @ (JoinKind::Right | JoinKind::Full)) => self.right_or_full_join(shared, *kind),
             Step::Join(kind) => self.join(shared, *kind),
             Step::Index { .. } => self.lookup(shared),
             Step::Aggregate { key_count, sets } => self.aggregate(plan, *key_count, sets),

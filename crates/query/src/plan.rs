@@ -1,6 +1,7 @@
 //! Plans: trees of steps that read and write slots.
 mod explain;
 mod expr;
+mod inference;
 mod joins;
 mod pruning;
 mod pushdown;

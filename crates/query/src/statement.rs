@@ -50,6 +50,11 @@ impl Statement {
         &self.description.tables
     }
 
+    /// Estimates the memory of its plan, without the text of long literals.
+    pub fn memory_bytes(&self) -> usize {
+        self.description.plan_bytes
+    }
+
     /// Returns its plan, one step to a line.
     pub fn explain(&self) -> Vec<String> {
         self.program.explain()

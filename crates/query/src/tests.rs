@@ -134,6 +134,14 @@ fn pushes_columns_bounds_and_limits_down() {
         "select 1 from t x left join t y on y.b = 1 where x.a = 2",
         &["[0] 0:In([Int(2)])", "[1] 1:In([Int(1)])"],
     );
+    check_scans(
+        "select 1 from t where (a, b) in ((1, 2), (3, 2))",
+        &["[0, 1] 0:In([Int(1), Int(3)]) 1:In([Int(2)])"],
+    );
+    check_scans(
+        "select 1 from t x left join t y on x.a = y.b where y.b = 1",
+        &["[0] 0:In([Int(1)])", "[1] 1:In([Int(1)])"],
+    );
     check_scans("select a from t where 1 = 0", &[]);
     check_scans("select a from t where a = null", &[]);
     check_scans("select a from t limit 0", &[]);
@@ -150,6 +158,15 @@ fn joins_and_subqueries_scan_once_and_hash() {
         "with recursive r(n) as (select 0 union select a + 1 from t, r where a = n) table r",
         &["[0]"],
     );
+}
+
+#[test]
+fn a_stream_is_not_kept_for_a_join() {
+    for join in ["join", "left join"] {
+        let from =
+            format!("generate_series(1, 3) g {join} (select a, repeat('x', a * 9) s from t) t on a = g");
+        check(&format!("select sum(length(s)) from {from}"), "54");
+    }
 }
 
 #[test]
@@ -243,6 +260,16 @@ fn calls_the_functions_of_persistent_queries() {
     check("select ucase(url_extract_host('http://example.org/a'))", "EXAMPLE.ORG");
     check("select parse_date('x', 'yyyy')", "22000");
     check("select ucase(1, 2)", "42883");
+}
+
+#[test]
+fn only_the_keys_of_structs_ignore_case() {
+    use schema::data::Value as Datum;
+    let has_key = |kind, value| {
+        Value::from_sql(value, &sql_plan::text::parse_type(kind).unwrap()).as_json().get("zipCode").is_some()
+    };
+    assert!(has_key("STRUCT<zipCode INT>", Datum::Struct([Datum::Int32(1)].into())));
+    assert!(!has_key("MAP<STRING, INT>", Datum::Map([(Datum::string("zipcode"), Datum::Int32(1))].into())));
 }
 
 #[test]

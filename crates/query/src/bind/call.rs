@@ -101,7 +101,8 @@ impl<'a> Binder<'a> {
             }
         }
         if overloads.is_empty()
-            && let Some(function) = functions::streaming::find(name, &arguments)
+            && let Some(function) =
+                functions::streaming::find(self.catalog.streaming_functions(), name, &arguments)
         {
             overloads.push(Arc::new(function));
         }

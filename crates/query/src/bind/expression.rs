@@ -70,7 +70,8 @@ impl<'a> Binder<'a> {
             Form::Number(text) => number(text),
             Form::Parameter(index) => Ok(self.parameter(*index)),
             Form::Name(path) => self.name(path),
-            Form::Star(_) => self.row(std::slice::from_ref(node)),
+            Form::Star(path) if nodes.is_empty() => self.whole_row(path),
+            Form::Star(_) => self.expression(&nodes[0]),
             Form::Row => self.row(nodes),
             Form::Field(name) => self.field(&nodes[0], name),
             Form::Operator(operator) => self.operation(operator, nodes),
@@ -125,8 +126,11 @@ impl<'a> Binder<'a> {
                 Some(mut columns) => {
                     self.count_expressions(columns.len()).map(|()| fields.append(&mut columns))?;
                 }
-                None => fields.push((format!("f{}", fields.len() + 1), self.expression(node)?)),
+                None => fields.push((String::new(), self.expression(node)?)),
             }
+        }
+        for (index, (name, _)) in fields.iter_mut().enumerate() {
+            *name = format!("f{}", index + 1);
         }
         self.record(fields)
     }

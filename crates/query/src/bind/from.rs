@@ -137,12 +137,18 @@ impl<'a> Binder<'a> {
     }
 
     fn join(&mut self, join: &'a Join, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
-        let (left, mut scope) = self.item(&join.left, earlier)?;
-        let (right, right_scope) = self.item(&join.right, &[earlier, &[&scope]].concat())?;
+        let (mut left, mut scope) = self.item(&join.left, earlier)?;
+        let (mut right, mut right_scope) = self.item(&join.right, &[earlier, &[&scope]].concat())?;
         if matches!(join.kind, JoinKind::Right | JoinKind::Full)
             && right.outer_slots().iter().any(|slot| scope.has(*slot))
         {
             fail!(INVALID_COLUMN_REFERENCE, "the join must be INNER or LEFT for a LATERAL reference");
+        }
+        if matches!(join.kind, JoinKind::Right | JoinKind::Full) {
+            left = self.mark_presence(left, &mut scope)?;
+        }
+        if matches!(join.kind, JoinKind::Left | JoinKind::Full) {
+            right = self.mark_presence(right, &mut right_scope)?;
         }
         let mut plan = Plan::new(Step::Join(join.kind), vec![left, right], Vec::new());
         let names = match &join.condition {

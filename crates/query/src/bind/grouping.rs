@@ -104,7 +104,9 @@ impl Binder<'_> {
             !table.primary_key.is_empty() && table.primary_key.iter().all(is_grouped)
         }) {
             let name = owner
-                .map(|(table, attribute)| format!(" \"{}.{}\"", table.name, attribute.column.name))
+                .map(|(table, attribute)| {
+                    format!(" \"{}.{}\"", table.name, attribute.column.name.replace('\0', "*"))
+                })
                 .unwrap_or_default();
             fail!(GROUPING_ERROR @ column.at, "column{name} must appear in the GROUP BY clause or be used in an aggregate function");
         }

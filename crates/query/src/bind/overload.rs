@@ -38,8 +38,12 @@ impl Binder<'_> {
             columns.push(Column::new(name, concrete(*pattern, Type::Unknown)?));
         }
         let (kind, modifier) = match (columns.as_slice(), arguments.as_slice()) {
-            ([only], [argument])
-                if element == Type::Record && !matches!(function.results[0].1, Pattern::Exact(_)) =>
+            ([only], [argument, rest @ ..])
+                if element == Type::Record
+                    && rest
+                        .iter()
+                        .all(|other| other.kind.is_integer() || other.modifier == argument.modifier)
+                    && !matches!(function.results[0].1, Pattern::Exact(_)) =>
             {
                 (only.kind, argument.modifier)
             }

@@ -1,11 +1,14 @@
 //! Finds the columns and tables that names refer to.
 use super::{Binder, column_of, intern};
 use crate::{
-    Column, Result, Type,
+    Column, Result, Type, Value,
     error::{error, fail},
-    plan::{Expr, Op, Slot},
+    plan::{Expr, Op, Plan, Slot, Step},
     syntax::tree::{Alias, Form, Node},
 };
+
+/// A column that is true unless an outer join has made it NULL. No query can name it.
+const PRESENCE: &str = "\0";
 
 /// A column of a relation in the query.
 #[derive(Clone)]
@@ -120,7 +123,7 @@ impl<'a> Binder<'a> {
             return if variable.is_scalar {
                 Ok(variable.columns[0].reference())
             } else {
-                self.record(visible(&variable.columns, 0))
+                self.whole_row(path)
             };
         }
         let error = error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist");
@@ -138,6 +141,30 @@ impl<'a> Binder<'a> {
                 None => error,
             },
         )
+    }
+
+    /// The row of a table as a record. It is NULL where an outer join found no row.
+    pub(super) fn whole_row(&mut self, path: &[String]) -> Result<Expr> {
+        let columns = &self.variable(path)?.columns;
+        let (presence, fields) =
+            (find_column(columns, PRESENCE)?.map(Attribute::reference), visible(columns, 0));
+        let row = self.record(fields)?;
+        let Some(presence) = presence else { return Ok(row) };
+        let (case, null) = (row.stand_in(Op::Case), row.stand_in(Op::Constant(Value::Null)));
+        Ok(Expr { operands: vec![presence, row, null], ..case })
+    }
+
+    /// Gives the tables on the nullable side of a join the column [`PRESENCE`].
+    pub(super) fn mark_presence(&mut self, plan: Plan, scope: &mut Scope) -> Result<Plan> {
+        let presence = self.new_attribute(Column { is_hidden: true, ..Column::new(PRESENCE, Type::Bool) })?;
+        for variable in &mut scope.variables {
+            if find_column(&variable.columns, PRESENCE)?.is_none() {
+                variable.columns.push(presence.clone());
+            }
+        }
+        Ok(plan
+            .then(Step::Project, vec![Expr::constant(Value::Bool(true), Type::Bool)])
+            .writing(vec![presence.slot]))
     }
 
     /// Returns the names and values that a node stands for, if it is a `*`.

@@ -181,6 +181,14 @@ impl<'a> Binder<'a> {
             require_comparable(&targets.exprs)?;
             keys.extend(0..targets.exprs.len());
         }
+        if !order.is_empty()
+            && order.iter().all(|key| targets.exprs[key.0].find(&Expr::returns_rows).is_none())
+        {
+            // PostgreSQL would run them after it has removed duplicates.
+            for (_, target) in targets.exprs.iter().enumerate().filter(|(index, _)| !keys.contains(index)) {
+                forbid_rows(target, "a sorted query with DISTINCT ON")?;
+            }
+        }
         Ok(keys.into_iter().map(|index| (index, Direction::default())).collect())
     }
 

@@ -128,6 +128,7 @@ fn from_container(value: Datum, kind: &SqlType) -> Value {
                     .map(|(value, field)| (name(&field.name), to_json(value, &field.kind)))
                     .collect(),
             )
+            .into_struct()
         }
         _ => return Value::Null,
     })

@@ -45,6 +45,16 @@ impl Value {
                 Self::Float(number)
             }
             Type::Numeric => Self::numeric(numeric::parse(text)?),
+            Type::Char
+                if let [b'\\', _, _, _] = text.as_bytes()
+                    && let Ok(code) = u8::from_str_radix(&text[1..], 8) =>
+            {
+                if code.is_ascii() {
+                    String::from(char::from(code)).replace('\0', "").into()
+                } else {
+                    Self::text(text)
+                }
+            }
             Type::Char => Self::text(&text[..text.ceil_char_boundary(1)]),
             Type::Bytea => Self::Bytes(match text.strip_prefix("\\x") {
                 Some(digits) => decode_hex(digits)?.into(),

@@ -27,7 +27,12 @@ pub enum Json {
     /// An array.
     Array(Arc<[Json]>),
     /// An object. Shorter keys come first, and those of one length are in the order of their bytes.
-    Object(Arc<[(Arc<str>, Json)]>),
+    Object {
+        /// The keys and their values.
+        entries: Arc<[(Arc<str>, Json)]>,
+        /// Whether it was a struct. A key then also matches in another case, as it did when the record was read.
+        is_struct: bool,
+    },
 }
 
 impl Json {
@@ -36,7 +41,11 @@ impl Json {
         entries.reverse();
         entries.cold_sort_by(|left, right| key_order(&left.0, &right.0));
         entries.dedup_by(|left, right| left.0 == right.0);
-        Self::Object(entries.into())
+        Self::Object { entries: entries.into(), is_struct: false }
+    }
+
+    pub(super) fn into_struct(self) -> Self {
+        if let Self::Object { entries, .. } = self { Self::Object { entries, is_struct: true } } else { self }
     }
 
     pub(crate) fn items(&self) -> &[Self] {
@@ -44,16 +53,25 @@ impl Json {
     }
 
     pub(crate) fn entries(&self) -> &[(Arc<str>, Self)] {
-        if let Self::Object(entries) = self { entries } else { &[] }
+        if let Self::Object { entries, .. } = self { entries } else { &[] }
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&Self> {
-        let index = self.entries().binary_search_by(|entry| key_order(&entry.0, key)).ok()?;
-        Some(&self.entries()[index].1)
+        self.entry(key).map(|entry| &entry.1)
+    }
+
+    pub(crate) fn entry(&self, key: &str) -> Option<&(Arc<str>, Self)> {
+        let index = match (self.entries().binary_search_by(|entry| key_order(&entry.0, key)), self) {
+            (Err(_), Self::Object { entries, is_struct: true }) => {
+                entries.iter().position(|entry| entry.0.eq_ignore_ascii_case(key))?
+            }
+            (found, _) => found.ok()?,
+        };
+        Some(&self.entries()[index])
     }
 
     pub(crate) fn is_scalar(&self) -> bool {
-        !matches!(self, Self::Array(_) | Self::Object(_))
+        !matches!(self, Self::Array(_) | Self::Object { .. })
     }
 
     pub(crate) fn type_name(&self) -> &'static str {
@@ -67,7 +85,7 @@ impl Json {
             Self::Number(_) => 2,
             Self::Bool(_) => 3,
             Self::Array(_) => 4,
-            Self::Object(_) => 5,
+            Self::Object { .. } => 5,
         }
     }
 
@@ -100,7 +118,7 @@ impl Json {
             Self::String(text) => state.write(text.as_bytes()),
             Self::Number(number) => numeric::trim(number).hash(&mut state),
             Self::Array(items) => items.iter().for_each(|item| item.hash_into(state)),
-            Self::Object(entries) => {
+            Self::Object { entries, .. } => {
                 for (key, value) in entries.iter() {
                     state.write(key.as_bytes());
                     value.hash_into(state);
@@ -116,7 +134,7 @@ impl Json {
                 Self::String(text) => text.len(),
                 Self::Number(number) => numeric::heap_bytes(number),
                 Self::Array(items) => items.iter().map(Self::heap_bytes).sum(),
-                Self::Object(entries) => entries
+                Self::Object { entries, .. } => entries
                     .iter()
                     .map(|(key, value)| size_of::<Self>() + key.len() + value.heap_bytes())
                     .sum(),
@@ -136,7 +154,7 @@ impl fmt::Display for Json {
             Self::String(text) => quote(text),
             Self::Number(number) => number.to_plain_string(),
             Self::Array(items) => list(["[", ", ", "]"], &mut items.iter().map(Self::to_string)),
-            Self::Object(entries) => list(
+            Self::Object { entries, .. } => list(
                 ["{", ", ", "}"],
                 &mut entries.iter().map(|(key, value)| format!("{}: {value}", quote(key))),
             ),

@@ -86,10 +86,21 @@ fn float(number: f64, kind: Type) -> String {
     let is_single = kind == Type::Float4;
     let scientific = if is_single { format!("{:e}", number as f32) } else { format!("{number:e}") };
     let (mantissa, exponent) = scientific.split_once('e').expect("the format has an exponent");
-    match exponent.parse::<i32>().expect("an exponent is an integer") {
-        -4..6 if is_single => (number as f32).to_string(),
-        -4..15 if !is_single => number.to_string(),
-        exponent => format!("{mantissa}e{exponent:+03}"),
+    let exponent: i32 = exponent.parse().expect("an exponent is an integer");
+    let places = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    let is_plain = (-4..if is_single { 6 } else { 15 }).contains(&exponent);
+    // Of two texts that are equally near, PostgreSQL takes the even one. Rust does so only with a precision.
+    let even = if is_plain {
+        format!("{number:.*}", (places as i32 - exponent).max(0) as usize)
+    } else {
+        format!("{number:.places$e}")
+    };
+    let is_same = if is_single { even.parse() == Ok(number as f32) } else { even.parse() == Ok(number) };
+    match even.split_once('e') {
+        Some((digits, _)) => format!("{}e{exponent:+03}", if is_same { digits } else { mantissa }),
+        None if is_same => even,
+        None if is_single => (number as f32).to_string(),
+        None => number.to_string(),
     }
 }
 

@@ -45,7 +45,8 @@ impl Execution {
         }))
     }
 
-    pub(super) fn full_join(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+    /// Marks the rows of the second input that find a partner, and returns the others at the end.
+    pub(super) fn right_or_full_join(&mut self, plan: Arc<Plan>, kind: JoinKind) -> Result<Rows> {
         let index = self.index(&plan.inputs[1])?;
         let mut left = Some(self.open(&plan.inputs[0], None)?);
         let (mut is_matched, mut remaining) = (vec![false; index.rows.count()], 0..index.rows.count());
@@ -61,7 +62,7 @@ impl Execution {
                         return Ok(true);
                     }
                 }
-                if is_new_row {
+                if is_new_row && kind == JoinKind::Full {
                     run.write_nulls(&right.live);
                     return Ok(true);
                 }

@@ -103,6 +103,10 @@ impl RowBuffer {
     pub(super) fn push(&mut self, row: &[Value]) -> Result<()> {
         // Callers keep positions of rows.
         self.memory.grow(row_bytes(row) + 2 * size_of::<usize>())?;
+        if self.values.capacity() - self.values.len() < row.len() {
+            // Spare capacity is not counted, so there is little of it.
+            self.values.reserve_exact(8 * row.len() + self.values.len() / 4);
+        }
         self.values.extend(row.iter().map(Value::detached));
         (self.width, self.count) = (row.len(), self.count + 1);
         Ok(())

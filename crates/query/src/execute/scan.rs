@@ -16,19 +16,32 @@ pub(crate) struct Bound<'a> {
 }
 
 pub(crate) fn bounds(scan: &Plan) -> Vec<Bound<'_>> {
-    scan.exprs.iter().filter_map(bound).filter(|bound| scan.slots.contains(&bound.slot)).collect()
+    scan.exprs.iter().flat_map(implied_bounds).filter(|bound| scan.slots.contains(&bound.slot)).collect()
+}
+
+/// An `OR` bounds the columns for which each of its sides has an equality.
+fn implied_bounds(condition: &Expr) -> Vec<Bound<'_>> {
+    let mut sides = condition.operands.iter().map(implied_bounds);
+    match condition.op {
+        Op::And => sides.flatten().collect(),
+        Op::Or => {
+            let mut common = sides.next().unwrap_or_default();
+            for mut side in sides {
+                common.retain_mut(|all| {
+                    let partner = side.iter().position(|it| {
+                        it.slot == all.slot && [it.comparison, all.comparison] == [Comparison::Equal; 2]
+                    });
+                    partner.map(|index| all.values.append(&mut side.swap_remove(index).values)).is_some()
+                });
+            }
+            common
+        }
+        _ => bound(condition).into_iter().collect(),
+    }
 }
 
 fn bound(condition: &Expr) -> Option<Bound<'_>> {
     let (column, comparison, value) = match (&condition.op, condition.operands.as_slice()) {
-        (Op::Or, [first, rest @ ..]) => {
-            let equality = |side| bound(side).filter(|bound| bound.comparison == Comparison::Equal);
-            let mut all = equality(first)?;
-            for side in rest {
-                all.values.append(&mut equality(side).filter(|bound| bound.slot == all.slot)?.values);
-            }
-            return Some(all);
-        }
         (Op::Compare(Comparison::NotEqual), _) => return None,
         (Op::Compare(comparison), [column, value]) if column.slot().is_some() => (column, *comparison, value),
         (Op::Compare(comparison), [value, column]) => (column, comparison.mirrored(), value),

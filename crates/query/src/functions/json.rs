@@ -38,7 +38,8 @@ pub(super) const FUNCTIONS: Entries = &[
     ("row_to_json(record) json; array_to_json(anyarray) json", Strict(to_json)),
     ("T_build_array(any...?) T for json jsonb", Total(|c| build_array(c, ", "))),
     ("T_build_object(any...?) T for json jsonb", Total(|c| build_object(c, ""))),
-    ("@>(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[0], &c[1]))),
+    ("json_strip_nulls(json) json", Strict(|c| strip_nulls(c, c.text(0).trim_ascii()).map(Value::from))),
+    ("@> jsonb_contains(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[0], &c[1]))),
     ("<@(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[1], &c[0]))),
     ("? jsonb_exists(jsonb, text) bool", Strict(|c| Ok(has_key(&c[0], &c[1]).into()))),
     (
@@ -111,6 +112,21 @@ fn follow(document: &Value, path: &[Value]) -> Result<Value> {
     })
 }
 
+fn strip_nulls(call: &Call<'_>, text: &str) -> Result<String> {
+    call.check_size(text.len())?;
+    let is_object = match text.bytes().next() {
+        Some(b'"') => return Ok(Json::parse(text)?.to_string()),
+        Some(first @ (b'{' | b'[')) => first == b'{',
+        _ => return Ok(text.to_owned()),
+    };
+    let mut parts = Vec::new();
+    for (key, value) in members(text)?.into_iter().filter(|(_, value)| !is_object || *value != "null") {
+        let label = if is_object { quote(&key) + ":" } else { String::new() };
+        parts.push(label + &strip_nulls(call, value)?);
+    }
+    Ok([&text[..1], &parts.join(","), &text[text.len() - 1..]].concat())
+}
+
 fn pair(key: &str, value: Value) -> Result<Value> {
     Ok(Value::array(vec![key.into(), value]))
 }
@@ -171,11 +187,13 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
     if !call.len().is_multiple_of(2) {
         fail!(INVALID_PARAMETER_VALUE, "argument list must have even number of elements");
     }
-    for key in call.iter().step_by(2) {
-        if key.is_null() && call.expr.kind == Type::Json {
+    for (index, key) in call.iter().enumerate().step_by(2) {
+        if key.is_null() && call.expr.function().name == "json_build_object" {
             fail!(NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key");
         }
-        if matches!(key, Value::Null | Value::Array(_) | Value::Record(_) | Value::Jsonb(_)) {
+        if matches!(key, Value::Null | Value::Array(_) | Value::Record(_) | Value::Jsonb(_))
+            || call.kind(index % call.expr.operands.len()) == Type::Json
+        {
             fail!(INVALID_PARAMETER_VALUE, "an object key must be a scalar that is not null");
         }
     }

@@ -38,7 +38,9 @@ fn container<'a>(call: &Call<'a>) -> Result<&'a Json> {
 
 fn concatenate(call: &Call<'_>) -> Result<Value> {
     Ok(Value::Jsonb(match (call[0].as_json(), call[1].as_json()) {
-        (Json::Object(left), Json::Object(right)) => Json::object([&left[..], &right[..]].concat()),
+        (Json::Object { entries: left, .. }, Json::Object { entries: right, .. }) => {
+            Json::object([&left[..], &right[..]].concat())
+        }
         (left, right) => Json::Array([as_items(left), as_items(right)].concat().into()),
     }))
 }
@@ -49,12 +51,12 @@ fn remove_keys(call: &Call<'_>, keys: &[Value]) -> Result<Value> {
     for key in keys.iter().filter(|key| !key.is_null()).map(Value::as_str) {
         call.session.steps(items.len() + entries.len())?;
         items.retain(|item| !is_string(item, key));
-        entries.retain(|entry| *entry.0 != *key);
+        entries.retain(|entry| Some(&entry.0) != json.entry(key).map(|found| &found.0));
     }
     Ok(Value::Jsonb(if let Json::Array(_) = json {
         Json::Array(items.into())
     } else {
-        Json::Object(entries.into())
+        Json::object(entries)
     }))
 }
 
@@ -81,9 +83,9 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
     };
     let Value::Text(key) = key else { fail!(NULL_VALUE_NOT_ALLOWED, "a path element is null") };
     Ok(match json {
-        Json::Object(entries) => {
+        Json::Object { entries, .. } => {
             let mut entries = entries.to_vec();
-            entries.retain(|entry| *entry.0 != **key);
+            entries.retain(|entry| Some(&entry.0) != json.entry(key).map(|found| &found.0));
             entries.extend(changed(json.get(key))?.map(|value| (key.as_str().into(), value)));
             Json::object(entries)
         }
@@ -103,7 +105,7 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
 fn strip_nulls(json: &Json) -> Json {
     match json {
         Json::Array(items) => Json::Array(items.iter().map(strip_nulls).collect()),
-        Json::Object(entries) => {
+        Json::Object { entries, .. } => {
             let kept = entries.iter().filter(|entry| !matches!(entry.1, Json::Null));
             Json::object(kept.map(|(key, value)| (key.clone(), strip_nulls(value))).collect())
         }
@@ -114,7 +116,7 @@ fn strip_nulls(json: &Json) -> Json {
 fn pretty(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
     let (mut out, close) = match json {
         Json::Array(_) => (String::from('['), "]"),
-        Json::Object(_) => (String::from('{'), "}"),
+        Json::Object { .. } => (String::from('{'), "}"),
         _ => return Ok(json.to_string()),
     };
     let (inner, entries) =

@@ -71,12 +71,14 @@ fn fill(number: &str, [whole, fraction]: [&str; 2], is_padded: bool) -> (String,
 }
 
 fn size_pretty(call: &Call<'_>) -> Result<Value> {
-    let (mut size, mut text) = (call.float(0), call.output(0) + " bytes");
-    for unit in ["kB", "MB", "GB", "TB", "PB"] {
-        if size.abs().round() >= 10_240.0 {
-            size /= 1024.0;
-            text = format!("{} {unit}", size.round());
+    let (mut size, mut unit) = (call[0].as_decimal().into_owned(), "bytes");
+    for (power, larger) in (1..).zip(["kB", "MB", "GB", "TB", "PB"]) {
+        if size.to_f64().abs() >= 10_240.0 {
+            (size, unit) = (
+                numeric::divide_to(&call[0].as_decimal(), &1024_i64.pow(power).into(), 0, Rounding::HalfUp)?,
+                larger,
+            );
         }
     }
-    Ok(text.into())
+    Ok(format!("{} {unit}", size.to_plain_string()).into())
 }

@@ -23,7 +23,7 @@ pub(super) const FUNCTIONS: Entries = &[
     ("similar_to_escape(text, text?) text", Strict(similar_to_escape)),
     (
         "~(text, text) bool; regexp_like(text, text, text?) bool",
-        Strict(|c| Ok(is_match(c, c.text(2))?.into())),
+        Strict(|c| Ok(is_match(c, plain_flags(c, 2)?)?.into())),
     ),
     ("!~(text, text) bool", Strict(|c| Ok((!is_match(c, "")?).into()))),
     ("~*(text, text) bool", Strict(|c| Ok(is_match(c, "i")?.into()))),
@@ -32,6 +32,7 @@ pub(super) const FUNCTIONS: Entries = &[
     ("regexp_substr(text, text) text", Strict(|c| first_match(c, |found| group(found, 0).into()))),
     ("regexp_match(text, text, text?) text[]", Strict(|c| first_match(c, groups))),
     ("regexp_matches(text, text, text?) setof text[]", Strict(|c| all_matches(c, c.text(2)))),
+    ("regexp_instr(text, text) int4", Strict(position)),
     ("regexp_count(text, text) int4", Strict(|c| count(all_matches(c, "g")?.items().len()))),
     ("regexp_replace(text, text, text, text?) text", Strict(replace)),
     ("regexp_split_to_array(text, text, text?) text[]", Strict(split)),
@@ -229,14 +230,25 @@ fn matches<'a>(
     }))
 }
 
-fn first_match(call: &Call<'_>, result: fn(&Captures<'_, str>) -> Value) -> Result<Value> {
-    if call.text(2).contains('g') {
+/// The flags of a function for which `g` makes no sense.
+fn plain_flags<'a>(call: &Call<'a>, index: usize) -> Result<&'a str> {
+    if call.text(index).contains('g') {
         fail!(
             INVALID_PARAMETER_VALUE,
-            "regexp_match() does not support the \"global\" option: use regexp_matches()"
+            "{}() does not support the \"global\" option",
+            call.expr.function().name
         );
     }
-    Ok(matches(call, call.text(2))?.next().transpose()?.as_ref().map(result).into())
+    Ok(call.text(index))
+}
+
+fn first_match(call: &Call<'_>, result: fn(&Captures<'_, str>) -> Value) -> Result<Value> {
+    Ok(matches(call, plain_flags(call, 2)?)?.next().transpose()?.as_ref().map(result).into())
+}
+
+fn position(call: &Call<'_>) -> Result<Value> {
+    let found = matches(call, "")?.next().transpose()?;
+    count(found.map_or(0, |found| call.text(0)[..span(&found).0].chars().count() + 1))
 }
 
 fn all_matches(call: &Call<'_>, flags: &str) -> Result<Value> {
@@ -266,7 +278,7 @@ fn replace(call: &Call<'_>) -> Result<Value> {
 
 fn split(call: &Call<'_>) -> Result<Value> {
     let (text, mut parts, mut copied) = (call.text(0), Vec::new(), 0);
-    for found in matches(call, &format!("g{}", call.text(2)))? {
+    for found in matches(call, &format!("g{}", plain_flags(call, 2)?))? {
         let (start, end) = span(&found?);
         if start < text.len() && end > copied {
             call.check_size(2 * size_of_val(parts.as_slice()))?;

@@ -3,7 +3,11 @@ use super::{
     Call, Entries, State,
     aggregate::{collect, strict},
 };
-use crate::{Result, Value, data::numeric, error::fail};
+use crate::{
+    Result, Value,
+    data::{cast, numeric},
+    error::fail,
+};
 
 pub(super) const FUNCTIONS: Entries = &[
     ("variance var_samp var_pop(T) numeric for int2 int4 int8 numeric", strict(add_exact, exact_variance)),
@@ -66,9 +70,19 @@ fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
     let pairs = (count * (count - 1.0)).max(1.0);
     // PostgreSQL divides for one variable and multiplies for two, which rounds differently.
     let share = |product: f64| if call.len() == 1 { product / pairs } else { product * pairs.recip() };
-    for (sum, term) in state.items.iter_mut().zip([x, y, share(dx * dx), share(dy * dy), share(dx * dy)]) {
-        let may_be_infinite = !(x + y + sum.as_float()).is_finite() || !(dx + dy).is_finite();
-        *sum = crate::data::cast::float(sum.as_float() + term, call.expr.kind, may_be_infinite, true)?;
+    let [x_is_infinite, y_is_infinite] =
+        [(0, x), (1, y)].map(|(index, new)| new.is_infinite() || state.items[index].as_float().is_infinite());
+    let terms = [
+        (x, x_is_infinite),
+        (y, y_is_infinite),
+        (share(dx * dx), x_is_infinite),
+        (share(dy * dy), y_is_infinite),
+        (share(dx * dy), x_is_infinite || y_is_infinite),
+    ];
+    for (index, (term, may_be_infinite)) in terms.into_iter().enumerate() {
+        let sum = cast::float(state.items[index].as_float() + term, call.expr.kind, may_be_infinite, true)?
+            .as_float();
+        state.items[index] = Value::Float(if index >= 2 && sum.is_infinite() { f64::NAN } else { sum });
     }
     Ok(())
 }
@@ -79,10 +93,10 @@ fn moment(state: &State, call: &Call<'_>) -> Result<Value> {
     let covariance = ratio(xy, degrees_of_freedom(state, call) as f64);
     Ok(match call.expr.function().name.as_str() {
         "stddev" | "stddev_samp" | "stddev_pop" => covariance.map(f64::sqrt),
-        "corr" => ratio(xy, (xx * yy).sqrt()),
+        "corr" => (xx != 0.0 && yy != 0.0).then(|| xy / (xx * yy).sqrt()),
         "regr_slope" => ratio(xy, xx),
         "regr_intercept" => ratio(x * xy, xx).map(|explained| (y - explained) / count),
-        "regr_r2" => ratio(xy * xy, xx * yy).or((xx != 0.0).then_some(1.0)),
+        "regr_r2" => (xx != 0.0).then(|| if yy == 0.0 { 1.0 } else { xy * xy / (xx * yy) }),
         "regr_avgx" => ratio(x, count),
         "regr_avgy" => ratio(y, count),
         "regr_sxx" => Some(xx),

@@ -8,8 +8,8 @@ use sql_plan::{
 };
 use std::sync::Arc;
 
-pub(crate) fn find(name: &str, arguments: &[Expr]) -> Option<Function> {
-    let (functions, upper) = (Functions::built_in(), name.to_ascii_uppercase());
+pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Option<Function> {
+    let upper = name.to_ascii_uppercase();
     functions.get(&upper).filter(|function| !function.is_aggregate() && !function.is_table())?;
     let names: Vec<_> = (0..arguments.len()).map(|index| format!("A{index}")).collect();
     let field = |(name, argument): (&String, &Expr)| Field {

@@ -188,6 +188,9 @@ fn make_time(fields: &[Value]) -> Result<i64> {
 
 fn make_timestamp(call: &Call<'_>, default_zone: &Zone) -> Result<Value> {
     let local = calendar::timestamp(make_days(call)?, make_time(&call[3..])?)?;
+    if call.text(6).starts_with(char::is_numeric) {
+        fail!(INVALID_PARAMETER_VALUE, "the numeric time zone \"{}\" needs a sign", call.text(6));
+    }
     if call.text(6).starts_with(['+', '-']) {
         // As in a literal, and unlike in `AT TIME ZONE`, a positive offset is east of UTC.
         return Ok(Value::Timestamp(zone(&call[6])?.to_local(local)));

@@ -3,7 +3,8 @@
 //! There are no statistics. The first input is streamed and the others are kept in memory, so a stream goes before a
 //! table. After that the order is the written one, except that an input with a condition goes before a cross join.
 use super::{
-    Expr, Plan, Program, Slot, Slots, Step,
+    Expr, Plan, Program, Slot, Slots, Step, Usage,
+    inference::{carry_constants, rejects_nulls},
     pushdown::{Frequency, conjuncts, extract, extract_keys},
 };
 use crate::syntax::tree::JoinKind;
@@ -39,7 +40,27 @@ impl Program {
             let inputs = vec![self.push(left, Vec::new(), frequency), self.index(right, Vec::new(), keys)];
             return Plan::new(Step::Join(kind), inputs, on).filtered(conditions);
         }
+        if conditions.iter().any(|condition| rejects_nulls(condition, &nullable)) {
+            return self.inner_join(
+                Plan::new(Step::Join(JoinKind::Inner), vec![left, right], on),
+                conditions,
+                frequency,
+            );
+        }
         let early = extract(&mut conditions, &|condition| !condition.reads(&|slot| nullable.contains(&slot)));
+        on.append(&mut carry_constants(&on, &early));
+        if frequency == Frequency::Once
+            && self.is_stream(&right)
+            && !self.is_stream(&left)
+            && right.outer_slots().is_empty()
+        {
+            let local = extract(&mut on, &|condition| {
+                !condition.is_volatile() && !condition.reads(&|slot| !nullable.contains(&slot))
+            });
+            let keys = extract_keys(&mut on, &left.written_slots());
+            let inputs = vec![self.push(right, local, frequency), self.index(left, early, keys)];
+            return Plan::new(Step::Join(JoinKind::Right), inputs, on).filtered(conditions);
+        }
         let volatile = extract(&mut on, &Expr::is_volatile);
         let right = self.second_input(right, on, &left.written_slots()).filtered(volatile);
         let inputs = vec![self.push(left, early, frequency), right];
@@ -51,8 +72,10 @@ impl Program {
         let (mut inputs, mut joined) = (Vec::new(), None);
         flatten(plan, &mut inputs, &mut conditions);
         let volatile = extract(&mut conditions, &Expr::is_volatile);
+        conditions.append(&mut carry_constants(&conditions, &conditions));
         while !inputs.is_empty() {
-            let Input { plan, own, .. } = inputs.remove(choose(&inputs, &conditions, &available, &pending));
+            let Input { plan, own, .. } =
+                inputs.remove(self.choose(&inputs, &conditions, &available, &pending));
             pending.retain(|slot| !own.contains(slot));
             let ready =
                 extract(&mut conditions, &|condition| !condition.reads(&|slot| pending.contains(&slot)));
@@ -77,6 +100,44 @@ impl Program {
             self.lookup(plan, conditions)
         }
     }
+
+    /// Returns the index of the input to join next.
+    fn choose(&self, inputs: &[Input], conditions: &[Expr], available: &Slots, pending: &Slots) -> usize {
+        // The work table changes in each round, so a hash table of it could not be kept.
+        if let Some(index) = inputs.iter().position(|input| matches!(input.plan.step, Step::WorkTable)) {
+            return index;
+        }
+        let is_preferred = |input: &Input| {
+            if available.is_empty() {
+                return self.is_stream(&input.plan);
+            }
+            conditions.iter().any(|condition| {
+                condition.reads(&|slot| available.contains(&slot))
+                    && !condition.reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
+            })
+        };
+        if inputs.len() > MAX_REORDERED_INPUTS {
+            return 0;
+        }
+        inputs
+            .iter()
+            .position(|input| !input.outer.iter().any(|slot| pending.contains(slot)) && is_preferred(input))
+            .unwrap_or(0)
+    }
+
+    /// Whether a plan has about a row for each record of a stream.
+    fn is_stream(&self, plan: &Plan) -> bool {
+        match &plan.step {
+            Step::Scan(table) => table.key.is_empty(),
+            Step::CommonTable(index) if self.queries[*index].usage == Usage::Inlined => {
+                self.is_stream(&self.queries[*index].plan)
+            }
+            Step::Filter | Step::Project | Step::Expand | Step::Append | Step::Join(_) => {
+                plan.inputs.iter().any(|input| self.is_stream(input))
+            }
+            _ => false,
+        }
+    }
 }
 
 fn flatten(mut plan: Plan, inputs: &mut Vec<Input>, conditions: &mut Vec<Expr>) {
@@ -87,26 +148,4 @@ fn flatten(mut plan: Plan, inputs: &mut Vec<Input>, conditions: &mut Vec<Expr>) 
     for input in plan.inputs {
         flatten(Arc::unwrap_or_clone(input), inputs, conditions);
     }
-}
-
-/// Returns the index of the input to join next.
-fn choose(inputs: &[Input], conditions: &[Expr], available: &Slots, pending: &Slots) -> usize {
-    let is_preferred = |input: &Input| {
-        if available.is_empty() {
-            return matches!(&input.plan.step, Step::Scan(table) if table.key.is_empty());
-        }
-        conditions.iter().any(|condition| {
-            condition.reads(&|slot| available.contains(&slot))
-                && !condition.reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
-        })
-    };
-    if inputs.len() > MAX_REORDERED_INPUTS
-        || (available.is_empty() && matches!(inputs[0].plan.step, Step::WorkTable))
-    {
-        return 0;
-    }
-    inputs
-        .iter()
-        .position(|input| !input.outer.iter().any(|slot| pending.contains(slot)) && is_preferred(input))
-        .unwrap_or(0)
 }

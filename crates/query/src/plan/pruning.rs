@@ -1,5 +1,5 @@
 //! Drops the columns that nothing reads, and moves what is the same for all rows out of expressions.
-use super::{Comparison, Expr, Op, Plan, Program, Slots, Step};
+use super::{Comparison, Expr, Op, Plan, Program, Slots, Step, inference::split_row_equality};
 use crate::{data::cast, functions::Body, syntax::tree::Quantifier};
 use std::{mem::take, sync::Arc};
 
@@ -42,6 +42,7 @@ impl Program {
 
     /// Returns whether the expression is constant. If it is not, its constant parts are hoisted.
     fn simplify(&mut self, expr: &mut Expr, is_eager: bool) -> bool {
+        split_row_equality(expr);
         let is_eager = is_eager && !matches!(expr.op, Op::Case | Op::Coalesce | Op::And | Op::Or);
         let constant: Vec<bool> =
             expr.operands.iter_mut().map(|operand| self.simplify(operand, is_eager)).collect();

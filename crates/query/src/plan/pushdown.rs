@@ -3,7 +3,7 @@
 //! The second input of a join, a correlated subquery and a recursive term are all repeated. Their largest parts that
 //! read no outer column go into a [`Step::Index`], whose keys are the equalities with outer columns. That one rule
 //! gives hash joins and hashed subqueries.
-use super::{Comparison, Expr, Op, Plan, Program, Slots, Step, Usage};
+use super::{Comparison, Expr, Op, Plan, Program, Slots, Step, Usage, inference::split_row_equality};
 use crate::Type;
 use base::{ColdSort, CollectOrdered};
 use std::{mem::take, sync::Arc};
@@ -108,7 +108,8 @@ impl Program {
 /// Splits conditions at each `AND`.
 pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
     let mut parts = Vec::new();
-    for condition in conditions {
+    for mut condition in conditions {
+        split_row_equality(&mut condition);
         match condition.op {
             Op::And => parts.append(&mut conjuncts(condition.operands)),
             _ => parts.push(condition),

@@ -210,6 +210,7 @@ impl Parser<'_> {
             operands.push(self.call_of("similar_to_escape", arguments, at)?);
             Form::Operator("~".to_owned())
         } else {
+            self.refuse(&["similar"])?;
             self.expect("in (")?;
             if self.is_at_query() {
                 operands.push(self.subquery(SubqueryKind::Scalar, at)?);

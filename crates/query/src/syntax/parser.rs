@@ -73,7 +73,9 @@ impl<'a> Parser<'a> {
 
     /// Consumes the words and symbols of a phrase, if all of them come next.
     pub(super) fn eat(&mut self, phrase: &str) -> bool {
-        let is_next = phrase.starts_with(self.peek(0))
+        let next = self.peek(0);
+        let is_next = !next.is_empty()
+            && phrase.starts_with(next)
             && phrase.split(' ').enumerate().all(|(index, word)| self.peek(index) == word);
         if is_next {
             self.position += phrase.split(' ').count();

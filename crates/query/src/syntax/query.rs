@@ -282,7 +282,8 @@ impl Parser<'_> {
 
     fn join_condition(&mut self) -> Result<JoinCondition> {
         if self.eat("using") {
-            return self.list_in_parentheses(Self::name).map(JoinCondition::Using);
+            let names = self.list_in_parentheses(Self::name)?;
+            return self.refuse(&["as"]).map(|()| JoinCondition::Using(names));
         }
         self.expect("on")?;
         self.expression().map(JoinCondition::On)
@@ -321,7 +322,12 @@ impl Parser<'_> {
     }
 
     fn alias(&mut self) -> Result<Alias> {
-        let (at, name) = (self.at(), self.name()?);
+        let at = self.at();
+        let name = if self.peek(0) == "(" && self.kind(2) == Some(super::TokenKind::Word) {
+            String::new()
+        } else {
+            self.name()?
+        };
         if self.peek(0) == "(" && self.kind(2) == Some(super::TokenKind::Word) {
             fail!(FEATURE_NOT_SUPPORTED @ at, "column definition lists are not supported");
         }

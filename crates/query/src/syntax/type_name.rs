@@ -57,6 +57,9 @@ impl Parser<'_> {
         let at = self.at();
         let has_default_length = matches!(self.peek(0), "char" | "character");
         let mut kind = self.base_type()?;
+        if kind == Type::Numeric && [self.peek(0), self.peek(2), self.peek(3)] == ["(", ",", "-"] {
+            fail!(FEATURE_NOT_SUPPORTED @ at, "a negative scale is not supported");
+        }
         let numbers =
             if self.peek(0) == "(" { self.list_in_parentheses(Self::small_number)? } else { Vec::new() };
         let modifier = match (kind, numbers.as_slice()) {
@@ -70,6 +73,9 @@ impl Parser<'_> {
             (Type::Numeric, [precision @ 1..=1000, scale @ 0..=1000]) => (precision << 16) + scale + 4,
             (Type::Varchar | Type::Bpchar, [length @ 1..=10_485_760]) => length + 4,
             (Type::Time | Type::Timestamp | Type::TimestampTz, [precision]) => *precision.min(&6),
+            (Type::Interval, _) => {
+                fail!(FEATURE_NOT_SUPPORTED @ at, "the precision of an interval cannot be set")
+            }
             _ => fail!(INVALID_PARAMETER_VALUE @ at, "invalid type modifier for type {kind}"),
         };
         if kind == Type::Timestamp && self.eat("with time zone") {

@@ -20,7 +20,9 @@ const PYTHON: [&str; 6] = [
 const NODE: &str = "pg@8.23.1";
 const JDBC: (&str, &str, &str) = ("org.postgresql", "postgresql", "42.7.15");
 const PGX: &str = "github.com/jackc/pgx/v5 v5.13.0";
-const SUPERSET: [&str; 2] = ["apache-superset==6.1.0", PYTHON[1]];
+/// Superset fails with a later Flask-Caching, and imports the last two without declaring them.
+const SUPERSET: [&str; 5] =
+    ["apache-superset==6.1.0", PYTHON[1], "flask-caching==2.3.1", "rich==15.0.0", "cachetools==8.0.5"];
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 fn scripts() -> PathBuf {
@@ -73,6 +75,15 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_superset(session: &mut Session<'_>) -> Result<()> {
     provision::python_packages(&session.tools.root.join("superset"), &SUPERSET)?;
     check(session, "a chart has the same data as on PostgreSQL", "test_superset");
+    Ok(())
+}
+
+pub(super) fn run_queries(session: &mut Session<'_>, count: u32) -> Result<()> {
+    let mut python = python(session.tools);
+    python.env("QUERIES", count.to_string()).args(["-m", "unittest", "test_queries"]);
+    session.check("values, names, types and error codes are those of PostgreSQL", || {
+        process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop)
+    });
     Ok(())
 }
 
