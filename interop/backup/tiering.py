@@ -254,8 +254,12 @@ def a_new_replica_copies_only_the_tail_and_an_empty_leader_goes_on(folder: Path,
         cluster.run("topic", "alter", "t", "--config=local.retention.ms=3600000")
         written += write(cluster, "t", records(250))
         until("upload", lambda: cluster.metric("kafka_server_brokertopicmetrics_remotelogsizebytes") > 4_500_000)
+        # It does without the producer snapshot of a lost object.
+        last = max(folder.glob("bucket/**/*.log"))
+        hidden = last.rename(folder / "hidden")
         cluster.start(slice(1, 2))
         cluster.run("cluster", "replicate", "t", "-r", 2, "--execute")
+        hidden.rename(last)
         assert local_start(cluster, 1) == 300 and 450 < (tier_end := local_start(cluster, 2)) < 550
         cluster.close()
         for node in (1, 2):

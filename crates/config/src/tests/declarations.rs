@@ -7,8 +7,9 @@ use std::{collections::BTreeSet, path::Path};
 /// The others are ours.
 #[test]
 fn every_setting_of_kafka_is_there() {
-    let count =
-        |scope| settings(scope).iter().filter(|setting| !setting.key.starts_with("mainstem.")).count();
+    // Kafka leaves the settings `rsm.config.*` to a plug-in.
+    let is_of_kafka = |key: &str| !key.starts_with("mainstem.") && !key.starts_with("rsm.config.");
+    let count = |scope| settings(scope).iter().filter(|setting| is_of_kafka(setting.key)).count();
     assert_eq!(SCOPES.map(count), [379 + 3 + 2, 38, 27, 3]);
 }
 

@@ -26,6 +26,7 @@ fn typed_settings() -> impl Iterator<Item = &'static Setting> {
         AuthorizerConfig::settings(),
         DelegationTokenConfig::settings(),
         ClientQuotaConfig::settings(),
+        crate::BackupConfig::settings(),
     ];
     structs.into_iter().flatten()
 }
