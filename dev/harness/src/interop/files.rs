@@ -27,7 +27,7 @@ const HADOOP: &str = "3.5.0";
 const SPARK: &str = "4.0.1";
 const TIMEOUT: Duration = Duration::from_secs(3600);
 
-fn libraries(tools: &Tools) -> PathBuf {
+pub(super) fn libraries(tools: &Tools) -> PathBuf {
     tools.root.join("file-libraries")
 }
 
@@ -122,7 +122,12 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
             session.skip(checks, reason);
         }
     }
-    let outcome = process::capture(&mut python, b"", TIMEOUT)?;
+    run_checks(session, &mut python)
+}
+
+/// Runs a program that prints a line of JSON for each of its checks.
+pub(super) fn run_checks(session: &mut Session<'_>, python: &mut std::process::Command) -> Result<()> {
+    let outcome = process::capture(python, b"", TIMEOUT)?;
     for line in outcome.stdout.lines() {
         let result: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
         let name = result["name"].as_str().context("a check has no name")?;

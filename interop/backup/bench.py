@@ -1,0 +1,183 @@
+"""Measures tiered storage and backups. Prints a line of JSON for each value.
+
+Usage: bench.py FOLDER GROUP MIB RUNS
+"""
+
+import contextlib
+import json
+import os
+import select
+import shutil
+import socket
+import socketserver
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from nodes import CLUSTER_ID, TIERING, Cluster, login, mainstem
+from servers import HTTP, S3, Settings, running, seaweedfs, until
+
+FOLDER, GROUP, MIB, RUNS = Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
+SEGMENT_MIB = 32
+SETTINGS = TIERING | {"mainstem.durability": "os"}
+IN_FOLDER = SETTINGS | {"mainstem.remote.url": f"file://{FOLDER}/bucket"}
+REQUESTS = "mainstem_remote_requests_total"
+
+
+def report(name: str, unit: str, value: float, side: str = "mainstem") -> None:
+    print(json.dumps({"name": name, "unit": unit, "side": side, "value": value}), flush=True)
+
+
+def produce(cluster: Cluster, mib: int) -> None:
+    cluster.run("perf", "produce", "t", "-n", mib << 10, "-s", 1024, "-X", "batch.size=262144")
+
+
+def fill(cluster: Cluster) -> None:
+    """The last segment stays local, and is not read."""
+    cluster.create_tiered("t", SEGMENT_MIB << 20)
+    produce(cluster, MIB + SEGMENT_MIB)
+    cluster.wait_until_tiered("t")
+
+
+def consume(cluster: Cluster) -> float:
+    return cluster.json("perf", "consume", "t", "-n", MIB << 10)["mib_per_second"]
+
+
+def restart(cluster: Cluster) -> None:
+    """Empties the broker's cache of the tier."""
+    cluster.close()
+    cluster.start()
+
+
+def kafka() -> None:
+    name = "consume from the tier in a folder"
+    settings = TIERING | {
+        "remote.log.storage.system.enable": "true",
+        "remote.log.storage.manager.class.name": "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
+        "rsm.config.dir": str(FOLDER / "kafka"),
+        "remote.log.metadata.manager.listener.name": "PLAINTEXT",
+        "rlmm.config.remote.log.metadata.topic.replication.factor": "1",
+        "rlmm.config.remote.log.metadata.topic.min.isr": "1",
+        "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
+    }
+    with Cluster(FOLDER / "ours", [1], IN_FOLDER) as ours, Cluster(FOLDER / "kafka", [1], settings) as peer:
+        java, file = json.loads(os.environ["PEER_JAVA"]), str(peer.files[0])
+        subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", file], capture_output=True, check=True)
+        peer.enter_context(running([*java, "kafka.Kafka", file], peer.folder))
+        until("Kafka", lambda: "Kafka Server started" in (peer.folder / "log").read_text())
+        ours.start()
+        fill(ours)
+        fill(peer)
+        # For Java's compiler.
+        consume(peer)
+        for _ in range(RUNS):
+            restart(ours)
+            report(name, "MiB/s", consume(ours))
+            report(name, "MiB/s", consume(peer), "peer")
+
+
+class Distance(socketserver.ThreadingTCPServer):
+    """Delays each request to an HTTP server by 50 ms."""
+
+    daemon_threads, request_queue_size = True, 128
+
+    def __init__(self, port: int) -> None:
+        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+        self.port = port
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, request: socket.socket, client_address: object) -> None:
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.port)) as server:
+            for end in (request, server):
+                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            buffer, last = memoryview(bytearray(1 << 20)), server
+            while count := (sender := select.select([request, server], [], [])[0][0]).recv_into(buffer):
+                if sender is request and last is server:
+                    time.sleep(0.05)
+                (server if sender is request else request).sendall(buffer[:count])
+                last = sender
+
+
+def download(s3: S3, prefix: str) -> float:
+    """Reads the large objects one after the other, and returns MiB/s."""
+    pages = s3.client.get_paginator("list_objects_v2").paginate(Bucket="data", Prefix=prefix)
+    keys = [it["Key"] for page in pages for it in page["Contents"] if it["Size"] > 1 << 20]
+    urls = [s3.client.generate_presigned_url("get_object", {"Bucket": "data", "Key": key}) for key in keys]
+    begun, size, buffer = time.monotonic(), 0, bytearray(1 << 20)
+    for url in urls:
+        with HTTP.open(url) as response:
+            while count := response.readinto(buffer):
+                size += count
+    return size / (1 << 20) / (time.monotonic() - begun)
+
+
+def s3() -> None:
+    with seaweedfs(FOLDER / "s3") as near:
+        settings = SETTINGS | login(near.port) | {"mainstem.remote.url": "s3://data/tier"}
+        with Cluster(FOLDER / "ours", [1], settings) as cluster:
+            cluster.start()
+            fill(cluster)
+            report(f"requests to tier segments of {SEGMENT_MIB} MiB", "per GiB", cluster.metric(REQUESTS) * 1024 / (MIB + SEGMENT_MIB))
+        for name, store in [("SeaweedFS", near), ("SeaweedFS, 50 ms away", S3(Distance(near.port).server_address[1]))]:
+            with Cluster(FOLDER / "ours", [1], settings | login(store.port)) as cluster:
+                for _ in range(RUNS):
+                    restart(cluster)
+                    before = cluster.metric(REQUESTS)
+                    report(f"consume from {name}", "MiB/s", consume(cluster))
+                    report("requests to read from the tier", "per GiB", (cluster.metric(REQUESTS) - before) * 1024 / MIB)
+                    report(f"consume from {name}", "MiB/s", download(store, "tier"), "limit")
+
+
+def latency() -> None:
+    backups: Settings = {"mainstem.backup.url": f"file://{FOLDER}/bucket", "mainstem.backup.interval.ms": "2000"}
+    for _ in range(RUNS):
+        for name, settings in [("no bucket", SETTINGS), ("tiering", IN_FOLDER), ("a restore point every 2 s", SETTINGS | backups)]:
+            with Cluster(FOLDER / "ours", [1], settings) as cluster:
+                cluster.start()
+                if settings is IN_FOLDER:
+                    cluster.create_tiered("t", SEGMENT_MIB << 20)
+                else:
+                    cluster.run("topic", "create", "t", f"--config=segment.bytes={SEGMENT_MIB << 20}")
+                result = cluster.json("perf", "produce", "t", "-n", 200_000, "-s", 1024, "--rate", 20_000)
+                report(f"produce 20 MiB/s with {name}, p99", "ms", result["latency_ms"]["p99"])
+            shutil.rmtree(FOLDER)
+
+
+def replica() -> None:
+    with Cluster(FOLDER / "ours", [1, 2], IN_FOLDER | {"follower.fetch.last.tiered.offset.enable": "true"}) as cluster:
+        cluster.start(slice(1))
+        fill(cluster)
+        begun = time.monotonic()
+        cluster.start(slice(1, 2))
+        with ThreadPoolExecutor() as pool:
+            move = pool.submit(cluster.run, "cluster", "replicate", "t", "-r", 2, "--execute")
+            until("replica", lambda: move.done() or len(cluster.json("topic", "describe", "t")["partitions"][0]["isr"]) == 2)
+            took = time.monotonic() - begun
+            move.result()
+        report(f"a new broker starts and is in sync with {MIB} MiB in the tier", "s", took)
+
+
+def backup() -> None:
+    with seaweedfs(FOLDER / "s3") as store:
+        with Cluster(FOLDER / "ours", [1], SETTINGS) as cluster:
+            cluster.start()
+            cluster.run("topic", "create", "t", "-p", 4)
+            produce(cluster, MIB)
+        with Cluster(FOLDER / "ours", [1], SETTINGS | login(store.port) | {"mainstem.backup.url": "s3://data"}) as cluster:
+            cluster.start()
+            until("restore point", lambda: cluster.metric("mainstem_backup_size_bytes"), 900)
+            report("first restore point to SeaweedFS", "MiB/s", MIB / cluster.metric("mainstem_backup_age_seconds"))
+            report("requests for a restore point", "per GiB", cluster.metric("mainstem_backup_requests_total") * 1024 / MIB)
+        for _ in range(RUNS):
+            shutil.rmtree(cluster.folder / "1/data")
+            begun = time.monotonic()
+            mainstem("restore", "-c", cluster.files[0])
+            report("restore from SeaweedFS", "MiB/s", MIB / (time.monotonic() - begun))
+            report("restore from SeaweedFS", "MiB/s", download(store, "backup"), "limit")
+
+
+if __name__ == "__main__":
+    {it.__name__: it for it in (kafka, s3, latency, replica, backup)}[GROUP]()
