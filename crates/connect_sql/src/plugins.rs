@@ -192,7 +192,14 @@ struct Sql {
 impl Sql {
     fn of_own_class(config: &Config) -> Result<Self> {
         let mut rules = Rules::new(config)?;
-        rules.dropped = config.list("drop").to_vec();
+        for name in config.list("drop") {
+            if !name.starts_with('`') && (name.contains('.') || name.contains("->")) {
+                return Err(Error::new(format!(
+                    "`drop` cannot reach {name} inside the field; use `select`, or backticks if this is one name"
+                )));
+            }
+            rules.dropped.push(name.trim_matches('`').to_owned());
+        }
         let select = config.non_empty_string("select").or((!rules.dropped.is_empty()).then_some("*"));
         rules.select = rules.items("select", select)?;
         rules.key = rules.items("key", config.non_empty_string("key"))?;
@@ -212,13 +219,23 @@ impl Sql {
         {
             return Err(Error::new("`drop` removes only fields of a `*`; leave the others out of `select`"));
         }
+        if (rules.topic.is_some() || !rules.key.is_empty()) && !config.settings().contains_key("tombstones") {
+            tracing::warn!(
+                "the transformation Sql leaves tombstones with their old key and topic; set `tombstones` to `evaluate`, `drop` or `keep`"
+            );
+        }
         Self::new(rules, &config.lowercase("tombstones"))
     }
 
     fn new(rules: Rules, tombstones: &str) -> Result<Self> {
-        if rules.has_all_types() {
-            let example = Record::new("", Data::schemaless(Value::Map(Box::default())));
-            Programs::new(&rules, &example)?.complete(&rules, &example)?;
+        let example = Record::new("", Data::null());
+        for (clause, kind) in [(&rules.condition, SqlType::Boolean), (&rules.topic, SqlType::String)] {
+            if let Some(clause) = clause.as_ref().filter(|clause| rules.has_types_of(clause)) {
+                Computation::typed(clause, &kind, &rules, &example)?;
+            }
+        }
+        for (clause, _) in rules.key.iter().chain(&rules.select).filter(|it| rules.has_types_of(&it.0)) {
+            Computation::new(clause, &rules, &example)?;
         }
         let tombstones = match tombstones {
             "drop" => Tombstones::Drop,

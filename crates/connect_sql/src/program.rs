@@ -1,7 +1,7 @@
 //! Compiles the rules for the schemas of a record, and runs them.
 use crate::{
     rules::{Clause, HEADERS, KEY, Rules, Target, VALUE, invalid, pseudocolumn},
-    types,
+    schemas,
 };
 use connect_api::{Error, Result, record::Record};
 use schema::data::{Data, Schema, Value};
@@ -109,11 +109,15 @@ pub(crate) struct Computation {
 }
 
 impl Computation {
-    fn new(Clause { setting, expression }: &Clause, rules: &Rules, record: &Record) -> Result<Self> {
+    pub(crate) fn new(
+        Clause { setting, expression }: &Clause,
+        rules: &Rules,
+        record: &Record,
+    ) -> Result<Self> {
         let (mut columns, mut paths) = (Vec::<Field>::new(), Vec::new());
         for name in expression.column_names() {
             let path = Path::of(&Expression::column(name), record);
-            let kind = path.as_ref().and_then(|path| path.schema.as_deref()).map(types::sql_type);
+            let kind = path.as_ref().and_then(|path| path.schema.as_deref()).map(schemas::sql_type);
             let kind = kind.or_else(|| Some(rules.declared(name)?.kind.clone()));
             let kind = kind.or_else(|| pseudocolumn(name).map(|_| SqlType::String));
             if let Some(kind) = kind.filter(|_| columns.iter().all(|known| known.name != name)) {
@@ -192,7 +196,7 @@ impl Output {
     fn schema(&self) -> Result<Arc<Schema>> {
         match self {
             Self::Copy(path) => path.schema.clone().ok_or_else(|| Error::new("a field has no schema")),
-            Self::Computed(computation) => types::schema(&computation.kind).map(Arc::new),
+            Self::Computed(computation) => schemas::schema(&computation.kind).map(Arc::new),
         }
     }
 
@@ -200,7 +204,7 @@ impl Output {
         match self {
             Self::Copy(path) => path.read(record).map(Cow::into_owned),
             Self::Computed(it) if record.value.schema.is_some() => it.run(record, scratch),
-            Self::Computed(it) => Ok(types::schemaless(it.run(record, scratch)?, &it.kind)),
+            Self::Computed(it) => Ok(schemas::schemaless(it.run(record, scratch)?, &it.kind)),
         }
     }
 }
@@ -302,7 +306,7 @@ impl<'a, T> FieldList<'a, T> {
     }
 
     fn add_named(&mut self, name: Value, item: T) -> Result<()> {
-        self.entries.iter().try_for_each(|(known, _)| check_case(known, name.as_str()))?;
+        self.entries.iter().try_for_each(|(known, _)| check_spelling(known, name.as_str()))?;
         self.named.push(name.clone());
         match self.entries.iter_mut().find(|(known, _)| *known == name) {
             Some((_, old)) => *old = item,
@@ -320,7 +324,7 @@ impl<'a, T> FieldList<'a, T> {
             if hidden.clone().any(|it| it == name.as_str()) {
                 continue;
             }
-            hidden.clone().try_for_each(|it| check_case(&name, it))?;
+            hidden.clone().try_for_each(|it| check_spelling(&name, it))?;
             if earlier.contains(&name) {
                 let name = name.as_str().unwrap_or_default();
                 return Err(Error::new(format!(
@@ -333,8 +337,8 @@ impl<'a, T> FieldList<'a, T> {
     }
 }
 
-/// A field that was meant to be masked or dropped must not pass because of its case.
-fn check_case(field: &Value, written: Option<&str>) -> Result<()> {
+/// A field that was meant to be masked or dropped must not pass because of how its name is written.
+fn check_spelling(field: &Value, written: Option<&str>) -> Result<()> {
     match field.as_str().zip(written) {
         Some((field, written)) if field != written && field.eq_ignore_ascii_case(written) => {
             Err(Error::new(format!(

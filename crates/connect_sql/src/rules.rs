@@ -1,5 +1,5 @@
 //! Parses the settings that hold SQL.
-use crate::types;
+use crate::schemas;
 use connect_api::{Error, Result, config_def::Config, payload::Parts};
 use sql_plan::{
     functions::Functions,
@@ -72,7 +72,7 @@ impl Rules {
     pub(crate) fn new(config: &Config) -> Result<Self> {
         let columns = config.non_empty_string("columns").map_or(Ok(Vec::new()), fragments::fields);
         let columns = columns.map_err(invalid("columns"))?;
-        columns.iter().try_for_each(|column| types::schema(&column.kind).map(drop))?;
+        columns.iter().try_for_each(|column| schemas::schema(&column.kind).map(drop))?;
         let functions = functions(config.non_empty_string("functions").unwrap_or_default())?;
         Ok(Self {
             functions,
@@ -150,20 +150,11 @@ impl Rules {
             .find(|it| pseudocolumn(&it.name).unwrap_or(&it.name) == pseudocolumn(name).unwrap_or(name))
     }
 
-    /// Whether the rules can be compiled before any record is known.
-    pub(crate) fn has_all_types(&self) -> bool {
-        let is_star = |(_, target): &&(Clause, Target)| matches!(target, Target::Star);
-        let needs_record = |(_, name): &&(&str, &str)| {
-            self.declared(name).is_none() && matches!(pseudocolumn(name), None | Some(KEY | VALUE))
-        };
-        self.names().iter().filter(needs_record).count()
-            == self
-                .key
-                .iter()
-                .chain(&self.select)
-                .filter(is_star)
-                .filter(|it| it.0.expression == Expression::column(VALUE))
-                .count()
+    /// Whether a clause can be compiled before any record is known.
+    pub(crate) fn has_types_of(&self, clause: &Clause) -> bool {
+        let is_known =
+            |name| self.declared(name).is_some() || !matches!(pseudocolumn(name), None | Some(KEY | VALUE));
+        clause.expression.column_names().all(is_known)
     }
 
     /// The value is always decoded, because only its converter knows a tombstone.

@@ -70,6 +70,7 @@ fn an_error_is_never_null_unless_it_is_tried() {
         ("select", "*, IFNULL(MASK(eMail, 'XX', 'x', 'n', '-'), eMail) AS eMail", "has failed"),
         ("select", "ARRAY[n / 0] AS a", "by zero"),
         ("select", "*, MASK(eMail) AS email", "only in case"),
+        ("drop", "made.at", "inside the field"),
         ("drop", "email", "only in case"),
         ("select", "n,\n  mail", "line 2:3: Unknown column mail"),
         ("select", "n + 1", "needs a name"),
