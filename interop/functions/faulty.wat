@@ -27,6 +27,8 @@
     (if (i32.gt_u (call $counter) (i32.const 1)) (then (unreachable)))
     (i32.const 7))
 
+  (func (export "leaks") (result i32) (drop (memory.grow (i32.const 100))) (memory.size))
+
   (func (export "fails") (call $fail (i32.const 1) (i32.const 9)))
   (func (export "traps") (unreachable))
   (func (export "exits") (call $exit (i32.const 3)))

@@ -9,9 +9,7 @@ from servers import Platform, refused, run, wait
 @cache
 def faulty(platform: Platform) -> Path:
     """Adds the module, and a stream of two rows."""
-    module = platform.assemble(
-        "faulty", Path(__file__).with_name("faulty.wat").read_text()
-    )
+    module = platform.assemble("faulty", Path(__file__).with_name("faulty.wat").read_text())
     platform.module("add", module)
     platform.stream("pair", "n INT", [{"n": 1}, {"n": 2}])
     return module
@@ -37,21 +35,13 @@ def values_of_each_type_return_unchanged(platform: Platform) -> None:
         ("STRING", "bytes", "'é😀'"),
         ("BYTES", "bytes", "'/wA='"),
         ("DECIMAL(30, 2)", "bytes", "1234567890123456789012345678.90"),
-        (
-            nested,
-            "bytes",
-            "STRUCT(a := ARRAY[1E-1, 1E300, 1E0 / 3, NULL], m := MAP(1 := '/wA='), t := '2020-01-01')",
-        ),
+        (nested, "bytes", "STRUCT(a := ARRAY[1E-1, 1E300, 1E0 / 3, NULL], m := MAP(1 := '/wA='), t := '2020-01-01')"),
     ]:
         declare(platform, f"same(x {kind}) RETURNS {kind}", export)
         given = f"CAST({value} AS {kind})"
-        found = platform.select(
-            f"SELECT same({given}) = {given}, same(CAST(NULL AS {kind})) FROM pair;"
-        )
+        found = platform.select(f"SELECT same({given}) = {given}, same(CAST(NULL AS {kind})) FROM pair;")
         assert found == [[True, None]] * 2, (kind, found)
-    assert 'mainstem_wasm_calls_total{function="SAME"} 22' in platform.sql.send(
-        "GET", "/metrics"
-    )
+    assert 'mainstem_wasm_calls_total{function="SAME"} 22' in platform.sql.send("GET", "/metrics")
     refused("uses the module", platform.module, "delete", "faulty")
 
 
@@ -66,12 +56,7 @@ def bad_modules_are_refused(platform: Platform) -> None:
             "fuel",
         ),
     ]:
-        refused(
-            expected,
-            platform.module,
-            "add",
-            platform.assemble("bad", f"(module {body})"),
-        )
+        refused(expected, platform.module, "add", platform.assemble("bad", f"(module {body})"))
     for content, expected in [
         (b"", "no WebAssembly"),
         (b"\0asm\x0d\0\1\0", "component"),
@@ -80,11 +65,7 @@ def bad_modules_are_refused(platform: Platform) -> None:
     ]:
         (platform.folder / "bad.wasm").write_bytes(content)
         refused(expected, platform.module, "add", platform.folder / "bad.wasm")
-    refused(
-        "no module `bad`",
-        platform.execute,
-        "CREATE FUNCTION f() RETURNS INT LANGUAGE WASM AS 'bad';",
-    )
+    refused("no module `bad`", platform.execute, "CREATE FUNCTION f() RETURNS INT LANGUAGE WASM AS 'bad';")
     refused("function `absent`", declare, platform, "absent() RETURNS INT")
     refused("must have [i64] -> [i32]", declare, platform, "i32(x BIGINT) RETURNS INT")
 
@@ -98,18 +79,11 @@ def bad_results_cost_their_row(platform: Platform) -> None:
         ("no_utf8() RETURNS STRING", "no_utf8()", "not UTF-8"),
         ("outside() RETURNS STRING", "outside()", "outside its memory"),
         ("i32(x INT) RETURNS BOOLEAN", "i32(2)", "the type BOOLEAN"),
-        (
-            "bytes(x STRING) RETURNS DECIMAL(2, 1)",
-            "bytes('1.25')",
-            "the type DECIMAL(2, 1)",
-        ),
+        ("bytes(x STRING) RETURNS DECIMAL(2, 1)", "bytes('1.25')", "the type DECIMAL(2, 1)"),
         ("bytes(x STRING) RETURNS ARRAY<INT>", "bytes('[1e99]')", "the type INTEGER"),
     ]:
         declare(platform, signature)
-        assert platform.select(f"SELECT n, {call} FROM pair;") == [
-            [1, None],
-            [2, None],
-        ], call
+        assert platform.select(f"SELECT n, {call} FROM pair;") == [[1, None], [2, None]], call
         wait(platform.sql.log.read_text, expected)
     declare(platform, "wears_out() RETURNS INT")
     assert platform.select("SELECT wears_out() FROM pair;") == [[7], [7]]
@@ -125,16 +99,20 @@ def limits_fail_their_query(platform: Platform) -> None:
         "grows_table": memory,
     }.items():
         declare(platform, f"{name}() RETURNS STRING")
-        refused(
-            expected, platform.select, f"SELECT IFNULL(TRY({name}()), '') FROM pair;"
-        )
-    platform.execute(
-        "CREATE TABLE seen AS SELECT n, COUNT(*) AS c FROM pair GROUP BY n;"
-    )
+        refused(expected, platform.select, f"SELECT IFNULL(TRY({name}()), '') FROM pair;")
+    platform.execute("CREATE TABLE seen AS SELECT n, COUNT(*) AS c FROM pair GROUP BY n;")
+    capped = '(module (memory 1 2) (func (export "capped") (result i32) (memory.grow (i32.const 2))))'
+    platform.module("add", platform.assemble("capped", capped))
+    platform.execute("CREATE FUNCTION capped() RETURNS INT LANGUAGE WASM AS 'capped';")
+    refused("cannot grow", platform.select, "SELECT capped() FROM pair;")
     wait(lambda: len(platform.values("SEEN")), 2)
+    platform.execute(
+        "CREATE AGGREGATE drown(n INT) RETURNS STRING WITH (STATE = STRING, INITIAL = '', ADD = floods());"
+    )
     for query in [
         "SELECT floods() FROM seen WHERE n = 1",
         "SELECT n FROM seen WHERE floods() = '' EMIT CHANGES",
+        "SELECT drown(n) OVER (ORDER BY ROWTIME ROWS 5 PRECEDING) FROM pair EMIT CHANGES",
         "SELECT n FROM pair ORDER BY floods()",
         "SELECT EXPLODE(ARRAY[floods()]) FROM pair EMIT CHANGES",
         "SELECT COUNT(*), floods() FROM pair WHERE n > 9",
@@ -151,16 +129,7 @@ def a_test_finds_state_between_rows(platform: Platform) -> None:
         CREATE STREAM a (n INT) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON');
         CREATE STREAM b AS SELECT counter() AS n FROM a;
         INSERT INTO a VALUES (0), (0); ASSERT VALUES b (n) VALUES (1); ASSERT VALUES b (n) VALUES (2);""")
-    refused(
-        "keeps state",
-        run,
-        platform.binary,
-        "sql",
-        "test",
-        script,
-        "--module",
-        faulty(platform),
-    )
+    refused("keeps state", run, platform.binary, "sql", "test", script, "--module", faulty(platform))
 
 
 def totals_survive_a_limit_a_kill_and_a_missing_module(platform: Platform) -> None:
@@ -178,8 +147,13 @@ def totals_survive_a_limit_a_kill_and_a_missing_module(platform: Platform) -> No
     # The worker knows nothing of SQL's functions. A new version must not replace the one in the plan.
     platform.module("delete", "faulty", server=platform.connect)
     platform.module("add", platform.assemble("empty", "(module)"), "--name", "faulty")
-    platform.sql.restart("mainstem.wasm.fuel=100000000")
+    platform.sql.restart("mainstem.wasm.fuel=100000000", "mainstem.wasm.memory.bytes=12000000")
     wait(lambda: platform.execute("SHOW QUERIES EXTENDED;"), "no module `faulty@")
     platform.module("add", faulty(platform))
     totals = [[key, 2000, sum(row["n"] for row in rows[key::3])] for key in range(3)]
     wait(lambda: sorted(platform.select("SELECT * FROM totals;")), totals)
+    # An idle instance that has leaked leaves room for other queries.
+    declare(platform, "leaks() RETURNS INT")
+    platform.execute("CREATE STREAM leaked AS SELECT leaks() AS n FROM pair;")
+    wait(lambda: len(platform.values("LEAKED")), 2)
+    assert platform.select("SELECT leaks() FROM pair;") == [[101], [101]]

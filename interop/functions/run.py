@@ -1,4 +1,4 @@
-"""Runs a set of checks, and prints a line of JSON for each. Arguments: binary, broker, folder, set, and part of a name."""
+"""Runs a set of checks, and prints a line of JSON for each. Arguments: binary, broker, folder, set, and parts of names."""
 
 import json
 import os
@@ -29,7 +29,7 @@ SETS = {
         *([templates.template_for_go] if "GO" in os.environ else []),
         guests.totals_survive_a_limit_a_kill_and_a_missing_module,
     ],
-    "rust": [templates.template_for_rust],
+    "rust": [templates.template_for_rust, templates.cost_of_a_call],
 }
 
 
@@ -42,26 +42,13 @@ def main() -> None:
         platform.sql.restart()
         platform.connect.restart()
         for check in SETS[chosen]:
-            name, began, error = (
-                check.__name__.replace("_", " "),
-                time.monotonic(),
-                None,
-            )
-            if all(part in name for part in only):
+            name, began, error = (check.__name__.replace("_", " "), time.monotonic(), None)
+            if not only or any(part in name for part in only[0].split(",")):
                 try:
                     check(platform)
                 except Exception:  # noqa: BLE001
                     error = traceback.format_exc()
-                print(
-                    json.dumps(
-                        {
-                            "name": name,
-                            "seconds": time.monotonic() - began,
-                            "error": error,
-                        }
-                    ),
-                    flush=True,
-                )
+                print(json.dumps({"name": name, "seconds": time.monotonic() - began, "error": error}), flush=True)
     finally:
         platform.sql.kill()
         platform.connect.kill()

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-TIMEOUT = 100
+TIMEOUT = 60
 
 
 class RefusalError(Exception):
@@ -18,15 +18,7 @@ class RefusalError(Exception):
 
 
 def run(*command: str | Path, text: str = "", folder: Path | None = None) -> str:
-    done = subprocess.run(
-        command,
-        input=text,
-        cwd=folder,
-        capture_output=True,
-        text=True,
-        timeout=300,
-        check=False,
-    )
+    done = subprocess.run(command, input=text, cwd=folder, capture_output=True, text=True, timeout=300, check=False)
     if done.returncode:
         raise RefusalError(done.stdout + done.stderr)
     return done.stdout
@@ -43,12 +35,8 @@ def refused(expected: str, call: Callable[..., object], *arguments: object) -> N
 def wait(find: Callable[[], Any], expected: object) -> None:
     """Waits for a value, or for a text that contains the expected one."""
     deadline = time.monotonic() + TIMEOUT
-    while (found := find()) != expected and not (
-        isinstance(expected, str) and expected in str(found)
-    ):
-        assert time.monotonic() < deadline, (
-            f"{found!s:.1500} instead of {expected!s:.1500}"
-        )
+    while (found := find()) != expected and not (isinstance(expected, str) and expected in str(found)):
+        assert time.monotonic() < deadline, f"{found!s:.1500} instead of {expected!s:.1500}"
         time.sleep(0.2)
 
 
@@ -61,13 +49,9 @@ class Server:
         self.kill()
         with socket.create_server(("127.0.0.1", 0)) as free:
             self.url = f"http://127.0.0.1:{free.getsockname()[1]}"
-        own = [
-            f"--override={setting}" for setting in (f"listeners={self.url}", *settings)
-        ]
+        own = [f"--override={setting}" for setting in (f"listeners={self.url}", *settings)]
         with self.log.open("a") as output:
-            self.process = subprocess.Popen(
-                self.command + own, stdout=output, stderr=output
-            )
+            self.process = subprocess.Popen(self.command + own, stdout=output, stderr=output)
         wait(self.obstacle, None)
 
     def obstacle(self) -> str | None:
@@ -85,9 +69,7 @@ class Server:
 
     def send(self, method: str, path: str, body: object = None) -> str:
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(
-            self.url + path, data, {"Content-Type": "application/json"}, method=method
-        )
+        request = urllib.request.Request(self.url + path, data, {"Content-Type": "application/json"}, method=method)
         try:
             with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
                 return response.read().decode()
@@ -99,37 +81,21 @@ class Platform:
     def __init__(self, binary: str, bootstrap: str, folder: Path) -> None:
         self.binary, self.bootstrap, self.folder = binary, bootstrap, folder
         cluster = f"--override=bootstrap.servers={bootstrap}"
-        streams = [
-            f"state.dir={folder}/state",
-            "session.timeout.ms=6000",
-            "processing.guarantee=exactly_once_v2",
-        ]
-        sql = [
-            binary,
-            "sql",
-            "server",
-            cluster,
-            *(f"--override=ksql.streams.{it}" for it in streams),
-        ]
+        streams = [f"state.dir={folder}/state", "session.timeout.ms=6000", "processing.guarantee=exactly_once_v2"]
+        sql = [binary, "sql", "server", cluster, *(f"--override=ksql.streams.{it}" for it in streams)]
         self.sql = Server(
-            [*sql, "--override=ksql.query.retry.backoff.initial.ms=1000"],
-            folder / "sql.log",
-            "/chc/ready",
+            [*sql, "--override=ksql.query.retry.backoff.initial.ms=1000"], folder / "sql.log", "/chc/ready"
         )
-        connect = [
-            binary,
-            "connect",
-            "run",
-            cluster,
-            f"--override=offset.storage.file.filename={folder}/offsets",
-        ]
+        connect = [binary, "connect", "run", cluster, f"--override=offset.storage.file.filename={folder}/offsets"]
         self.connect = Server(connect, folder / "connect.log", "/health")
 
     def execute(self, statements: str) -> str:
         return self.sql.send("POST", "/ksql", {"ksql": statements})
 
     def select(self, query: str) -> list[list[Any]]:
-        lines = self.sql.send("POST", "/query-stream", {"sql": query}).split("\n")[1:]
+        lines = self.sql.send(
+            "POST", "/query-stream", {"sql": query, "properties": {"auto.offset.reset": "earliest"}}
+        ).split("\n")[1:]
         rows = [json.loads(line) for line in lines if line]
         if rows and isinstance(rows[-1], dict):
             raise RefusalError(str(rows[-1]))
@@ -142,32 +108,14 @@ class Platform:
         self.produce(name, rows)
 
     def produce(self, topic: str, rows: Iterable[object]) -> None:
-        run(
-            self.binary,
-            "produce",
-            topic,
-            "-b",
-            self.bootstrap,
-            text="".join(json.dumps(row) + "\n" for row in rows),
-        )
+        run(self.binary, "produce", topic, "-b", self.bootstrap, text="".join(json.dumps(row) + "\n" for row in rows))
 
     def values(self, topic: str) -> list[Any]:
-        text = run(
-            self.binary,
-            "consume",
-            topic,
-            "-e",
-            "-b",
-            self.bootstrap,
-            "-X",
-            "isolation.level=read_committed",
-        )
+        text = run(self.binary, "consume", topic, "-e", "-b", self.bootstrap, "-X", "isolation.level=read_committed")
         return [json.loads(line) for line in text.splitlines()]
 
     def module(self, *arguments: str | Path, server: Server | None = None) -> str:
-        return run(
-            self.binary, "module", *arguments, "--url", (server or self.sql).url
-        ).strip()
+        return run(self.binary, "module", *arguments, "--url", (server or self.sql).url).strip()
 
     def assemble(self, name: str, text: str) -> Path:
         source, module = self.folder / f"{name}.wat", self.folder / f"{name}.wasm"

@@ -55,8 +55,10 @@ pub(crate) fn load(Export { module: name, hash, .. }: &Export) -> Result<Arc<Mod
         return Ok(Arc::clone(module));
     }
     let libraries: Vec<_> = LIBRARIES.lock().iter().filter_map(Weak::upgrade).collect();
-    let read =
-        libraries.iter().fold(Err(no_cluster()), |read, library| read.or_else(|_| library.read(name, hash)));
+    let mut read = Err(no_cluster());
+    for library in libraries {
+        read = read.or_else(|_| library.read(name, hash));
+    }
     read.map(remember)
 }
 

@@ -11,7 +11,7 @@ use crate::{
 use parking_lot::Mutex;
 use schema::data::Value;
 use sql_plan::{
-    eval::{RowError, Scratch},
+    eval::{LogEntry, RowError, Scratch},
     functions::{GuestFunction, Linker},
     text::{Definition, Export},
 };
@@ -58,6 +58,10 @@ impl Linker for Pools {
         };
         let counters = Counters::of(&definition.name);
         Box::new(move |values, scratch| {
+            // The query is about to fail, and each further call could use up its fuel.
+            if let Some(error) = scratch.log.last().and_then(LogEntry::fatal_error) {
+                return Err(error);
+            }
             let mut fuel = 0;
             let result = function.call(values, scratch, &mut fuel);
             counters.count(fuel, result.is_err());
@@ -109,6 +113,7 @@ impl Function {
             let result = instance.call(&self.export.name, &mut arguments, &self.definition.returns, scratch);
             *fuel += instance.used_fuel();
             match result {
+                Ok(_) | Err(Failure::Row(_)) if instance.is_too_large() => {}
                 Ok(_) | Err(Failure::Row(_)) => self.pool.lock().push(instance),
                 // The garbage of earlier rows may be the cause.
                 Err(_) if !is_new => continue,

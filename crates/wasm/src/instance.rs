@@ -1,18 +1,23 @@
 //! Starts an instance of a module, and makes one call in it.
 use crate::{
     imports::{self, Reply, State},
-    limits::FUEL,
+    limits::{FUEL, MEMORY, USED_BYTES},
     module::{BUFFER, Module},
     values::{self, Arguments},
 };
 use parking_lot::Mutex;
 use schema::data::Value;
 use sql_plan::{eval::Scratch, text::SqlType};
-use std::time::{Duration, Instant};
+use std::{
+    sync::atomic::Ordering,
+    time::{Duration, Instant},
+};
 use wasmi::{Error, Func, Store, TrapCode, Val};
 
 /// The start of an instance has the fuel of so many calls.
 const START_CALLS: u64 = 20;
+/// An instance that has grown by less is always kept.
+const SMALL_GROWTH_BYTES: u64 = 4 << 20;
 /// So many outputs are logged in an interval.
 const MAX_OUTPUTS: u32 = 100;
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -29,6 +34,7 @@ pub(crate) struct Instance {
     store: Store<State>,
     exports: wasmi::Instance,
     buffer: Option<Func>,
+    bytes_at_start: u64,
 }
 
 impl Instance {
@@ -51,7 +57,12 @@ impl Instance {
             format!("the module does not start: {reason}")
         })?;
         store.data_mut().memory = exports.get_memory(&store, "memory");
-        Ok(Box::new(Self { buffer: exports.get_func(&store, BUFFER), store, exports }))
+        Ok(Box::new(Self {
+            buffer: exports.get_func(&store, BUFFER),
+            bytes_at_start: store.data().account.bytes,
+            store,
+            exports,
+        }))
     }
 
     pub(crate) fn call(
@@ -80,6 +91,12 @@ impl Instance {
             (None, None) => Err("none of `result`, `null` and `fail` was called".into()),
         };
         value.map_err(|error| Failure::Row(format!("its result is invalid: {error}")))
+    }
+
+    /// Whether to discard it, so that leaking modules leave half of the budget to other queries.
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.store.data().account.bytes > self.bytes_at_start + SMALL_GROWTH_BYTES
+            && USED_BYTES.load(Ordering::Relaxed) > MEMORY.get() / 2
     }
 
     /// Returns what the last call has used.
@@ -135,7 +152,7 @@ fn log(export: &str, output: &[u8]) {
     *count = count.saturating_add(1);
     match *count {
         ..MAX_OUTPUTS => {
-            tracing::info!(export, output = ?String::from_utf8_lossy(output), "a module has printed")
+            tracing::info!(export, output = ?String::from_utf8_lossy(output), "a module has printed");
         }
         MAX_OUTPUTS => tracing::info!("modules print too often; their output is dropped for some seconds"),
         _ => {}

@@ -52,7 +52,7 @@ impl Limit {
 /// What one instance has of [`USED_BYTES`]. A refusal traps, so that no guest can turn it into a result.
 #[derive(Default)]
 pub(crate) struct Account {
-    bytes: u64,
+    pub bytes: u64,
     pub refusal: Option<String>,
 }
 

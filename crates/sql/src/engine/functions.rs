@@ -4,6 +4,7 @@
 use super::{Command, CommandId, Engine, Outcome, Response, Result, Session, Write, ownership::OWNER};
 use crate::{
     functions::Functions,
+    plan::Planner,
     text::{Definition, Error, FunctionStatement},
 };
 use std::sync::Arc;
@@ -66,9 +67,10 @@ impl Engine {
                 *kind = self.catalogue.resolved(kind)?;
             }
         }
-        if self.functions().changed_by(&statement)?.is_none() {
+        let Some(changed) = self.functions().changed_by(&statement)? else {
             return Ok(Outcome::Response(Response::Warning(format!("The function {name} {unchanged}."))));
-        }
+        };
+        self.check_views(&changed, session)?;
         if action == "drop"
             && let Some(ids) = self.queries_with(&|it| it.name == name)
         {
@@ -81,9 +83,29 @@ impl Engine {
         Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
     }
 
+    /// Refuses a change that breaks a view.
+    fn check_views(&self, changed: &Functions, session: &Session) -> Result<()> {
+        let settings = self.settings_for(session);
+        let before = self.planner(&settings);
+        let after = Planner { functions: changed, ..before };
+        for (name, query) in self.catalogue.views() {
+            if let Err(error) = after.view(query)
+                && before.view(query).is_ok()
+            {
+                return Err(Error::new(format!(
+                    "The view {name} needs the function as it is: {}",
+                    error.message
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Applies a command if it is about a function, and returns its message.
     pub(super) fn apply_function(&mut self, command: &Command) -> Option<Result<String>> {
         let mut statement = FunctionStatement::parse_stored(&command.statement).ok()?.pop()?;
+        // A new function in the file must not change the ids of its queries, which would lose their state.
+        self.next_number -= u64::from(self.is_headless);
         let mut message = format!("Function {} dropped.", statement.name());
         if let FunctionStatement::Create { definition, or_replace, .. } = &mut statement {
             definition.owner =

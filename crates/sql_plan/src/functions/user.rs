@@ -6,8 +6,9 @@ use crate::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Names that the parser reads as syntax when a bracket follows.
-const SYNTAX: [&str; 6] = ["EXTRACT", "MAP", "POSITION", "STRUCT", "TRY_CAST", "CAST"];
+/// Names that are syntax when a bracket follows.
+const SYNTAX: &str =
+    "CAST EXTRACT FIRST_VALUE LAG LAST_VALUE LEAD MAP POSITION PROCTIME ROW_NUMBER STRUCT TRY_CAST";
 /// Each change checks the functions that depend on it.
 const MAX_OVERLOADS: usize = 2000;
 
@@ -79,7 +80,9 @@ impl Functions {
     /// Fails unless the function and all that call it still compile.
     pub fn changed_by(&self, statement: &FunctionStatement) -> Result<Option<Self>, Error> {
         let name = statement.name();
-        if !self.own.contains_key(name) && (self.get(name).is_some() || SYNTAX.contains(&name)) {
+        if !self.own.contains_key(name)
+            && (self.get(name).is_some() || SYNTAX.split(' ').any(|it| it == name))
+        {
             return Err(Error::new(format!("{name} is a built-in function.")).advise("Choose another name."));
         }
         let mut changed = self.clone();

@@ -94,17 +94,6 @@ impl Expression {
         if let Interval::Milliseconds(length) = self.interval()? { Some(length) } else { None }
     }
 
-    /// Returns the time and the milliseconds of `time + INTERVAL ...` or `time - INTERVAL ...`.
-    pub fn as_shifted(&self) -> Option<(&Self, i64)> {
-        let Self::Arithmetic { operator, left, right, .. } = self else { return None };
-        match (operator, left.interval_ms(), right.interval_ms()) {
-            (Arithmetic::Add, None, Some(length)) => Some((left, length)),
-            (Arithmetic::Add, Some(length), None) => Some((right, length)),
-            (Arithmetic::Subtract, None, Some(length)) => Some((left, length.checked_neg()?)),
-            _ => None,
-        }
-    }
-
     /// Returns the call that a name such as CURRENT_DATE stands for, where no column has that name.
     pub fn as_clock(&self) -> Option<Self> {
         let Self::Column { source: None, name, at } = self else { return None };
@@ -152,6 +141,11 @@ impl Parser<'_> {
         let mut length = if token.kind == Kind::String { token.unquoted() } else { token.text.to_owned() };
         if !length.contains(char::is_alphabetic) && self.peek().kind == Kind::Word {
             length = format!("{length} {}", self.advance().text);
+            // Flink wants the number of digits, as in `DAY(3)`.
+            if self.take_extension("(") {
+                self.integer::<u8>()?;
+                self.need(")")?;
+            }
         }
         if Interval::parse(&length).is_none() {
             return Err(self.wrong(at, format!("{at}: '{length}' is not an interval.")).advise(

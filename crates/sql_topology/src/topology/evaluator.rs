@@ -30,6 +30,15 @@ fn count_bytes(bytes: usize) {
     COPIED_BYTES.set(COPIED_BYTES.get().wrapping_add(bytes as u64));
 }
 
+/// Fails the record if the log has a fatal error. The operators of `streams` take closures that cannot fail, and catch what unwinds.
+#[cold]
+pub(super) fn stop_if_fatal(scratch: &mut Scratch) {
+    if let Some(error) = scratch.log.iter().find_map(LogEntry::fatal_error) {
+        scratch.log.clear();
+        std::panic::resume_unwind(Box::new(streams::BoxError::from(error)));
+    }
+}
+
 /// Returns a seed for `UUID()` and `RANDOM()`. The time is none: threads and servers begin in the same millisecond.
 pub fn random_seed() -> u64 {
     RandomState::new().hash_one(())
@@ -83,13 +92,9 @@ impl Evaluator {
         })
     }
 
-    /// The operators of `streams` take closures that cannot fail, and catch what unwinds from them.
     #[cold]
     fn report(&self, scratch: &mut Scratch) {
-        if let Some(error) = scratch.log.iter().find_map(LogEntry::fatal_error) {
-            scratch.log.clear();
-            std::panic::resume_unwind(Box::new(streams::BoxError::from(error)));
-        }
+        stop_if_fatal(scratch);
         scratch.log.drain(..).filter(|_| !is_reading_state()).for_each(&self.host.log);
     }
 }

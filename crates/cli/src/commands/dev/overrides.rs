@@ -34,6 +34,10 @@ impl Overrides {
             }
             let (role, key) = match key.strip_prefix("connect.") {
                 Some(key) => (&mut all.connect, key),
+                None if key.starts_with("mainstem.wasm.") => {
+                    all.connect.insert(key.clone(), value.clone());
+                    (&mut all.sql, key.as_str())
+                }
                 None if ["ksql.", "mainstem.sql.", "mainstem.postgres."]
                     .iter()
                     .any(|it| key.starts_with(it)) =>
@@ -67,6 +71,8 @@ mod tests {
         let all = split(&["connections.max.idle.ms", "connect.value.converter", "ksql.service.id"]).unwrap();
         let keys = [all.broker, all.connect, all.sql].map(|role| role.into_keys().collect::<Vec<_>>());
         assert_eq!(keys, [["connections.max.idle.ms"], ["value.converter"], ["ksql.service.id"]]);
+        let shared = split(&["mainstem.wasm.fuel"]).unwrap();
+        assert_eq!((shared.connect.len(), shared.sql.len()), (1, 1));
         for key in [
             "listeners",
             "advertised.listeners",

@@ -57,6 +57,11 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     assert_eq!(run("nobody", "DROP FUNCTION salt;").await.0, 403);
     assert_eq!(fixture.audit_lines("CREATE FUNCTION salt() RETURNS STRING RETURN ?;").len(), 1);
     assert!(run("admin", "DESCRIBE FUNCTION salt;").await.1.contains("owner: User:admin"));
+    let add =
+        fixture.request(server, "admin", "PUT /modules/empty", &Value::Null).body(&b"\0asm\x01\0\0\0"[..]);
+    let added = add.send().await.unwrap().text();
+    assert!(added.contains(r#""owner":"User:admin""#), "{added}");
+    assert_eq!(fixture.audit_lines("added the module empty@").len(), 1);
 
     // Handlers check what a body names. The pages of a query that does not run are 503 for every user, and `/` redirects.
     let mut routes = sql::rest::route_table();

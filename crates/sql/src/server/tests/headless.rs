@@ -34,6 +34,15 @@ fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
 }
 
 #[tokio::test]
+async fn a_function_in_the_file_changes_no_query_id() {
+    let statements = "CREATE FUNCTION twice(n INT) RETURNS INT RETURN 2 * n;
+        CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, format='JSON');
+        CREATE STREAM a AS SELECT twice(n) FROM s;";
+    let server = Server::headless(parts(&MemoryCluster::new(host())), statements).await.unwrap();
+    assert_eq!(server.engine().queries().map(|(id, _)| id).collect::<Vec<_>>(), ["CSAS_A_1"]);
+}
+
+#[tokio::test]
 async fn only_a_join_without_earlier_state_waits_for_all_sources() {
     let cluster = MemoryCluster::new(host());
     let join = "SELECT l.k, r.n FROM l JOIN r WITHIN 1 HOUR ON l.k = r.k";

@@ -120,6 +120,11 @@ fn mistakes_are_refused_with_their_reason() {
         "CREATE OR REPLACE FUNCTION plus(x BIGINT, y BIGINT) RETURNS BIGINT RETURN UNIX_TIMESTAMP();",
         "clock",
     );
+    refuses("CREATE VIEW v AS SELECT k, twice(x) AS y FROM a; DROP FUNCTION twice;", "view V");
+    let query = "CREATE OR REPLACE TABLE b AS SELECT k, lowest(x) AS n FROM a GROUP BY k;";
+    let changed =
+        "CREATE OR REPLACE AGGREGATE lowest(x INT) RETURNS INT WITH (STATE = INT, INITIAL = 0, ADD = x);";
+    refuses(&format!("{query}{changed}{query}"), "upgrad");
     refuses("DROP FUNCTION plus;", "needs PLUS");
     refuses("CREATE STREAM b AS SELECT k, twice(x) FROM a; DROP FUNCTION twice;", "CSAS_B_0");
     refuses("CREATE TABLE b AS SELECT s, lowest(x) FROM t GROUP BY s;", "table source");
