@@ -256,7 +256,7 @@ mod tests {
                 state: self.given.tasks.keys().map(|task| (*task, messages::RUNNING)).collect(),
                 rebalance: 0,
                 error: 0,
-                report: None,
+                report: Some(messages::Report::default()),
             };
             let owned = self.given.tasks.values().flatten().cloned().collect();
             let metadata = join(BTreeSet::from(["in".into()]), owned, 1, &info);
@@ -265,7 +265,8 @@ mod tests {
     }
 
     fn lead(tasks: &Tasks, members: &[JoinedMember]) -> (Vec<(String, Bytes)>, Vec<String>) {
-        let rules = Rules { standbys: 1, logged: [0].into(), ..Rules::default() };
+        let ordered = vec![[1].into(), [2].into()];
+        let rules = Rules { standbys: 1, logged: [0].into(), ordered, ..Rules::default() };
         super::lead(
             Leader { tasks, topics: Some(&["in".into()].into()), rules: &rules, probe_at: 1 },
             members,
@@ -314,6 +315,26 @@ mod tests {
         members.remove(0);
         assert!(!play(&tasks, &mut members));
         assert_eq!(members[0].given.tasks.len(), 12);
+    }
+
+    #[test]
+    fn a_group_settles_after_its_backlogs_are_read() {
+        for (size, shape) in (2..7).flat_map(|size| (0..64).map(move |shape| (size, shape))) {
+            let mut tasks = Tasks::new();
+            for (subtopology, last) in (0..).zip([shape % 4, shape / 4 % 4, shape / 16]) {
+                for partition in 0..=last {
+                    let input = TopicPartition::new("in", 4 * subtopology + partition);
+                    tasks.insert(TaskId { subtopology, partition }, [input].into());
+                }
+            }
+            let mut members: Vec<Member> = (0..size).map(Member::new).collect();
+            let settles = (0..6).any(|_| {
+                play(&tasks, &mut members);
+                members.iter().all(|member| member.given.next_rebalance == i64::MAX)
+            });
+            assert!(settles, "{size} members, {:?}", tasks.keys());
+            assert_eq!(members.iter().map(|member| member.given.tasks.len()).sum::<usize>(), tasks.len());
+        }
     }
 
     #[test]

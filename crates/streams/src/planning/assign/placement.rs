@@ -47,9 +47,11 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
     let shares = vec![Share::default(); members.len()];
     let mut placement = Placement { members, rules, states: States::of(members), shares };
     let mut left = tasks.clone();
+    let tasks_of = |component: &BTreeSet<i32>| -> Vec<TaskId> {
+        tasks.iter().copied().filter(|task| component.contains(&task.subtopology)).collect()
+    };
     for component in &rules.ordered {
-        let together: Vec<TaskId> =
-            tasks.iter().copied().filter(|task| component.contains(&task.subtopology)).collect();
+        let together = tasks_of(component);
         if let Some(reader) = placement.backlog_reader(component, &together) {
             left.retain(|task| !component.contains(&task.subtopology));
             placement.shares[reader].active.extend(together);
@@ -69,6 +71,9 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
     for (task, _) in &postponed {
         let member = placement.nearest(*task);
         placement.shares[member].active.insert(*task);
+    }
+    for component in &rules.ordered {
+        placement.keep_one_running(&tasks_of(component));
     }
     placement.add_standbys();
     for (task, goal) in postponed.into_iter().take(rules.max_warmups) {
@@ -154,6 +159,22 @@ impl Placement<'_> {
         all.filter(|member| self.members[*member].report.is_some())
             .filter(|member| tasks.iter().all(|task| self.is_caught_up(*member, *task)))
             .min_by_key(|member| self.load(*member))
+    }
+
+    /// Holds one task back if all would move at once. Nobody would run them in the next rebalance, so they would begin on one
+    /// member again, and the group would never settle.
+    fn keep_one_running(&mut self, tasks: &[TaskId]) {
+        let owner = |task: &TaskId| self.members.iter().position(|member| member.running.contains(task));
+        let moves = |task| owner(task).is_some_and(|owner| !self.shares[owner].active.contains(task));
+        if let [first, _, ..] = tasks
+            && tasks.iter().all(moves)
+            && let Some(owner) = owner(first)
+        {
+            for share in &mut self.shares {
+                share.active.remove(first);
+            }
+            self.shares[owner].active.insert(*first);
+        }
     }
 
     /// The member at which a task can run soonest.
