@@ -66,6 +66,7 @@ mod watermarks;
 
 pub use crate::engine::{client_config, review_settings};
 pub use access::open_security;
+pub use adhoc::is_adhoc_query;
 pub use applications::Applications;
 pub use cluster::{
     BoxFuture, Cluster, ClusterError, CommandWrite, Queries, QueryChange, Read, Reader, Replay, StartAt,
@@ -76,7 +77,6 @@ pub use failure::{ExecutionError, Failure, FailureKind};
 pub use kafka::KafkaCluster;
 pub use memory::MemoryCluster;
 pub(crate) use peers::{Caller, PAGES_ROUTE, STATUS_PATH};
-pub use postgres_wire::is_query as is_adhoc_query;
 pub use runner::Runner;
 pub use select::{Item, Rows};
 pub use statements::StatementResponse;

@@ -70,7 +70,7 @@ impl Failure {
 
 pub(crate) fn render(response: &StatementResponse) -> Value {
     let mut entity = entity(&response.statement, &response.response);
-    entity["warnings"] = array(&response.warnings, |notice| json!({ "message": notice.to_string() })).into();
+    entity["warnings"] = array(response.warning_messages(), |message| json!({ "message": message })).into();
     entity
 }
 

@@ -27,10 +27,10 @@ impl Server {
     }
 
     /// Warns of topics whose compaction can remove versions that a temporal join needs.
-    pub(super) async fn compaction_notices(&self, write: &Write) -> Vec<Notice> {
-        let mut notices = Vec::new();
+    pub(super) async fn compaction_risks(&self, write: &Write) -> Vec<String> {
+        let mut risks = Vec::new();
         let (Some(query), Some(client)) = (write.query(), self.0.parts.cluster.client()) else {
-            return notices;
+            return risks;
         };
         for step in query.physical_plan.steps() {
             let Some((join, _)) =
@@ -53,17 +53,11 @@ impl Server {
                 };
                 let lag = value("min.compaction.lag.ms").parse().unwrap_or(0_i64);
                 if value("cleanup.policy").contains("compact") && lag < history {
-                    let reason = format!(
-                        "compaction can remove a replaced version after {lag} ms, before the query has read it; set min.compaction.lag.ms={history} on that topic"
-                    );
-                    notices.push(Notice::new(
-                        &format!("FOR SYSTEM_TIME AS OF for old versions in {topic}"),
-                        reason,
-                    ));
+                    risks.push(format!("Compaction can remove a replaced version from {topic} after {lag} ms, before the temporal join has read it. Set min.compaction.lag.ms={history} on that topic."));
                 }
             }
         }
-        notices
+        risks
     }
 }
 
@@ -77,6 +71,12 @@ pub(super) fn retention_notice(write: &Write) -> Option<Notice> {
     });
     is_ranking
         .then(|| Notice::new(RETENTION, "a Top-N, and a table of last rows, keep each partition for ever"))
+}
+
+/// Warns of the events that Debezium's default settings make unreadable.
+pub(super) fn envelope_risk(write: &Write) -> Option<String> {
+    const RISK: &str = "Change events that do not fit the columns are skipped and logged. Run the connector with time.precision.mode=connect, for JSON without schemas also with decimal.handling.mode=string, and give a table in PostgreSQL REPLICA IDENTITY FULL.";
+    write.created()?.formats.value_format.is_debezium().then(|| RISK.to_owned())
 }
 
 fn new_feature(write: &Write) -> Option<&'static str> {
@@ -132,6 +132,7 @@ mod tests {
             assert_eq!(new_feature(&write), feature, "{statement}");
             let stored: Value = serde_json::from_slice(&write.value()).unwrap();
             assert_eq!(stored.get("planV2").is_some(), feature == Some("ENVELOPE"));
+            assert_eq!(envelope_risk(&write).is_some(), statement.contains("envelope"));
             engine.apply_next(&write);
         }
     }

@@ -30,11 +30,18 @@ pub struct StatementResponse {
     pub response: Response,
     /// The WITH properties of the statement, and the session settings of its new query, that have no effect.
     pub warnings: Vec<Notice>,
+    /// Settings outside the server that the statement relies on.
+    risks: Vec<String>,
 }
 
 impl StatementResponse {
     pub(super) fn new(statement: &str, response: Response) -> Self {
-        Self { statement: statement.to_owned(), response, warnings: Vec::new() }
+        Self { statement: statement.to_owned(), response, warnings: Vec::new(), risks: Vec::new() }
+    }
+
+    /// Returns the text of all warnings.
+    pub fn warning_messages(&self) -> Vec<String> {
+        self.warnings.iter().map(Notice::to_string).chain(self.risks.iter().cloned()).collect()
     }
 }
 
@@ -221,7 +228,8 @@ impl Server {
                 Outcome::Write(mut write) => {
                     Box::pin(self.check_releases(piece, &write)).await?;
                     let mut warnings = with_clause_notices(&parsed.statement, &write);
-                    warnings.extend(Box::pin(self.compaction_notices(&write)).await);
+                    let mut risks = Box::pin(self.compaction_risks(&write)).await;
+                    risks.extend(super::new_features::envelope_risk(&write));
                     warnings.extend(super::new_features::retention_notice(&write));
                     if write.query().is_some() {
                         warnings.extend(self.review_session(session)?);
@@ -242,7 +250,7 @@ impl Server {
                     self.choose_guarantee(&mut write, session).await?;
                     self.fix_start_offsets(&mut write, session).await?;
                     let Some(response) = self.write(piece, *write, next_offset).await? else { continue };
-                    return Ok(Some(StatementResponse { warnings, ..response }));
+                    return Ok(Some(StatementResponse { warnings, risks, ..response }));
                 }
                 Outcome::External(request) => {
                     let mut response = self.run_external(piece, request, &topics).await?;

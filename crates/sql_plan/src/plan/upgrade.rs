@@ -158,6 +158,12 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
         return Err(differs("class", &java_class(step), &java_class(other)));
     }
     for ((name, value), (_, other)) in wanted.iter().zip(properties(other)?) {
+        if *value != other && step.operator().is_some() {
+            return Err(not_upgradeable(&format!(
+                "Its {} must keep its columns, keys, functions, limits, grace period and retention.",
+                step.label()
+            )));
+        }
         if *value != other {
             return Err(differs(name, value, &other));
         }

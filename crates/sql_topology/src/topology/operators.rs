@@ -72,6 +72,11 @@ fn closed_until(context: &mut Context<'_, '_>, plan: &Operator) -> i64 {
     context.watermark() - 1 - plan.grace_ms
 }
 
+/// Returns the time by which partitions are forgotten. A row from the future must not make all others too old.
+fn retention_clock(due: i64, host: &super::Host) -> i64 {
+    due.min((host.now)())
+}
+
 fn call_of(expression: &Expression) -> Result<&Call> {
     let Expression::Call(call) = expression else {
         return Err(Error::new(format!("{expression} is not a function")));
@@ -122,7 +127,8 @@ impl TopologyBuilder<'_> {
                 (Box::new(move || Box::new(TopN::new(&shared, 1))), vec![SqlType::Bigint])
             }
             OperatorKind::FirstRow => {
-                (Box::new(move || Box::new(FirstRow::new(&shared))), vec![SqlType::Bigint])
+                let host = Arc::clone(&self.host);
+                (Box::new(move || Box::new(FirstRow::new(&shared, &host))), vec![SqlType::Bigint])
             }
             _ => return Err(Error::new(format!("a step of kind {} is not allowed here", step.label()))),
         };

@@ -156,6 +156,8 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
 
     fn close_windows(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         let Some(clock) = self.clock else { return Ok(()) };
+        // The record that was read last is not to blame for a result that has waited.
+        context.engine.current.carry(None, 0);
         let mut context = OperatorContext { context, store: self.store, clock: self.clock };
         let pending = guarded(|| self.operator.advance(&mut context))?;
         context.context.engine.clocks.get(clock).pending = pending.unwrap_or(i64::MAX);
@@ -163,6 +165,7 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
     }
 
     fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+        context.engine.current.carry(None, 0);
         guarded(|| {
             self.operator.flush(&mut OperatorContext { context, store: self.store, clock: self.clock })
         })

@@ -22,10 +22,13 @@ fn is_refused(file: &str, reason: &str) {
 #[test]
 fn every_obeyed_setting_is_read() {
     let names = || SETTINGS.iter().map(|setting| setting.name);
-    let is_of_planner =
-        |name: &&str| name.starts_with("ksql.persistence.") || name.starts_with("ksql.output.");
-    // The command reads this one, and gives the statements to the server.
-    let is_of_command = |name: &&str| *name == "ksql.queries.file";
+    let is_of_planner = |name: &&str| {
+        ["ksql.persistence.", "ksql.output.", "mainstem.sql.grace."]
+            .iter()
+            .any(|start| name.starts_with(start))
+    };
+    // The command reads these, and gives the statements and the socket to the server.
+    let is_of_command = |name: &&str| ["ksql.queries.file", "mainstem.postgres.listeners"].contains(name);
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     testkit::check_settings_are_read(
         names().filter(|it| !is_of_planner(it) && !is_of_command(it)),

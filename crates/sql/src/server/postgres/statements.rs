@@ -7,7 +7,6 @@ use crate::{
         BoxFuture, ExecutionError, Failure, FailureKind, Item, Server,
         adhoc::{Control, RightsWatch, columns_of, error_of},
         inference::unknown_sources,
-        ordered::FAILS_ON_GAP,
         rights,
         statements::read,
     },
@@ -62,14 +61,16 @@ impl EngineCall<'_> {
         self.keep(session)?;
         let mut rows = Vec::new();
         for response in &responses {
-            self.notices.extend(response.warnings.iter().map(|warning| Error::new(codes::WARNING, warning)));
+            self.notices.extend(
+                response.warning_messages().iter().map(|warning| Error::new(codes::WARNING, warning)),
+            );
             match &response.response {
                 Response::Warning(message) => self.notices.push(Error::new(codes::WARNING, message)),
                 Response::Command { status, .. } if status.status == crate::engine::Progress::Error => {
                     return Err(Error::new(codes::INVALID_STATEMENT, &status.message));
                 }
                 Response::Command { status, .. } => {
-                    self.notices.push(Error::new(codes::SUCCESSFUL_COMPLETION, &status.message))
+                    self.notices.push(Error::new(codes::SUCCESSFUL_COMPLETION, &status.message));
                 }
                 _ => rows.extend(results::rows(&statement, response)),
             }
@@ -151,11 +152,8 @@ impl EngineCall<'_> {
     fn subscribe(&self, text: &str, statement: &Statement) -> Result<Rows> {
         let is_table =
             if let Statement::Query(query) = statement { self.plan(text, query)?.1 } else { false };
-        let (server, mut session) = (&self.server, Session::clone(self.session));
-        if server.engine().setting(&session, FAILS_ON_GAP).is_none() {
-            session.properties.insert(FAILS_ON_GAP.to_owned(), "true".to_owned());
-        }
-        let rows = self.wait(Box::pin(server.select_as(text, &session, &server.caller_for_peers())))?;
+        let server = &self.server;
+        let rows = self.wait(server.select_completely(text, self.session))?;
         let columns = rows.schema.as_ref().map(|schema| subscription_columns(schema, is_table));
         let query = PushQuery {
             rows,

@@ -131,6 +131,11 @@ fn a_version_that_rows_have_missed_is_logged() {
 #[test]
 fn deduplication_goes_by_event_time() {
     check(
+        &format!("{RETENTION} CREATE STREAM o AS {FIRST}"),
+        "a1=1@1700000900000 a2=2@1700000000000 a2=3@1700000000001",
+        "1=1 2=2",
+    );
+    check(
         &format!("{GRACE} {RETENTION} CREATE STREAM o AS {FIRST}"),
         "a1=2@20 a1=1@15 a1=3@115 a1=4@116 a2=5@50 a3=0@300 a1=6@150",
         "1=1 2=5 1=4",
@@ -261,10 +266,11 @@ fn what_a_stream_cannot_compute_is_refused() {
     ] {
         check_refusal(&format!("CREATE STREAM o AS {query}"), reason);
     }
+    check_refusal("SELECT COUNT(*) FROM a GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)", "DESCRIPTOR");
     let other = FIRST.replace("BY k", "BY x");
     check_refusal(
         &format!("{RETENTION} CREATE STREAM o AS {FIRST}; CREATE OR REPLACE STREAM o AS {other}"),
-        "not upgradeable",
+        "Its deduplication must keep",
     );
 }
 

@@ -179,6 +179,12 @@ fn groups(
         return Err(Error::new("GROUP BY requires at least one expression"));
     }
     let resolve = |expression: &Expression| {
+        if let Expression::Call(Call { name, .. }) = expression
+            && ["TUMBLE", "HOP", "SESSION"].contains(&name.as_str())
+            && functions.get(name).is_none()
+        {
+            return Err(Error::new(format!("GROUP BY {name}(...) is not supported.")).advise("Use a WINDOW clause, or FROM TUMBLE(TABLE source, DESCRIPTOR(time), size) GROUP BY window_end."));
+        }
         let is_alias = selected.iter().any(|it| it.named && Expression::column(&it.name) == *expression);
         let resolved = names.qualified(expression, "GROUP BY", &own_bounds(query)).map_err(|error| {
             let hint =

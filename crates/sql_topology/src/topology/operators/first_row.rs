@@ -4,11 +4,12 @@ use super::{
     encoding::{from_sortable, key_of, sortable},
     groups::GROUP,
     queue::Queue,
+    retention_clock,
     waiting::{WaitingRows, send},
 };
 use crate::{
     plan::Operator,
-    topology::{edges::Key, rows::Row},
+    topology::{Host, edges::Key, rows::Row},
 };
 use schema::data::Value;
 use std::sync::Arc;
@@ -19,13 +20,15 @@ pub(super) struct FirstRow {
     rows: WaitingRows,
     /// The partitions, by the times of their first rows.
     expiry: Queue,
+    host: Arc<Host>,
 }
 
 impl FirstRow {
-    pub(super) fn new(plan: &Arc<Operator>) -> Self {
+    pub(super) fn new(plan: &Arc<Operator>, host: &Arc<Host>) -> Self {
         Self {
             plan: Arc::clone(plan),
             rows: WaitingRows::new(!plan.order.is_empty()),
+            host: Arc::clone(host),
             expiry: Queue::new(b'e'),
         }
     }
@@ -44,7 +47,7 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
         let Some(row) = &record.value.new else { return Ok(()) };
         let (time, due) = (record.timestamp, self.rows.due(context, &self.plan));
         if time < due
-            && (self.is_forgotten(time, due)
+            && (self.is_forgotten(time, retention_clock(due, &self.host))
                 || first_time(context, &key_of(GROUP, row, &self.plan.partition))? > Some(time))
         {
             return context.drop_late();
@@ -67,7 +70,10 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
             Arc::make_mut(&mut record.value)[last] = Value::Int64(1);
             send(context, record)?;
         }
-        for (time, key) in self.expiry.take_expired(context, due - 1 - self.plan.retention_ms.unwrap_or(0))? {
+        for (time, key) in self.expiry.take_expired(
+            context,
+            retention_clock(due, &self.host) - 1 - self.plan.retention_ms.unwrap_or(0),
+        )? {
             if first_time(context, &key)? == Some(time) {
                 context.put(&key, None)?;
             }

@@ -6,6 +6,7 @@ use super::{
     functions::{Accumulator, Arguments, Function, GroupStore, Removal},
     groups::{GROUP, Groups, delete_all},
     queue::Queue,
+    retention_clock,
     waiting::{WaitingRow, WaitingRows, send},
 };
 use crate::{
@@ -267,7 +268,9 @@ impl EventTimeOperator<Key, Input, Row> for Over {
             let key = key_of(GROUP, row, &definition.plan.partition);
             let last_time =
                 self.partitions.get(context, &key, &mut |context| definition.load(context, &key))?.last_time;
-            if time < last_time + i64::from(self.rows.awaits_peers) || definition.is_forgotten(time, due) {
+            if time < last_time + i64::from(self.rows.awaits_peers)
+                || definition.is_forgotten(time, retention_clock(due, &definition.evaluator.host))
+            {
                 return context.drop_late();
             }
         }
@@ -286,12 +289,13 @@ impl EventTimeOperator<Key, Input, Row> for Over {
         }
         self.send_peers(context, &mut peers)?;
         let definition = &*self.definition;
+        let now = retention_clock(due, &definition.evaluator.host);
         for (_, key) in
-            self.expiry.take_expired(context, due - 1 - definition.plan.retention_ms.unwrap_or(0))?
+            self.expiry.take_expired(context, now - 1 - definition.plan.retention_ms.unwrap_or(0))?
         {
             let partition =
                 self.partitions.get(context, &key, &mut |context| definition.load(context, &key))?;
-            if definition.is_forgotten(partition.last_time, due) {
+            if definition.is_forgotten(partition.last_time, now) {
                 delete_all(context, &key, &key)?;
                 *partition = definition.empty();
             } else {

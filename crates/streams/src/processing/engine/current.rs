@@ -47,7 +47,7 @@ impl CurrentRecord {
     }
 
     /// Continues with something that an earlier input record has caused.
-    pub(super) fn carry(&mut self, origin: Origin, size: usize) {
+    pub(crate) fn carry(&mut self, origin: Origin, size: usize) {
         (self.carried, self.carried_size) = (origin, size);
     }
 
