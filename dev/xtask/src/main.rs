@@ -75,7 +75,7 @@ cargo xtask COMMAND
           --keys N  --budget-mib N  --clients N  --seconds N
   bench adhoc            lookups beside PostgreSQL, an aggregate beside DuckDB, and the time of a LIMIT
           --records N  --seconds N
-  bench sql-queries      six SQL queries beside Apache Flink and DuckDB, and idle queries
+  bench sql-queries      SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
           --format json|avro|protobuf
   bench streams          our stream processing beside Kafka Streams

@@ -42,7 +42,8 @@ const LAST_BID: &str = "SELECT auction, bidder, ts AS n FROM ( \
             SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY ts DESC) AS place FROM bids) WHERE place = 1";
 const FIRST_BID: &str = "SELECT auction, ts AS price FROM ( \
             SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY ts) AS place FROM bids) WHERE place = 1";
-const PREVIOUS_TIME: &str = "SELECT auction, LAG(ts, 1, CAST(0 AS BIGINT)) OVER (PARTITION BY auction ORDER BY ts) AS price FROM bids";
+/// Flink's LAG gives rows of equal time one value, unlike that of SQL.
+const PREVIOUS_TIME: &str = "SELECT auction, MIN(ts) OVER (PARTITION BY auction ORDER BY ts ROWS BETWEEN 1 PRECEDING AND CURRENT ROW) AS price FROM bids";
 const MOVING_SUM: &str = "SELECT auction, SUM(price) OVER (PARTITION BY auction ORDER BY ts \
             RANGE BETWEEN 2000 PRECEDING AND CURRENT ROW) AS price FROM bids";
 const EARLY_BIDS: &str = "SELECT auction, bidder, price, seller, category FROM bids b JOIN openings a \
@@ -147,12 +148,12 @@ pub(super) const QUERIES: [Query; 15] = [
         duckdb: FIRST_BID,
     },
     Query {
-        name: "OVER, LAG",
+        name: "OVER, previous row",
         is_table: false,
         mainstem: PREVIOUS_TIME,
         flink: (
             "auction STRING, price BIGINT",
-            "SELECT auction, LAG(ts, 1, CAST(0 AS BIGINT)) OVER (PARTITION BY auction ORDER BY rowtime) AS price FROM bids",
+            "SELECT auction, MIN(ts) OVER (PARTITION BY auction ORDER BY rowtime ROWS BETWEEN 1 PRECEDING AND CURRENT ROW) AS price FROM bids",
         ),
         duckdb: PREVIOUS_TIME,
     },
@@ -365,7 +366,7 @@ fn of_auctions(auctions: &HashMap<u64, Vec<Bid>>, closed: u64) -> [Digest; 7] {
         let mut prices: Vec<u64> = bids.iter().map(|bid| bid.price).collect();
         prices.sort_unstable();
         prices.iter().rev().take(3).for_each(|price| top.add_count(*price));
-        let (mut last_times, mut channels, mut time_before) = (HashMap::new(), HashMap::new(), 0);
+        let (mut last_times, mut channels, mut time_before) = (HashMap::new(), HashMap::new(), bids[0].ts);
         for bid in bids {
             if last_times.insert(bid.bidder, bid.ts).is_none() {
                 add(&mut first, bid.ts);
