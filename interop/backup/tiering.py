@@ -21,7 +21,17 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from nodes import BINARY, CLUSTER_ID, TIERING, Cluster, login, mainstem
 from run import check
-from servers import JAVA, S3, Proxy, Settings, free_ports, http, running, seaweedfs, until
+from servers import (
+    JAVA,
+    S3,
+    Proxy,
+    Settings,
+    free_ports,
+    http,
+    running,
+    seaweedfs,
+    until,
+)
 
 Records = list[tuple[bytes, bytes | None]]
 QUICK = TIERING | {"broker.heartbeat.interval.ms": "200", "broker.session.timeout.ms": "4000"}

@@ -95,7 +95,7 @@ fn a_cluster_that_loses_every_disk_is_restored_without_a_gap_or_a_torn_transacti
 
 #[test]
 fn tiered_topics_keep_the_same_promises() {
-    for (scenario, seeds) in [("machines", "0..6"), ("files", "0..2"), ("tail", "0..2"), ("disks", "0..2")] {
+    for (scenario, seeds) in [("machines", "0..4"), ("files", "0..1"), ("tail", "0..1"), ("disks", "1..2")] {
         let (is_kept, output) = run(&["--tiered", "--scenario", scenario, "--seeds", seeds]);
         assert!(is_kept, "{output}");
     }

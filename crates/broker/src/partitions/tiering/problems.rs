@@ -101,10 +101,10 @@ pub(crate) fn lines(tiering: &Tiering, topics: &TopicTable) -> Vec<String> {
             match (&problems.step, &problems.request) {
                 (Some(Error::Fenced(epoch)), _) => lines.push(format!("tier-fenced {name} {epoch}")),
                 (Some(Error::Damaged(key)), _) => {
-                    lines.push(format!("tier-stuck {name} {}/{key}", tiering.store))
+                    lines.push(format!("tier-stuck {name} {}/{key}", tiering.store));
                 }
                 (Some(Error::Missing(offsets)), _) => {
-                    lines.push(format!("tier-lost {name} {}", offsets.start))
+                    lines.push(format!("tier-lost {name} {}", offsets.start));
                 }
                 (Some(error), _) => failing.push(error.to_string()),
                 (None, Some((at, problem))) if at.elapsed() < REMEMBERED => failing.push(problem.clone()),
