@@ -231,6 +231,7 @@ def a_drill_gets_a_deleted_topic_back_and_harms_nothing(folder: Path, s3: S3) ->
     with Cluster(folder / "untiered", [1], login(s3.port)) as new:
         words = ["restore", "-c", new.files[0], "--from", "s3://data/drill", "--timeline", "main", "--at", then]
         assert "--skip-tiered" in mainstem(*words, code=2)
+        assert "would delete" in mainstem(*words, "--skip-tiered", "--adopt", code=2)
         mainstem(*words, "--skip-tiered")
         new.start()
         new.run("produce", "t", "next")

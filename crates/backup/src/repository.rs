@@ -195,7 +195,7 @@ impl Repository {
         self.check_owner(image).await?;
         // A point of this number may have come and expired meanwhile.
         if self.numbers().await?.last().map_or(1, |last| last + 1) != number {
-            return Err(Error::Refused(format!("another broker has written restore point {number}")));
+            return Err(Error::NotReady(format!("another broker has written restore point {number}")));
         }
         self.create(self.point_key(number), point.encode()).await?;
         Ok(point)

@@ -7,7 +7,9 @@ mod logs;
 use crate::{
     Damage, Error, Point, Repository,
     bootstrap::Bootstrap,
-    check_name, retention,
+    check_name,
+    copy::Index,
+    retention,
     tiered::{RemoteTier, remote_store},
     verify::sources,
 };
@@ -32,6 +34,8 @@ pub struct RestoreOptions {
     pub skips_damage: bool,
     /// Whether topics get `retention.ms=-1`.
     pub keeps_records: bool,
+    /// Whether tiered topics become ordinary ones, with only the records that were not in their store yet.
+    pub skips_tiered: bool,
 }
 
 /// What a restore has done on one node.
@@ -60,7 +64,7 @@ pub async fn restore(
     options.check(config).map_err(Error::Refused)?;
     folders::check_unused(&*host.files, config, &point.cluster_id)?;
     let earlier_owners = check_name_is_free(repository, options).await?;
-    let (old, copies) = (repository.image(point).await?, repository.logs(point).await?);
+    let (old, mut copies) = (repository.image(point).await?, repository.logs(point).await?);
 
     let plan = options.plan(repository, point);
     let timeline = if options.adopts { repository.timeline() } else { &options.name };
@@ -70,6 +74,9 @@ pub async fn restore(
     let mut image = MetadataImage::default();
     apply(&mut image, &records);
     keep_records(&mut image, config, (point, options), &mut warnings);
+    if options.skips_tiered {
+        leave_tier(&mut image, &mut copies, &mut warnings);
+    }
     let mut sources = sources(&image, &copies)?;
     warnings
         .extend(options.check_buckets(config, sources.iter().any(|source| !source.copy.tiered.is_empty()))?);
@@ -79,6 +86,9 @@ pub async fn restore(
     });
     let tiered =
         RemoteTier::open(remote_store(host, config)?, (&point.cluster_id, timeline), &sources).await?;
+    if tiered.is_some() {
+        report.warnings.push("tiered records are not read; `mainstem backup verify` checks them".to_owned());
+    }
     let storage = folders::begin(host, config, &point.cluster_id)?;
     let writer = logs::LogWriter {
         host,
@@ -109,6 +119,19 @@ pub async fn restore(
 
 fn apply(image: &mut MetadataImage, records: &[Record]) {
     image.apply_all(records).expect("the records are those of an image in their order, or settings");
+}
+
+fn leave_tier(image: &mut MetadataImage, copies: &mut Index, warnings: &mut Vec<String>) {
+    for ((id, index), copy) in copies.iter_mut().filter(|(_, copy)| !copy.tiered.is_empty()) {
+        let Some(name) = image.topic(*id).map(|topic| topic.name.clone()) else { continue };
+        warnings.push(format!(
+            "{name}-{index} is no longer tiered, and starts at offset {} instead of {}",
+            copy.from, copy.start
+        ));
+        apply(image, &[retention::setting(&ConfigResource::topic(name), "remote.storage.enable", "false")]);
+        copy.start = copy.from;
+        copy.tiered.clear();
+    }
 }
 
 /// Sets the retention of the new cluster, and warns if that deletes much at its start.
@@ -201,6 +224,7 @@ _ => return Ok(None),
             let _ = write!(plan, " --replication-factor {count}");
         }
         plan += if self.keeps_records { " --keep-records" } else { "" };
+        plan += if self.skips_tiered { " --skip-tiered" } else { "" };
         plan + if self.adopts { " --adopt" } else { "" }
     }
 }

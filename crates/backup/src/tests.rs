@@ -223,8 +223,7 @@ async fn a_log_keeps_its_start_also_inside_a_batch_and_at_its_end() {
     }
 }
 
-#[tokio::test]
-async fn a_key_whose_tombstone_came_and_went_between_two_points_stays_deleted() {
+async fn restore_after_a_tombstone_is_gone() -> Vec<(i64, u8)> {
     let mut fixture = Fixture::new(true).await;
     fixture.write(&[1, 2], 10);
     fixture.check().await;
@@ -233,8 +232,15 @@ async fn a_key_whose_tombstone_came_and_went_between_two_points_stays_deleted() 
         fixture.write(&[key], 10);
         assert!(fixture.clean(key.into()));
     }
-    let point = fixture.check().await;
-    assert_eq!(fixture.restored(&point).await.2, [(1, 2), (3, 3), (4, 4)]);
+    let point = fixture.point().await;
+    fixture.restored(&point).await.2
+}
+
+#[tokio::test]
+async fn a_key_whose_tombstone_came_and_went_between_two_points_stays_deleted() {
+    assert_eq!(restore_after_a_tombstone_is_gone().await, [(1, 2), (3, 3), (4, 4)]);
+    planted::StorageBug::BackupMissesTombstones.plant();
+    assert_eq!(restore_after_a_tombstone_is_gone().await.contains(&(0, 1)), cfg!(debug_assertions));
 }
 
 #[tokio::test]

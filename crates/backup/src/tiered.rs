@@ -47,7 +47,7 @@ impl RemoteTier {
                 Ok(Some(Self { store, timeline: timeline.to_owned() }))
             }
             _ => Err(Error::Refused(format!(
-                "`{}` is in tiered storage; set mainstem.remote.url as the cluster had it",
+                "`{}` is in tiered storage; set mainstem.remote.url as the cluster had it; if that store is lost, restore with --skip-tiered",
                 tiered.topic.name
             ))),
         }

@@ -100,3 +100,16 @@ fn tiered_topics_keep_the_same_promises() {
         assert!(is_kept, "{output}");
     }
 }
+
+/// Its partitions then have transactions that their coordinator does not know.
+#[cfg(debug_assertions)]
+#[test]
+fn a_restore_point_of_several_moments_is_found() {
+    let finds = |seed: u64| {
+        let (_, output) =
+            run(&["--scenario", "disks", "--seed", &seed.to_string(), "--plant", "BackupWithoutHold"]);
+        output.contains("torn transaction")
+            || output.contains("do not move: {") && !output.contains("do not move: {}")
+    };
+    assert!((0..100).any(finds));
+}

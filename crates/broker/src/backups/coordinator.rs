@@ -63,7 +63,7 @@ pub(super) async fn run(
     };
     loop {
         let begun = Instant::now();
-        let failure = coordinator.round().await.err().map(|error| error.to_string());
+        let failure = coordinator.round().await.err();
         let pinned = std::mem::take(&mut coordinator.pinned);
         let pause = match failure {
             // Retention and the cleaner get their turn, however long an upload takes.

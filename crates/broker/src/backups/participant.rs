@@ -111,6 +111,9 @@ impl Participant {
 
     /// Holds all partitions until the coordinator releases them. Returns their logs at that moment.
     async fn cut(&mut self, request: Request, sender: oneshot::Sender<Response>) -> Option<Vec<LogCut>> {
+        if StorageBug::BackupWithoutHold.is_planted() {
+            tokio::time::sleep(Duration::from_millis(200) * self.node.node_id.0.unsigned_abs()).await;
+        }
         let (hold, begun) = (Hold(self.led()), Instant::now());
         // Before the hold: a leader that was not settled then may have had too low a high watermark.
         let (before, is_settled) = (fingerprint(&hold.0), self.describe(&hold.0));
@@ -176,4 +179,31 @@ fn fingerprint(partitions: &[Arc<Partition>]) -> u64 {
     partitions.iter().fold(0, |all, partition| {
         all ^ messages::fingerprint(partition.topic_id, partition.index, partition.leader_epoch())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::TestServer;
+    use protocol::ProduceRequest;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_hold_delays_the_commit_and_not_the_append() {
+        let server = TestServer::start(&[("mainstem.durability", "os")]).await;
+        let mut producer = server.connect();
+        producer.create("t", 1);
+        let partition = server.services().topics.partition("t", 0).unwrap();
+        let (hold, end) = (Hold(vec![partition.clone()]), cut(&partition).end);
+        producer.send(
+            9,
+            &ProduceRequest { acks: -1, ..testkit::produce_request("t", 0, testkit::batch(&["x"])) },
+        );
+        testkit::eventually("the leader could commit", || {
+            partition.inspect(replication::Leader::high_watermark).filter(|new| *new > end)
+        });
+        assert_eq!(partition.high_watermark(), end);
+        assert!(!producer.has_bytes_within(Duration::from_millis(20)));
+        drop(hold);
+        assert_eq!(producer.receive::<ProduceRequest>(9).1.responses[0].partition_responses[0].error_code, 0);
+    }
 }

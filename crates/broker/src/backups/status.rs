@@ -1,5 +1,5 @@
 //! What a broker knows about the backups of its cluster, for metrics, `mainstem doctor` and the log.
-use backup::Point;
+use backup::{Error, Point};
 use std::time::{Duration, Instant};
 use telemetry::Encoder;
 
@@ -26,19 +26,19 @@ impl Status {
         Self { interval, started_ms, newest, ..Self::default() }
     }
 
-    pub(super) fn note_attempt(&mut self, begun: Instant, failure: Option<String>) {
-        let Some(reason) = failure else {
+    pub(super) fn note_attempt(&mut self, begun: Instant, failure: Option<Error>) {
+        let Some(error) = failure else {
             self.failing_since = None;
             if self.failure.take().is_some() {
                 tracing::info!("backups work again");
             }
             return;
         };
+        let reason = error.to_string();
         self.failed_attempts += 1;
         tracing::debug!(reason, "an attempt at a restore point has failed");
-        if self.failing_since.get_or_insert(begun).elapsed() >= FAILURE_TOLERANCE
-            && self.failure.replace(reason.clone()).is_none()
-        {
+        let is_lasting = self.failing_since.get_or_insert(begun).elapsed() >= FAILURE_TOLERANCE;
+        if (is_lasting || error.is_refusal()) && self.failure.replace(reason.clone()).is_none() {
             tracing::error!(reason, "no restore point can be made; the broker keeps trying");
         }
     }

@@ -15,9 +15,9 @@ use terminal::{byte_size, counted};
 /// Run it on every node of the new cluster, with that node's settings and the same other options. Then start the nodes.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
-  mainstem restore --from s3://backups/kafka --at 2h --override log.dirs=/var/tmp/drill
+  mainstem restore -c drill.properties --from s3://backups/kafka --at 2h
   mainstem restore -c server.properties --adopt
-  mainstem restore -c server.properties --point 812 --name march --brokers 1,2,3 --adopt")]
+  mainstem restore -c server.properties --name march --brokers 1,2,3 --adopt")]
 pub(crate) struct Arguments {
     #[command(flatten)]
     point: PointArguments,
@@ -36,6 +36,9 @@ pub(crate) struct Arguments {
     /// Leave out the records of damaged objects. Transactions among them can be torn.
     #[arg(long)]
     skip_damaged: bool,
+    /// Leave out the records in tiered storage, because that store is lost.
+    #[arg(long)]
+    skip_tiered: bool,
     /// Set `retention.ms=-1` on all topics, so that records stay that have expired since the point.
     #[arg(long)]
     keep_records: bool,
@@ -74,6 +77,13 @@ impl Arguments {
                 failure.next_step("use -c with the settings of the new node, or --override log.dirs=DIR")
             );
         }
+        if self.skip_tiered && self.adopt {
+            let failure = Failure::new(
+                Exit::Usage,
+                "--skip-tiered with --adopt would delete the tiered records if their store came back",
+            );
+            return Err(failure.next_step("restore without --adopt"));
+        }
         let roles = config.node.process_roles;
         if self.brokers.is_empty()
             && !(roles.broker && roles.controller && config.controller_addresses().len() <= 1)
@@ -93,6 +103,7 @@ impl Arguments {
         (options.replication_factor, options.adopts, options.skips_damage) =
             (self.replication_factor, self.adopt, self.skip_damaged);
         options.keeps_records = self.keep_records;
+        options.skips_tiered = self.skip_tiered;
         Ok(options)
     }
 }
