@@ -74,6 +74,13 @@ test("text of records stays text", async () => {
   assert.equal(await page.locator("main img, main b").count(), 0);
 });
 
+test("a pull query of PostgreSQL's dialect has rows, or its own error", async () => {
+  await run("SELECT string_agg(item, ' or ' ORDER BY item) FROM orders WHERE id NOT IN (SELECT 3)");
+  await seen("coffee or tea");
+  await run("SELECT itme::text FROM orders");
+  await page.getByRole("alert").getByText('column "itme" does not exist').waitFor();
+});
+
 test("a mistake is marked at its place, with advice", async () => {
   await run("LIST STREAMS;\nSELECT *\n  FROM ordesr EMIT CHANGES;");
   await page.getByRole("alert").getByText("Did you mean ORDERS?").waitFor();

@@ -101,6 +101,9 @@ class Protocol(Case):
     def test_a_wrong_setting_ends_the_startup(self) -> None:
         self.same(exchange, startup(0, "options", "-c nothing=1"))
 
+    def test_an_idle_transaction_ends_at_its_timeout(self) -> None:
+        self.same(lambda server: exchange(server, startup(0, "idle_in_transaction_session_timeout", "50") + message("Q", "BEGIN"))[-2:])
+
     def test_encryption_is_refused_in_one_byte(self) -> None:
         requests = b"".join(message("", struct.pack("!hh", 1234, code)) for code in [5680, 5679])
         self.assertEqual(exchange(pair()[0], requests + startup() + END, refusals=2)[-1], ("Z", b"I"))

@@ -6,7 +6,18 @@ import struct
 import subprocess
 
 import psycopg
-from servers import MAINSTEM, TIMEOUT, Case, Server, folder, free_port, is_listening, run, start, until
+from servers import (
+    MAINSTEM,
+    TIMEOUT,
+    Case,
+    Server,
+    folder,
+    free_port,
+    is_listening,
+    run,
+    start,
+    until,
+)
 from test_protocol import message, startup
 
 JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret"'

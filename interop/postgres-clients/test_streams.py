@@ -82,12 +82,13 @@ class Streams(Case):
     def test_windows_avro_and_views(self) -> None:
         self.execute("CREATE STREAM clicks (k STRING KEY, n INT) WITH (KAFKA_TOPIC='clicks', FORMAT='AVRO', PARTITIONS=1)")
         self.execute("INSERT INTO clicks (ROWTIME, k, n) VALUES (1000, 'a', 1), (2000, 'a', 2), (61000, 'a', 4)")
-        self.execute("CREATE TABLE minutes AS SELECT k, SUM(n) n FROM clicks WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k")
+        self.execute("CREATE TABLE recent AS SELECT k, SUM(n) n FROM clicks WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k")
         self.assertEqual(self.rows("SELECT k, sum(n) FROM clicks GROUP BY k"), [("a", 7)])
         self.execute("CREATE VIEW doubled AS SELECT k, n * 2 AS m FROM clicks")
         self.assertEqual(self.rows("SELECT array_agg(m ORDER BY m) FROM doubled JOIN clicks ON m = n"), [([2, 4],)])
-        self.assertRegex(self.dev.psql("\\dv", "SHOW VIEWS"), "(?s)doubled . view.*DOUBLED")
-        until(lambda: self.rows("SELECT extract(epoch FROM windowend), n FROM minutes WHERE k = 'a' ORDER BY 1") == [(60, 3), (120, 4)])
+        self.assertEqual([row[0] for row in self.rows("DESCRIBE doubled")], ["K", "M"])
+        self.assertRegex(self.dev.psql("\\dv", "SHOW VIEWS", "\\d+ doubled"), "(?s)doubled . view.*DOUBLED.*View definition.*CLICKS")
+        until(lambda: self.rows("SELECT extract(epoch FROM windowend), n FROM recent WHERE k = 'a' ORDER BY 1") == [(60, 3), (120, 4)])
 
     def test_a_stream_ends_where_it_did_at_the_start(self) -> None:
         self.dev.create("STREAM", "growing", "n INT", 1)
@@ -98,8 +99,8 @@ class Streams(Case):
 
     def test_plain_topics_and_unreadable_records(self) -> None:
         self.dev.command("topic", "create", "page-views", "--partitions", 1)
-        self.dev.produce("page-views", ['{"n":1,"s":"a\\u0000"}'])
-        self.assertEqual(self.rows('SELECT n, s FROM "page-views"'), [(1, "a\ufffd")])
+        self.dev.produce("page-views", ['{"n":1,"s":"a\\u0000","o":{"camelCase":[2,"\\u0000"]}}'])
+        self.assertEqual(self.rows('SELECT n, s, o FROM "page-views"'), [(1, "a\ufffd", {"camelCase": [2, "\ufffd"]})])
         self.dev.produce("page-views", ['{"n":1}'] * 1500 + ['{"n":1.5}', "{", "["] + ['{"n":1,"late":true}'] * 1500)
         self.fails("22000", "offset 1501", self.execute, 'SELECT count(late) FROM "page-views"')
         self.execute("CREATE STREAM visits (n DOUBLE) WITH (KAFKA_TOPIC='page-views', VALUE_FORMAT='JSON')")
@@ -109,6 +110,12 @@ class Streams(Case):
         done = subprocess.run(prompt, capture_output=True, text=True, check=True)
         self.assertEqual(done.stdout.split(), ["total", "3002.5"])
         self.assertIn("skipped 2 records", done.stderr)
+        self.assertRaisesRegex(AssertionError, "Cast it to text", run, *prompt[:-1], "SELECT 'infinity'::timestamp;")
+        self.assertRaisesRegex(AssertionError, "Syntax Error", run, *prompt[:-1], "SELECT n FROM visits")
+        self.dev.create("TABLE", "damaged", "k INT PRIMARY KEY, n INT")
+        self.dev.produce("damaged", ['1|{"n":1}', "2|{"], "-K", "|")
+        self.assertEqual(self.rows("TABLE damaged"), [(1, 1)])
+        self.assertIn("skipped 1 record", self.notices[-1])
 
     def test_parameters_of_inserts_stay_what_they_are(self) -> None:
         columns = "k BIGINT PRIMARY KEY, s STRING, f DOUBLE, m DECIMAL(6, 2), y BYTES, d DATE, t TIME, z TIMESTAMP, a ARRAY<INT>"
@@ -126,7 +133,7 @@ class Streams(Case):
         asyncio.run(insert())
         self.assertEqual(self.rows("TABLE written ORDER BY k"), rows)
         self.assertEqual(self.execute(f"INSERT INTO written VALUES ({', '.join(['%s'] * 9)})", rows[0]).rowcount, 1)
-        self.execute("DELETE FROM written WHERE k = %s", [3])
+        self.assertEqual(self.execute('DELETE FROM public."written" WHERE "k" = %s', [3]).rowcount, 1)
         self.assertEqual(self.rows("TABLE written ORDER BY k"), rows[:2])
 
     def test_a_prepared_statement_notices_a_changed_table(self) -> None:
@@ -134,6 +141,11 @@ class Streams(Case):
         self.execute("TABLE altered", prepare=True)
         self.dev.query("ALTER STREAM altered ADD COLUMN m INT")
         self.fails("0A000", "cached plan", self.execute, "TABLE altered")
+
+    def test_a_prepared_statement_calls_the_latest_function(self) -> None:
+        for factor in [2, 3]:
+            self.dev.query(f"CREATE OR REPLACE FUNCTION scaled(n INT) RETURNS INT RETURN n * {factor}")
+            self.assertEqual(self.execute("SELECT scaled(1)", prepare=True).fetchall(), [(factor,)])
 
     def test_subscriptions(self) -> None:
         self.dev.create("TABLE", "stock", "k INT PRIMARY KEY, n INT", 1)
@@ -153,7 +165,7 @@ class Streams(Case):
         async def first_rows() -> list[asyncpg.Record]:
             connection = await asyncpg.connect(self.dev.url, server_settings={"auto.offset.reset": "earliest"})
             await connection.transaction().start()
-            rows = await (await connection.cursor("SELECT * FROM ticks WHERE n > $1 EMIT CHANGES", 0)).fetch(9)
+            rows = await (await connection.cursor("SELECT * FROM ticks WHERE n > $1 AND ROWTIME >= $2 EMIT CHANGES", 0, 0)).fetch(9)
             connection.terminate()
             return rows
 
@@ -185,14 +197,18 @@ class Streams(Case):
         self.assertEqual(self.rows("SELECT 1"), [(1,)])
 
     def test_limits_name_their_settings(self) -> None:
-        limits = ["memory.bytes=2000000", "max.read.bytes=1000", "timeout.ms=3000"]
-        small = Dev("mainstem.postgres.max.connections=1", *(f"mainstem.sql.adhoc.{it}" for it in limits))
+        limits = ["memory.bytes=2000000", "max.read.bytes=1000", "timeout.ms=2000"]
+        small = Dev("mainstem.postgres.max.connections=2", *(f"mainstem.sql.adhoc.{it}" for it in limits))
         small.produce("wide", ['{"n":1}'] * 200)
         connection = small.connect()
         self.fails("53200", "adhoc.memory.bytes", connection.execute, "SELECT repeat(n::text, 9999) FROM generate_series(1, 999) n ORDER BY 1")
         self.fails("53400", "adhoc.max.read.bytes", connection.execute, "SELECT count(*) FROM wide")
-        self.fails("57014", "adhoc.timeout.ms", connection.execute, "SELECT pg_sleep(100)")
-        self.assertRaisesRegex(psycopg.OperationalError, "postgres.max.connections", small.connect)
+        with small.connect() as idle:
+            idle.execute("DECLARE c CURSOR WITH HOLD FOR VALUES (1)")
+            for _ in range(2):
+                self.fails("57014", "adhoc.timeout.ms", connection.execute, "SELECT pg_sleep(100)")
+            self.fails("57014", "was idle", idle.execute, "FETCH c")
+            self.assertRaisesRegex(psycopg.OperationalError, "postgres.max.connections", small.connect)
         stop(small.process)
         self.assertRaisesRegex(psycopg.OperationalError, "the server is stopping", connection.execute, "SELECT 1")
 

@@ -7,7 +7,17 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from servers import PACKAGES, Case, Server, folder, free_port, is_listening, run, start, until
+from servers import (
+    PACKAGES,
+    Case,
+    Server,
+    folder,
+    free_port,
+    is_listening,
+    run,
+    start,
+    until,
+)
 
 QUERY = {
     "columns": [{"columnType": "BASE_AXIS", "label": "placed", "sqlExpression": "placed", "timeGrain": "P1D"}, "country"],
@@ -20,7 +30,7 @@ QUERY = {
 
 class Superset(Case):
     def setUp(self) -> None:
-        home, self.port, self.headers = folder(), free_port(), {"Content-Type": "application/json"}
+        home, self.port, self.headers = folder(), free_port(), {}
         (home / "settings.py").write_text(f"SECRET_KEY = '{os.urandom(32).hex()}'\nWTF_CSRF_ENABLED = False\n")
         packages = PACKAGES.with_name("superset")
         env = os.environ | {"PYTHONPATH": packages, "SUPERSET_HOME": home, "SUPERSET_CONFIG_PATH": home / "settings.py", "FLASK_APP": "superset"}
@@ -31,8 +41,10 @@ class Superset(Case):
         until(lambda: is_listening(self.port))
         self.headers["Authorization"] = "Bearer " + self.call("security/login", username="admin", password="admin", provider="db")["access_token"]
 
-    def call(self, path: str, **body: object) -> Any:
-        request = urllib.request.Request(f"http://127.0.0.1:{self.port}/api/v1/{path}", json.dumps(body).encode() if body else None, self.headers)
+    def call(self, path: str, method: str | None = None, **body: object) -> Any:
+        request = urllib.request.Request(f"http://127.0.0.1:{self.port}/api/v1/{path}", json.dumps(body).encode() if body else None, self.headers, method=method)
+        if body:
+            request.add_header("Content-Type", "application/json")
         try:
             with urllib.request.urlopen(request) as response:
                 return json.load(response)
@@ -49,6 +61,8 @@ class Superset(Case):
         points = self.call(f"chart/{chart}/data/")["result"][0]["data"]
         self.assertEqual(len({point["country"] for point in points}), 2)
         lab = self.call("sqllab/execute/", database_id=database, schema="public", sql="SELECT * FROM orders ORDER BY id")["data"]
+        # With its metadata in SQLite, Superset cannot have two datasets of one name.
+        self.call(f"dataset/{dataset}", "DELETE")
         return [tables, sorted(points, key=str), lab]
 
     def test_a_chart(self) -> None:

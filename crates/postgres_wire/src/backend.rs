@@ -1,5 +1,6 @@
 //! What a connection needs of its server. All methods may block.
 use query::{Column, Error, Options, Result, Scan, ScanRequest, Table, Value};
+use sql_plan::functions::Functions;
 use std::{fmt, sync::Arc, time::Duration};
 
 /// The server, as one connection sees it.
@@ -49,8 +50,18 @@ pub trait Database: Send + Sync {
     /// Returns the table of this name. It need not be one of the [`relations`](Self::relations).
     fn table(&self, name: &str) -> Result<Option<Arc<Table>>>;
 
+    /// Whether this is the name of one of the tables returned so far, or of a column, that ksqlDB's dialect has in upper case.
+    fn is_folded(&self, _name: &str) -> bool {
+        false
+    }
+
     /// Returns what the catalog lists.
     fn relations(&self) -> Result<Vec<Relation>>;
+
+    /// Returns the functions of persistent queries, and a number that changes whenever they do.
+    fn functions(&self) -> (&Functions, i64) {
+        (Functions::built_in(), 0)
+    }
 
     /// Returns the time, the seed and the memory limit.
     fn options(&self) -> Options;
@@ -78,8 +89,8 @@ pub struct Relation {
     pub table: Arc<Table>,
     /// How many of its first columns the catalog lists.
     pub listed_columns: usize,
-    /// Whether the catalog calls it a view.
-    pub is_view: bool,
+    /// Its query, if it is a view.
+    pub view: Option<String>,
     /// The result of `obj_description`.
     pub comment: String,
     /// Whether the user has the privilege SELECT.

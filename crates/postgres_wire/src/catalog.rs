@@ -13,6 +13,7 @@ use query::{
 };
 use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
+use sql_plan::functions::Functions;
 use std::{
     fmt,
     sync::{Arc, OnceLock},
@@ -64,7 +65,7 @@ impl SessionState {
 
 /// Prepares queries, and executes one.
 pub struct Context {
-    database: Arc<dyn Database>,
+    pub(crate) database: Arc<dyn Database>,
     session: Arc<SessionState>,
     now_micros: i64,
     relations: OnceLock<Result<Vec<Relation>>>,
@@ -112,6 +113,10 @@ impl Context {
             }
         }
         Ok(true)
+    }
+
+    pub(crate) fn functions_version(&self) -> i64 {
+        self.database.functions().1
     }
 
     fn options(&self) -> Options {
@@ -176,6 +181,10 @@ impl Catalog for Context {
                 Ok(tables.find(|table| table.name == name && table.schema == schema).cloned())
             }
         }
+    }
+
+    fn streaming_functions(&self) -> &Functions {
+        self.database.functions().0
     }
 
     fn functions(&self, name: &str) -> Vec<&'static str> {

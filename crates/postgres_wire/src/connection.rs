@@ -12,10 +12,11 @@ use crate::{
     error::violation,
     message::{Output, Reader},
 };
+use portal::Source;
 use query::{Error, Result};
 use session::Session;
 use startup::Startup;
-use std::fmt;
+use std::{fmt, time::Duration};
 
 const MAX_STARTUP_BYTES: usize = 10_000;
 pub(crate) const MAX_MESSAGE_BYTES: usize = 16 << 20;
@@ -94,6 +95,24 @@ impl Connection {
         next
     }
 
+    /// Whether it has a transaction or a cursor, which a silent client must not keep for ever.
+    pub fn has_open_work(&self) -> bool {
+        matches!(&self.phase, Phase::Open(session) if session.transaction.status != transaction::Status::Idle || !session.portals.is_empty())
+    }
+
+    /// Fails if the client has been silent in a transaction for longer than its settings allow.
+    pub fn check_idle_time(&self, idle: Duration) -> Result<()> {
+        if let Phase::Open(session) = &self.phase { session.check_idle_time(idle) } else { Ok(()) }
+    }
+
+    /// Ends the unfinished queries of cursors, which frees their memory. Their next fetch gets the error.
+    pub fn expire_cursors(&mut self, error: &Error) {
+        let Phase::Open(session) = &mut self.phase else { return };
+        for portal in session.portals.values_mut().filter(|it| matches!(it.source, Source::Query(..))) {
+            portal.source = Source::Expired(error.clone());
+        }
+    }
+
     /// Tells the client why its connection ends.
     pub fn abort(&mut self, error: &Error, backend: &mut dyn Backend) {
         self.phase = Phase::Closed;
@@ -147,7 +166,7 @@ impl Phase {
             (Self::AwaitingStartup, _) => return startup::handle(self, body, link),
             (Self::Closed, _) | (_, b'X') => return Ok(Next::Close),
             (Self::AwaitingPassword(startup), b'p') => {
-                *self = std::mem::take(startup).log_in(Some(body.string()?), link)?
+                *self = std::mem::take(startup).log_in(Some(body.string()?), link)?;
             }
             (Self::AwaitingPassword(_), _) => return Err(violation("expected a password")),
             (Self::Open(session), _) => session.handle(tag, body, link)?,

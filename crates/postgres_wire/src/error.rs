@@ -15,6 +15,7 @@ pub mod codes {
     pub const READ_ONLY_TRANSACTION: SqlState = SqlState("25006");
     pub const NO_ACTIVE_TRANSACTION: SqlState = SqlState("25P01");
     pub const IN_FAILED_TRANSACTION: SqlState = SqlState("25P02");
+    pub const IDLE_TRANSACTION_TIMEOUT: SqlState = SqlState("25P03");
     pub const INVALID_STATEMENT_NAME: SqlState = SqlState("26000");
     pub const INVALID_AUTHORIZATION: SqlState = SqlState("28000");
     pub const INVALID_PASSWORD: SqlState = SqlState("28P01");

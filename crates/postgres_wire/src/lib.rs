@@ -20,6 +20,7 @@ mod copy;
 mod error;
 mod literals;
 mod message;
+mod names;
 mod settings;
 
 pub use backend::{Backend, CancelKey, Database, Description, Event, Login, Relation, Rows, Subscription};

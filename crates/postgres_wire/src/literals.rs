@@ -10,25 +10,35 @@ use query::{Catalog, Error, Result, SqlState, Type, Value, Zone};
 /// Returns the types of all parameters. One that is neither declared nor can be inferred is text.
 pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context) -> Vec<Type> {
     let (mut tokens, mut types) = (Tokens::new(statement), declared.to_vec());
+    let (mut follows_time, mut times) = (false, Vec::new());
     while !tokens.is_at_end() {
+        times.extend(
+            tokens
+                .parameter()
+                .filter(|index| follows_time && declared.get(*index).is_none_or(|it| *it == Type::Unknown)),
+        );
+        follows_time = tokens.is_any("rowtime windowstart windowend")
+            || (follows_time && (tokens.parameter().is_some() || tokens.is_any("< > = between and")));
         types.resize(types.len().max(tokens.parameter().map_or(0, |index| index + 1)), Type::Unknown);
         tokens.next();
     }
     if types.contains(&Type::Unknown) {
         match emit_offset(statement).map(|end| context.prepare(&statement[..end], &types)) {
             Some(Ok(query)) => {
-                types.iter_mut().zip(query.parameters()).for_each(|(own, found)| *own = *found)
+                types.iter_mut().zip(query.parameters()).for_each(|(own, found)| *own = *found);
             }
             _ => infer_from_insert(Tokens::new(statement), &mut types, context).unwrap_or_default(),
         }
     }
+    // Those columns are numbers in this dialect.
+    times.into_iter().for_each(|index| types[index] = Type::Int8);
     types.into_iter().map(|kind| if kind == Type::Unknown { Type::Text } else { kind }).collect()
 }
 
 /// Gives a parameter that is a whole value of an INSERT the type of its column.
 fn infer_from_insert(mut tokens: Tokens<'_>, types: &mut [Type], context: &Context) -> Option<()> {
     tokens.require("insert into").ok()?;
-    let table = context.table(Some(PUBLIC), &tokens.name().ok()?).ok()??;
+    let table = context.table(Some(PUBLIC), &tokens.names(".").ok()?.pop()?).ok()??;
     let mut columns: Vec<_> = table.columns.iter().map(|column| column.kind).collect();
     if tokens.eat("(") {
         let kind = |name: &String| match table.columns.iter().find(|it| it.name.eq_ignore_ascii_case(name)) {

@@ -166,8 +166,15 @@ fn a_server_without_a_log_directory_ends() {
 fn a_busy_port_that_was_asked_for_is_an_error() {
     let busy = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = busy.local_addr().unwrap().port().to_string();
-    let options =
-        ["--kafka-port", "--admin-port", "--registry-port", "--connect-port", "--sql-port", "--console-port"];
+    let options = [
+        "--kafka-port",
+        "--admin-port",
+        "--registry-port",
+        "--connect-port",
+        "--sql-port",
+        "--console-port",
+        "--postgres-port",
+    ];
     for option in options {
         let mut command = binary();
         command.args(["dev", "--ephemeral", option, &port]);

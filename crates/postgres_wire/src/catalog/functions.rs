@@ -22,7 +22,7 @@ const COMPUTED: &str = "
     pg_collation_is_visible(oid) bool; pg_function_is_visible(oid) bool; pg_operator_is_visible(oid) bool;
     pg_statistics_obj_is_visible(oid) bool; pg_table_is_visible(oid) bool; pg_type_is_visible(oid) bool;
     pg_get_constraintdef(oid) text; pg_get_constraintdef(oid, bool) text;
-    pg_get_indexdef(oid) text; pg_get_indexdef(oid, int4, bool) text;
+    pg_get_indexdef(oid) text; pg_get_indexdef(oid, int4, bool) text; pg_get_viewdef(any) text; pg_get_viewdef(any, bool) text;
     pg_get_keywords() setof word text, catcode char, barelabel bool, catdesc text, baredesc text;
     pg_options_to_table(text[]) setof option_name text, option_value text; pg_partition_ancestors(regclass) setof relid regclass;
     pg_relation_is_publishable(regclass) bool; pg_tablespace_location(oid) text;
@@ -40,7 +40,7 @@ const ALWAYS_NULL: &str = "
     pg_get_function_sqlbody(oid) text; pg_get_functiondef(oid) text;
     pg_get_partition_constraintdef(oid) text; pg_get_partkeydef(oid) text; pg_get_serial_sequence(text, text) text;
     pg_get_ruledef(oid) text; pg_get_ruledef(oid, bool) text; pg_get_statisticsobjdef_columns(oid) text;
-    pg_get_triggerdef(oid) text; pg_get_triggerdef(oid, bool) text; pg_get_viewdef(any) text; pg_get_viewdef(any, bool) text";
+    pg_get_triggerdef(oid) text; pg_get_triggerdef(oid, bool) text";
 
 pub(super) fn signatures(name: &str) -> Vec<&'static str> {
     let all = COMPUTED.split(';').chain(ALWAYS_NULL.split(';')).map(str::trim_ascii_start);
@@ -104,6 +104,7 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
                 found => found?,
             }
         }
+        ("pg_get_viewdef", [view, ..]) => context.class(oid(view)?)?.and_then(|it| it.view.clone()).into(),
         ("pg_table_is_visible", [table]) => {
             context.class(oid(table)?)?.map(|it| context.is_visible(it)).into()
         }

@@ -1,10 +1,17 @@
 //! The rows of `information_schema`. A view that is not named here is empty.
 use super::{Context, NAMESPACES, SessionState, rows::RowBuilder};
 use crate::Relation;
-use query::{Column, Result, Type};
+use query::{Column, Result, Type, Value};
 
 pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> Result<()> {
     let SessionState { user, database, .. } = &*context.session;
+    if name == "character_sets" {
+        rows.columns(
+            "character_set_name=UTF8 character_repertoire=UCS form_of_use=UTF8 default_collate_catalog",
+        )
+        .add(&[database]);
+        return Ok(());
+    }
     if name == "schemata" {
         rows.columns("catalog_name schema_name schema_owner");
         NAMESPACES.iter().for_each(|(_, schema)| rows.add(&[database, schema, user]));
@@ -15,7 +22,7 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
         match name {
             "columns" => add_columns(relation, database, rows),
             "tables" => {
-                let kind = if relation.is_view { "VIEW" } else { "BASE TABLE" };
+                let kind = if relation.view.is_some() { "VIEW" } else { "BASE TABLE" };
                 rows.columns(
                     "table_catalog table_schema table_name table_type is_insertable_into is_typed=NO",
                 );
@@ -31,11 +38,9 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                     rows.add(&[user, user, database, &table.schema, &table.name, privilege]);
                 }
             }
-            "views" if relation.is_view => rows.columns("table_catalog table_schema table_name").add(&[
-                database,
-                &table.schema,
-                &table.name,
-            ]),
+            "views" if relation.view.is_some() => rows
+                .columns("table_catalog table_schema table_name view_definition")
+                .add(&[database, &table.schema, &table.name, &Value::from(relation.view.clone())]),
             _ if relation.has_key() => add_key(name, relation, database, rows),
             _ => {}
         }

@@ -35,7 +35,7 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
             routines().iter().for_each(|(oid, name)| rows.add(&[oid, name, &Value::array(Vec::new())]));
         }
         "pg_roles" => {
-            rows.columns("oid=10 rolname rolinherit=t rolcanlogin=t rolconnlimit=-1").add(&[&session.user])
+            rows.columns("oid=10 rolname rolinherit=t rolcanlogin=t rolconnlimit=-1").add(&[&session.user]);
         }
         "pg_settings" => {
             rows.columns("name setting context=user vartype=string");
@@ -103,7 +103,7 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
         "pg_attribute" => add_attributes(table.oid, &mut relation.columns().iter(), &table.key, rows),
         "pg_class" => {
             rows.columns("relowner=10 reltuples=-1 relpersistence=p relispopulated=t");
-            rows.columns(if relation.is_view {
+            rows.columns(if relation.view.is_some() {
                 "relkind=v relam=0 relreplident=n"
             } else {
                 "relkind=r relam=2 relreplident=d"
@@ -125,12 +125,17 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
         {
             rows.columns("relid schemaname=public relname").add(&[&table.oid, &table.name]);
         }
-        "pg_tables" if !relation.is_view => {
+        "pg_tables" if relation.view.is_none() => {
             rows.columns("schemaname tablename tableowner hasindexes");
             rows.add(&[&table.schema, &table.name, &owner, &relation.has_key()]);
         }
-        "pg_views" if relation.is_view => {
-            rows.columns("schemaname viewname viewowner").add(&[&table.schema, &table.name, &owner])
+        "pg_views" if relation.view.is_some() => {
+            rows.columns("schemaname viewname viewowner definition").add(&[
+                &table.schema,
+                &table.name,
+                &owner,
+                &Value::from(relation.view.clone()),
+            ]);
         }
         _ => {}
     }

@@ -30,7 +30,7 @@ fn parse(line: &str) -> Option<Relation> {
     let key = Vec::from_iter((columns[0].name == "oid").then_some(0));
     let table = Arc::new(Table { oid, schema: schema.to_owned(), name: name.to_owned(), columns, key });
     Some(Relation {
-        is_view: is_system_view(&table),
+        view: is_system_view(&table).then(String::new),
         table,
         listed_columns,
         comment: String::new(),

@@ -40,6 +40,7 @@ pub(super) enum Source {
     Query(Box<Cursor>, Arc<Context>),
     List(std::vec::IntoIter<Vec<Value>>),
     Subscription(Box<dyn Subscription>),
+    Expired(Error),
     /// It has failed, or it has run and has no rows.
     Unusable,
 }
@@ -54,6 +55,7 @@ impl Source {
             Self::Query(cursor, _) => cursor.next_row()?,
             Self::List(rows) => rows.next(),
             Self::Subscription(rows) => return rows.next(timeout),
+            Self::Expired(error) => return Err(error.clone()),
             Self::Parameters(_) | Self::Unusable => return Err(unusable()),
         };
         Ok(row.map_or(Event::End, Event::Row))
@@ -146,10 +148,10 @@ impl Session {
         };
         self.revalidate(statement, link)?;
         let rows = match (&statement.plan, &statement.command) {
-            (Plan::Query(query), Command::Explain) => {
+            (Plan::Query { query, .. }, Command::Explain) => {
                 query.borrow().explain().into_iter().map(|line| vec![line.into()]).collect()
             }
-            (Plan::Query(query), _) => {
+            (Plan::Query { query, .. }, _) => {
                 let context = self.context(link)?;
                 self.context = None;
                 return Ok(Source::Query(Box::new(context.execute(&query.borrow(), parameters)?), context));

@@ -4,11 +4,11 @@ use crate::{
     Description,
     command::{self, Command, Tokens, is_query},
     error::{CHANGED_RESULT, shifted, unsupported, without_offset},
-    literals,
+    literals, names,
     settings::Settings,
 };
 use query::{Column, Error, Result, SqlState, Type};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 pub(super) struct PreparedStatement {
     pub command: Command,
@@ -24,8 +24,11 @@ pub(super) struct PreparedStatement {
 
 pub(super) enum Plan {
     None,
-    /// It is replaced when one of its tables has changed.
-    Query(RefCell<query::Statement>),
+    /// It is replaced when one of its tables or the functions have changed.
+    Query {
+        query: RefCell<query::Statement>,
+        functions_version: Cell<i64>,
+    },
     /// A statement of ksqlDB's dialect.
     Engine {
         is_write: bool,
@@ -80,15 +83,20 @@ impl Session {
     }
 
     fn plan(&mut self, statement: &mut PreparedStatement, link: &mut Link<'_>) -> Result<()> {
-        let (context, PreparedStatement { plan, text, parameters, columns, .. }) =
+        let (context, PreparedStatement { plan, text, parameters, columns, size_bytes, .. }) =
             (self.context(link)?, statement);
         if is_query(text) {
             let query = context.prepare(text, parameters)?;
             (*parameters, *columns) = (query.parameters().to_vec(), Some(query.columns().to_vec()));
-            *plan = Plan::Query(RefCell::new(query));
+            *size_bytes += query.memory_bytes();
+            *plan = Plan::Query {
+                query: RefCell::new(query),
+                functions_version: Cell::new(context.functions_version()),
+            };
             return Ok(());
         }
         *parameters = literals::infer_types(text, parameters, &context);
+        *text = names::unfold(text, &*context.database);
         let examples: Vec<_> = parameters.iter().copied().map(literals::example).collect();
         let bound = self.literals(link).bind(text, parameters, &examples)?;
         let Description { columns: described, is_write } = link
@@ -99,16 +107,17 @@ impl Session {
         Ok(())
     }
 
-    /// Plans a query again if one of its tables has changed.
+    /// Plans a query again if what it uses has changed.
     pub(super) fn revalidate(&mut self, statement: &PreparedStatement, link: &mut Link<'_>) -> Result<()> {
-        let Plan::Query(query) = &statement.plan else { return Ok(()) };
+        let Plan::Query { query, functions_version } = &statement.plan else { return Ok(()) };
         let context = self.context(link)?;
-        if !context.is_current(&query.borrow())? {
+        if functions_version.get() != context.functions_version() || !context.is_current(&query.borrow())? {
             let fresh = context.prepare(&statement.text, &statement.parameters)?;
             if !matches!(statement.command, Command::Explain) {
                 statement.check_columns(fresh.columns())?;
             }
             query.replace(fresh);
+            functions_version.set(context.functions_version());
         }
         Ok(())
     }

@@ -220,7 +220,7 @@ fn is_property(assignment: &Assignment) -> bool {
 
 /// Fails if a session would keep too many statements, portals or savepoints. `sizes` are those of the old ones and the new one.
 pub(super) fn check_room(what: &str, max_count: usize, sizes: &mut dyn Iterator<Item = usize>) -> Result<()> {
-    const MAX_BYTES: usize = super::MAX_MESSAGE_BYTES;
+    const MAX_BYTES: usize = 32 << 20;
     let (count, bytes) = sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size));
     if count <= max_count && bytes <= MAX_BYTES {
         return Ok(());

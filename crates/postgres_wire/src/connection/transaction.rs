@@ -6,9 +6,10 @@ use super::{
 use crate::{
     command::{Command, Transaction},
     error::{codes, missing},
-    settings::{Settings, is_of_transaction},
+    settings::{Settings, is_of_transaction, parse_duration},
 };
 use query::{Error, Result};
+use std::time::Duration;
 
 const MAX_SAVEPOINTS: usize = 1000;
 
@@ -64,6 +65,15 @@ impl Session {
         }
         let message = "current transaction is aborted, commands ignored until end of transaction block";
         Err(Error::new(codes::IN_FAILED_TRANSACTION, message))
+    }
+
+    pub(super) fn check_idle_time(&self, idle: Duration) -> Result<()> {
+        const SETTING: &str = "idle_in_transaction_session_timeout";
+        let timeout = parse_duration(self.state.settings().get(SETTING)).unwrap_or_default();
+        if self.transaction.status == Status::Idle || timeout.is_zero() || idle < timeout {
+            return Ok(());
+        }
+        Err(Error::new(codes::IDLE_TRANSACTION_TIMEOUT, format!("terminating connection due to {SETTING}")))
     }
 
     pub(super) fn require_block(&self, what: &str) -> Result<()> {

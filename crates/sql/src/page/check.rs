@@ -78,7 +78,7 @@ pub(super) fn check(text: &str, mut dry_run: DryRun) -> Vec<CheckResult> {
             Err(error) => {
                 let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);
                 let problem = Problem { message: error.message, advice: error.hint, at };
-                let has_rows = is_adhoc_query(piece) && adhoc_queries < MAX_ADHOC_QUERIES;
+                let has_rows = is_adhoc_query(&statement) && adhoc_queries < MAX_ADHOC_QUERIES;
                 let adhoc = has_rows.then(|| AdHocCheck {
                     engine: Arc::new(dry_run.engine.clone()),
                     session: dry_run.session.clone(),

@@ -14,9 +14,10 @@ mod view_scan;
 
 pub(super) use control::{Control, RightsWatch, error_of, stopping};
 pub(super) use execution::Execution;
+pub use fallback::is_adhoc_query;
 pub(super) use tables::columns_of;
 
-use super::Server;
+use super::{BoxFuture, Failure, Rows, Server, ordered::FAILS_ON_GAP};
 use crate::engine::{Engine, Session};
 use parking_lot::Mutex;
 use std::{
@@ -32,13 +33,13 @@ use tokio::sync::Semaphore;
 
 const MEMORY: &str = "mainstem.sql.adhoc.memory.bytes";
 const MAX_READ: &str = "mainstem.sql.adhoc.max.read.bytes";
-const TIMEOUT: &str = "mainstem.sql.adhoc.timeout.ms";
+pub(super) const TIMEOUT: &str = "mainstem.sql.adhoc.timeout.ms";
 
 /// What the ad-hoc queries of a server share.
 pub(super) struct AdHocQueries {
     max_memory_bytes: usize,
     max_read_bytes: u64,
-    timeout: Duration,
+    pub timeout: Duration,
     /// A long query computes only while it has one of these.
     turns: Arc<Semaphore>,
     http_threads: Arc<Semaphore>,
@@ -116,8 +117,24 @@ impl Server {
         self.1.principal().map(|principal| principal.strip_prefix("User:").unwrap_or(&principal).to_owned())
     }
 
+    /// Runs a SELECT or PRINT of ksqlDB's dialect so that missing rows are an error.
+    pub(super) fn select_completely<'a>(
+        &'a self,
+        text: &'a str,
+        session: &Session,
+    ) -> BoxFuture<'a, Result<Rows, Failure>> {
+        let mut session = session.clone();
+        if self.engine().setting(&session, FAILS_ON_GAP).is_none() {
+            session.properties.insert(FAILS_ON_GAP.to_owned(), "true".to_owned());
+        }
+        Box::pin(async move { self.select_as(text, &session, &self.caller_for_peers()).await })
+    }
+
     /// Returns the caller's credentials for requests to other servers.
     pub(super) fn caller_for_peers(&self) -> super::Caller {
-        super::Caller { authorization: self.1.credentials().map(web::Credentials::to_header) }
+        super::Caller {
+            authorization: self.1.credentials().map(web::Credentials::to_header),
+            needs_final_item: true,
+        }
     }
 }

@@ -8,7 +8,7 @@
 mod follower;
 mod layout;
 
-use super::{Cluster, blocking, services::Services, storage::explain};
+use super::{Cluster, blocking, observer::Observer, services::Services, storage::explain};
 use crate::{
     catalogue::{Catalogue, Source},
     engine::{KeyFilter, KeySpan},
@@ -59,6 +59,7 @@ struct View {
     source: Arc<Source>,
     namespace: String,
     keys: SourceReader,
+    observer: Arc<Observer>,
     requests: mpsc::UnboundedSender<Request>,
     task: AbortHandle,
 }
@@ -145,6 +146,12 @@ impl Views {
             .is_some_and(|view| !view.requests.is_closed())
     }
 
+    /// Returns how many records the view of a table has skipped since the server's start.
+    pub(super) fn unreadable_records(&self, source: &Source) -> u64 {
+        let view = self.views().get(&(source.name.clone(), Purpose::OnlyCopy)).cloned();
+        view.map_or(0, |view| view.observer.unreadable.counts().into_iter().map(|(_, count)| count).sum())
+    }
+
     pub(super) fn count(&self) -> usize {
         self.views().values().filter(|view| !view.requests.is_closed()).count()
     }
@@ -184,12 +191,12 @@ impl Views {
             storage: Arc::clone(storage),
             source: Arc::clone(source),
             namespace: namespace.clone(),
-            observer,
+            observer: Arc::clone(&observer),
         };
         let keys = SourceReader::new(source, &self.host).map_err(|error| error.to_string())?;
         let (requests, received) = mpsc::unbounded_channel();
         let task = tokio::spawn(follow(table, purpose, received)).abort_handle();
-        let view = Arc::new(View { source: Arc::clone(source), namespace, keys, requests, task });
+        let view = Arc::new(View { source: Arc::clone(source), namespace, keys, observer, requests, task });
         views.insert(key, Arc::clone(&view));
         Ok(view)
     }

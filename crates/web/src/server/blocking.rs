@@ -66,6 +66,7 @@ pub struct BlockingConnection {
     security: Security,
     port: &'static str,
     peer: SocketAddr,
+    read_timeout: Option<Duration>,
 }
 
 impl BlockingConnection {
@@ -82,7 +83,7 @@ impl BlockingConnection {
         SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)?;
         let peer = stream.peer_addr()?;
         let socket = Arc::new(BlockingSocket { stream, read_ahead: Mutex::default() });
-        Ok(Self { socket, tls: None, security, port, peer })
+        Ok(Self { socket, tls: None, security, port, peer, read_timeout: None })
     }
 
     /// Returns the socket.
@@ -110,16 +111,26 @@ impl BlockingConnection {
         tls.complete_io(&mut &*self.socket).map(drop)
     }
 
-    /// Waits for bytes. Returns 0 at the end.
-    pub fn receive(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let read = match &mut self.tls {
-                Some(tls) => Stream::new(&mut **tls, &mut &*self.socket).read(buffer),
-                None => (&*self.socket).read(buffer),
-            };
-            if !read.as_ref().is_err_and(|error| error.kind() == ErrorKind::Interrupted) {
-                return read;
+    /// Waits for bytes, and returns their number. That is 0 after the timeout or a signal. The end of the input is an error.
+    pub fn receive(&mut self, buffer: &mut [u8], timeout: Option<Duration>) -> io::Result<usize> {
+        if std::mem::replace(&mut self.read_timeout, timeout) != timeout {
+            self.socket.stream.set_read_timeout(timeout)?;
+        }
+        let read = match &mut self.tls {
+            Some(tls) => Stream::new(&mut **tls, &mut &*self.socket).read(buffer),
+            None => (&*self.socket).read(buffer),
+        };
+        match read {
+            Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted
+                ) =>
+            {
+                Ok(0)
             }
+            read => read,
         }
     }
 

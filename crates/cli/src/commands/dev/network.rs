@@ -242,6 +242,13 @@ mod tests {
     }
 
     #[test]
+    fn a_second_process_gets_another_postgres_port() {
+        let network = Network { listen: Ipv4Addr::LOCALHOST.into(), advertised: &[] };
+        let [first, second] = [None, None].map(|requested| network.postgres_listener(requested).unwrap());
+        assert_ne!(first.address(), second.address());
+    }
+
+    #[test]
     fn a_requested_port_is_not_replaced() {
         // A port near the end of the range has too few others after it.
         let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

@@ -160,8 +160,8 @@ impl Control {
         self.turn.lock().take();
     }
 
-    pub(super) fn count_skipped(&self, reason: &dyn Fn() -> String) {
-        self.skipped.lock().get_or_insert_with(|| (0, reason())).0 += 1;
+    pub(super) fn count_skipped(&self, count: u64, reason: &dyn Fn() -> String) {
+        self.skipped.lock().get_or_insert_with(|| (0, reason())).0 += count;
     }
 
     /// Returns a warning if records were skipped since the previous call.

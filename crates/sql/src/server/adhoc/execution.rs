@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     engine::{Engine, Session},
+    functions::Functions,
     server::{Failure, Server, row_memory::Reservation, user_limits::Activity},
     text::{SourceKind, quoted},
     topology::random_seed,
@@ -175,6 +176,14 @@ impl Database for Execution {
         Ok(Some(Arc::clone(&self.resolved.lock().entry(found.table.name.clone()).or_insert(found).table)))
     }
 
+    fn is_folded(&self, name: &str) -> bool {
+        let resolved = self.resolved.lock();
+        let has = |name: &str| {
+            resolved.values().any(|it| it.source.name == name || it.source.schema.column(name).is_some())
+        };
+        !has(name) && has(&name.to_ascii_uppercase())
+    }
+
     fn relations(&self) -> Result<Vec<Relation>> {
         let tables = self.server.0.adhoc.tables.of(&self.engine);
         let rights =
@@ -192,13 +201,17 @@ impl Database for Execution {
             may_describe.then(|| Relation {
                 table: Arc::clone(table),
                 listed_columns: table.columns.len() - unlisted,
-                is_view: *origin == Origin::View,
+                view: self.engine.catalogue().view(&source.name).map(ToString::to_string),
                 comment: format!("{noun} of the topic {}", topics.join(", ")),
                 may_select: may_read,
                 may_insert: may_write && !source.read_only && source.window.is_none(),
             })
         };
         Ok(tables.values().filter_map(relation).collect())
+    }
+
+    fn functions(&self) -> (&Functions, i64) {
+        (self.engine.functions(), self.engine.next_offset())
     }
 
     fn options(&self) -> Options {

@@ -3,6 +3,7 @@ use super::{Control, Execution};
 use crate::{
     catalogue::Schema,
     engine::{Engine, Session},
+    format::json::{Dates, write},
     server::{
         Caller, Failure, FailureKind, Item, Rows, Server,
         select::{LARGE_ROW_BYTES, memory_of_row},
@@ -11,7 +12,7 @@ use crate::{
     topology::ResultRow,
 };
 use postgres_wire::{Context, DATABASE, codes, is_query};
-use query::{Column, Cursor, Error, Result, SqlState, Zone};
+use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
 use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -26,6 +27,11 @@ enum Purpose {
     Run,
 }
 
+/// Whether a statement that the engine refuses is tried as an ad-hoc query. A missing semicolon does not change the dialect.
+pub fn is_adhoc_query(statement: &str) -> bool {
+    is_query(statement) && text::split(statement).unfinished.is_none()
+}
+
 impl Server {
     /// Runs a SELECT or PRINT. A line of its rows can be a warning.
     pub(crate) async fn select_or_adhoc(
@@ -35,7 +41,7 @@ impl Server {
         caller: &Caller,
     ) -> Result<Rows, Failure> {
         let refusal = match self.select_as(statement, session, caller).await {
-            Err(refusal) if refusal.kind == FailureKind::BadStatement && is_query(statement) => refusal,
+            Err(refusal) if refusal.kind == FailureKind::BadStatement && is_adhoc_query(statement) => refusal,
             other => return other,
         };
         match Box::pin(self.start_adhoc(statement, session, Purpose::Run)).await {
@@ -154,8 +160,11 @@ impl HttpQuery {
     fn send_rows(&self, mut cursor: Cursor, columns: &[Column]) -> Result<()> {
         let zone = Zone::utc();
         while let Some(values) = cursor.next_row()? {
-            let columns =
-                values.iter().zip(columns).map(|(value, column)| value.to_sql(column.kind, &zone)).collect();
+            let columns = values
+                .iter()
+                .zip(columns)
+                .map(|(value, column)| cell(value, column, &zone))
+                .collect::<Result<_>>()?;
             let row = ResultRow { columns, is_tombstone: false };
             let bytes = memory_of_row(&row);
             if bytes > self.server.0.adhoc.max_memory_bytes {
@@ -179,6 +188,18 @@ impl HttpQuery {
     }
 }
 
+/// Refuses a time that the response would show as NULL.
+fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Value> {
+    let (cell, kind) = (value.to_sql(column.kind, zone), column.kind);
+    if kind.element().unwrap_or(kind).category() == 'D'
+        && write(&mut String::new(), &cell, &kind.to_sql(-1), Dates::Text).is_err()
+    {
+        let message = format!("'{}' cannot be shown as a time here", value.to_text(kind, zone));
+        return Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message).with_hint("Cast it to text."));
+    }
+    Ok(cell)
+}
+
 fn with_hint(error: &Error) -> String {
     error.hint().map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"))
 }
@@ -193,6 +214,8 @@ fn explanation(statement: &str, refusal: &str, error: &Error) -> Option<String> 
         {
             None
         }
+        // The engine knows that `shop.notes` is probably a topic.
+        Err(_) if error.code() == SqlState::UNDEFINED_TABLE && refusal.contains("backticks") => None,
         Err(_) => Some(with_hint(error)),
         Ok(_) => {
             let name = error

@@ -19,7 +19,7 @@ use crate::{
     topology::{Host, RowScanner},
 };
 use postgres_wire::{Database, codes};
-use query::{Error, Result, Scan, ScanRequest, SqlState, Value};
+use query::{Error, Json, Result, Scan, ScanRequest, SqlState, Value};
 use schema::data::Value as SqlValue;
 use std::{
     pin::pin,
@@ -156,7 +156,7 @@ impl RecordScan {
                 .with_hint(HOW_TO_SKIP));
         }
         server.0.adhoc.counters.skipped_records.fetch_add(1, Relaxed);
-        control.count_skipped(&reason);
+        control.count_skipped(1, &reason);
         Ok(())
     }
 }
@@ -168,9 +168,15 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
         if !keys.is_lookup() {
             execution.require_setting("ksql.query.pull.table.scan.enabled")?;
         }
-        return execution
-            .wait(pin!(server.read_table(engine, (source, &keys), (&**session, &caller))))
-            .map(Input::Table);
+        let read = execution.wait(pin!(server.read_table(engine, (source, &keys), (&**session, &caller))))?;
+        if !keys.is_lookup()
+            && let count @ 1.. = server.0.views.unreadable_records(source)
+        {
+            execution.control.count_skipped(count, &|| {
+                format!("in the topic {}, and the processing log says why", source.topic)
+            });
+        }
+        return Ok(Input::Table(read));
     }
     execution.require_setting("ksql.query.pull.stream.enabled")?;
     let cluster = &server.0.parts.cluster;
@@ -181,6 +187,17 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
     execution.wait(pin!(async {
         Ok(Input::Topic(Box::new(TopicRead::open(client, ends, &bounds, request.limit).await?)))
     }))
+}
+
+/// Reads an object or an array. A string has lost its quotes, so other values cannot be told apart.
+fn nested_json(text: &str) -> Result<Value> {
+    if !text.starts_with(['{', '[']) {
+        let message = format!("{text:.80} is no object or array, as the sampled values were");
+        return Err(Error::new(SqlState::DATA_EXCEPTION, message)
+            .with_hint("Declare the columns with CREATE STREAM."));
+    }
+    let without_nul = |_| Json::parse(&text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"));
+    Json::parse(text).or_else(without_nul).map(Value::Jsonb)
 }
 
 impl Scan for RecordScan {
@@ -205,6 +222,7 @@ impl Scan for RecordScan {
                         row[*column] = match std::mem::replace(&mut values[field.index], SqlValue::Null) {
                             SqlValue::Int64(..0) if field.is_time => Value::Null,
                             SqlValue::Int64(ms) if field.is_time => Value::Timestamp(ms.saturating_mul(1000)),
+                            SqlValue::String(text) if field.is_json => nested_json(&text)?,
                             value => Value::from_sql(value, &field.kind),
                         };
                     }

@@ -1,7 +1,7 @@
 //! Streams, tables and topics with PostgreSQL's names and types.
 use super::{topic_read::TopicEnds, view_scan::select_all};
 use crate::{
-    catalogue::{PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
+    catalogue::{Format, PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
     engine::{Engine, Session},
     server::{Failure, Server, inference::topic_named},
     text::{self, SourceKind, SqlType, Statement},
@@ -45,6 +45,8 @@ pub(super) struct SourceField {
     pub index: usize,
     /// Whether it is milliseconds there, and a timestamp here.
     pub is_time: bool,
+    /// Whether it is the text of JSON there, and `jsonb` here.
+    pub is_json: bool,
 }
 
 pub(super) type SourceTables = BTreeMap<String, Arc<SourceTable>>;
@@ -65,7 +67,7 @@ impl SourceTable {
             let (kind, is_time) = (processing[index].kind.clone(), (declared..=visible).contains(&number));
             let column = column_of(&shown, if is_time { &SqlType::Timestamp } else { &kind });
             columns.push(Column { is_hidden: number >= visible, ..column });
-            fields.push(SourceField { name: (*name).to_owned(), kind, index, is_time });
+            fields.push(SourceField { name: (*name).to_owned(), kind, index, is_time, is_json: false });
             if is_table && (source.schema.is_key(name) || (declared..visible).contains(&number)) {
                 key.push(number);
             }
@@ -78,6 +80,22 @@ impl SourceTable {
             origin: Origin::Declaration,
             topics: vec![source.topic.clone()],
         }
+    }
+
+    /// Nested JSON stays as it was written. As a struct, it would lose the case of its names, and what the sample lacks.
+    fn of_topic(name: &str, oid: u32, source: &Arc<Source>) -> Self {
+        let mut topic = Self { origin: Origin::Topic, ..Self::new(name, oid, source) };
+        for (column, field) in Arc::make_mut(&mut topic.source).schema.0.iter_mut().zip(&mut topic.fields) {
+            let info = if source.schema.is_key(&column.name) {
+                &source.formats.key_format
+            } else {
+                &source.formats.value_format
+            };
+            if info.format == Format::Json && Type::of(&column.kind).0 == Type::Jsonb {
+                (column.kind, field.is_json) = (SqlType::String, true);
+            }
+        }
+        topic
     }
 
     /// Returns `None` for a view that no pull query can read.
@@ -185,10 +203,7 @@ impl Server {
         }
         let Some(source) = Box::pin(self.infer_source(topic, &topics)).await? else { return Ok(None) };
         // No relation of the catalog has this OID.
-        let table = Arc::new(SourceTable {
-            origin: Origin::Topic,
-            ..SourceTable::new(name, table_oid(topic, 0) + 3, &source)
-        });
+        let table = Arc::new(SourceTable::of_topic(name, table_oid(topic, 0) + 3, &source));
         if ends.offsets.values().any(|end| *end > 0) {
             let mut cache = cache.lock();
             cache.retain(|(_, it)| it.table.name != name);

@@ -21,8 +21,7 @@ pub(super) struct ViewScan {
 impl ViewScan {
     pub(super) fn open(table: Arc<SourceTable>, execution: Arc<Execution>) -> Result<Self> {
         let (server, text) = (&execution.server, select_all(&table.source.name));
-        let rows =
-            execution.wait(pin!(server.select_as(&text, &execution.session, &server.caller_for_peers())))?;
+        let rows = execution.wait(pin!(server.select_completely(&text, &execution.session)))?;
         if rows.schema.as_ref() != Some(&table.source.schema) {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
@@ -46,8 +45,8 @@ impl Scan for ViewScan {
                 Ok(true)
             }
             Some(Item::Failed(reason)) => Err(Error::new(codes::SYSTEM_ERROR, reason)),
-            // A server that stops ends its pull queries without a word.
-            _ => self.execution.control.check().map(|_| false),
+            Some(Item::Final(_)) => Ok(false),
+            _ => Err(Error::new(SqlState::QUERY_CANCELED, "the server has ended the query of a view")),
         }
     }
 }

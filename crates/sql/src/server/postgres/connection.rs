@@ -4,19 +4,20 @@ use crate::{
     engine::Session,
     server::{
         Server,
-        adhoc::{Control, Execution, error_of, stopping},
+        adhoc::{Control, Execution, TIMEOUT, error_of, stopping},
     },
 };
 use postgres_wire::{Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, codes};
-use query::{Error, Result};
+use query::{Error, Result, SqlState};
 use std::{
-    io,
+    io::{self, ErrorKind},
     sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use web::{BlockingConnection, Credentials};
 
 const READ_BYTES: usize = 16 << 10;
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct ServerBackend {
     server: Server,
@@ -59,16 +60,32 @@ impl ServerBackend {
             if next == Next::StartTls {
                 self.transport.start_tls("postgresql")?;
             }
-            let length = self.transport.receive(&mut buffer)?;
-            if length == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
+            let length = self.wait_for_bytes(connection, &mut buffer)?;
             // A cancel request has no effect on an idle connection.
             self.control.is_canceled.store(false, Relaxed);
             next = connection.receive(&buffer[..length], self);
             self.control.end_turn();
         }
         Ok(())
+    }
+
+    fn wait_for_bytes(&mut self, connection: &mut Connection, buffer: &mut [u8]) -> io::Result<usize> {
+        let (since, timeout) = (Instant::now(), connection.has_open_work().then_some(IDLE_CHECK_INTERVAL));
+        loop {
+            if let length @ 1.. = self.transport.receive(buffer, timeout)? {
+                return Ok(length);
+            }
+            if since.elapsed() >= self.server.0.adhoc.timeout {
+                connection.expire_cursors(&Error::new(
+                    SqlState::QUERY_CANCELED,
+                    format!("the cursor was idle for longer than {TIMEOUT}"),
+                ));
+            }
+            if let Err(error) = connection.check_idle_time(since.elapsed()) {
+                connection.abort(&error, self);
+                return Err(ErrorKind::TimedOut.into());
+            }
+        }
     }
 
     /// Returns the server with the user's rights, for one statement.

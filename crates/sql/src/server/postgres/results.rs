@@ -103,6 +103,14 @@ pub(super) fn rows(statement: &Statement, response: &StatementResponse) -> Vec<V
             described.source.schema.0.iter().for_each(|it| add(&[&it.name, &it.kind, &role(&it.role)]));
             return rows;
         }
+        // DESCRIBE of a view.
+        Response::QueryDescription(view) => {
+            view.schema
+                .iter()
+                .flat_map(|schema| &schema.0)
+                .for_each(|it| add(&[&it.name, &it.kind, &role(&it.role)]));
+            return rows;
+        }
         Response::Sources(..) => "/name /topic /keyFormat /valueFormat /isWindowed",
         Response::Queries(_) => "/id /state /owner /sinks/0 /queryString /reason",
         Response::Functions(_) | Response::FunctionTable(_) => "/name /category /type",
@@ -136,7 +144,7 @@ fn flatten(path: &str, json: &Json, rows: &mut Vec<Vec<Value>>) {
     match json {
         Json::Null => {}
         Json::Object(members) => {
-            members.iter().for_each(|(name, value)| flatten(&format!("{path}.{name}"), value, rows))
+            members.iter().for_each(|(name, value)| flatten(&format!("{path}.{name}"), value, rows));
         }
         Json::Array(items) => items
             .iter()
