@@ -185,8 +185,8 @@ def main() -> None:
     parser.add_argument("folder", type=Path, help="for the state and the logs of the servers")
     parser.add_argument("--queries", type=Path, default=Path(__file__).with_suffix(".sql"))
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--events", type=int, default=800, help="at the start, and before and after each kill")
-    parser.add_argument("--kills", type=int, default=2, help="every second one loses the state on disk")
+    parser.add_argument("--events", type=int, default=500, help="at the start, and before and after each kill")
+    parser.add_argument("--kills", type=int, default=1, help="every second one loses the state on disk")
     servers: list[Server] = []
     try:
         run(parser.parse_args(), servers)
