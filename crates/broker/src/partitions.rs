@@ -19,6 +19,7 @@ pub(crate) mod refused_batches;
 pub(crate) mod replicas;
 pub(crate) mod replication_state;
 pub(crate) mod scrubbing;
+pub(crate) mod tiered_topics;
 pub(crate) mod tiering;
 pub(crate) mod topics;
 pub(crate) mod validation;

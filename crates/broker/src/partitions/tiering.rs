@@ -5,18 +5,19 @@
 //! whose loads run on a thread of their own. So no produce request, local read or election waits for the bucket.
 mod cache;
 mod compaction;
-pub(crate) mod deleted_topics;
 mod empty_leader;
 mod leader;
 mod local;
 pub(crate) mod problems;
 mod reader;
 mod remote_log;
+mod role;
 mod startup;
 mod upload;
 
 pub(crate) use reader::TierRecords;
-pub(crate) use remote_log::{RemoteLog, Role};
+pub(crate) use remote_log::RemoteLog;
+pub(crate) use role::{Follower, Leader, Role};
 
 use super::{Key, live_settings, pace::Pace};
 use crate::context::{NodeContext, feature_levels::store_of, tasks};
@@ -47,10 +48,10 @@ const CLOCK_SKEW_MS: i64 = 60_000;
 /// This broker's handle of the remote store.
 #[derive(Debug)]
 pub(crate) struct Tiering {
-    node: Arc<NodeContext>,
+    pub(super) node: Arc<NodeContext>,
     pub store: Store,
     /// The store lies in this node's log directory, and is made when a topic needs it.
-    is_private: bool,
+    pub(super) is_private: bool,
     /// Whether the store was found to be the cluster's.
     is_verified: AtomicBool,
     last_slow: Mutex<Option<Instant>>,
@@ -112,7 +113,7 @@ impl Tiering {
         Duration::from_millis(live_settings::number(&self.node, key).min(u32::MAX.into()))
     }
 
-    fn interval(&self) -> Duration {
+    pub(super) fn interval(&self) -> Duration {
         self.duration("remote.log.manager.task.interval.ms")
     }
 
@@ -131,7 +132,7 @@ impl Tiering {
     }
 
     /// No restore point needs what became garbage before this time.
-    fn deletion_horizon_ms(&self) -> i64 {
+    pub(super) fn deletion_horizon_ms(&self) -> i64 {
         self.node.backup_horizon_ms().saturating_sub(CLOCK_SKEW_MS)
     }
 
@@ -139,7 +140,7 @@ impl Tiering {
         Archive::new(self.store.clone(), self.node.image().timeline(), topic, index)
     }
 
-    fn catalog(&self) -> Catalog {
+    pub(super) fn catalog(&self) -> Catalog {
         Catalog::new(self.store.clone(), self.node.image().timeline())
     }
 

@@ -198,7 +198,7 @@ fn broker_problems(services: &Services) -> Entry {
         lines.extend(counts.map(|(kind, count)| format!("{kind} {topic} {partition} {count}")));
     }
     if let Some(tiering) = &services.tiering {
-        lines.extend(crate::partitions::tiering::problems::lines(tiering, &services.topics.load()));
+        lines.extend(tiering.problems(&services.topics.load()));
     }
     report(BROKER_PROBLEMS, &lines, "What this broker knows to be wrong with its session and its logs.")
 }

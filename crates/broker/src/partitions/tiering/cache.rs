@@ -113,7 +113,7 @@ impl Cache {
         Some((slot, true))
     }
 
-    pub(super) fn drop_idle(&self) {
+    pub(crate) fn drop_idle(&self) {
         self.state.lock().remove(&|item| item.slot.loaded.initialized() && item.used.elapsed() > MAX_IDLE);
     }
 }

@@ -1,6 +1,6 @@
 //! The leader's work on the manifest: takes it over, applies retention, and deletes garbage.
-use super::RemoteLog;
-use crate::{context::clock::unix_ms, partitions::partition::Partition};
+use super::{Leader, RemoteLog};
+use crate::context::clock::unix_ms;
 use base::Offset;
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -45,7 +45,7 @@ impl Writer {
     pub(super) async fn step(
         &mut self,
         remote: &RemoteLog,
-        partition: &Arc<Partition>,
+        partition: &Arc<dyn Leader>,
     ) -> Result<bool, Error> {
         let mut round = Round { writer: self, remote, partition };
         let has_more = match remote.log.is_tiered() {
@@ -62,7 +62,7 @@ impl Writer {
 struct Round<'a> {
     writer: &'a mut Writer,
     remote: &'a RemoteLog,
-    partition: &'a Arc<Partition>,
+    partition: &'a Arc<dyn Leader>,
 }
 
 impl Round<'_> {
@@ -122,9 +122,9 @@ impl Round<'_> {
         let remote = self.remote;
         if base.size() == 0 {
             let catalog = remote.tiering.catalog();
-            remote.watched(catalog.add(self.partition.topic_id, &remote.log.partition().topic)).await?;
+            remote.watched(catalog.add(self.partition.topic_id(), &remote.log.partition().topic)).await?;
         }
-        remote.upload(self.partition, base, due).await
+        remote.upload(!self.partition.expects_successor(), base, due).await
     }
 
     /// Reads the manifest, as that of this leader.

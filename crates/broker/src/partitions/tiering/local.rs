@@ -1,9 +1,6 @@
 //! What the tier changes in a local log: it deletes segments that the bucket has, and lets a follower begin behind them.
-use super::RemoteLog;
-use crate::{
-    context::clock::unix_ms,
-    partitions::{followed::FollowerPartition, live_settings},
-};
+use super::{Follower, RemoteLog};
+use crate::{context::clock::unix_ms, partitions::live_settings};
 use base::{LeaderEpoch, Offset};
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use storage::{Log, Resumption, SegmentFacts};
@@ -13,7 +10,7 @@ impl RemoteLog {
     /// Does what is due on a follower. Of a compacted topic, it reads the manifest once for each new segment, up to `polled_end`.
     pub(super) async fn follow(
         &self,
-        followed: &Arc<FollowerPartition>,
+        followed: &Arc<dyn Follower>,
         polled_end: &mut Offset,
     ) -> Result<(), Error> {
         if !self.log.is_tiered() {
@@ -36,7 +33,7 @@ impl RemoteLog {
         let may_be_clean =
             self.config().cleanup_policy.compact && std::mem::replace(polled_end, closed_end) != closed_end;
         self.trim(
-            followed.leader_epoch,
+            followed.leader_epoch(),
             &segments,
             None,
             if may_be_clean { closed_end } else { Offset::NONE },
@@ -102,9 +99,9 @@ impl RemoteLog {
         })
     }
 
-    async fn resume(&self, followed: &Arc<FollowerPartition>, leader_start: Offset) -> Result<(), Error> {
+    async fn resume(&self, followed: &Arc<dyn Follower>, leader_start: Offset) -> Result<(), Error> {
         let manifest = self.load_manifest().await?.filter(|manifest| {
-            manifest.leader_epoch == followed.leader_epoch && manifest.end >= leader_start
+            manifest.leader_epoch == followed.leader_epoch() && manifest.end >= leader_start
         });
         // Otherwise the leader has not taken it over yet.
         let manifest = manifest.ok_or(Error::Conflict)?;

@@ -1,10 +1,9 @@
 //! What is wrong with the remote tier, for the log, the metrics and `doctor`.
 use super::{RemoteLog, Role, Tiering};
-use crate::partitions::topics::TopicTable;
-use base::Offset;
+use base::{Offset, TopicId};
 use std::{
     ops::Range,
-    sync::atomic::Ordering::Relaxed,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::{Duration, Instant},
 };
 use tier::{Block, Entry, Error};
@@ -75,48 +74,45 @@ impl RemoteLog {
 /// tier-unled PARTITIONS REASON                 tier-damaged TOPIC PARTITION FROM TO URL
 /// tier-stuck TOPIC PARTITION URL               tier-lost TOPIC PARTITION FROM
 /// ```
-pub(crate) fn lines(tiering: &Tiering, topics: &TopicTable) -> Vec<String> {
+pub(crate) fn lines(
+    tiering: &Tiering,
+    remotes: &[&Arc<RemoteLog>],
+    exists: &dyn Fn(TopicId) -> bool,
+) -> Vec<String> {
     let (mut lines, mut failing, mut is_in_use) = (Vec::new(), Vec::new(), false);
-    for topic in topics.iter() {
-        let led = topic.partitions.values().map(|led| &led.tier);
-        for remote in
-            led.chain(topic.followed.values().map(|followed| &followed.tier)).filter_map(|slot| slot.get())
-        {
-            is_in_use |= remote.log.is_tiered();
-            let (name, start) = (
-                format!("{} {}", topic.name, remote.log.partition().partition),
-                remote.log.earliest_offset(),
-            );
-            let holes = remote.manifest().map(|manifest| manifest.holes.clone()).unwrap_or_default();
-            for hole in holes.iter().filter(|hole| hole.end > start) {
-                lines.push(format!("tier-missing {name} {} {}", hole.start.max(start), hole.end));
+    for remote in remotes {
+        is_in_use |= remote.log.is_tiered();
+        let (name, start) = (
+            format!("{} {}", remote.log.partition().topic, remote.log.partition().partition),
+            remote.log.earliest_offset(),
+        );
+        let holes = remote.manifest().map(|manifest| manifest.holes.clone()).unwrap_or_default();
+        for hole in holes.iter().filter(|hole| hole.end > start) {
+            lines.push(format!("tier-missing {name} {} {}", hole.start.max(start), hole.end));
+        }
+        let problems = remote.problems.lock();
+        for (offsets, key) in problems.damaged.iter().filter(|(offsets, _)| offsets.end > start) {
+            lines.push(format!(
+                "tier-damaged {name} {} {} {}/{key}",
+                offsets.start, offsets.end, tiering.store
+            ));
+        }
+        match (&problems.step, &problems.request) {
+            (Some(Error::Fenced(epoch)), _) => lines.push(format!("tier-fenced {name} {epoch}")),
+            (Some(Error::Damaged(key)), _) => {
+                lines.push(format!("tier-stuck {name} {}/{key}", tiering.store));
             }
-            let problems = remote.problems.lock();
-            for (offsets, key) in problems.damaged.iter().filter(|(offsets, _)| offsets.end > start) {
-                lines.push(format!(
-                    "tier-damaged {name} {} {} {}/{key}",
-                    offsets.start, offsets.end, tiering.store
-                ));
+            (Some(Error::Missing(offsets)), _) => {
+                lines.push(format!("tier-lost {name} {}", offsets.start));
             }
-            match (&problems.step, &problems.request) {
-                (Some(Error::Fenced(epoch)), _) => lines.push(format!("tier-fenced {name} {epoch}")),
-                (Some(Error::Damaged(key)), _) => {
-                    lines.push(format!("tier-stuck {name} {}/{key}", tiering.store));
-                }
-                (Some(Error::Missing(offsets)), _) => {
-                    lines.push(format!("tier-lost {name} {}", offsets.start));
-                }
-                (Some(error), _) => failing.push(error.to_string()),
-                (None, Some((at, problem))) if at.elapsed() < REMEMBERED => failing.push(problem.clone()),
-                _ => {}
-            }
+            (Some(error), _) => failing.push(error.to_string()),
+            (None, Some((at, problem))) if at.elapsed() < REMEMBERED => failing.push(problem.clone()),
+            _ => {}
         }
     }
     let lookups = tiering.empty_leaders.lock();
-    let unled = lookups
-        .iter()
-        .filter(|((id, _), _)| topics.by_id(*id).is_some())
-        .filter_map(|(_, lookup)| lookup.failure.clone());
+    let unled =
+        lookups.iter().filter(|((id, _), _)| exists(*id)).filter_map(|(_, lookup)| lookup.failure.clone());
     for (kind, reasons) in [("tier-failing", failing), ("tier-unled", unled.collect())] {
         lines.extend(
             reasons.first().map(|reason| format!("{kind} {} {}", reasons.len(), reason.replace('\n', " "))),

@@ -1,12 +1,12 @@
 //! The remote tier of one replica, for as long as the replica has one role, and the loop of its task.
-use super::{Counters, Tiering, leader::Writer, problems::Problems};
-use crate::partitions::{Key, followed::FollowerPartition, partition::Partition, topics::Topic};
+use super::{Counters, Role, Tiering, leader::Writer, problems::Problems};
+use crate::partitions::Key;
 use base::{NodeId, Offset};
 use config::TopicConfig;
 use parking_lot::Mutex;
 use std::{
     sync::{
-        Arc, Weak,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::{Duration, Instant},
@@ -17,12 +17,6 @@ use tokio::sync::{Notify, watch};
 
 /// A request that takes longer is a problem, though it goes on.
 const SLOW: Duration = Duration::from_secs(20);
-
-#[derive(Debug)]
-pub(crate) enum Role {
-    Leader(Weak<Partition>),
-    Follower(Weak<FollowerPartition>),
-}
 
 #[derive(Debug)]
 pub(crate) struct RemoteLog {
@@ -55,7 +49,7 @@ impl RemoteLog {
     /// Starts the task. For a topic that is no longer tiered, it deletes what is left in the bucket.
     pub(crate) fn start(
         tiering: &Arc<Tiering>,
-        topic: &Topic,
+        (config, counters): (&Arc<TopicConfig>, &Arc<Counters>),
         key: Key,
         log: &Arc<Log>,
         role: Role,
@@ -64,9 +58,9 @@ impl RemoteLog {
             tiering: tiering.clone(),
             log: log.clone(),
             archive: tiering.archive(key),
-            counters: topic.tier_counters.clone(),
+            counters: counters.clone(),
             role,
-            config: Mutex::new(topic.config.clone()),
+            config: Mutex::new(config.clone()),
             manifest: watch::Sender::new(None),
             is_stale: AtomicBool::new(false),
             lost_from: Mutex::default(),
@@ -217,19 +211,5 @@ impl Tiering {
                 found => Ok(found),
             }
         })
-    }
-
-    /// Tells a replica's task about the topic's settings, and starts it if it `is_needed`.
-    pub(crate) fn serve(self: &Arc<Self>, topic: &Topic, index: i32, is_needed: bool) {
-        let (slot, log, role) = match (topic.partitions.get(&index), topic.followed.get(&index)) {
-            (Some(led), _) => (&led.tier, &led.log, Role::Leader(Arc::downgrade(led))),
-            (_, Some(followed)) => (&followed.tier, &followed.log, Role::Follower(Arc::downgrade(followed))),
-            (None, None) => return,
-        };
-        if let Some(remote) = slot.get() {
-            remote.configure(&topic.config);
-        } else if is_needed {
-            slot.get_or_init(|| RemoteLog::start(self, topic, (topic.id, index), log, role));
-        }
     }
 }

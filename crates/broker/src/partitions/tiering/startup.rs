@@ -114,7 +114,7 @@ impl Tiering {
         }
     }
 
-    pub(super) async fn verify_once(&self) -> Result<(), Error> {
+    pub(crate) async fn verify_once(&self) -> Result<(), Error> {
         if self.is_verified.load(Relaxed) { Ok(()) } else { self.verify().await }
     }
 

@@ -1,6 +1,6 @@
 //! Copies closed segments to the bucket. It begins at the tier's end, also within a segment, because replicas roll at different offsets.
 use super::RemoteLog;
-use crate::{context::clock::unix_ms, partitions::partition::Partition};
+use crate::context::clock::unix_ms;
 use base::Offset;
 use std::sync::atomic::Ordering::Relaxed;
 use storage::{Log, Read, SegmentFacts};
@@ -15,13 +15,12 @@ impl RemoteLog {
     /// Uploads the first of these segments, and returns the manifest to commit.
     pub(super) fn upload<'a>(
         &'a self,
-        partition: &'a Partition,
+        is_last_copy: bool,
         base: &'a Manifest,
         segments: &'a [SegmentFacts],
     ) -> Pending<'a, Manifest> {
         Box::pin(async move {
             let (mut manifest, mut from) = (base.clone(), base.end);
-            let is_last_copy = !partition.expects_successor();
             for &segment in segments.iter().take(COMMIT_SEGMENTS) {
                 while manifest.end < segment.end {
                     self.tiering.keep_pace(&self.tiering.copy_pace, 0).await;

@@ -1,7 +1,7 @@
 //! Tiered storage, as Kafka tells of it, and the requests that a cloud charges for. A broker without a remote store has none of these.
 use crate::{
     api::services::Services,
-    partitions::tiering::{Counters, RemoteLog, problems},
+    partitions::tiering::{Counters, RemoteLog},
 };
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use telemetry::{Encoder, Kind};
@@ -78,6 +78,6 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
     encoder.gauge(
         "mainstem_remote_problems",
         "Findings about the remote tier that `doctor` shows.",
-        problems::lines(tiering, &table).len(),
+        tiering.problems(&table).len(),
     );
 }

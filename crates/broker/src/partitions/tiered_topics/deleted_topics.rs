@@ -2,8 +2,10 @@
 //!
 //! As with logs, only a record of the deletion counts: an unknown topic may be one that the metadata lacks. Each broker that has seen
 //! the record marks the topic in the bucket, and the live broker with the lowest id deletes the objects.
-use super::Tiering;
-use crate::{context::clock::unix_ms, partitions::topics::Topics};
+use crate::{
+    context::clock::unix_ms,
+    partitions::{tiering::Tiering, topics::Topics},
+};
 use base::{CollectOrdered, TopicId};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tier::Error;
