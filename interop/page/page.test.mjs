@@ -77,7 +77,7 @@ test("text of records stays text", async () => {
 test("a pull query of PostgreSQL's dialect has rows, or its own error", async () => {
   await run("SELECT string_agg(item, ' or ' ORDER BY item) FROM orders WHERE id NOT IN (SELECT 3)");
   await seen("coffee or tea");
-  await run("SELECT itme::text FROM orders");
+  await run("VALUES (itme)");
   await page.getByRole("alert").getByText('column "itme" does not exist').waitFor();
 });
 

@@ -17,8 +17,9 @@ AGGREGATE = "SELECT country, count(*), sum(price) FROM {} WHERE price > 20 GROUP
 
 
 def lookups(server: Server, table: str, clients: int, seconds: int) -> float:
-    script = f"\\set key random(0, {KEYS - 1})\nSELECT * FROM {table} WHERE id = :key"
-    report = run(POSTGRES / "pgbench", "-n", "-M", "prepared", "-c", clients, "-T", seconds, "-f", "-", server.url, stdin=script)
+    script = folder() / "lookup.sql"
+    script.write_text(f"\\set key random(0, {KEYS - 1})\nSELECT * FROM {table} WHERE id = :key;\n")
+    report = run(POSTGRES / "pgbench", "-n", "-M", "prepared", "-c", clients, "-T", seconds, "-f", script, server.url)
     return float(re.search(r"tps = ([\d.]+)", report)[1])
 
 

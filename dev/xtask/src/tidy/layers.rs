@@ -66,7 +66,7 @@ const PLACES: &[Place] = &[
     place("connect", 11, Kind::Part),
     place("connect_sql", 11, Kind::Part),
     place("sql_plan", 9, Kind::Part),
-    place("query", 9, Kind::Part),
+    place("query", 10, Kind::Part),
     place("sql_topology", 10, Kind::Part),
     place("connectors", 10, Kind::Part),
     place("files", 10, Kind::Part),
