@@ -95,16 +95,16 @@ class Queries(unittest.TestCase):
             self.fail(f"{len(differences)} differences:\n" + "\n".join(sorted(differences, key=len)[:1000]))
         return counts
 
-    def compare_random(self, make: Callable[[random.Random], str]) -> None:
-        counts = self.compare(make(random.Random(seed)) for seed in range(SEED, SEED + COUNT // 2))
+    def compare_random(self, make: Callable[[random.Random], str], count: int) -> None:
+        counts = self.compare(make(random.Random(seed)) for seed in range(SEED, SEED + count))
         self.assertGreater(counts["with rows"], counts.total() / 2)
         self.assertLess(counts["refused"], counts.total() / 50)
 
     def test_random_expressions(self) -> None:
-        self.compare_random(scalar.query)
+        self.compare_random(scalar.query, COUNT - COUNT // 4)
 
     def test_random_queries(self) -> None:
-        self.compare_random(relational.query)
+        self.compare_random(relational.query, COUNT // 4)
 
     def test_syntax(self) -> None:
         self.assertEqual(set(self.compare(lines("accepted.sql"))), {"with rows"})

@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 /// The maximum number of columns of all relations of a statement.
 const MAX_SLOTS: usize = 30_000;
+const MAX_DEPTH: usize = 1000;
 /// The maximum number of expressions, including the copies that `*`, named windows and the like make.
 const MAX_EXPRESSIONS: usize = 1_000_000;
 
@@ -52,6 +53,7 @@ pub(crate) fn bind(
         windows: &[],
         records: Vec::new(),
         expression_count: 0,
+        depth: 0,
     };
     let relation = binder.query(query)?;
     let mut parameters = Vec::new();
@@ -95,6 +97,8 @@ struct Binder<'a> {
     /// The fields of each type of record.
     records: Vec<Vec<Column>>,
     expression_count: usize,
+    /// The number of unfinished expressions. A named window adds its levels wherever it is used.
+    depth: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -136,6 +140,11 @@ impl Binder<'_> {
             fail!(STATEMENT_TOO_COMPLEX, "the statement has more than {MAX_EXPRESSIONS} expressions");
         }
         Ok(())
+    }
+
+    /// A long literal counts as several expressions.
+    fn count_literal(&mut self, value: &crate::Value) -> Result<()> {
+        self.count_expressions(value.heap_bytes() / size_of::<Expr>())
     }
 
     fn copy(&mut self, expr: &Expr) -> Result<Expr> {

@@ -236,6 +236,12 @@ fn deep_statements_run_or_are_refused() {
     check(&format!("select false{}", " or 1 = 2".repeat(100_000)), "f");
     check("select repeat('[', 99999)::jsonb", "54000");
     check("select 1e999999999", "22003");
+    let window = format!("(select rank() over w{} window w as (order by ", " + 1".repeat(700));
+    check(&format!("select {}1{}", window.repeat(2), "))".repeat(2)), "54001");
+    check(
+        &format!("select '{}' in (b{}) from (select ''::text b) s", "x".repeat(1 << 20), ", b".repeat(999)),
+        "54001",
+    );
 }
 
 #[test]
@@ -256,9 +262,17 @@ fn unsupported_syntax_has_a_position() {
 }
 
 #[test]
+fn records_and_repeated_keys_give_no_wrong_answer() {
+    check("select a <> b from (values (1)) a, (values (null::int)) b", "t");
+    check("select row(1::int8) = any (array[row(1)])", "42804");
+    check("select a x, a y from t group by x, rollup (y)", "0A000");
+}
+
+#[test]
 fn calls_the_functions_of_persistent_queries() {
     check("select ucase(url_extract_host('http://example.org/a'))", "EXAMPLE.ORG");
     check("select parse_date('x', 'yyyy')", "22000");
+    check("select from_days('1')", "1970-01-02");
     check("select ucase(1, 2)", "42883");
 }
 

@@ -49,5 +49,5 @@ SELECT sum(price * 1.0), sum(price * 1.00), CASE WHEN count(*) < 0 THEN 1 / coun
 SELECT count(u), count(u.*), count(e), json_agg(u ORDER BY e.id, u.id) FROM events e FULL JOIN users u ON u.id = e.n
 SELECT to_json(u), to_json(ROW(u.*, 1)), count(*) FROM events e LEFT JOIN users u ON u.id = e.n GROUP BY u.id
 WITH RECURSIVE t(n, path) AS (SELECT 1, ARRAY[ROW(1, 1)] UNION ALL SELECT (n + 1) % 3, path || ROW(n, 0) FROM t WHERE ROW(n, 0) <> ALL (path)) TABLE t
-SELECT '\101'::"char", '\000'::"char", 1000000000000000.25::float8, 1048576.25::float4, '-0'::float8, '2024-01-01 MSK'::timestamptz
+SELECT '\101'::"char", '\000'::"char", 1000000000000000.25::float8, 1048576.25::float4, '-0'::float8, '2024-01-01 HKT'::timestamptz
 SELECT u.id, e.id FROM users u LEFT JOIN events e ON e.n = u.id AND e.flag WHERE u.id IN (1, 4) AND (u.id, 1) IN ((1, 1), (4, 1))

@@ -54,6 +54,7 @@ impl Binder<'_> {
             (Op::Constant(Value::Null), Type::Unknown) => {}
             (Op::Constant(value), Type::Unknown) if !to.element().unwrap_or(to).is_object() => {
                 *value = self.literal(value.as_str(), to).map_err(|error| error.at(expr.at))?;
+                self.count_literal(value)?;
             }
             (Op::Constant(_), from) if cast::keeps_value(from, to) => expr.modifier = -1,
             (_, from) if cast::exists(from, to) => {

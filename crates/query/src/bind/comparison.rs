@@ -118,7 +118,10 @@ impl<'a> Binder<'a> {
             None if array.kind == Type::Unknown => Type::Unknown,
             None => fail!(WRONG_OBJECT_TYPE, "ANY and ALL require an array on the right side"),
         };
-        let mut test = self.operator(operator, vec![value, Expr::constant(Value::Null, element)])?;
+        let mut test = self.operator(
+            operator,
+            vec![value, Expr { modifier: array.modifier, ..Expr::constant(Value::Null, element) }],
+        )?;
         self.coerce(&mut array, array_of(test.operands[1].kind)?)?;
         test.operands[1] = array;
         Ok(test)

@@ -1,5 +1,5 @@
 //! Binds expressions.
-use super::{Binder, Parameter, Relation, coercion::array_of, outer_references, scope};
+use super::{Binder, MAX_DEPTH, Parameter, Relation, coercion::array_of, outer_references, scope};
 use crate::{
     Result, Type, Value,
     data::numeric,
@@ -25,7 +25,16 @@ pub(super) fn forbid_rows(expr: &Expr, place: &str) -> Result<()> {
 
 impl<'a> Binder<'a> {
     pub(super) fn expression(&mut self, node: &'a Node) -> Result<Expr> {
-        match self.count_expressions(1).and_then(|()| self.form(node)) {
+        if self.depth == MAX_DEPTH {
+            fail!(STATEMENT_TOO_COMPLEX @ node.at, "the statement is nested more than {MAX_DEPTH} levels deep");
+        }
+        self.depth += 1;
+        let result = self.count_expressions(1).and_then(|()| self.form(node));
+        self.depth -= 1;
+        if let Ok(Expr { op: Op::Constant(value @ Value::Numeric(_)), .. }) = &result {
+            self.count_literal(value)?;
+        }
+        match result {
             Ok(expr) => {
                 Ok(Expr { at: node.operands.first().map_or(node.at, |first| first.at.min(node.at)), ..expr })
             }

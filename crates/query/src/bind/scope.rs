@@ -149,7 +149,8 @@ impl<'a> Binder<'a> {
         let (presence, fields) =
             (find_column(columns, PRESENCE)?.map(Attribute::reference), visible(columns, 0));
         let row = self.record(fields)?;
-        let Some(presence) = presence else { return Ok(row) };
+        // It is never a bare constructor, because NULL fields of whole rows are equal.
+        let presence = presence.unwrap_or_else(|| Expr::constant(Value::Bool(true), Type::Bool));
         let (case, null) = (row.stand_in(Op::Case), row.stand_in(Op::Constant(Value::Null)));
         Ok(Expr { operands: vec![presence, row, null], ..case })
     }

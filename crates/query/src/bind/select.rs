@@ -87,7 +87,7 @@ impl<'a> Binder<'a> {
         }
         let having = self.having(select)?;
         let order = self.order_by(query, &mut targets)?;
-        let mut keys = Vec::new();
+        let mut keys = Vec::<Expr>::new();
         for node in &select.group_keys {
             let is_input = matches!(&node.form, Form::Name(path) if !matches!(find_column(&self.scope().columns, &path[0]), Ok(None)));
             keys.push(if is_input {
@@ -95,6 +95,12 @@ impl<'a> Binder<'a> {
             } else {
                 self.target_or_expression(node, &targets, "GROUP BY")
             }?);
+        }
+        let repeats = |all: &[Expr], key: &Expr| all.iter().filter(|it| *it == key).count() > 1;
+        if select.grouping_sets.len() > 1
+            && let Some(key) = keys.iter().find(|key| repeats(&keys, key) && repeats(&targets.exprs, key))
+        {
+            fail!(FEATURE_NOT_SUPPORTED @ key.at, "a key of grouping sets cannot be selected twice");
         }
         let distinct = self.distinct(select, &order, &mut targets)?;
         plan = self.group(plan, (keys, &select.grouping_sets), having, &mut targets.exprs)?;

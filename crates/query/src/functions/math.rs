@@ -177,8 +177,7 @@ fn width_bucket(call: &Call<'_>) -> Result<Value> {
     } else if call.kind(0) == Type::Numeric {
         let [distance, width] =
             [0, 2].map(|index| numeric::subtract(&call[index].as_decimal(), &call[1].as_decimal()));
-        numeric::divide_to(&numeric::multiply(&distance, &buckets.into())?, &width, 0, Rounding::Down)?
-            .to_i64()
+        numeric::divide(&numeric::multiply(&distance, &buckets.into())?, &width)?.to_i64()
     } else {
         (buckets as f64 * (call.float(0) - call.float(1)) / (call.float(2) - call.float(1))) as i64
     };

@@ -33,6 +33,12 @@ fn to_char(call: &Call<'_>) -> Result<Value> {
     }
     let number = match &call[0] {
         Value::Float(number) => {
+            if number.abs() >= 1e14 && !fraction.is_empty() {
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "the template \"{template}\" has a fraction, but {number:e} has none: cast it to numeric"
+                );
+            }
             // No more than 15 digits are shown.
             let places = fraction.len().min(15_usize.saturating_sub(format!("{:.0}", number.abs()).len()));
             numeric::parse(&number.to_string()).map(|_| format!("{number:.places$}"))?

@@ -102,7 +102,9 @@ fn similar_to_escape(call: &Call<'_>) -> Result<Value> {
             _ => out.push(next),
         }
     })?;
-    Ok(format!("^(?:{regex})$").into())
+    // An escape at the end counts for nothing.
+    let dangling = (regex.len() - regex.trim_end_matches('\\').len()) % 2;
+    Ok(format!("^(?:{})$", &regex[..regex.len() - dangling]).into())
 }
 
 fn invalid(cause: &dyn Display) -> Error {

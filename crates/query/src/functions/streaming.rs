@@ -3,36 +3,62 @@ use super::{Body, Call, Function, Pattern};
 use crate::{Result, Type, Value, error::fail, plan::Expr};
 use sql_plan::{
     eval::{Program, Scope, compile},
-    functions::Functions,
-    text::{Field, parse_expression},
+    functions::{Functions, ParameterType},
+    text::{Field, SqlType, parse_expression, quoted_if_needed},
 };
 use std::sync::Arc;
 
+/// A literal or parameter without a type is tried as text, and then with the type that each overload declares.
 pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Option<Function> {
-    let upper = name.to_ascii_uppercase();
-    functions.get(&upper).filter(|function| !function.is_aggregate() && !function.is_table())?;
+    let function = functions
+        .get(&name.to_ascii_uppercase())
+        .or(functions.get(name))
+        .filter(|it| !it.is_aggregate() && !it.is_table())?;
     let names: Vec<_> = (0..arguments.len()).map(|index| format!("A{index}")).collect();
-    let field = |(name, argument): (&String, &Expr)| Field {
-        name: name.clone(),
-        kind: argument.kind.to_sql(argument.modifier),
-    };
-    let columns: Vec<_> = names.iter().zip(arguments).map(field).collect();
-    let call = parse_expression(&format!("{upper}({})", names.join(", "))).ok()?;
-    let program = compile(&call, &Scope::new(&columns, functions)).ok()?;
-    Some(Function {
-        name: name.to_owned(),
-        parameters: vec![Pattern::Any],
-        arity: arguments.len()..=arguments.len(),
-        results: vec![("", Pattern::Exact(Type::of(program.kind.as_ref()?).0))],
-        returns_rows: false,
-        body: Body::Streaming(Arc::new(program)),
+    let call =
+        parse_expression(&format!("{}({})", quoted_if_needed(&function.name), names.join(", "))).ok()?;
+    let mut overloads = std::iter::once(&[][..])
+        .chain(function.forms.iter().map(|form| form.signature.parameters.as_slice()));
+    overloads.find_map(|declared| {
+        let (mut columns, mut parameters) = (Vec::new(), Vec::new());
+        for (index, argument) in arguments.iter().enumerate() {
+            let (kind, pattern) =
+                match (argument.kind, declared.get(index).and_then(|it| exact_type(&it.kind))) {
+                    (Type::Unknown, Some(kind)) if Type::of(&kind).0 != Type::Jsonb => {
+                        (kind.clone(), Pattern::Exact(Type::of(&kind).0))
+                    }
+                    (Type::Numeric, Some(kind @ SqlType::Decimal { .. })) => (kind, Pattern::Any),
+                    _ => (argument.kind.to_sql(argument.modifier), Pattern::Any),
+                };
+            columns.push(Field { name: names[index].clone(), kind });
+            parameters.push(pattern);
+        }
+        let program = compile(&call, &Scope::new(&columns, functions)).ok()?;
+        Some(Function {
+            name: name.to_owned(),
+            parameters,
+            arity: arguments.len()..=arguments.len(),
+            results: vec![("", Pattern::Exact(Type::of(program.kind.as_ref()?).0))],
+            returns_rows: false,
+            body: Body::Streaming(Arc::new(program)),
+        })
     })
+}
+
+fn exact_type(parameter: &ParameterType) -> Option<SqlType> {
+    match parameter {
+        ParameterType::Exactly(kind) => Some(kind.clone()),
+        ParameterType::Array(element) => Some(SqlType::Array(Arc::new(exact_type(element)?))),
+        _ => None,
+    }
 }
 
 /// A failure is an error here, and not NULL as in a persistent query.
 pub(super) fn run(program: &Program, call: &Call<'_>) -> Result<Value> {
     let row: Vec<_> =
         (0..call.len()).map(|index| call[index].to_sql(call.kind(index), call.zone())).collect();
+    // One call of a user's function can take long.
+    call.session.environment.check_interrupt()?;
     let mut scratch = call.session.scratch.borrow_mut();
     let value = program.evaluate(&row, &mut scratch, &"the call failed");
     if let Some(entry) = scratch.log.pop() {
