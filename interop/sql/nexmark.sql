@@ -1,4 +1,5 @@
 -- The 22 queries of the benchmark Nexmark. DuckDB runs the same text, or the query behind `-- batch:`.
+-- They follow the questions and the query shapes of github.com/nexmark/nexmark (Apache-2.0).
 
 CREATE STREAM events (ts TIMESTAMP,
   person STRUCT<id BIGINT, name STRING, city STRING, region STRING>,
