@@ -58,6 +58,8 @@ public class TieringAnswers {
         offsets("moved");
         alter("kept", "retention.bytes=1");
         await("kept", OffsetSpec.earliest(), 50);
+        // Kafka finds nothing by time until it has also deleted the local segments.
+        await("kept", OffsetSpec.forTimestamp(TIME + 490), 50);
         offsets("kept");
 
         alter("off", "remote.storage.enable=false");
