@@ -23,10 +23,11 @@ use tracing_subscriber::{
 pub const ROOT_LOGGER: &str = "root";
 
 /// The parts of a server that write log lines. `interop/tools/answers/configs.txt` lists them, too.
-pub(crate) const LOGGERS: [&str; 15] = [
+pub(crate) const LOGGERS: [&str; 18] = [
     "mainstem_broker",
     "mainstem_client",
     "mainstem_connect",
+    "mainstem_connect_sql",
     "mainstem_connectors",
     "mainstem_console",
     "mainstem_files",
@@ -36,7 +37,9 @@ pub(crate) const LOGGERS: [&str; 15] = [
     "mainstem_sql",
     "mainstem_storage",
     "mainstem_streams",
+    "mainstem_tier",
     "mainstem_transport",
+    "mainstem_wasm",
     "mainstem_web",
     "openraft",
 ];
