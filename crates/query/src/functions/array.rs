@@ -36,10 +36,7 @@ pub(super) const FUNCTIONS: Entries = &[
     ("array_length(anyarray, int4) int4", Strict(|c| dimension(c, |range| (range.end - range.start).into()))),
     ("array_lower(anyarray, int4) int4", Strict(|c| dimension(c, |range| range.start.into()))),
     ("array_upper(anyarray, int4) int4", Strict(|c| dimension(c, |range| (range.end - 1).into()))),
-    (
-        "array_position(anyarray, anyelement, int4?) int4",
-        Total(|c| Ok(positions(c).find(|position| *position >= c.int_or(2, 0)).into())),
-    ),
+    ("array_position(anyarray, anyelement, int4?) int4", Total(first_position)),
     (
         "array_positions(anyarray, anyelement) int4[]",
         Total(|c| derived(c, &mut positions(c).map(Value::Int))),
@@ -86,6 +83,14 @@ fn shared(array: &Value, other: &Value) -> usize {
     let mut sorted = other.items().to_vec();
     sorted.cold_sort();
     array.items().iter().filter(|item| !item.is_null() && sorted.binary_search(item).is_ok()).count()
+}
+
+fn first_position(call: &Call<'_>) -> Result<Value> {
+    let may_match = call[0].items().iter().any(|item| item.is_null() || !call[1].is_null());
+    if may_match && call.get(2).is_some_and(Value::is_null) {
+        fail!(NULL_VALUE_NOT_ALLOWED, "initial position must not be null");
+    }
+    Ok(positions(call).find(|position| *position >= call.int_or(2, 0)).into())
 }
 
 fn positions(call: &Call<'_>) -> impl Iterator<Item = i64> {

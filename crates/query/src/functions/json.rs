@@ -188,9 +188,6 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
         fail!(INVALID_PARAMETER_VALUE, "argument list must have even number of elements");
     }
     for (index, key) in call.iter().enumerate().step_by(2) {
-        if key.is_null() && call.expr.function().name == "json_build_object" {
-            fail!(NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key");
-        }
         if matches!(key, Value::Null | Value::Array(_) | Value::Record(_) | Value::Jsonb(_))
             || call.kind(index % call.expr.operands.len()) == Type::Json
         {
