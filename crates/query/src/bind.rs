@@ -7,6 +7,7 @@ mod from;
 mod grouping;
 mod overload;
 mod query;
+mod records;
 mod scope;
 mod select;
 mod window;

@@ -287,6 +287,17 @@ fn only_the_keys_of_structs_ignore_case() {
 }
 
 #[test]
+fn dissimilar_records_are_shown_but_not_compared() {
+    check("select row(1) union all select row(2::int8)", "(2)");
+    check("select row(1) union select row(1)", "(1)");
+    check("select row(1) union select row(1::int8)", "42804");
+    check("select row(row(1)) except select row(row(1::int8))", "42804");
+    check("select distinct row(r) from (values (row(1)), (null), (row(1::int8))) v(r)", "42804");
+    check("select array[row(1)] = array[row(1::int8)]", "42804");
+    check("select array_position(array[row(1)], row(1::int8))", "42804");
+}
+
+#[test]
 fn the_reference_is_fresh() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/postgres-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {

@@ -1,5 +1,8 @@
 //! Gives literals and parameters their types, inserts casts, and finds the common type of several expressions.
-use super::Binder;
+use super::{
+    Binder,
+    records::{has_records, require_similar},
+};
 use crate::{
     Result, Type, Value,
     data::{calendar::DAY, cast},
@@ -41,7 +44,7 @@ pub(super) fn require_comparable(exprs: &[Expr]) -> Result<()> {
         Some(expr) => {
             fail!(UNDEFINED_FUNCTION @ expr.at, "could not identify an equality operator for type {}", expr.kind)
         }
-        None => Ok(()),
+        None => exprs.iter().try_for_each(|expr| require_similar(expr.modifier)),
     }
 }
 
@@ -97,6 +100,10 @@ impl Binder<'_> {
     pub(super) fn unify(&mut self, exprs: Vec<&mut Expr>, construct: &str) -> Result<(Type, i32)> {
         let kinds: Vec<_> = exprs.iter().map(|expr| expr.kind).collect();
         let kind = common_type(&kinds, construct).map_err(|error| error.at(exprs[exprs.len() - 1].at))?;
+        let record = has_records(kind).then(|| {
+            let typed = exprs.iter().filter(|expr| has_records(expr.kind));
+            self.common_record(&Vec::from_iter(typed.map(|expr| expr.modifier)))
+        });
         let mut modifier = None;
         for expr in exprs {
             self.coerce(expr, kind)?;
@@ -106,6 +113,6 @@ impl Binder<'_> {
                 -1
             });
         }
-        Ok((kind, modifier.unwrap_or(-1)))
+        Ok((kind, record.or(modifier).unwrap_or(-1)))
     }
 }

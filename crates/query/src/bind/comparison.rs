@@ -3,6 +3,7 @@ use super::{
     Binder,
     coercion::{array_of, common_type, kinds},
     overload::undefined,
+    records::{has_records, require_similar},
     scope,
 };
 use crate::{
@@ -75,11 +76,8 @@ impl<'a> Binder<'a> {
                 .zip(&mut right.operands)
                 .try_for_each(|(left, right)| self.make_comparable(operator, left, right));
         }
-        if left.kind == Type::Record
-            && let (Ok(left), Ok(right)) = (self.fields_of(left), self.fields_of(right))
-            && !left.iter().map(|field| field.kind).eq(right.iter().map(|field| field.kind))
-        {
-            fail!(DATATYPE_MISMATCH, "cannot compare records with dissimilar column types");
+        if has_records(left.kind) && left.kind == right.kind {
+            require_similar(self.common_record(&[left.modifier, right.modifier]))?;
         }
         let kind = comparison_type(left.kind, right.kind)
             .ok_or_else(|| undefined(operator, &[left.kind, right.kind]))?;
@@ -201,7 +199,7 @@ impl<'a> Binder<'a> {
             let mut tests = Vec::new();
             if constants.len() > 1
                 && let Ok(kind) = common_type(&[vec![subject.kind], kinds(&constants)].concat(), "IN")
-                && kind != Type::Record
+                && !has_records(kind)
                 && let Some(array) = kind.array()
             {
                 constants.iter_mut().try_for_each(|constant| binder.coerce(constant, kind))?;

@@ -3,6 +3,7 @@ use super::{
     Binder,
     coercion::{array_of, common_type, kinds},
     intern,
+    records::{has_records, require_similar},
 };
 use crate::{
     Column, Error, Result, Type,
@@ -12,6 +13,10 @@ use crate::{
     plan::{Expr, Op},
 };
 use std::sync::Arc;
+
+/// The functions that compare the elements of arrays.
+const SEARCHES: [&str; 7] =
+    ["@>", "<@", "&&", "array_position", "array_positions", "array_remove", "array_replace"];
 
 impl Binder<'_> {
     pub(super) fn resolve(
@@ -37,17 +42,14 @@ impl Binder<'_> {
         for (name, pattern) in &function.results {
             columns.push(Column::new(name, concrete(*pattern, Type::Unknown)?));
         }
-        let (kind, modifier) = match (columns.as_slice(), arguments.as_slice()) {
-            ([only], [argument, rest @ ..])
-                if element == Type::Record
-                    && rest
-                        .iter()
-                        .all(|other| other.kind.is_integer() || other.modifier == argument.modifier)
-                    && !matches!(function.results[0].1, Pattern::Exact(_)) =>
-            {
-                (only.kind, argument.modifier)
-            }
-            ([only], _) => (only.kind, -1),
+        let records = arguments.iter().filter(|argument| has_records(argument.kind));
+        let record = self.common_record(&Vec::from_iter(records.map(|argument| argument.modifier)));
+        if SEARCHES.contains(&name) {
+            require_similar(record)?;
+        }
+        let (kind, modifier) = match columns.as_slice() {
+            [only] if element == Type::Record && has_records(only.kind) => (only.kind, record),
+            [only] => (only.kind, -1),
             _ => (Type::Record, intern(&mut self.records, columns) as i32),
         };
         Ok(Expr { modifier, ..Expr::new(Op::Call(Arc::clone(function)), arguments, kind) })

@@ -1,5 +1,5 @@
 //! Finds the columns and tables that names refer to.
-use super::{Binder, column_of, intern};
+use super::{Binder, column_of, intern, records::DISSIMILAR};
 use crate::{
     Column, Result, Type, Value,
     error::{error, fail},
@@ -188,9 +188,12 @@ impl<'a> Binder<'a> {
 
     pub(super) fn record(&mut self, fields: Vec<(String, Expr)>) -> Result<Expr> {
         self.count_expressions(fields.len() + self.records.len() / 100)?;
-        let modifier =
+        let modifier = if fields.iter().any(|(_, expr)| expr.modifier == DISSIMILAR) {
+            DISSIMILAR
+        } else {
             intern(&mut self.records, fields.iter().map(|(name, expr)| column_of(name, expr)).collect())
-                as i32;
+                as i32
+        };
         let (names, operands) =
             fields.into_iter().map(|(name, expr)| (std::sync::Arc::from(name), expr)).unzip();
         Ok(Expr { modifier, ..Expr::new(Op::Row(names), operands, Type::Record) })
