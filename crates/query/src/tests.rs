@@ -298,6 +298,34 @@ fn dissimilar_records_are_shown_but_not_compared() {
 }
 
 #[test]
+fn a_struct_ignores_case_after_it_is_changed_or_nested() {
+    use schema::data::Value as Datum;
+    let kind = sql_plan::text::parse_type("STRUCT<zipCode INT>").unwrap();
+    let address = Value::from_sql(Datum::Struct([Datum::Int32(1)].into()), &kind);
+    for expression in [
+        "$1 - 'x'",
+        "$1 #- '{x}'",
+        "$1 || '{}'",
+        r#"'{"zipCode":2}' || $1"#,
+        "jsonb_strip_nulls($1)",
+        "jsonb_set($1, '{x}', '2')",
+        "to_jsonb($1)",
+        "to_jsonb(row($1)) -> 'f1'",
+        "jsonb_agg($1) -> 0",
+        "jsonb_build_object('a', $1) -> 'a'",
+    ] {
+        let (sql, numbers) = (format!("select ({expression}) ->> 'zipCode'"), Arc::new(Numbers::default()));
+        let statement = prepare(&sql, &[Type::Jsonb], &*numbers, &options()).unwrap();
+        let mut cursor = statement.execute(vec![address.clone()], numbers, &options()).unwrap();
+        assert_eq!(cursor.next_row().unwrap(), Some(vec![Value::text("1")]), "{sql}");
+    }
+    check(
+        "with recursive r(j) as (select '1'::jsonb union all select jsonb_set('[0]', '{0}', j) from r) table r",
+        "54000",
+    );
+}
+
+#[test]
 fn the_reference_is_fresh() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/postgres-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {

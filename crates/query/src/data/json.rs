@@ -48,6 +48,16 @@ impl Json {
         if let Self::Object { entries, .. } = self { Self::Object { entries, is_struct: true } } else { self }
     }
 
+    pub(crate) fn is_struct(&self) -> bool {
+        matches!(self, Self::Object { is_struct: true, .. })
+    }
+
+    /// Returns an object whose keys match as those of this one do.
+    pub(crate) fn with_entries(&self, entries: Vec<(Arc<str>, Self)>) -> Self {
+        let object = Self::object(entries);
+        if self.is_struct() { object.into_struct() } else { object }
+    }
+
     pub(crate) fn items(&self) -> &[Self] {
         if let Self::Array(items) = self { items } else { &[] }
     }

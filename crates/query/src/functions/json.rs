@@ -163,12 +163,57 @@ fn argument(call: &Call<'_>, index: usize) -> String {
     encode(&call[index], call.kind(index % call.expr.operands.len()), call.zone())
 }
 
+/// Returns a `jsonb` within the limits, which repeated calls could otherwise pass.
+pub(super) fn checked_document(call: &Call<'_>, json: Json) -> Result<Value> {
+    json.check_limits()?;
+    call.check_size(json.heap_bytes())?;
+    Ok(Value::Jsonb(json))
+}
+
+/// Converts all arguments to `jsonb`.
+fn documents(call: &Call<'_>) -> Result<Vec<Json>> {
+    let (mut all, mut bytes) = (Vec::new(), 0);
+    for (value, operand) in call.iter().zip(call.expr.operands.iter().cycle()) {
+        let json = to_document(call, value, operand.kind)?;
+        bytes += json.heap_bytes();
+        call.session.memory.check(bytes)?;
+        all.push(json);
+    }
+    Ok(all)
+}
+
+/// Containers do not go through their text, in which a struct would become a plain object.
+fn to_document(call: &Call<'_>, value: &Value, kind: Type) -> Result<Json> {
+    call.session.step()?;
+    Ok(match value {
+        Value::Jsonb(json) => json.clone(),
+        Value::Array(items) => {
+            let element = kind.element().unwrap_or(Type::Text);
+            Json::Array(items.iter().map(|item| to_document(call, item, element)).collect::<Result<_>>()?)
+        }
+        Value::Record(fields) => {
+            let mut entries = Vec::new();
+            for field in fields.iter() {
+                entries.push((field.name.clone(), to_document(call, &field.value, field.kind)?));
+            }
+            Json::object(entries)
+        }
+        _ => Json::parse(&encode(value, kind, call.zone()))?,
+    })
+}
+
 fn to_json(call: &Call<'_>) -> Result<Value> {
+    if call.expr.kind == Type::Jsonb {
+        return checked_document(call, to_document(call, &call[0], call.kind(0))?);
+    }
     result(call, &argument(call, 0))
 }
 
 /// `container_separator` goes before arrays and records.
 pub(super) fn build_array(call: &Call<'_>, container_separator: &str) -> Result<Value> {
+    if call.expr.kind == Type::Jsonb {
+        return checked_document(call, Json::Array(documents(call)?.into()));
+    }
     let mut out = String::from('[');
     for (index, value) in call.iter().enumerate() {
         if index > 0 {
@@ -193,6 +238,14 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
         {
             fail!(INVALID_PARAMETER_VALUE, "an object key must be a scalar that is not null");
         }
+    }
+    if call.expr.kind == Type::Jsonb {
+        let entry = |[key, value]: &[Json; 2]| match key {
+            Json::String(name) => (name.clone(), value.clone()),
+            _ => (key.to_string().into(), value.clone()),
+        };
+        let entries = documents(call)?.as_chunks::<2>().0.iter().map(entry).collect();
+        return checked_document(call, Json::object(entries));
     }
     let entry = |index| {
         let key = argument(call, index);

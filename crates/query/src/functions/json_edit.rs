@@ -2,7 +2,7 @@
 use super::{
     Body::Strict,
     Call, Entries,
-    json::{as_items, is_string, position},
+    json::{as_items, checked_document, is_string, position},
 };
 use crate::{Json, Result, Value, data::json::quote, error::fail};
 
@@ -38,11 +38,25 @@ fn container<'a>(call: &Call<'a>) -> Result<&'a Json> {
 
 fn concatenate(call: &Call<'_>) -> Result<Value> {
     Ok(Value::Jsonb(match (call[0].as_json(), call[1].as_json()) {
-        (Json::Object { entries: left, .. }, Json::Object { entries: right, .. }) => {
-            Json::object([&left[..], &right[..]].concat())
-        }
+        (left @ Json::Object { .. }, right @ Json::Object { .. }) => merge(call, left, right)?,
         (left, right) => Json::Array([as_items(left), as_items(right)].concat().into()),
     }))
+}
+
+/// A key of the right side replaces the one that it matches, also in another case if either side is a struct.
+fn merge(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
+    if !left.is_struct() && !right.is_struct() {
+        return Ok(Json::object([left.entries(), right.entries()].concat()));
+    }
+    let mut entries = right.entries().to_vec();
+    for entry in left.entries() {
+        call.session.steps(right.entries().len())?;
+        if !right.entries().iter().any(|(key, _)| key.eq_ignore_ascii_case(&entry.0)) {
+            entries.push(entry.clone());
+        }
+    }
+    let model = if left.is_struct() { left } else { right };
+    Ok(model.with_entries(entries))
 }
 
 fn remove_keys(call: &Call<'_>, keys: &[Value]) -> Result<Value> {
@@ -56,7 +70,7 @@ fn remove_keys(call: &Call<'_>, keys: &[Value]) -> Result<Value> {
     Ok(Value::Jsonb(if let Json::Array(_) = json {
         Json::Array(items.into())
     } else {
-        Json::object(entries)
+        json.with_entries(entries)
     }))
 }
 
@@ -69,9 +83,7 @@ fn remove_index(call: &Call<'_>) -> Result<Value> {
 
 fn set(call: &Call<'_>) -> Result<Value> {
     let change = if call.get(3).is_none_or(Value::is_true) { Change::ReplaceOrAdd } else { Change::Replace };
-    // Reading the result checks its depth, which repeated calls could raise without end.
-    Json::parse(&edit(container(call)?, call[1].items(), change(call[2].as_json()))?.to_string())
-        .map(Value::Jsonb)
+    checked_document(call, edit(container(call)?, call[1].items(), change(call[2].as_json()))?)
 }
 
 fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
@@ -87,7 +99,7 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
             let mut entries = entries.to_vec();
             entries.retain(|entry| Some(&entry.0) != json.entry(key).map(|found| &found.0));
             entries.extend(changed(json.get(key))?.map(|value| (key.as_str().into(), value)));
-            Json::object(entries)
+            json.with_entries(entries)
         }
         Json::Array(items) if !items.is_empty() || matches!(change, Change::ReplaceOrAdd(_)) => {
             let Ok(index) = key.parse() else {
@@ -107,7 +119,7 @@ fn strip_nulls(json: &Json) -> Json {
         Json::Array(items) => Json::Array(items.iter().map(strip_nulls).collect()),
         Json::Object { entries, .. } => {
             let kept = entries.iter().filter(|entry| !matches!(entry.1, Json::Null));
-            Json::object(kept.map(|(key, value)| (key.clone(), strip_nulls(value))).collect())
+            json.with_entries(kept.map(|(key, value)| (key.clone(), strip_nulls(value))).collect())
         }
         _ => json.clone(),
     }

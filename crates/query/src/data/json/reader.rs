@@ -16,6 +16,28 @@ impl Json {
         let json = reader.value(0)?;
         if reader.rest.trim_ascii().is_empty() { Ok(json) } else { Err(reader.invalid()) }
     }
+
+    /// Applies the limits of [`parse`](Self::parse) to a document that was put together from others.
+    pub(crate) fn check_limits(&self) -> Result<()> {
+        self.count_values(&mut 0, 0)
+    }
+
+    fn count_values(&self, count: &mut usize, depth: usize) -> Result<()> {
+        count_value(count, depth)?;
+        let mut members = self.items().iter().chain(self.entries().iter().map(|entry| &entry.1));
+        members.try_for_each(|member| member.count_values(count, depth + 1))
+    }
+}
+
+fn count_value(count: &mut usize, depth: usize) -> Result<()> {
+    *count += 1;
+    if depth > MAX_DEPTH || *count > MAX_ELEMENTS {
+        fail!(
+            PROGRAM_LIMIT_EXCEEDED,
+            "a JSON document has more than {MAX_DEPTH} levels or {MAX_ELEMENTS} values"
+        );
+    }
+    Ok(())
 }
 
 /// Returns the key and the text of each member of an object or an array. The keys in an array are empty.
@@ -39,13 +61,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Json> {
-        self.elements += 1;
-        if depth > MAX_DEPTH || self.elements > MAX_ELEMENTS {
-            fail!(
-                PROGRAM_LIMIT_EXCEEDED,
-                "a JSON document has more than {MAX_DEPTH} levels or {MAX_ELEMENTS} values"
-            );
-        }
+        count_value(&mut self.elements, depth)?;
         Ok(if self.eat("\"") {
             Json::String(self.string()?.into())
         } else if self.eat("{") {
