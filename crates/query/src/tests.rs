@@ -326,6 +326,14 @@ fn a_struct_ignores_case_after_it_is_changed_or_nested() {
 }
 
 #[test]
+fn regular_expressions_see_lines_and_padding() {
+    check(r"select regexp_like(e'\n', '[^x]', 'n')", "f");
+    check(r"select regexp_like(e'\n', '[^x]', 'ns')", "t");
+    check("select regexp_like('aa', '[^]x][^-x]', 'n')", "t");
+    check("select 'a'::char(3) ~ 'a$'", "f");
+}
+
+#[test]
 fn the_reference_is_fresh() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/postgres-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {

@@ -21,13 +21,11 @@ pub(super) const FUNCTIONS: Entries = &[
     ("!~~*(T, text) bool for text bpchar", Strict(|c| Ok((!ilike(c)?).into()))),
     ("like_escape(text, text) text", Strict(like_escape)),
     ("similar_to_escape(text, text?) text", Strict(similar_to_escape)),
-    (
-        "~(text, text) bool; regexp_like(text, text, text?) bool",
-        Strict(|c| Ok(is_match(c, plain_flags(c, 2)?)?.into())),
-    ),
-    ("!~(text, text) bool", Strict(|c| Ok((!is_match(c, "")?).into()))),
-    ("~*(text, text) bool", Strict(|c| Ok(is_match(c, "i")?.into()))),
-    ("!~*(text, text) bool", Strict(|c| Ok((!is_match(c, "i")?).into()))),
+    ("~(T, text) bool for text bpchar", Strict(|c| Ok(is_match(c, "")?.into()))),
+    ("regexp_like(text, text, text?) bool", Strict(|c| Ok(is_match(c, plain_flags(c, 2)?)?.into()))),
+    ("!~(T, text) bool for text bpchar", Strict(|c| Ok((!is_match(c, "")?).into()))),
+    ("~*(T, text) bool for text bpchar", Strict(|c| Ok(is_match(c, "i")?.into()))),
+    ("!~*(T, text) bool for text bpchar", Strict(|c| Ok((!is_match(c, "i")?).into()))),
     ("substring(text, text) text", Strict(|c| first_match(c, |found| groups(found).items()[0].clone()))),
     ("regexp_substr(text, text) text", Strict(|c| first_match(c, |found| group(found, 0).into()))),
     ("regexp_match(text, text, text?) text[]", Strict(|c| first_match(c, groups))),
@@ -140,6 +138,7 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
             _ => fail!(INVALID_PARAMETER_VALUE, "invalid regular expression option: \"{flag}\""),
         });
     }
+    let is_by_line = flags.rfind(['n', 'm']) > flags.rfind('s');
     while let Some(next) = rest.chars().next() {
         if let Some((theirs, ours)) =
             SPELLINGS.iter().find(|(theirs, _)| rest.starts_with(theirs) && (is_in_class || next != '['))
@@ -153,6 +152,12 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
             ('\\', _) => length = rest.ceil_char_boundary(2),
             ('[', true) if rest.starts_with("[:") => length = rest.find(']').unwrap_or(0) + 1,
             ('[' | '&' | '~', true) => out.push('\\'),
+            ('[', false) if is_by_line && rest.starts_with("[^") => {
+                // These two characters stand for themselves only at the start of a class.
+                (is_in_class, rest) = (true, &rest[2..]);
+                length = usize::from(rest.starts_with([']', '-']));
+                out.push_str(if length == 0 { r"[^\n" } else { r"[^\n\" });
+            }
             ('[', false) => {
                 (is_in_class, length) = (
                     true,
