@@ -30,7 +30,7 @@ use std::{
 };
 
 /// The values of a function that returns rows. It stays at its end.
-pub(crate) type Series = Box<dyn Iterator<Item = Value> + Send>;
+pub(crate) type Series = Box<dyn Iterator<Item = Result<Value>> + Send>;
 type Scalar = fn(&Call<'_>) -> Result<Value>;
 type Entries = &'static [(&'static str, Body)];
 
@@ -219,7 +219,7 @@ impl Function {
             };
             *row = Value::Record(self.results.iter().zip(row.items()).map(field).collect());
         }
-        Ok(Box::new(rows.into_iter()))
+        Ok(Box::new(rows.into_iter().map(Ok)))
     }
 }
 

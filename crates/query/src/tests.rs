@@ -334,6 +334,17 @@ fn regular_expressions_see_lines_and_padding() {
 }
 
 #[test]
+fn literals_arguments_and_series_lose_nothing() {
+    check("select e'a'\n'\\t\\''", "a\t'");
+    check("select 'a'\n'\\t'", "a\\t");
+    check(r"select array_to_string('{a\  ,b ,c\ }'::text[], '|')", "a |b|c ");
+    check("select make_interval(1, days => 2)", "1 year 2 days");
+    check("select make_interval(days => 1, 2)", "42601");
+    check("select make_interval(days => 1, days => 2)", "42601");
+    check("select generate_series('2000-01-01'::timestamp, 'infinity', '400000 years')", "22008");
+}
+
+#[test]
 fn the_reference_is_fresh() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/postgres-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {

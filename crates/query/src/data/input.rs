@@ -123,7 +123,7 @@ fn uuid(text: &str) -> Option<String> {
 
 fn array(text: &str, element: Type, zone: &Zone) -> Result<Value> {
     let malformed = || error!(INVALID_TEXT_REPRESENTATION, "malformed array literal: \"{text}\"");
-    let inner = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).map(str::trim_ascii);
+    let inner = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).map(str::trim_ascii_start);
     if inner.map_or(text.contains("]={"), |inner| inner.starts_with('{')) {
         fail!(FEATURE_NOT_SUPPORTED, "arrays with several dimensions or with bounds are not supported");
     }
@@ -147,9 +147,13 @@ fn array(text: &str, element: Type, zone: &Zone) -> Result<Value> {
 fn array_element(text: &str) -> Option<(String, usize)> {
     let is_quoted = text.starts_with('"');
     let (mut item, mut characters) = (String::new(), text.char_indices().skip(is_quoted.into()));
+    let mut escaped_end = 0;
     let length = loop {
         match (characters.next(), is_quoted) {
-            (Some((_, '\\')), _) => item.push(characters.next()?.1),
+            (Some((_, '\\')), _) => {
+                item.push(characters.next()?.1);
+                escaped_end = item.len();
+            }
             (Some((index, '"')), true) => return Some((item, index + 1)),
             (None, true) | (Some((_, '"' | '{' | '}')), false) => return None,
             (Some((index, ',')), false) => break index,
@@ -157,5 +161,6 @@ fn array_element(text: &str) -> Option<(String, usize)> {
             (Some((_, next)), _) => item.push(next),
         }
     };
-    (length > 0).then(|| (item.trim_ascii_end().to_owned(), length))
+    item.truncate(item.trim_ascii_end().len().max(escaped_end));
+    (length > 0).then_some((item, length))
 }

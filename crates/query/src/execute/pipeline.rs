@@ -59,7 +59,7 @@ impl Execution {
                 run.session.step()?;
                 let mut has_row = false;
                 for (slot, series) in plan.slots.iter().zip(&mut running) {
-                    let value = series.next();
+                    let value = series.next().transpose()?;
                     has_row |= value.is_some();
                     run.slots[*slot] = value.into();
                 }

@@ -140,13 +140,13 @@ fn series(call: &Call<'_>) -> Result<Series> {
     if direction.is_eq() {
         fail!(INVALID_PARAMETER_VALUE, "step size cannot equal zero");
     }
-    let next = move |value: &Value| match value {
-        Value::Timestamp(micros) => step.as_interval().add_to(*micros, &zone).ok().map(Value::Timestamp),
-        Value::Numeric(number) => Some(Value::numeric(numeric::add(number, &step.as_decimal()))),
-        _ => value.as_int().checked_add(step.as_int()).map(Value::Int),
+    let next = move |previous: &Result<Value>| match previous.as_ref().ok()? {
+        Value::Timestamp(micros) => Some(step.as_interval().add_to(*micros, &zone).map(Value::Timestamp)),
+        Value::Numeric(number) => Some(Ok(Value::numeric(numeric::add(number, &step.as_decimal())))),
+        value => value.as_int().checked_add(step.as_int()).map(|number| Ok(Value::Int(number))),
     };
     Ok(Box::new(
-        std::iter::successors(Some(call[0].clone()), next)
-            .take_while(move |value| value.cmp(&end) != direction),
+        std::iter::successors(Some(Ok(call[0].clone())), next)
+            .take_while(move |value| !value.as_ref().is_ok_and(|value| value.cmp(&end) == direction)),
     ))
 }

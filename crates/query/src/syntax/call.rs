@@ -138,11 +138,21 @@ impl Parser<'_> {
         for _ in names {
             arguments.push(self.literal(Value::Int(0), Type::Int4)?);
         }
+        let (mut given, mut has_names) = (names.map(|_| false), false);
         for position in 0..names.len() {
+            let at = self.at();
             let named = names
                 .iter()
                 .position(|name| self.eat(&format!("{name} =>")) || self.eat(&format!("{name} : =")));
-            arguments[named.unwrap_or(position)] = self.expression()?;
+            if has_names && named.is_none() {
+                fail!(SYNTAX_ERROR @ at, "positional argument cannot follow named argument");
+            }
+            has_names = named.is_some();
+            let index = named.unwrap_or(position);
+            if std::mem::replace(&mut given[index], true) {
+                fail!(SYNTAX_ERROR @ at, "the argument \"{}\" is given more than once", names[index]);
+            }
+            arguments[index] = self.expression()?;
             if !self.eat(",") {
                 break;
             }

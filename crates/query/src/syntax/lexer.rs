@@ -52,7 +52,17 @@ pub fn tokenize(text: &str) -> Result<Vec<Token>> {
         if tokens.len() == MAX_TOKENS {
             fail!(STATEMENT_TOO_COMPLEX @ start, "the statement has more than {MAX_TOKENS} tokens");
         }
-        let (kind, content, length) = token(&text[start..]).map_err(|error| error.at(start))?;
+        let continues_escapes = text[start..].starts_with('\'')
+            && text[end..start].contains('\n')
+            && tokens.last().is_some_and(|last| {
+                last.kind == TokenKind::String && text[last.start..].starts_with(['e', 'E'])
+            });
+        let next = if continues_escapes {
+            quoted(&text.as_bytes()[start..], 0, true)
+        } else {
+            token(&text[start..])
+        };
+        let (kind, content, length) = next.map_err(|error| error.at(start))?;
         if matches!(kind, TokenKind::Word | TokenKind::QuotedName)
             && !(1..=MAX_NAME_BYTES).contains(&content.len())
         {
@@ -100,8 +110,8 @@ fn is_name_byte(byte: &u8) -> bool {
 fn token(text: &str) -> Result<(TokenKind, String, usize)> {
     let bytes = text.as_bytes();
     let (kind, length) = match bytes {
-        [b'\'' | b'"', ..] => return quoted(bytes, 0),
-        [b'e' | b'E' | b'n' | b'N', b'\'', ..] => return quoted(bytes, 1),
+        [b'\'' | b'"', ..] => return quoted(bytes, 0, false),
+        [b'e' | b'E' | b'n' | b'N', b'\'', ..] => return quoted(bytes, 1, text.starts_with(['e', 'E'])),
         [b'u' | b'U', b'&', b'\'' | b'"', ..] | [b'b' | b'B' | b'x' | b'X', b'\'', ..] => {
             fail!(FEATURE_NOT_SUPPORTED, "bit strings and U& literals are not supported")
         }
@@ -160,8 +170,8 @@ fn operator_length(bytes: &[u8]) -> usize {
     length
 }
 
-fn quoted(bytes: &[u8], prefix: usize) -> Result<(TokenKind, String, usize)> {
-    let (quote, has_escapes) = (bytes[prefix], bytes[0].eq_ignore_ascii_case(&b'e'));
+fn quoted(bytes: &[u8], prefix: usize, has_escapes: bool) -> Result<(TokenKind, String, usize)> {
+    let quote = bytes[prefix];
     let (mut content, mut length) = (Vec::new(), prefix + 1);
     loop {
         length += match &bytes[length..] {
