@@ -345,6 +345,14 @@ fn literals_arguments_and_series_lose_nothing() {
 }
 
 #[test]
+fn long_lists_of_characters_and_keys_take_bounded_time() {
+    check("select ltrim(repeat('a', 200000) || 'c', repeat('b', 200000) || 'a')", "c");
+    for test in ["?| array_agg('x'::text)", "?& array_agg(a::text)"] {
+        check(&format!("select jsonb_agg(a::text) {test} from t"), "57014");
+    }
+}
+
+#[test]
 fn the_reference_is_fresh() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/postgres-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {

@@ -42,14 +42,8 @@ pub(super) const FUNCTIONS: Entries = &[
     ("@> jsonb_contains(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[0], &c[1]))),
     ("<@(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[1], &c[0]))),
     ("? jsonb_exists(jsonb, text) bool", Strict(|c| Ok(has_key(&c[0], &c[1]).into()))),
-    (
-        "?|(jsonb, text[]) bool",
-        Strict(|c| Ok(c[1].items().iter().any(|key| !key.is_null() && has_key(&c[0], key)).into())),
-    ),
-    (
-        "?&(jsonb, text[]) bool",
-        Strict(|c| Ok(c[1].items().iter().all(|key| key.is_null() || has_key(&c[0], key)).into())),
-    ),
+    ("?|(jsonb, text[]) bool", Strict(|c| Ok(any_key(c, true)?.into()))),
+    ("?&(jsonb, text[]) bool", Strict(|c| Ok((!any_key(c, false)?).into()))),
 ];
 
 fn type_name(document: &Value) -> &'static str {
@@ -264,6 +258,18 @@ pub(super) fn is_string(json: &Json, wanted: &str) -> bool {
 fn has_key(document: &Value, key: &Value) -> bool {
     document.as_json().get(key.as_str()).is_some()
         || as_items(document.as_json()).iter().any(|item| is_string(item, key.as_str()))
+}
+
+/// Whether any of the keys is present in the document, or whether any is absent.
+fn any_key(call: &Call<'_>, is_present: bool) -> Result<bool> {
+    let json = call[0].as_json();
+    for key in call[1].items().iter().filter(|key| !key.is_null()) {
+        call.session.steps(json.items().len() + json.entries().len())?;
+        if has_key(&call[0], key) == is_present {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Only at the top does an array contain a bare scalar.

@@ -11,6 +11,7 @@ use crate::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use md5::{Digest, Md5};
+use std::collections::BTreeSet;
 
 pub(super) const FUNCTIONS: Entries = &[
     ("||(text, text) text; ||(text, anynonarray) text; ||(anynonarray, text) text", Strict(concatenate)),
@@ -103,8 +104,13 @@ fn initcap(call: &Call<'_>) -> Result<Value> {
 }
 
 fn is_trimmed(call: &Call<'_>) -> impl Fn(char) -> bool {
-    let characters = call.text_or(1, " ");
-    move |next| characters.contains(next)
+    /// Searching a longer list for each character would take quadratic time.
+    const MAX_SEARCHED_BYTES: usize = 256;
+    let (characters, mut set) = (call.text_or(1, " "), BTreeSet::<char>::new());
+    if characters.len() > MAX_SEARCHED_BYTES {
+        set.extend(characters.chars());
+    }
+    move |next| if set.is_empty() { characters.contains(next) } else { set.contains(&next) }
 }
 
 fn concatenate(call: &Call<'_>) -> Result<Value> {
