@@ -305,12 +305,25 @@ def a_topic_is_compacted_in_the_bucket(folder: Path, _: S3) -> None:
 
 
 def a_lost_object_is_uploaded_again_before_its_segment_goes(folder: Path, _: S3) -> None:
+    survives(folder, Path.unlink)
+
+
+def a_flipped_byte_is_found_before_its_segment_goes(folder: Path, _: S3) -> None:
+    def flip(path: Path) -> None:
+        content = bytearray(path.read_bytes())
+        content[5000] ^= 1
+        path.write_bytes(content)
+
+    survives(folder, flip)
+
+
+def survives(folder: Path, damage: Callable[[Path], None]) -> None:
     with Cluster(folder, [1], in_folder(folder)) as cluster:
         cluster.start()
         cluster.run("topic", "create", "t", "-p", 1, "-c", "remote.storage.enable=true", "-c", f"segment.bytes={MIB}")
         written = write(cluster, "t", records(350))
         until("upload", lambda: cluster.metric("kafka_server_brokertopicmetrics_remotelogmetadatacount") == 3)
-        sorted(folder.glob("bucket/**/*.log"))[1].unlink()
+        damage(sorted(folder.glob("bucket/**/*.log"))[1])
         cluster.run("topic", "alter", "t", "-c", "local.retention.ms=1")
         until("deletion of segments", lambda: local_start(cluster, 1) == 350)
         assert read(cluster, "t") == written
@@ -360,6 +373,7 @@ CHECKS = [
     a_topic_is_compacted_in_the_bucket,
     uploads_wait_until_all_brokers_have_the_store,
     a_lost_object_is_uploaded_again_before_its_segment_goes,
+    a_flipped_byte_is_found_before_its_segment_goes,
     more_partitions_than_the_cache_holds_are_read_together,
 ]
 

@@ -226,7 +226,7 @@ impl Archive {
         })
     }
 
-    /// Returns the first of these offsets whose object is missing, cut short or replaced. It reads only indexes.
+    /// Returns the first of these offsets whose object is missing or damaged. It reads those objects whole.
     pub fn first_lost<'a>(
         &'a self,
         manifest: &'a Manifest,
@@ -238,7 +238,7 @@ impl Archive {
                 while checked < offsets.end
                     && let Some(entry) = self.next_object(&mut walk).await?
                 {
-                    self.index(&entry).await?;
+                    self.verify_object(&entry).await?;
                     checked = entry.end;
                 }
                 Ok(())
@@ -256,12 +256,19 @@ impl Archive {
         Box::pin(async move {
             let mut walk = Walk::new(&manifest.entries, manifest.start);
             while let Some(entry) = self.next_object(&mut walk).await? {
-                for block in self.index(&entry).await?.blocks {
-                    self.read(&entry.key, block.extent).await?;
-                }
-                self.producers(&entry).await?;
+                self.verify_object(&entry).await?;
             }
             manifest.holes.first().map_or(Ok(()), |hole| Err(Error::Missing(hole.clone())))
+        })
+    }
+
+    /// Holds one block in memory at a time.
+    fn verify_object<'a>(&'a self, entry: &'a Entry) -> Pending<'a, ()> {
+        Box::pin(async move {
+            for block in self.index(entry).await?.blocks {
+                self.read(&entry.key, block.extent).await?;
+            }
+            self.producers(entry).await.map(drop)
         })
     }
 

@@ -107,6 +107,9 @@ async fn a_damaged_manifest_or_page_costs_nothing_and_a_damaged_object_is_named(
     content[7] ^= 1;
     archive.store.put(&key, content.into()).await.unwrap();
     assert!(matches!(archive.verify(&manifest).await, Err(Error::Damaged(named)) if named == key));
+    for (end, lost) in [(90, None), (91, Some(Offset(90)))] {
+        assert_eq!(archive.first_lost(&manifest, Offset::ZERO..Offset(end)).await.unwrap(), lost);
+    }
 }
 
 #[tokio::test(start_paused = true)]

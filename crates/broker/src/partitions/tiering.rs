@@ -38,6 +38,8 @@ use tokio::sync::Semaphore;
 
 /// Objects that are in memory for their upload.
 const UPLOADS: usize = 4;
+/// Partitions that read their objects back at the same time, each with one block in memory.
+const READ_BACKS: usize = 8;
 /// Reads of objects at the same time, and also of manifests.
 const READS: usize = 32;
 /// How long one slow request makes the store count as slow.
@@ -57,6 +59,7 @@ pub(crate) struct Tiering {
     last_slow: Mutex<Option<Instant>>,
     pub cache: cache::Cache,
     uploads: Semaphore,
+    read_backs: Semaphore,
     reads: Semaphore,
     manifest_reads: Semaphore,
     compactions: Semaphore,
@@ -91,6 +94,7 @@ impl Tiering {
             is_private,
             is_verified: AtomicBool::new(false),
             uploads: Semaphore::new(UPLOADS),
+            read_backs: Semaphore::new(READ_BACKS),
             reads: Semaphore::new(READS),
             manifest_reads: Semaphore::new(READS),
             compactions: Semaphore::new(1),

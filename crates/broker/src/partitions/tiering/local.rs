@@ -6,6 +6,9 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 use storage::{Log, Resumption, SegmentFacts};
 use tier::{Archive, Error, Manifest, Pending, policy::Retention};
 
+/// One round reads about so much back, so that a backlog does not hold up uploads, and an error wastes little.
+const MAX_READ_BACK_BYTES: u64 = 4 << 30;
+
 impl RemoteLog {
     /// Does what is due on a follower. Of a compacted topic, it reads the manifest once for each new segment, up to `polled_end`.
     pub(super) async fn follow(
@@ -72,11 +75,12 @@ impl RemoteLog {
             let expired =
                 retention.expired(segments, unix_ms()).last().map_or(Offset::NONE, |segment| segment.end);
             let gap = if log.has_gap() && own.is_some() { self.on_log(Log::first_gap).await? } else { None };
+            let limit = read_back_end(segments).min(log.pinned_from().unwrap_or(local.end));
             let deletable = |manifest: Option<&Manifest>| {
                 let covered = manifest
                     .map_or(local.end, |manifest| manifest.covered_end(&log.leader_epochs(), local.clone()));
                 let due = expired.max(manifest.map_or(clean_end, |manifest| manifest.clean_end));
-                let ends = segments.iter().map(|segment| segment.end).filter(|end| *end <= due);
+                let ends = segments.iter().map(|segment| segment.end).filter(|end| *end <= due.min(limit));
                 ends.chain(gap.map(|gap| gap.to)).filter(|end| local.start < *end && *end <= covered).max()
             };
             if deletable(own).is_none() {
@@ -90,10 +94,17 @@ impl RemoteLog {
             }
             let Some(stored) = stored else { return Ok(()) };
             let Some(end) = deletable(Some(&stored)) else { return Ok(()) };
+            let permit = self.tiering.read_backs.acquire().await;
             if let Some(offset) = self.archive.first_lost(&stored, local.start..end).await? {
                 *self.lost_from.lock() = Some(offset);
                 self.is_stale.store(true, Relaxed);
                 return Err(Error::Missing(offset..end));
+            }
+            drop(permit);
+            // The reading takes time, in which a leader may have cut the tier.
+            let latest = self.load_manifest().await?.filter(|manifest| manifest.leader_epoch == leader_epoch);
+            if latest.is_none_or(|latest| deletable(Some(&latest)) < Some(end)) {
+                return Ok(());
             }
             self.on_log(move |log| log.delete_tiered(end, unix_ms()).map(drop)).await
         })
@@ -124,6 +135,16 @@ impl RemoteLog {
         };
         self.on_log(move |_| followed.change_log(&resume)).await
     }
+}
+
+/// Returns the end of the last segment that one round may delete.
+fn read_back_end(segments: &[SegmentFacts]) -> Offset {
+    let mut bytes = 0;
+    let last = segments.iter().find(|segment| {
+        bytes += segment.size;
+        bytes >= MAX_READ_BACK_BYTES
+    });
+    last.or(segments.last()).map_or(Offset::NONE, |segment| segment.end)
 }
 
 fn lacks_records_before(log: &Log, offset: Offset) -> bool {
