@@ -6,6 +6,7 @@ use base::{Offset, TopicId};
 use bytes::Bytes;
 use metadata::{MetadataImage, Record};
 use std::fmt;
+use tier::seal;
 use uuid::Uuid;
 use wire::{DecodeError, Reader, Sink};
 
@@ -220,25 +221,15 @@ pub(crate) fn decode_metadata(reader: &mut Reader) -> Result<Vec<Record>, Decode
     Ok(records)
 }
 
-pub(crate) fn crc(bytes: &[u8]) -> u32 {
-    crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
-}
-
 /// Returns the version and the fields of an object. `None` if it does not match its checksum.
 pub(crate) fn unseal(object: &Bytes) -> Option<(i16, Reader)> {
-    let (body, _) = object.split_last_chunk().filter(|(body, sum)| crc(body) == u32::from_be_bytes(**sum))?;
+    let body = tier::unseal(object)?;
     let mut reader = Reader::new(object.slice(..body.len()));
     Some((reader.read_i16().ok()?, reader))
 }
 
 fn begin() -> Vec<u8> {
     VERSION.to_be_bytes().to_vec()
-}
-
-fn seal(mut out: Vec<u8>) -> Bytes {
-    let sum = crc(&out);
-    out.put_u32(sum);
-    out.into()
 }
 
 fn put_len(out: &mut Vec<u8>, length: usize) {

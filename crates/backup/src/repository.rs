@@ -281,20 +281,16 @@ impl Repository {
             .read(&key, position..position + u64::from(chunk.size))
             .await
             .map_err(|error| missing(&key, error))?;
-        if format::crc(&bytes) == chunk.crc { Ok(bytes) } else { Err(Error::Damaged(key, MISMATCH)) }
+        if tier::crc32c(&bytes) == chunk.crc { Ok(bytes) } else { Err(Error::Damaged(key, MISMATCH)) }
     }
 
     pub(crate) fn create_data(&self, id: ObjectId, bytes: Bytes) -> Pending<'static, Result<(), Error>> {
         self.create(self.key(DATA, &id), bytes)
     }
 
-    /// A store may respond with an error to a write that it has finished, so that is looked up.
     fn create(&self, key: String, bytes: Bytes) -> Pending<'static, Result<(), Error>> {
         let store = self.store.clone();
-        Box::pin(async move {
-            let Err(error) = store.create(&key, bytes.clone()).await else { return Ok(()) };
-            if store.get(&key).await.is_ok_and(|found| found == bytes) { Ok(()) } else { Err(error.into()) }
-        })
+        Box::pin(async move { Ok(store.create_or_confirm(&key, bytes).await??) })
     }
 
     async fn get(&self, key: &str) -> Result<Bytes, Error> {

@@ -196,7 +196,7 @@ impl Uploader {
 
     fn store(&mut self, piece: Piece, shared_ms: Option<i64>) -> Chunk {
         let Piece { bytes, end, last_header_crc, .. } = piece;
-        let (size, crc) = (bytes.len() as u32, format::crc(&bytes));
+        let (size, crc) = (bytes.len() as u32, tier::crc32c(&bytes));
         let chunk = |object, position| Chunk { object, position, size, crc, last_header_crc, end, shared_ms };
         if shared_ms.is_none() {
             let object = self.new_object();
@@ -266,7 +266,7 @@ fn read_piece(pin: &LogPin, read: Read) -> Result<Piece, storage::Error> {
             let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
             piece.has_gaps |= batch.base_offset > piece.end || batch.record_count <= batch.last_offset_delta;
             (piece.end, piece.last_header_crc) =
-                (batch.next_offset(), format::crc(&batch.bytes()[..HEADER_LEN]));
+                (batch.next_offset(), tier::crc32c(&batch.bytes()[..HEADER_LEN]));
         }
         match piece.bytes.is_empty() {
             true => piece.bytes = found.into(),

@@ -106,6 +106,19 @@ impl Store {
         self.write(key, content, false)
     }
 
+    /// As [`create`](Self::create), but succeeds if the object has this content. A store may respond with an error to a write
+    /// that it has finished. The inner error says that the object has another content.
+    pub fn create_or_confirm<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, Result<Result<()>>> {
+        Box::pin(async move {
+            let Err(error) = self.create(key, content.clone()).await else { return Ok(Ok(())) };
+            match self.get(key).await {
+                Ok(found) if found == content => Ok(Ok(())),
+                Ok(_) => Ok(Err(error)),
+                Err(_) => Err(error),
+            }
+        })
+    }
+
     /// Writes an object, and replaces what is there.
     pub fn put<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, Result<()>> {
         self.write(key, content, true)

@@ -117,8 +117,7 @@ pub(crate) fn name(key: &str) -> &str {
 
 /// Creates an object. Returns whether it has this content, which it can have after an error, too.
 pub(crate) async fn create(store: &Store, key: &str, content: &Bytes) -> Result<bool, Error> {
-    let Err(error) = store.create(key, content.clone()).await else { return Ok(true) };
-    Ok(store.get(key).await.or(Err(error))? == *content)
+    Ok(store.create_or_confirm(key, content.clone()).await?.is_ok())
 }
 
 pub(crate) fn if_found(read: bucket::Result<Bytes>) -> Result<Option<Bytes>, Error> {

@@ -39,17 +39,19 @@ impl Extent {
     }
 }
 
-fn crc32c(bytes: &[u8]) -> u32 {
+/// Returns the checksum that objects use.
+pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
 }
 
 /// Appends a checksum.
-pub(crate) fn seal(mut content: Vec<u8>) -> Bytes {
+pub fn seal(mut content: Vec<u8>) -> Bytes {
     content.extend(crc32c(&content).to_be_bytes());
     content.into()
 }
 
-pub(crate) fn unseal(sealed: &[u8]) -> Option<&[u8]> {
+/// Returns what was given to [`seal`], or `None` if it does not match its checksum.
+pub fn unseal(sealed: &[u8]) -> Option<&[u8]> {
     let (content, crc) = sealed.split_last_chunk()?;
     (crc32c(content) == u32::from_be_bytes(*crc)).then_some(content)
 }

@@ -37,7 +37,7 @@ mod sweep;
 mod tests;
 
 pub use archive::Archive;
-pub use codec::Extent;
+pub use codec::{Extent, crc32c, seal, unseal};
 pub use error::Error;
 pub use manifest::{Entry, Manifest, Walk};
 pub use object::{BLOCK_BYTES, Block, BlockBatches, Index, ObjectBuilder};
