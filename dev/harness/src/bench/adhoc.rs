@@ -4,15 +4,15 @@ use crate::{
     interop::{
         broker, postgres_clients,
         provision::{self, Need},
+        sql_peers,
     },
     steps,
 };
 use anyhow::Result;
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    let tools = provision::provision(&[Need::PostgresClients])?;
-    let [clients, duckdb] = ["python", "duckdb"].map(|name| postgres_clients::packages(&tools).join(name));
-    provision::python_packages(&duckdb, &["duckdb==2.0.1"])?;
+    let tools = provision::provision(&[Need::PostgresClients, Need::DuckDb])?;
+    let (clients, duckdb) = (postgres_clients::packages(&tools).join("python"), sql_peers::duckdb(&tools));
     broker::build()?;
     let mut python = postgres_clients::python(&tools);
     steps::run(
