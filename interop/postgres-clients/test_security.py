@@ -101,6 +101,8 @@ class Security(Case):
         for text in ["SELECT (TABLE wages) FROM shop", "COPY wages TO STDOUT", "SELECT * FROM wages EMIT CHANGES", "INSERT INTO shop VALUES (1)"]:
             self.fails("42501", "needs the right", ada, text)
         self.audited("User:ada", "Read on the topic `wages`")
+        for source in ["hidden", "shop s JOIN hidden h WITHIN 1 HOUR ON s.n = h.n"]:
+            self.fails("42501", "needs the right", ada, f"CREATE VIEW guess AS SELECT nn FROM {source}")
         ada("DECLARE pull CURSOR WITH HOLD FOR SELECT pg_sleep(100) FROM shop")
         ada("DECLARE push CURSOR WITH HOLD FOR SELECT * FROM shop EMIT CHANGES")
         change("--remove", "Read", "shop")

@@ -53,10 +53,10 @@ impl Server {
 }
 
 impl DryRun {
-    /// Returns the right that must be checked before a statement is tried.
+    /// Returns the next right that must be checked before a statement is tried.
     pub(super) fn unchecked_right(&self, statement: &Statement) -> Option<web::Right> {
         let granted = self.granted.as_ref()?;
-        rights::before_preparing(&self.engine, statement).filter(|right| !granted.contains(right))
+        rights::before_preparing(&self.engine, statement).into_iter().find(|right| !granted.contains(right))
     }
 
     /// The same for the id of a schema.

@@ -18,14 +18,21 @@ use web::{
 };
 
 /// Returns what a statement needs before the engine prepares it, which computes values and asks the schema registry.
-pub(super) fn before_preparing(engine: &Engine, statement: &Statement) -> Option<Right> {
+pub(super) fn before_preparing(engine: &Engine, statement: &Statement) -> Vec<Right> {
     match statement {
-        _ if statement.as_function_text().is_some() => Some(Alter.on_cluster()),
-        Statement::InsertValues(insert) => on_source(engine, Operation::Write, &insert.target),
-        Statement::CreateSource(create) if engine.registry().is_some() => {
-            Some(Read.on_topic(SourceProperties::read(&create.properties, false).ok()?.topic?))
+        _ if statement.as_function_text().is_some() => vec![Alter.on_cluster()],
+        // The errors of planning name columns.
+        _ if let Some(ViewStatement::Create { query, .. }) = statement.as_view() => {
+            before_selecting(engine, &query)
         }
-        _ => None,
+        Statement::InsertValues(insert) => {
+            Vec::from_iter(on_source(engine, Operation::Write, &insert.target))
+        }
+        Statement::CreateSource(create) if engine.registry().is_some() => {
+            let topic = SourceProperties::read(&create.properties, false).ok().and_then(|it| it.topic);
+            Vec::from_iter(topic.map(|topic| Read.on_topic(topic)))
+        }
+        _ => Vec::new(),
     }
 }
 

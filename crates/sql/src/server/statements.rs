@@ -91,7 +91,7 @@ impl Server {
     ) -> Result<Result<Outcome, StatementError>, Failure> {
         let (engine, mut own, now) = (self.engine(), session.clone(), self.now());
         if !self.1.is_unrestricted() {
-            self.require(Vec::from_iter(rights::before_preparing(&engine, &parsed.statement))).await?;
+            self.require(rights::before_preparing(&engine, &parsed.statement)).await?;
         }
         let prepare = move || (engine.prepare(&parsed, &mut own, &topics, now), own);
         let (outcome, changed) = self.compute(prepare).await?;
