@@ -317,14 +317,22 @@ fn time_of_day(milliseconds: i32) -> Result<Value, RowError> {
     Err("Time values must use number of milliseconds greater than 0 and less than 86400000.".into())
 }
 
-/// Fields by name; if there is none, by name in any case.
 fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> Result<Vec<Value>, RowError> {
+    fields_with(fields, columns, from_json)
+}
+
+/// Fields by name; if there is none, by name in any case.
+fn fields_with(
+    fields: &[(Cow<'_, str>, Json<'_>)],
+    columns: &[Field],
+    read: fn(&Json<'_>, &SqlType) -> Result<Value, RowError>,
+) -> Result<Vec<Value>, RowError> {
     let column = |column: &Field| {
         let exact = fields.iter().rev().find(|(name, _)| *name == column.name);
         let found =
             exact.or_else(|| fields.iter().rev().find(|(name, _)| name.eq_ignore_ascii_case(&column.name)));
         found.map_or(Ok(Value::Null), |(_, json)| {
-            from_json(json, &column.kind).map_err(|error| RowError::from(format!("{}: {error}", column.name)))
+            read(json, &column.kind).map_err(|error| RowError::from(format!("{}: {error}", column.name)))
         })
     };
     columns.iter().map(column).collect()

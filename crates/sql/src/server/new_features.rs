@@ -73,9 +73,9 @@ pub(super) fn retention_notice(write: &Write) -> Option<Notice> {
         .then(|| Notice::new(RETENTION, "a Top-N, and a table of last rows, keep each partition for ever"))
 }
 
-/// Warns of the events that Debezium's default settings make unreadable.
+/// Warns of what events with Debezium's default settings do not say.
 pub(super) fn envelope_risk(write: &Write) -> Option<String> {
-    const RISK: &str = "Change events that do not fit the columns are skipped and logged. Run the connector with time.precision.mode=connect, for JSON without schemas also with decimal.handling.mode=string, and give a table in PostgreSQL REPLICA IDENTITY FULL.";
+    const RISK: &str = "Change events that do not fit the columns are skipped and logged. Give a table in PostgreSQL REPLICA IDENTITY FULL. In JSON without schemas, a DECIMAL must have the scale of its source column, and some times and decimals are ambiguous unless the connector has time.precision.mode=connect and decimal.handling.mode=string.";
     write.created()?.formats.value_format.is_debezium().then(|| RISK.to_owned())
 }
 

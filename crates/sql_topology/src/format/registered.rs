@@ -333,6 +333,21 @@ pub(super) fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<V
         (SqlType::Decimal { precision, scale }, Value::Decimal(decimal)) => {
             exact(decimal, *precision, *scale)?
         }
+        // Debezium's form of a NUMERIC without a scale.
+        (SqlType::Decimal { precision, scale }, Value::Struct(values)) => {
+            let part = |name: &str| values.get(position(schema, name)?);
+            let (Some(Value::Int32(own_scale)), Some(bytes)) =
+                (part("scale"), part("value").and_then(Value::as_bytes))
+            else {
+                return Err(wrong());
+            };
+            exact(&super::debezium::decimal(bytes, *own_scale).ok_or_else(wrong)?, *precision, *scale)?
+        }
+        (SqlType::Timestamp, Value::String(text))
+            if schema.name() == Some("io.debezium.time.ZonedTimestamp") =>
+        {
+            Value::Timestamp(crate::eval::parse_timestamp(text)?)
+        }
         (SqlType::String, Value::Boolean(value)) => value.to_string().into(),
         (SqlType::String, number) if number.as_i64().is_some() => {
             number.as_i64().unwrap_or_default().to_string().into()

@@ -311,3 +311,43 @@ fn change_events_are_a_table() {
         assert_eq!((results(&bench).as_str(), bench.log().len()), ("1=5 1=6 1=", 1), "{format}");
     }
 }
+
+#[test]
+fn change_events_without_schemas_have_debeziums_encodings() {
+    let placeholder_numbers = format!("{:?}", b"__debezium_unavailable_value");
+    for (kind, value, expected) in [
+        ("TIMESTAMP", "1577934245000999", "1=1577934245000"),
+        ("TIMESTAMP", "1577934245000", "1=1577934245000"),
+        ("ARRAY<TIMESTAMP>", "[-1577934245000001]", "1=[-1577934245001]"),
+        ("TIMESTAMP", "9223372036825200000", ""),
+        ("TIME", "11045000000", "1=11045000"),
+        ("DECIMAL(6, 2)", r#""BNI=""#, "1=12.34"),
+        ("DECIMAL(6, 2)", r#""/w==""#, "1=-0.01"),
+        ("DECIMAL(6, 0)", r#""1234""#, "1=1234"),
+        ("DECIMAL(6, 1)", r#"{"scale":1,"value":"GQ=="}"#, "1=2.5"),
+        ("STRING", r#""__debezium_unavailable_value""#, ""),
+        ("ARRAY<STRING>", r#"["__debezium_unavailable_value"]"#, ""),
+        ("ARRAY<INT>", placeholder_numbers.as_str(), ""),
+    ] {
+        let mut bench = bench();
+        bench.must(&format!(
+            "CREATE TABLE d (id INT PRIMARY KEY, x {kind}) WITH (kafka_topic='a', format='JSON', envelope='debezium');
+             CREATE TABLE o WITH (format='JSON') AS SELECT * FROM d;"
+        ));
+        send(&mut bench, "a", r#"{"id":1}"#, Some(format!(r#"{{"op":"u","after":{{"x":{value}}}}}"#)), 1);
+        assert_eq!(results(&bench), expected, "{value}");
+        assert_eq!(bench.log().len(), usize::from(expected.is_empty()), "{value}");
+    }
+}
+
+#[test]
+fn a_decimal_of_avro_can_have_its_own_scale() {
+    let mut bench = bench();
+    bench.must(
+        "CREATE STREAM e (x STRUCT<`scale` INT, `value` BYTES>) WITH (kafka_topic='e', value_format='AVRO');
+         CREATE STREAM d (x DECIMAL(6, 1)) WITH (kafka_topic='e', value_format='AVRO');
+         CREATE STREAM o WITH (value_format='JSON') AS SELECT * FROM d;
+         INSERT INTO e VALUES (STRUCT(`scale` := 1, `value` := TO_BYTES('19', 'hex')));",
+    );
+    assert_eq!(results(&bench), "=2.5");
+}
