@@ -106,6 +106,9 @@ class Streams(Case):
         self.execute("CREATE STREAM visits (n DOUBLE) WITH (KAFKA_TOPIC='page-views', VALUE_FORMAT='JSON')")
         self.assertEqual(self.rows("SELECT count(*) FROM visits"), [(3002,)])
         self.assertIn("skipped 2 records", self.notices[-1])
+        self.execute("CREATE VIEW long_visits AS SELECT n FROM visits WHERE n > 1")
+        self.assertEqual(self.rows("SELECT n FROM long_visits"), [(1.5,)])
+        self.assertRegex(self.notices[-1], "skipped 2 records.*long_visits")
         prompt = [MAINSTEM, "sql", "--url", self.dev.addresses["sql"], "-e", "SELECT sum(n)::text AS total FROM visits;"]
         done = subprocess.run(prompt, capture_output=True, text=True, check=True)
         self.assertEqual(done.stdout.split(), ["total", "3002.5"])
@@ -203,6 +206,9 @@ class Streams(Case):
         connection = small.connect()
         self.fails("53200", "adhoc.memory.bytes", connection.execute, "SELECT repeat(n::text, 9999) FROM generate_series(1, 999) n ORDER BY 1")
         self.fails("53400", "adhoc.max.read.bytes", connection.execute, "SELECT count(*) FROM wide")
+        connection.execute("CREATE STREAM ones (n INT) WITH (KAFKA_TOPIC='wide', VALUE_FORMAT='JSON')")
+        connection.execute("CREATE VIEW twos AS SELECT n FROM ones WHERE n = 2")
+        self.fails("53400", "adhoc.max.read.bytes", connection.execute, "SELECT count(*) FROM twos")
         with small.connect() as idle:
             idle.execute("DECLARE c CURSOR WITH HOLD FOR VALUES (1)")
             for _ in range(2):

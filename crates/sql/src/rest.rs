@@ -146,7 +146,7 @@ pub(crate) fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &Bytes) -> R
 
 fn caller(headers: &HeaderMap) -> Caller {
     let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    Caller { authorization: authorization.map(str::to_owned), needs_final_item: false }
+    Caller { authorization: authorization.map(str::to_owned), ..Caller::default() }
 }
 
 fn check_type(headers: &HeaderMap) -> RestResult<()> {

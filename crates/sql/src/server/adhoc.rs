@@ -17,7 +17,7 @@ pub(super) use execution::Execution;
 pub use fallback::is_adhoc_query;
 pub(super) use tables::columns_of;
 
-use super::{BoxFuture, Failure, Rows, Server, ordered::FAILS_ON_GAP};
+use super::{BoxFuture, Failure, Rows, Server, ordered::FAILS_ON_GAP, select::InlineSlot};
 use crate::engine::{Engine, Session};
 use parking_lot::Mutex;
 use std::{
@@ -122,12 +122,14 @@ impl Server {
         &'a self,
         text: &'a str,
         session: &Session,
+        inline: Option<InlineSlot>,
     ) -> BoxFuture<'a, Result<Rows, Failure>> {
         let mut session = session.clone();
         if self.engine().setting(&session, FAILS_ON_GAP).is_none() {
             session.properties.insert(FAILS_ON_GAP.to_owned(), "true".to_owned());
         }
-        Box::pin(async move { self.select_as(text, &session, &self.caller_for_peers()).await })
+        let caller = super::Caller { inline, ..self.caller_for_peers() };
+        Box::pin(async move { self.select_as(text, &session, &caller).await })
     }
 
     /// Returns the caller's credentials for requests to other servers.
@@ -135,6 +137,7 @@ impl Server {
         super::Caller {
             authorization: self.1.credentials().map(web::Credentials::to_header),
             needs_final_item: true,
+            inline: None,
         }
     }
 }

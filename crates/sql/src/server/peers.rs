@@ -28,6 +28,8 @@ pub(crate) struct Caller {
     pub authorization: Option<String>,
     /// Whether the rows of a table end with a final item too, so that their end differs from that of a closed query.
     pub needs_final_item: bool,
+    /// Set if the caller runs its pull query itself.
+    pub inline: Option<super::select::InlineSlot>,
 }
 
 /// The other servers, as one caller reaches them.

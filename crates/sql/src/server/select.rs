@@ -1,9 +1,11 @@
 //! Starts push queries, pull queries and PRINT, and ends them.
+mod inline;
 mod results;
 mod run;
 mod transient;
 mod workers;
 
+pub(super) use inline::{InlineQuery, InlineSlot};
 pub(super) use results::{LARGE_ROW_BYTES, memory_of_row};
 
 use super::{

@@ -1,12 +1,22 @@
 //! Reads the rows of a view. Its query has ksqlDB's dialect, so the engine runs it as a pull query.
+//!
+//! The thread of the statement polls that query, so that it takes turns and counts its input as any scan does.
 use super::{Execution, tables::SourceTable};
 use crate::{
-    server::{Item, Rows, select::memory_of_row},
+    server::{
+        Item, Rows,
+        select::{InlineQuery, InlineSlot},
+    },
     text::quoted,
 };
-use postgres_wire::codes;
+use postgres_wire::{Database as _, codes};
 use query::{Error, Result, Scan, SqlState, Value};
-use std::{pin::pin, sync::Arc};
+use std::{
+    future::poll_fn,
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    task::{Context, Poll},
+};
 
 pub(super) fn select_all(view: &str) -> String {
     format!("SELECT * FROM {};", quoted(view))
@@ -16,27 +26,57 @@ pub(super) struct ViewScan {
     execution: Arc<Execution>,
     table: Arc<SourceTable>,
     rows: Rows,
+    query: InlineQuery,
+    /// The unreadable records that have been counted.
+    skipped: u64,
 }
 
 impl ViewScan {
     pub(super) fn open(table: Arc<SourceTable>, execution: Arc<Execution>) -> Result<Self> {
         let (server, text) = (&execution.server, select_all(&table.source.name));
-        let rows = execution.wait(pin!(server.select_completely(&text, &execution.session)))?;
+        let slot = InlineSlot::default();
+        let rows =
+            execution.wait(pin!(server.select_completely(&text, &execution.session, Some(slot.clone()))))?;
+        let query = slot.0.lock().take().expect("a SELECT that has started is in its caller's slot");
         if rows.schema.as_ref() != Some(&table.source.schema) {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 format!("the view {} has just changed; try again", table.table.name),
             ));
         }
-        Ok(Self { execution, table, rows })
+        Ok(Self { execution, table, rows, query, skipped: 0 })
+    }
+
+    fn poll_item(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Item>>> {
+        if self.rows.items.is_empty()
+            && let Some(future) = &mut self.query.future
+        {
+            self.execution.check_interrupt()?;
+            if future.as_mut().poll(context).is_ready() {
+                self.query.future = None;
+            }
+            self.count_skipped();
+            self.execution.count_read(self.query.read_bytes.swap(0, Relaxed))?;
+        }
+        self.rows.items.poll_recv(context).map(Ok)
+    }
+
+    fn count_skipped(&mut self) {
+        let total: u64 = self.query.observer.unreadable.counts().iter().map(|(_, count)| count).sum();
+        if let count @ 1.. = total - std::mem::replace(&mut self.skipped, total) {
+            let reason = || format!("in the view {}, and the processing log says why", self.table.table.name);
+            self.execution.server.0.adhoc.counters.skipped_records.fetch_add(count, Relaxed);
+            self.execution.control.count_skipped(count, &reason);
+        }
     }
 }
 
 impl Scan for ViewScan {
     fn next(&mut self, row: &mut [Value]) -> Result<bool> {
-        match self.execution.wait(pin!(async { Ok(self.rows.items.recv().await) }))? {
+        let execution = Arc::clone(&self.execution);
+        let item = execution.wait(pin!(poll_fn(|context| self.poll_item(context).map(Ok))))??;
+        match item {
             Some(Item::Row(found)) => {
-                self.execution.count_read(memory_of_row(&found) as u64)?;
                 for ((slot, value), column) in
                     row.iter_mut().zip(found.columns).zip(&self.table.source.schema.0)
                 {

@@ -153,7 +153,7 @@ impl EngineCall<'_> {
         let is_table =
             if let Statement::Query(query) = statement { self.plan(text, query)?.1 } else { false };
         let server = &self.server;
-        let rows = self.wait(server.select_completely(text, self.session))?;
+        let rows = self.wait(server.select_completely(text, self.session, None))?;
         let columns = rows.schema.as_ref().map(|schema| subscription_columns(schema, is_table));
         let query = PushQuery {
             rows,

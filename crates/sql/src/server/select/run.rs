@@ -18,7 +18,13 @@ use crate::{
     topology::{Host, Projection, ResultRow},
 };
 use parking_lot::Mutex;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 use streams::{InputRecord, TopicPartition, Watermark};
 use tokio::{
     sync::{
@@ -76,6 +82,8 @@ pub(super) struct Run {
     pub produced: Produced,
     pub results: Results,
     pub slice: TimeSlice,
+    /// Set if the caller limits the input.
+    pub read_bytes: Option<Arc<AtomicU64>>,
     /// `None` without caches.
     pub commit_interval: Option<Duration>,
     #[expect(dead_code, reason = "the state goes when it is dropped")]
@@ -184,6 +192,10 @@ impl Run {
     }
 
     async fn take(&mut self, at: &TopicPartition, record: InputRecord) -> Result<(), Stop> {
+        if let Some(total) = &self.read_bytes {
+            let bytes: usize = record.key.iter().chain(&record.value).map(|part| part.len()).sum();
+            total.fetch_add(bytes as u64, Relaxed);
+        }
         self.slice.yield_if_over().await;
         let processed = match &mut self.steps {
             Steps::Topology(runner) => runner.process_from(at, record, (self.host.now)()),

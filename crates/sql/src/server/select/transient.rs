@@ -1,6 +1,6 @@
 //! Sets a push query or a pull query up: its topology, its state, and where its records come from.
 use super::{
-    Item, MAX_BUFFERED_ROWS, PULL_QUERY, Rows,
+    InlineQuery, Item, MAX_BUFFERED_ROWS, PULL_QUERY, Rows,
     results::{Results, Stop},
     run::{Produced, Records, Run, Steps},
     workers::{self, TimeSlice},
@@ -89,7 +89,7 @@ impl Server {
             limit,
             sorting.clone(),
             if_empty,
-            (Arc::clone(&self.0.services.row_memory), observer),
+            (Arc::clone(&self.0.services.row_memory), Arc::clone(&observer)),
         );
         let mut run = self.open_run(&engine, &selection, (&id, &host, errors), &settings, results).await?;
         // Opened before the response begins, so that the client misses nothing that is written from then on.
@@ -109,6 +109,8 @@ impl Server {
             };
         let (scope, last) = (selection.scope, sender.clone());
         let (is_inferred, needs_final_item) = (inferred.is_some(), caller.needs_final_item);
+        let inline =
+            caller.inline.as_ref().map(|slot| (slot, Arc::clone(run.read_bytes.insert(Arc::default()))));
         let running = Box::pin(async move {
             let _permit = permit;
             let end = run.until_end(records, scope).await;
@@ -128,7 +130,9 @@ impl Server {
             };
             let _ = last.send(item).await;
         });
-        if scope == Scope::Latest {
+        if let Some((slot, read_bytes)) = inline {
+            *slot.0.lock() = Some(InlineQuery { future: Some(running), read_bytes, observer });
+        } else if scope == Scope::Latest {
             // A lookup by key does not wait behind slow queries.
             let runtime =
                 if selection.key.is_some() { tokio::runtime::Handle::current() } else { workers::runtime() };
@@ -177,6 +181,7 @@ impl Server {
                 produced,
                 results,
                 slice: TimeSlice::default(),
+                read_bytes: None,
                 commit_interval: None,
                 state: None,
             });
@@ -238,6 +243,7 @@ impl Server {
             produced,
             results,
             slice: TimeSlice::default(),
+            read_bytes: None,
             commit_interval,
             state,
         })
