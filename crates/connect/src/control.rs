@@ -4,6 +4,7 @@
 //! itself, and in `distributed` for one in a group. Everybody else sends it a message and waits for the response.
 mod checks;
 mod connect;
+mod java_supervisor;
 mod positions;
 
 pub use crate::runtime::messages::Problem;

@@ -4,6 +4,7 @@
 //! - A request that is wrong gets 400, or 404 if it names something unknown, where Kafka Connect fails with 500.
 //! - Passwords are shown as `[hidden]`. In a new configuration, `[hidden]` stands for the known password.
 //! - `GET /metrics` has the worker's metrics for Prometheus.
+//! - It can include the connectors of Apache Kafka's worker; see `java`.
 //!
 //! A page in a browser must not control a worker on the same machine. So `web` checks `Host` and `Origin`, and bodies must be
 //! `application/json`, which browsers send to other sites only with permission.
@@ -12,6 +13,7 @@
 mod api;
 mod connectors;
 mod group;
+mod java;
 mod loggers;
 mod modules;
 mod owners;

@@ -13,6 +13,7 @@ pub(crate) mod delivery;
 pub(crate) mod failures;
 pub(crate) mod guard;
 pub(crate) mod health;
+pub(crate) mod java_worker;
 pub(crate) mod losses;
 pub(crate) mod messages;
 pub(crate) mod metrics;

@@ -4,6 +4,7 @@ pub(crate) mod clients;
 pub(crate) mod connector;
 pub(crate) mod exactly_once;
 pub(crate) mod group;
+pub(crate) mod java;
 pub(crate) mod overrides;
 pub(crate) mod review;
 pub(crate) mod secrets;

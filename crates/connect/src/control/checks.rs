@@ -15,7 +15,7 @@ use crate::{
         preview::{self, PreviewResult},
     },
     settings::{
-        exactly_once,
+        exactly_once, java,
         secrets::{self, Secrets},
         teams::TEAM_MARK,
         validation,
@@ -104,6 +104,13 @@ impl Connect {
 
     /// Checks a configuration without trying it, and logs its settings without effect.
     async fn check(&self, settings: &Settings) -> Result<Validation, Problem> {
+        if java::is_chosen(settings) {
+            let advice = match self.shared.java {
+                Some(_) => "a connector stays on its worker; delete it, and create it again",
+                None => "this worker has no `mainstem.java.worker.url`; set that",
+            };
+            return Err(Problem::Invalid(format!("`{}` is true, but {advice}", java::CHOICE)));
+        }
         let invalid = |error: Error| Problem::Invalid(error.to_string());
         let resolved = self.shared.resolve(settings).await.map_err(invalid)?;
         let definition = self.shared.definition(&resolved).ok();

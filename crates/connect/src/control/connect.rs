@@ -1,9 +1,10 @@
 //! Starts a worker, and passes requests on to it.
 
+use super::java_supervisor::Supervisor;
 use crate::{
     Error, Result,
     catalogue::Catalogue,
-    config_def::Settings,
+    config_def::{ConfigDef, Settings},
     distributed::{
         actor::{self, Channels},
         config::GroupConfig,
@@ -18,12 +19,15 @@ use crate::{
         clients::Clients,
         context::{WorkerContext, spawn},
         guard::Authorizer,
+        java_worker::{JavaWorker, connector_path, message_of},
         messages::{Message, Problem, ask},
         metrics::Metrics,
         offsets::{FileOffsets, OffsetStore},
     },
     settings::{
-        secrets, security,
+        java,
+        secrets::{self, Secrets},
+        security,
         teams::OWNER_KEYS,
         validation,
         worker::{self, review_settings},
@@ -103,6 +107,7 @@ impl Connect {
                 &config,
                 clients.connection_config().unwrap_or_else(|_| client::Config::new(Vec::new())),
             ),
+            java: JavaWorker::new(&config)?,
             providers,
             clients,
             offsets,
@@ -124,6 +129,9 @@ impl Connect {
             let file =
                 ConnectorFile::open(shared.config.optional_string(connector_file::SETTING).map(Into::into))?;
             spawn(standalone::run(shared.clone(), file, inbox, changed));
+        }
+        if let Some(java) = shared.java.clone() {
+            spawn(Supervisor { shared: shared.clone(), java, group: group.clone() }.run(changes.clone()));
         }
         Ok(Self { shared, messages, changes, group, library })
     }
@@ -242,14 +250,35 @@ impl Connect {
         Ok((self.settled(name).await?, is_new))
     }
 
+    /// Like [`Connect::put`], but gives a connector that this worker cannot run to the one in `mainstem.java.worker.url`.
+    pub async fn put_or_forward(&self, name: &str, settings: Settings) -> Result<(), Problem> {
+        let is_foreign = java::is_needed(self.catalogue(), &settings) && self.connector(name).await.is_err();
+        let Some(worker) = self.shared.java.as_ref().filter(|_| is_foreign) else {
+            return self.put(name, settings).await.map(drop);
+        };
+        let failed = |error: Error| Problem::Failed(error.to_string());
+        let (path, body) = (connector_path(name, "/config").map_err(failed)?, serde_json::json!(settings));
+        let passwords = worker.passwords(&settings).await.map_err(failed)?;
+        let (status, body) = worker.send(web::Method::PUT, &path, &body).await.map_err(failed)?;
+        if status.is_success() {
+            return Ok(());
+        }
+        Err(Problem::Invalid(Secrets::new(Some(&passwords), &settings, &settings).hide(message_of(&body))))
+    }
+
     /// Returns settings as they can be shown.
     pub fn shown(&self, settings: &Settings) -> Settings {
+        self.shown_by(self.shared.definition(settings).ok().as_ref(), settings)
+    }
+
+    /// Does the same with the passwords of this definition.
+    pub(crate) fn shown_by(&self, definition: Option<&ConfigDef>, settings: &Settings) -> Settings {
         let mut settings = settings.clone();
         settings.retain(|key, _| !OWNER_KEYS.contains(&key.as_str()));
         if !self.shared.config.boolean("rest.hide.passwords") {
             return settings;
         }
-        secrets::hide(self.shared.definition(&settings).ok().as_ref(), &settings)
+        secrets::hide(definition, &settings)
     }
 
     /// Returns when a task made its last step on this worker, in milliseconds since 1970.
@@ -260,7 +289,8 @@ impl Connect {
     /// Returns the metrics of the worker for Prometheus.
     pub async fn metrics(&self) -> Result<String, Problem> {
         let shared = self.shared.clone();
-        self.look(move |herder| shared.metrics.page(herder, &shared.budget)).await
+        let of_java = shared.java.as_ref().map(|java| java.metrics()).unwrap_or_default();
+        self.look(move |herder| shared.metrics.page(herder, &shared.budget) + &of_java).await
     }
 
     /// Stops all connectors, and waits until their positions are committed.

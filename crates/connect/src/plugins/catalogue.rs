@@ -18,7 +18,8 @@ use serde::Serialize;
 
 /// What people can do about a class that the worker does not have.
 const NO_JAVA: &str = " This worker loads no Java classes. To use one, run Apache Kafka's worker (its `bin/connect-distributed.sh`) beside this one: \
-    with the same `bootstrap.servers`, and with a `group.id`, three storage topics and a port of its own.";
+    with the same `bootstrap.servers`, and with a `group.id`, three storage topics and a port of its own. Put the jar into its `plugin.path`, \
+    and set `mainstem.java.worker.url` here to its address. This worker then forwards new connectors that need it.";
 
 /// All plug-ins of a worker.
 #[derive(Clone, Debug, Default)]
@@ -127,7 +128,7 @@ fn suffix(kind: Kind) -> &'static str {
 }
 
 /// Returns the names by which people can ask for a class, the longest first.
-fn names(class: &str, kind: Kind) -> [&str; 3] {
+pub(crate) fn names(class: &str, kind: Kind) -> [&str; 3] {
     let simple = class.rsplit('.').next().unwrap_or(class);
     let short = simple.strip_suffix(suffix(kind)).filter(|short| !short.is_empty());
     [class, simple, short.unwrap_or(simple)]

@@ -1,12 +1,17 @@
 //! What the handlers share: their state, the form of errors, and the reading of bodies and queries.
 
-use crate::{config_def::Settings, connector::Step, control::Connect, runtime::messages::Problem};
+use crate::{
+    config_def::Settings,
+    connector::Step,
+    control::Connect,
+    runtime::{java_worker::JavaConnectors, messages::Problem},
+};
 use axum::{
     Json,
     body::Bytes,
     extract::{FromRequest, FromRequestParts, Path, Request},
     handler::Handler,
-    http::{HeaderMap, StatusCode, header},
+    http::{HeaderMap, Method, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use base::CollectOrdered;
@@ -71,7 +76,13 @@ pub(super) struct Call {
     pub(super) task: String,
     pub(super) headers: HeaderMap,
     pub(super) bytes: Bytes,
+    pub(super) method: Method,
+    pub(super) path: String,
     query: Option<String>,
+    /// Whether the request is for the Java worker. This is known once its connector was located.
+    pub(super) is_forwarded: bool,
+    /// The connectors of that worker, if it was asked.
+    pub(super) java_connectors: JavaConnectors,
 }
 
 impl Call {
@@ -82,6 +93,7 @@ impl Call {
         let mut names = path.map_err(IntoResponse::into_response)?.0.into_iter();
         let (name, task) = (names.next().unwrap_or_default(), names.next().unwrap_or_default());
         let (headers, query) = (parts.headers.clone(), parts.uri.query().map(str::to_owned));
+        let (method, path) = (parts.method.clone(), parts.uri.path().to_owned());
         let bytes = Bytes::from_request(Request::from_parts(parts, body), &()).await;
         Ok(Self {
             api,
@@ -90,8 +102,24 @@ impl Call {
             task,
             headers,
             bytes: bytes.map_err(IntoResponse::into_response)?,
+            method,
+            path,
             query,
+            is_forwarded: false,
+            java_connectors: JavaConnectors::new(),
         })
+    }
+
+    /// Returns 201 with the address of a new connector, or 200.
+    pub(super) fn configured(&self, name: &str, info: Value, is_new: bool) -> Response {
+        if !is_new {
+            return Json(info).into_response();
+        }
+        let Self { api, headers, .. } = self;
+        let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or(&api.worker_id);
+        let location =
+            format!("{}://{host}/connectors/{}", api.connect.security().scheme(), web::percent_encode(name));
+        (StatusCode::CREATED, [(header::LOCATION, location)], Json(info)).into_response()
     }
 
     /// Reads a JSON body.
@@ -128,7 +156,7 @@ impl Call {
 
 /// A handler. All have this one type, because axum compiles its services and extractors again for each.
 #[derive(Clone)]
-pub(super) struct Endpoint(Arc<dyn Fn(Call) -> Step<'static, Response> + Send + Sync>);
+pub(super) struct Endpoint(pub(super) Arc<dyn Fn(Call) -> Step<'static, Response> + Send + Sync>);
 
 pub(super) fn endpoint<F: Future<Output: IntoResponse> + Send + 'static>(handler: fn(Call) -> F) -> Endpoint {
     Endpoint(Arc::new(move |call| Box::pin(async move { handler(call).await.into_response() })))

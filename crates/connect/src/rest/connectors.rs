@@ -2,17 +2,19 @@
 
 use super::{
     api::{Api, ApiResult, Call, ErrorResponse, bad_request, endpoint, settings, text},
+    java::relayed,
     owners::hand_over,
     rights::{DELETE, DESCRIBE, HAND_OVER, OPERATE, READ_CONFIG, on_connector},
 };
 use crate::{
+    config_def::Settings,
     control::Position,
     herder::{Connector, Refusal, Request, ResetTopics, SetTargetState, State, Status, Target, TaskId},
     runtime::{guard::owner_of, messages::Problem},
 };
 use axum::{
     Json,
-    http::{HeaderMap, StatusCode, header},
+    http::StatusCode,
     response::{IntoResponse, Response},
 };
 use serde::Deserialize;
@@ -24,26 +26,26 @@ pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
     routes
         .get("/connectors", Need::Login, endpoint(list))
         .post("/connectors", Need::Login, endpoint(create))
-        .get("/connectors/{name}", READ_CONFIG, endpoint(info))
-        .delete("/connectors/{name}", DELETE, endpoint(delete))
-        .get("/connectors/{name}/config", READ_CONFIG, endpoint(config))
+        .get("/connectors/{name}", READ_CONFIG, relayed(info))
+        .delete("/connectors/{name}", DELETE, relayed(delete))
+        .get("/connectors/{name}/config", READ_CONFIG, relayed(config))
         .put("/connectors/{name}/config", OPERATE, endpoint(put_config))
         .patch("/connectors/{name}/config", OPERATE, endpoint(patch_config))
         .put("/connectors/{name}/owner", HAND_OVER, endpoint(hand_over))
-        .get("/connectors/{name}/status", DESCRIBE, endpoint(status))
-        .post("/connectors/{name}/restart", OPERATE, endpoint(restart))
-        .post("/connectors/{name}/accept-loss", OPERATE, endpoint(accept_loss))
-        .put("/connectors/{name}/pause", OPERATE, endpoint(pause))
-        .put("/connectors/{name}/resume", OPERATE, endpoint(resume))
-        .put("/connectors/{name}/stop", OPERATE, endpoint(stop))
-        .get("/connectors/{name}/tasks", READ_CONFIG, endpoint(tasks))
-        .get("/connectors/{name}/tasks/{task}/status", DESCRIBE, endpoint(task_status))
-        .post("/connectors/{name}/tasks/{task}/restart", OPERATE, endpoint(restart_task))
-        .get("/connectors/{name}/offsets", DESCRIBE, endpoint(offsets))
-        .patch("/connectors/{name}/offsets", OPERATE, endpoint(alter_offsets))
-        .delete("/connectors/{name}/offsets", OPERATE, endpoint(reset_offsets))
-        .get("/connectors/{name}/topics", DESCRIBE, endpoint(topics))
-        .put("/connectors/{name}/topics/reset", OPERATE, endpoint(reset_topics))
+        .get("/connectors/{name}/status", DESCRIBE, relayed(status))
+        .post("/connectors/{name}/restart", OPERATE, relayed(restart))
+        .post("/connectors/{name}/accept-loss", OPERATE, relayed(accept_loss))
+        .put("/connectors/{name}/pause", OPERATE, relayed(pause))
+        .put("/connectors/{name}/resume", OPERATE, relayed(resume))
+        .put("/connectors/{name}/stop", OPERATE, relayed(stop))
+        .get("/connectors/{name}/tasks", READ_CONFIG, relayed(tasks))
+        .get("/connectors/{name}/tasks/{task}/status", DESCRIBE, relayed(task_status))
+        .post("/connectors/{name}/tasks/{task}/restart", OPERATE, relayed(restart_task))
+        .get("/connectors/{name}/offsets", DESCRIBE, relayed(offsets))
+        .patch("/connectors/{name}/offsets", OPERATE, relayed(alter_offsets))
+        .delete("/connectors/{name}/offsets", OPERATE, relayed(reset_offsets))
+        .get("/connectors/{name}/topics", DESCRIBE, relayed(topics))
+        .put("/connectors/{name}/topics/reset", OPERATE, relayed(reset_topics))
 }
 
 impl Api {
@@ -123,24 +125,22 @@ impl Api {
         );
         health.is_healthy(now)
     }
-
-    /// Returns 201 with the address of a new connector, or 200.
-    fn created(&self, headers: &HeaderMap, name: &str, connector: &Connector, is_new: bool) -> Response {
-        let info = Json(self.info(name, connector));
-        if !is_new {
-            return info.into_response();
-        }
-        let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or(&self.worker_id);
-        let location =
-            format!("{}://{host}/connectors/{}", self.connect.security().scheme(), web::percent_encode(name));
-        (StatusCode::CREATED, [(header::LOCATION, location)], info).into_response()
-    }
 }
 
 impl Call {
     /// Returns the status as the caller may see it.
     async fn status(&self, name: &str, connector: &Connector) -> ApiResult<Value> {
-        self.redacted(connector, self.api.status(name, connector)).await
+        self.redacted(connector.kind, &connector.config, self.api.status(name, connector)).await
+    }
+
+    /// Gives the connector in the path this configuration, on the worker that was chosen.
+    async fn configure(&self, config: Settings) -> ApiResult<Response> {
+        let config = self.with_owner(&self.name, config).await?;
+        if self.is_forwarded {
+            return self.put_in_java(config).await;
+        }
+        let (connector, is_new) = self.api.connect.put(&self.name, config).await?;
+        Ok(self.configured(&self.name, self.api.info(&self.name, &connector), is_new))
     }
 }
 
@@ -155,9 +155,6 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
     let mut is_visible = call.caller.has(&rights(&all, Operation::Describe)).await?.into_iter();
     all.retain(|_| is_visible.next() == Some(true));
     let expanded: Vec<_> = call.parameters("expand").collect();
-    if expanded.is_empty() {
-        return Ok(Json(all.into_iter().map(|(name, _)| name).collect()));
-    }
     let shows_config = call.caller.has(&rights(&all, Operation::DescribeConfigs)).await?;
     let mut listing = Map::new();
     for ((name, connector), shows_config) in all.into_iter().zip(shows_config) {
@@ -170,7 +167,8 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
         }
         listing.insert(name, parts.into());
     }
-    Ok(Json(listing.into()))
+    Box::pin(call.list_java(&mut listing)).await?;
+    Ok(Json(if expanded.is_empty() { listing.keys().cloned().collect() } else { listing.into() }))
 }
 
 #[derive(Deserialize)]
@@ -181,7 +179,7 @@ struct Create {
     initial_state: Option<String>,
 }
 
-async fn create(call: Call) -> ApiResult<Response> {
+async fn create(mut call: Call) -> ApiResult<Response> {
     let Create { name, config, initial_state } = call.body()?;
     let config = settings(config.ok_or_else(|| bad_request("The request has no `config`"))?)?;
     let name = name.or_else(|| config.get("name").cloned()).unwrap_or_default().trim().to_owned();
@@ -196,9 +194,18 @@ async fn create(call: Call) -> ApiResult<Response> {
             )));
         }
     };
+    let reservation = call.reserve(&name)?;
+    call.choose_worker(&name, &config).await?;
+    // The worker that has the name may lack the class, and would report only that.
+    if reservation.is_some() && call.stored_config(&name).await.is_ok() {
+        return Err(Problem::from(Refusal::Exists(name)).into());
+    }
     let config = call.with_owner(&name, config).await?;
+    if call.is_forwarded {
+        return Box::pin(call.create_in_java(&name, config, initial_state)).await;
+    }
     let connector = call.api.connect.create(&name, config, target).await?;
-    Ok(call.api.created(&call.headers, &name, &connector, true))
+    Ok(call.configured(&name, call.api.info(&name, &connector), true))
 }
 
 async fn info(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
@@ -210,23 +217,24 @@ async fn config(Call { api, name, .. }: Call) -> ApiResult<Response> {
     Ok(Json(api.connect.shown(&connector.config)).into_response())
 }
 
-async fn put_config(call: Call) -> ApiResult<Response> {
-    let config = call.with_owner(&call.name, settings(call.body()?)?).await?;
-    let (connector, is_new) = call.api.connect.put(&call.name, config).await?;
-    Ok(call.api.created(&call.headers, &call.name, &connector, is_new))
+async fn put_config(mut call: Call) -> ApiResult<Response> {
+    let (name, config) = (call.name.clone(), settings(call.body()?)?);
+    let _reservation = call.reserve(&name)?;
+    call.choose_worker(&name, &config).await?;
+    call.configure(config).await
 }
 
-async fn patch_config(call: Call) -> ApiResult<Response> {
-    let mut config = call.api.connect.connector(&call.name).await?.config;
+async fn patch_config(mut call: Call) -> ApiResult<Response> {
+    let name = call.name.clone();
+    call.locate(&name).await?;
+    let mut config = call.stored_config(&name).await?;
     for (key, value) in call.body::<Map<_, _>>()? {
         match text(&key, value)? {
             Some(value) => config.insert(key, value),
             None => config.remove(&key),
         };
     }
-    let config = call.with_owner(&call.name, config).await?;
-    let (connector, _) = call.api.connect.put(&call.name, config).await?;
-    Ok(call.api.created(&call.headers, &call.name, &connector, false))
+    call.configure(config).await
 }
 
 async fn status(call: Call) -> ApiResult<Json<Value>> {
@@ -286,7 +294,7 @@ async fn restart(call: Call) -> ApiResult<Response> {
 async fn accept_loss(call: Call) -> ApiResult<Json<Value>> {
     let connector = call.api.connect.connector(&call.name).await?;
     let accepted = json!({ "accepted": call.api.connect.accept_loss(&call.name).await? });
-    Ok(Json(call.redacted(&connector, accepted).await?))
+    Ok(Json(call.redacted(connector.kind, &connector.config, accepted).await?))
 }
 
 async fn restart_task(Call { api, name, task, .. }: Call) -> ApiResult<StatusCode> {

@@ -7,7 +7,7 @@ use super::api::{ApiResult, Call, ErrorResponse, bad_request};
 use crate::{
     config_def::Settings,
     runtime::{
-        admission::admit,
+        admission::{admit, admit_to_java},
         context::isolated,
         guard::{DENIAL, owner_of},
         messages::Problem,
@@ -43,8 +43,8 @@ impl Call {
 
     /// Returns a configuration for the connector `name` with its owner, if that may run it.
     pub(super) async fn with_owner(&self, name: &str, mut settings: Settings) -> ApiResult<Settings> {
-        let known = match self.api.connect.connector(name).await {
-            Ok(known) => known.config,
+        let known = match self.stored_config(name).await {
+            Ok(known) => known,
             Err(Problem::Unknown(_)) => Settings::new(),
             Err(problem) => return Err(problem.into()),
         };
@@ -96,7 +96,9 @@ impl Call {
             herder.connectors().filter(|(_, connector)| belongs_to(&connector.config, &principal)).count()
         });
         let limit = connect.config().count("mainstem.teams.max.connectors");
-        if count.await? >= limit {
+        let in_java =
+            self.java_connectors.values().filter(|it| belongs_to(&it.config, caller.principal())).count();
+        if count.await? + in_java >= limit {
             return Err(forbidden(format!(
                 "{caller} may own {limit} connectors, which is the worker's `mainstem.teams.max.connectors`"
             )));
@@ -108,6 +110,14 @@ impl Call {
     /// Validation explains that, and admits the configuration again before it tries it.
     async fn admit(&self, settings: Settings) -> ApiResult<bool> {
         let shared = self.api.connect.shared.clone();
+        if self.is_forwarded {
+            // A right that was just given must count. The next step reports an outage.
+            if settings.contains_key(OWNER) {
+                let _ = Box::pin(shared.authorizer.owners.fresh_rules()).await;
+            }
+            admit_to_java(&shared, &settings).await?;
+            return Ok(true);
+        }
         let admitted = isolated(Box::pin(async move { admit(&shared, &settings).await.map(drop) })).await;
         match admitted {
             Err(error) if error.is_retriable() => {
@@ -127,9 +137,11 @@ struct HandOver {
 }
 
 /// Gives a connector to a user or a group. Its tasks start again, and keep their offsets. Kafka Connect does not have this.
-pub(super) async fn hand_over(call: Call) -> ApiResult<Json<Value>> {
+pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
+    let name = call.name.clone();
+    call.locate(&name).await?;
     let (HandOver { owner }, connect) = (call.body()?, &call.api.connect);
-    let mut settings = connect.connector(&call.name).await?.config;
+    let mut settings = call.stored_config(&name).await?;
     let Some(caller) = call.caller.owner().await? else {
         return Err(bad_request("Connectors have owners only with `mainstem.http.authentication=cluster`"));
     };
@@ -149,7 +161,11 @@ pub(super) async fn hand_over(call: Call) -> ApiResult<Json<Value>> {
         .check(&owner, &[Operation::Alter.on_cluster()]);
     set_owner(&mut settings, Some(&owner), !is_caller && !matches!(judgement, Judgement::Allowed));
     call.admit(settings.clone()).await?;
-    connect.put(&call.name, settings).await?;
+    if call.is_forwarded {
+        call.put_in_java(settings).await?;
+    } else {
+        connect.put(&name, settings).await?;
+    }
     call.caller.audit_step(true, || format!("the new owner is {owner}"));
     Ok(Json(json!({ "name": call.name, "owner": owner.principal() })))
 }

@@ -6,8 +6,12 @@ use super::{
 };
 use crate::{
     catalogue::Kind,
-    config_def::{ConfigInfos, Settings},
-    settings::connector::{self, Defaults},
+    config_def::Settings,
+    runtime::java_worker::items,
+    settings::{
+        connector::{self, Defaults},
+        java,
+    },
 };
 use axum::{Json, http::StatusCode};
 use serde_json::{Value, json};
@@ -22,35 +26,54 @@ pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
         .put("/connector-plugins/{plugin}/config/preview", Need::Login, endpoint(preview))
 }
 
-async fn list(call: Call) -> Json<Value> {
+async fn list(call: Call) -> ApiResult<Json<Value>> {
     let all = call.has_parameter("connectorsOnly", "false");
     let mut plugins = call.api.connect.catalogue().list();
     plugins.retain(|plugin| all || matches!(plugin.kind, Kind::Source | Kind::Sink));
-    Json(json!(plugins))
+    let mut listing: Vec<_> = plugins.iter().map(|plugin| json!(plugin)).collect();
+    if let Some(worker) = call.java_worker()? {
+        let others = worker.get(&format!("/connector-plugins?connectorsOnly={}", !all)).await?;
+        let is_new = |other: &&Value| !plugins.iter().any(|own| other["class"] == own.class);
+        listing.extend(items(&others).iter().filter(is_new).cloned());
+    }
+    Ok(Json(listing.into()))
 }
 
-async fn definition(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
-    let catalogue = api.connect.catalogue();
-    let definition = match catalogue.connector(&name) {
+async fn definition(call: Call) -> ApiResult<Json<Value>> {
+    let (catalogue, name) = (call.api.connect.catalogue(), &call.name);
+    if catalogue.definition(name).is_none()
+        && let Some(worker) = call.java_worker()?
+        && worker.has_class(name).await?
+    {
+        return Ok(Json(
+            worker.get(&format!("/connector-plugins/{}/config", web::percent_encode(name))).await?,
+        ));
+    }
+    let definition = match catalogue.connector(name) {
         Ok(plugin) => {
             let common = connector::definition(plugin.kind(), &Defaults::default());
             plugin.connector.definition.clone().merge(common)
         }
         Err(_) => {
             let unknown = || ErrorResponse(StatusCode::NOT_FOUND, format!("Unknown plugin {name}."));
-            catalogue.definition(&name).ok_or_else(unknown)?.clone()
+            catalogue.definition(name).ok_or_else(unknown)?.clone()
         }
     };
     Ok(Json(definition.keys().iter().map(|key| json!(key.info())).collect()))
 }
 
-async fn validate(call: Call) -> ApiResult<Json<ConfigInfos>> {
-    Ok(Json(call.api.connect.validate(&requested(&call).await?).await?))
+async fn validate(mut call: Call) -> ApiResult<Json<Value>> {
+    let settings = requested(&mut call).await?;
+    if call.is_forwarded {
+        return Ok(Json(Box::pin(call.validate_in_java(settings)).await?));
+    }
+    let infos = call.api.connect.validate(&settings).await?;
+    Ok(Json(json!(infos)))
 }
 
 /// Reads a configuration, whose class must be that of the path.
-async fn requested(call: &Call) -> ApiResult<Settings> {
-    let Call { api, caller, name, .. } = call;
+async fn requested(call: &mut Call) -> ApiResult<Settings> {
+    let Call { api, caller, name, .. } = &*call;
     let settings = settings(call.body()?)?;
     // `[hidden]` stands for the passwords of the connector with this name.
     let connector = settings.get("name").cloned();
@@ -73,15 +96,24 @@ async fn requested(call: &Call) -> ApiResult<Settings> {
             )));
         }
     }
-    call.with_owner(&connector.unwrap_or_default(), settings).await
+    let (connector, needs_java) = (connector.unwrap_or_default(), java::is_needed(catalogue, &settings));
+    // Nothing is stored, so a built-in class can be tried while the Java worker is down.
+    let chosen = call.choose_worker(&connector, &settings).await;
+    if needs_java {
+        chosen?;
+    }
+    call.with_owner(&connector, settings).await
 }
 
 /// The maximum number of records in a preview.
 const MAX_PREVIEW_RECORDS: usize = 1000;
 
 /// Returns the first records that the connector would move, `count` of them or ten, with warnings. Kafka Connect does not have this.
-async fn preview(call: Call) -> ApiResult<Json<Value>> {
-    let settings = requested(&call).await?;
+async fn preview(mut call: Call) -> ApiResult<Json<Value>> {
+    let settings = requested(&mut call).await?;
+    if call.is_forwarded {
+        return Err(bad_request("The Java worker has no preview; validate the configuration instead"));
+    }
     let count = call.parameters("count").next().map_or(Ok(10), str::parse::<usize>);
     let count = count.map_err(|_| bad_request("`count` must be a number"))?;
     Ok(Json(json!(call.api.connect.preview(&settings, count.min(MAX_PREVIEW_RECORDS)).await?)))

@@ -3,7 +3,7 @@
 use super::api::{ApiResult, Call};
 use crate::{
     catalogue::Kind,
-    herder::Connector,
+    config_def::Settings,
     plugins::lookup,
     runtime::{
         failures::without_record,
@@ -17,19 +17,20 @@ const HIDDEN: &str = "[hidden: this can quote a record, so it needs Read on the 
 
 impl Call {
     /// Returns a response about a connector as the caller may see it.
-    pub(super) async fn redacted(&self, connector: &Connector, response: Value) -> ApiResult<Value> {
+    pub(super) async fn redacted(&self, kind: Kind, config: &Settings, response: Value) -> ApiResult<Value> {
         let mut redacted = response.clone();
         redact(&mut redacted);
-        Ok(if redacted == response || self.may_see_records(connector).await? { response } else { redacted })
+        Ok(if redacted == response || self.may_see_records(kind, config).await? {
+            response
+        } else {
+            redacted
+        })
     }
 
     /// Whether the caller may see the records that a connector moves.
-    async fn may_see_records(&self, connector: &Connector) -> ApiResult<bool> {
-        let topics = lookup::list(&connector.config, "topics");
-        if connector.kind == Kind::Sink
-            && !topics.is_empty()
-            && !topics.iter().any(|topic| topic.contains("${"))
-        {
+    async fn may_see_records(&self, kind: Kind, config: &Settings) -> ApiResult<bool> {
+        let topics = lookup::list(config, "topics");
+        if kind == Kind::Sink && !topics.is_empty() && !topics.iter().any(|topic| topic.contains("${")) {
             let rights: Vec<_> = topics.into_iter().map(|topic| Operation::Read.on_topic(topic)).collect();
             return Ok(!self.caller.has(&rights).await?.contains(&false));
         }
@@ -37,7 +38,7 @@ impl Call {
         if self.is_administrator().await? {
             return Ok(true);
         }
-        let Some((owner, caller)) = owner_of(&connector.config).zip(self.caller.owner().await?) else {
+        let Some((owner, caller)) = owner_of(config).zip(self.caller.owner().await?) else {
             return Ok(false);
         };
         let authorizer = &self.api.connect.shared.authorizer;

@@ -5,7 +5,8 @@
 use super::{
     clients,
     context::WorkerContext,
-    guard::{Guard, denial},
+    guard::{Guard, denial, of_record},
+    java_worker::{JavaConnector, JavaWorker},
 };
 use crate::{
     Error, Result,
@@ -13,9 +14,9 @@ use crate::{
     config_def::{Settings, with_prefix},
     connector::Step,
     plugins::lookup::{self, CONVERTERS},
-    settings::{clients::ClientType, connector::REGISTRY_URL, secrets::Secrets, teams::TEAM_MARK},
+    settings::{clients::ClientType, connector::REGISTRY_URL, java, secrets::Secrets, teams::TEAM_MARK},
 };
-use connect_api::resources;
+use connect_api::resources::{self, Resource};
 use std::sync::Arc;
 use web::{Operation, Right};
 
@@ -33,13 +34,7 @@ pub(crate) fn admit<'a>(shared: &'a Arc<WorkerContext>, written: &'a Settings) -
             let _ = Box::pin(shared.authorizer.owners.fresh_rules()).await;
         }
         let settings = shared.resolve_for(&guard, written).await?;
-        let own_topics =
-            ["errors.deadletterqueue.topic.name", "offsets.storage.topic"].map(|key| settings.get(key));
-        for topic in
-            own_topics.into_iter().flatten().map(|topic| topic.trim()).filter(|topic| !topic.is_empty())
-        {
-            guard.require(Operation::Write.on_topic(topic))?;
-        }
+        require_own_topics(&guard, &settings)?;
         if !guard.has_owner() {
             return Ok(guard);
         }
@@ -55,14 +50,89 @@ pub(crate) fn admit<'a>(shared: &'a Arc<WorkerContext>, written: &'a Settings) -
     })
 }
 
+/// Like [`admit`], for the Java worker. Nothing limits a class there, so a team needs each as a feature.
+pub(crate) fn admit_to_java<'a>(
+    shared: &'a WorkerContext,
+    settings: &'a Settings,
+) -> Step<'a, Result<Guard>> {
+    Box::pin(async move {
+        let guard = shared.authorizer.guard(settings)?;
+        if guard.has_owner() {
+            shared.authorizer.refresh().await?;
+        }
+        require_own_topics(&guard, settings)?;
+        guard.around(|| {
+            guard.require(on_connector(Operation::AlterConfigs, name_of(settings)))?;
+            resources::require_feature(java::class_of(settings))?;
+            java::missing_classes(&shared.catalogue, settings)
+                .into_iter()
+                .try_for_each(resources::require_feature)?;
+            if !lookup::list(settings, "topics.regex").is_empty() {
+                resources::require_feature("topics.regex")?;
+            }
+            for reference in settings.values().flat_map(|value| java::references(value)) {
+                resources::require(Resource::Secret(reference.to_owned()))?;
+            }
+            require_common(shared, &guard, settings)
+        })?;
+        Ok(guard)
+    })
+}
+
+/// Judges a connector of the Java worker again, with the topics that it has used.
+pub(crate) fn readmit_to_java<'a>(
+    shared: &'a WorkerContext,
+    worker: &'a JavaWorker,
+    name: &'a str,
+    connector: &'a JavaConnector,
+) -> Step<'a, Result<()>> {
+    Box::pin(async move {
+        let guard = admit_to_java(shared, &connector.config).await?;
+        if !guard.has_owner() {
+            return Ok(());
+        }
+        for topic in worker.topics(name).await? {
+            if connector.kind() == Kind::Sink {
+                guard.require_subscribed(&topic)?;
+            } else {
+                guard.require(Operation::Write.on_topic(topic)).map_err(of_record)?;
+            }
+        }
+        Ok(())
+    })
+}
+
+fn name_of(settings: &Settings) -> &str {
+    settings.get("name").map_or("", String::as_str)
+}
+
+fn require_own_topics(guard: &Guard, settings: &Settings) -> Result<()> {
+    let own_topics =
+        ["errors.deadletterqueue.topic.name", "offsets.storage.topic"].map(|key| settings.get(key));
+    for topic in own_topics.into_iter().flatten().map(|topic| topic.trim()).filter(|topic| !topic.is_empty())
+    {
+        guard.require(Operation::Write.on_topic(topic))?;
+    }
+    Ok(())
+}
+
 fn require_all(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Result<()> {
-    let value = |key: &str| settings.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
-    let name = settings.get("name").map_or("", String::as_str);
-    guard.require(on_connector(Operation::AlterConfigs, name))?;
+    guard.require(on_connector(Operation::AlterConfigs, name_of(settings)))?;
     let plugin = lookup::connector(&shared.catalogue, settings)?;
     if !plugin.declares_resources() {
         resources::require_feature(&plugin.connector.class)?;
     }
+    require_common(shared, guard, settings)?;
+    for key in CONVERTERS {
+        require_registry(shared, &with_prefix(settings, &format!("{key}.")))?;
+    }
+    plugin.create_connector(settings, shared.clients.settings(settings)).map(drop)
+}
+
+/// Judges the settings that connectors of all classes have.
+fn require_common(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Result<()> {
+    let value = |key: &str| settings.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
+    let (name, (kind, _)) = (name_of(settings), shared.kind_and_version(settings));
     if settings.contains_key(TEAM_MARK) {
         let limit = shared.config.int("mainstem.teams.max.tasks");
         if let Some(tasks) =
@@ -73,7 +143,7 @@ fn require_all(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Re
             )));
         }
     }
-    if plugin.kind() == Kind::Sink {
+    if kind == Kind::Sink {
         guard.require(Operation::Read.on_group(clients::group(name, settings).trim()))?;
         for topic in lookup::list(settings, "topics") {
             guard.require(Operation::Read.on_topic(topic))?;
@@ -86,11 +156,7 @@ fn require_all(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Re
     }
     // All plug-ins name key stores and trust stores as Kafka does, behind prefixes of their own.
     let stores = settings.keys().filter(|key| key.contains("ssl.") && key.trim_end().ends_with(".location"));
-    stores.filter_map(|key| value(key)).try_for_each(resources::require_path)?;
-    for key in CONVERTERS {
-        require_registry(shared, &with_prefix(settings, &format!("{key}.")))?;
-    }
-    plugin.create_connector(settings, shared.clients.settings(settings)).map(drop)
+    stores.filter_map(|key| value(key)).try_for_each(resources::require_path)
 }
 
 /// With the worker's login to a registry, a converter must keep to the subjects of its topics, and show that login to no proxy.

@@ -4,6 +4,7 @@ use super::{
     budget::Budget,
     clients::Clients,
     guard::{Authorizer, Guard},
+    java_worker::JavaWorker,
     metrics::Metrics,
     offsets::OffsetStore,
 };
@@ -39,6 +40,7 @@ pub(crate) struct WorkerContext {
     /// The TLS and the login of the REST API.
     pub(crate) security: web::Security,
     pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) java: Option<Arc<JavaWorker>>,
 }
 
 impl WorkerContext {

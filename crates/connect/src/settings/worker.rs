@@ -104,6 +104,10 @@ fn standalone() -> ConfigDef {
             false,
             "Whether an owner with Alter on the cluster also needs the rights on the topics and the group of a connector.",
         ),
+        keys::optional(
+            "mainstem.java.worker.url",
+            "URL of Apache Kafka's worker, which gets the connectors whose classes this one lacks. It can have `USER:PASSWORD@`. Certificates are set with `mainstem.java.worker.ssl.*`.",
+        ),
         keys::long("mainstem.wasm.fuel", 10_000_000, "Fuel for one call of a function in WebAssembly. An instruction takes about one unit.").at_least(1000),
         keys::long("mainstem.wasm.instance.memory.bytes", 64 << 20, "Maximum memory of one instance of a module.").at_least(1 << 16),
         keys::long("mainstem.wasm.memory.bytes", 512 << 20, "Memory budget of all instances in this process.").at_least(1 << 16),
@@ -159,6 +163,7 @@ pub fn review_settings(catalogue: &Catalogue, settings: &Settings) -> Result<Vec
     review.add(listeners(settings));
     review.add(teams::review(settings));
     review.by_policy(&Policy::new().obey([format!("{}*", teams::PREFIX)]));
+    review.by_policy(&Policy::new().obey(["mainstem.java.worker.ssl.*"]));
     review.add(security::review(settings));
     let of_port = settings.keys().filter(|key| web::Dialect::Connect.is_only_for_port(key, settings));
     review.by_policy(&Policy::new().obey(of_port.cloned()));

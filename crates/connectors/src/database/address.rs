@@ -35,7 +35,7 @@ pub(crate) enum Error {
     #[error("must begin with `jdbc:`, as in jdbc:postgresql://localhost:5432/shop")]
     NotJdbc,
     #[error(
-        "databases of `jdbc:{0}:` are not supported; use jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite:"
+        "databases of `jdbc:{0}:` are not supported; use jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite:, or run the connector in Apache Kafka's worker with `mainstem.java.worker.url`"
     )]
     Unsupported(String),
     // What stands in the place of the port can be the beginning of a password.

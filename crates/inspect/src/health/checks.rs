@@ -169,7 +169,14 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
     if health.status.is_server_error() {
         return Ok(vec![not_ready(server, &message_of(&health))].into());
     }
-    let listed = json_of(&server.get("/connectors?expand=status").await?)?;
+    let mut listed = server.get("/connectors?expand=status").await?;
+    // An outage of the Java worker must not hide the state of the other connectors.
+    let outage = listed.status.is_server_error().then(|| message_of(&listed));
+    let outage = outage.filter(|message| message.contains("The Java worker"));
+    if outage.is_some() {
+        listed = server.get("/connectors?expand=status&java=false").await?;
+    }
+    let listed = json_of(&listed)?;
     let listed =
         listed.as_object().ok_or_else(|| CheckError::Failed("its response has no statuses".to_owned()))?;
     let statuses = Vec::from_iter(listed.values().map(|connector| &connector["status"]));
@@ -189,6 +196,11 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
     let now_ms = Timestamp::now().as_millisecond();
     let mut problems =
         Vec::from_iter(statuses.iter().flat_map(|status| connectors::problems(status, &groups, now_ms)));
+    if let Some(message) = outage {
+        let (what, next_step) =
+            (format!("cannot list its Java connectors: {message}"), "see the log of the Java worker");
+        problems.push(Problem::new(Part::Connectors, Severity::Broken, &server.subject(), &what, next_step));
+    }
     workers.retain(|worker| !platform.servers.iter().any(|it| it.name.split('/').nth(2) == Some(*worker)));
     if !workers.is_empty() {
         let what = "has tasks on other workers, whose skipped records and warnings are not checked";

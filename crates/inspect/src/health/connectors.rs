@@ -35,7 +35,10 @@ pub(super) fn tasks(status: &Value) -> &[Value] {
 
 /// Whether the status is second-hand. The task's own worker publishes its problems, but not its own death.
 pub(super) fn runs_elsewhere(task: &Value) -> bool {
-    task["state"] == "RUNNING" && task["health"] == "unknown" && task["progress"].is_null()
+    task["state"] == "RUNNING"
+        && task["health"] == "unknown"
+        && task["progress"].is_null()
+        && task["runtime"] != "java"
 }
 
 fn is_retrying(task: &Value) -> bool {
@@ -135,6 +138,11 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<(Severity, 
         "RESTARTING" => {
             (Warning, "is restarting".to_owned(), "if this lasts, see the worker's log".to_owned())
         }
+        "PAUSED" if task["runtime"] == "java" && task["health"] == "unhealthy" => (
+            Broken,
+            format!("may not run: {reason}"),
+            format!("grant the right or hand it over, then run `mainstem connect resume {name}`"),
+        ),
         _ if task["health"] == "unhealthy" => (Broken, format!("gets no work done: {reason}"), repair()),
         _ if is_retrying(task) => (Warning, format!("is retrying: {reason}"), repair()),
         _ if lacks_input(task) => (Warning, format!("cannot read all of its input: {reason}"), repair()),

@@ -71,7 +71,7 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         let worker = role.worker().clone();
         let (address, scheme) = (node.add(role), worker.security().scheme());
         for (name, config) in connectors {
-            let created = worker.put(&name, config).await;
+            let created = worker.put_or_forward(&name, config).await;
             created.map_err(|problem| Failure::new(Exit::Usage, format!("connector {name}: {problem}")))?;
         }
         node.ready().await?;

@@ -41,7 +41,7 @@ fn connectors_have_three_names() {
 fn a_misspelled_class_gets_a_suggestion() {
     let check = |name: &str, advice: &str| {
         let error = catalogue().connector(name).expect_err(name).to_string();
-        assert!(error.contains(advice), "{error}");
+        assert!(error.contains(advice) && error.contains("mainstem.java.worker.url"), "{error}");
         assert!(error.contains("run Apache Kafka's worker") && error.contains("`group.id`"), "{error}");
     };
     check("FileStreamSnk", "did you mean FileStreamSink?");

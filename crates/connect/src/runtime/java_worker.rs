@@ -1,0 +1,272 @@
+//! The client for Apache Kafka's worker, which runs the connectors whose classes this worker lacks.
+//!
+//! That worker alone stores its connectors, with their owners among the settings. So there is no copy that could be stale.
+
+use crate::{
+    Error, Result,
+    catalogue::{Kind, names},
+    config_def::{Config, ConfigDef, Settings, keys},
+    connector::Step,
+    settings::java::{class_of, is_addressable},
+};
+use base::CollectOrdered;
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use web::{Method, StatusCode, Url, percent_encode};
+
+/// Marks the requests of this client, so that a worker notices when it is its own Java worker.
+pub(crate) const FORWARDED: &str = "X-Mainstem-Java-Worker";
+/// For what a Java worker has in memory. Its health check gives up after 10 seconds.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
+/// It gives up other requests after 90 seconds.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(92);
+
+pub(crate) struct JavaWorker {
+    url: Url,
+    client: web::Client,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The settings of each class that are passwords.
+    passwords: BTreeMap<String, ConfigDef>,
+    /// The names of the connectors that are being created, on either worker.
+    reserved: BTreeSet<String>,
+    /// `None` if the last round of supervision has not reached the worker.
+    report: Option<Report>,
+}
+
+/// What a round of supervision has found, by connector.
+#[derive(Default)]
+pub(crate) struct Report {
+    /// Why the owner may no longer run it.
+    pub(crate) denials: BTreeMap<String, String>,
+    pub(crate) failures: Vec<(String, u64)>,
+}
+
+pub(crate) struct JavaConnector {
+    pub(crate) config: Settings,
+    /// The response to `GET /connectors/NAME`.
+    pub(crate) info: Value,
+}
+
+pub(crate) type JavaConnectors = BTreeMap<String, JavaConnector>;
+
+impl JavaConnector {
+    pub(crate) fn kind(&self) -> Kind {
+        if self.info["type"] == "sink" { Kind::Sink } else { Kind::Source }
+    }
+}
+
+/// Keeps a name from being given to a connector on each worker at the same time.
+pub(crate) struct Reservation(Arc<JavaWorker>, String);
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.0.state().reserved.remove(&self.1);
+    }
+}
+
+impl std::fmt::Debug for JavaWorker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("JavaWorker").finish_non_exhaustive()
+    }
+}
+
+impl JavaWorker {
+    /// Returns `None` if the worker's settings name none.
+    pub(crate) fn new(config: &Config) -> Result<Option<Arc<Self>>> {
+        let Some(url) = config.non_empty_string("mainstem.java.worker.url") else { return Ok(None) };
+        let url = Url::parse(url).map_err(|error| {
+            Error::new(format!("mainstem.java.worker.url must look like http://HOST:PORT, but {error}"))
+        })?;
+        let mut tls = config.with_prefix("mainstem.java.worker.");
+        tls.retain(|key, _| key.starts_with("ssl."));
+        let (tls, notices) = client::Tls::from_settings(tls)
+            .map_err(|error| Error::new(format!("mainstem.java.worker.ssl is wrong: {error}")))?;
+        for notice in notices {
+            tracing::warn!("for the Java worker: {notice}");
+        }
+        let mut client = web::Client::new().with_pool();
+        (client.timeout, client.tls) = (Some(REQUEST_TIMEOUT), tls);
+        Ok(Some(Arc::new(Self { url, client, state: Mutex::default() })))
+    }
+
+    /// Returns the status and the JSON of any response. Null stands for no body, in both directions.
+    pub(crate) fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Step<'_, Result<(StatusCode, Value)>> {
+        let mut request = self.client.request(method, &self.url, path);
+        if !body.is_null() {
+            request = request.json(body.to_string());
+        }
+        Box::pin(async move {
+            let sent = request.header("Accept", "application/json").header(FORWARDED, "true").send().await;
+            let response = sent.map_err(|error| self.outage(error.reason()))?;
+            Ok((response.status, serde_json::from_slice(&response.body).unwrap_or_default()))
+        })
+    }
+
+    async fn look_up(&self, path: &str) -> Result<(StatusCode, Value)> {
+        let response = self.send(Method::GET, path, &Value::Null);
+        tokio::time::timeout(LOOKUP_TIMEOUT, response)
+            .await
+            .unwrap_or_else(|_| Err(self.outage("does not respond")))
+    }
+
+    /// Returns the JSON of a successful response.
+    pub(crate) async fn get(&self, path: &str) -> Result<Value> {
+        match self.look_up(path).await? {
+            (StatusCode::OK, body) if !body.is_null() => Ok(body),
+            (status, body) => Err(self.unexpected(status, &body)),
+        }
+    }
+
+    /// Returns all connectors, or fails: a part of them would look as if the others were deleted.
+    pub(crate) fn connectors(&self) -> Step<'_, Result<JavaConnectors>> {
+        Box::pin(async move {
+            // A worker that starts lists only what it has read so far. Old versions lack this route.
+            let (status, health) = self.look_up("/health").await?;
+            if status.is_server_error() {
+                return Err(self.unexpected(status, &health));
+            }
+            let Value::Object(all) = self.get("/connectors?expand=info").await? else {
+                return Err(self.outage("does not respond as Kafka Connect does"));
+            };
+            let connector = |(name, parts): (String, Value)| {
+                (
+                    name,
+                    JavaConnector {
+                        config: settings_of(&parts["info"]["config"]),
+                        info: parts["info"].clone(),
+                    },
+                )
+            };
+            Ok(all.into_iter().map(connector).collect_map())
+        })
+    }
+
+    /// Returns the status of each of these connectors, in their order. A new one has none yet, and counts as unassigned.
+    pub(crate) async fn statuses(&self, connectors: &JavaConnectors) -> Result<Vec<Value>> {
+        let all = self.get("/connectors?expand=status").await?;
+        let status = |(name, connector): (&String, &JavaConnector)| match &all[name]["status"] {
+            status if status.is_object() => status.clone(),
+            _ => json!({
+                "name": name, "connector": { "state": "UNASSIGNED", "worker_id": "" }, "tasks": [], "type": connector.kind(),
+            }),
+        };
+        Ok(connectors.iter().map(status).collect())
+    }
+
+    /// Whether the worker has a plug-in with this name or short name.
+    pub(crate) async fn has_class(&self, name: &str) -> Result<bool> {
+        let plugins = self.get("/connector-plugins?connectorsOnly=false").await?;
+        let mut classes = items(&plugins).iter().filter_map(|plugin| plugin["class"].as_str());
+        Ok(classes.any(|class| names(class, Kind::Source).contains(&name)))
+    }
+
+    /// Returns the settings that the class of a connector declares as passwords.
+    pub(crate) async fn passwords(&self, settings: &Settings) -> Result<ConfigDef> {
+        let class = class_of(settings);
+        let known = self.state().passwords.get(class).cloned();
+        if let Some(known) = known {
+            return Ok(known);
+        }
+        let (status, all) =
+            self.look_up(&format!("/connector-plugins/{}/config", percent_encode(class))).await?;
+        if status.is_server_error() {
+            return Err(self.unexpected(status, &all));
+        }
+        let passwords = items(&all).iter().filter(|key| key["type"] == "PASSWORD");
+        let passwords = ConfigDef::of(
+            passwords.filter_map(|key| Some(keys::secret(key["name"].as_str()?, ""))).collect(),
+        );
+        if status.is_success() {
+            self.state().passwords.insert(class.to_owned(), passwords.clone());
+        }
+        Ok(passwords)
+    }
+
+    /// Returns the topics that a connector has used. There are none if the worker does not track them.
+    pub(crate) async fn topics(&self, name: &str) -> Result<Vec<String>> {
+        let (_, body) = self.look_up(&connector_path(name, "/topics")?).await?;
+        Ok(items(&body[name]["topics"]).iter().filter_map(Value::as_str).map(str::to_owned).collect())
+    }
+
+    /// Returns `None` if another request has the name.
+    pub(crate) fn reserve(self: &Arc<Self>, name: &str) -> Option<Reservation> {
+        let is_free = self.state().reserved.insert(name.to_owned());
+        is_free.then(|| Reservation(self.clone(), name.to_owned()))
+    }
+
+    pub(crate) fn set_report(&self, report: Option<Report>) {
+        let mut state = self.state();
+        // It may come back with other jars.
+        if report.is_none() {
+            state.passwords.clear();
+        }
+        state.report = report;
+    }
+
+    pub(crate) fn denial(&self, name: &str) -> Option<String> {
+        self.state().report.as_ref()?.denials.get(name).cloned()
+    }
+
+    pub(crate) fn metrics(&self) -> String {
+        let (state, mut page) = (self.state(), telemetry::Encoder::default());
+        let is_up = u64::from(state.report.is_some());
+        page.gauge("mainstem_connect_java_worker_up", "Whether the Java worker responds.", is_up);
+        let help = "Failed tasks of a connector on the Java worker. A failed connector counts as one.";
+        let mut family = page.family("mainstem_connect_java_failed_tasks", telemetry::Kind::Gauge, help);
+        for (name, count) in state.report.iter().flat_map(|report| &report.failures) {
+            family.sample(&[("connector", name.as_str())], *count);
+        }
+        page.into_text()
+    }
+
+    fn unexpected(&self, status: StatusCode, body: &Value) -> Error {
+        self.outage(&format!("responds with {status}: {}", message_of(body)))
+    }
+
+    fn outage(&self, what: &str) -> Error {
+        let address = self.url.authority();
+        Error::retriable(format!(
+            "The Java worker at {address} {what}; start it, or correct `mainstem.java.worker.url`"
+        ))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the path of a connector, followed by `rest`.
+pub(crate) fn connector_path(name: &str, rest: &str) -> Result<String> {
+    if !is_addressable(name) {
+        return Err(Error::new(format!(
+            "{name:?} cannot be the name of a connector on the Java worker; use letters, digits, `-` and `_`"
+        )));
+    }
+    Ok(format!("/connectors/{}{rest}", percent_encode(name)))
+}
+
+pub(crate) fn message_of(body: &Value) -> &str {
+    body["message"].as_str().unwrap_or("no message")
+}
+
+pub(crate) fn items(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(crate) fn settings_of(object: &Value) -> Settings {
+    let entries = object.as_object().into_iter().flatten();
+    entries.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect_map()
+}
