@@ -6,6 +6,7 @@
 //! Tests compare them with answers of Kafka's own classes; see `tests/vectors`.
 
 mod cast;
+mod confluent;
 mod convert_timestamp;
 mod debezium;
 mod extract;
@@ -56,6 +57,7 @@ pub fn all() -> Vec<Plugin<dyn Transformation>> {
     both(pair("SetSchemaMetadata", &metadata::definition(), metadata::SetMetadata::new));
     both(pair("TimestampConverter", &convert_timestamp::definition(), convert_timestamp::Convert::new));
     all.extend(debezium::all());
+    all.extend(confluent::all());
     all
 }
 

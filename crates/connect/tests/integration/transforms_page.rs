@@ -95,6 +95,19 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ("SetSchemaMetadata", "Changes the name or version of the schema."),
     ("Filter", "Drops every record. Use it with a predicate."),
     (
+        "Filter by content",
+        "`io.confluent.connect.transforms.Filter$Value` and `$Key` keep or drop the records in which a JSONPath finds something other than null. \
+         A path has `.name`, `['name']`, `[0]`, `*`, one `..`, and conditions in `[?( )]`. Those have `&&`, `||`, `!`, `==`, `!=`, `===`, `!==`, `<`, `<=`, `>`, `>=`, \
+         `=~ /regex/i`, `in`, `nin`, `subsetof`, `all`, `anyof`, `noneof`, `contains`, `size`, `empty` and `.length()`. `@.name` alone asks whether a field exists. \
+         Dates count as days since 1970, and times as milliseconds.\n\n\
+         Results are compared with Jayway's JsonPath, not with Confluent's jar. That library takes a missing field in a comparison for an unequal value; \
+         here `missing.or.null.behavior` decides, as Confluent documents it.",
+    ),
+    (
+        "MessageTimestampRouter",
+        "`io.confluent.connect.transforms.MessageTimestampRouter` puts a time from the value into the name of the topic. It also reads structs, dates and timestamps.",
+    ),
+    (
         "ExtractNewRecordState",
         "`io.debezium.transforms.ExtractNewRecordState` replaces a [change event](../connect/change-data-capture.md) by its row. It drops truncate events.",
     ),
@@ -158,6 +171,7 @@ fn the_page_is_fresh() {
         .into_iter()
         .map(|plugin| {
             let name = plugin.class.rsplit('.').next().unwrap();
+            let name = if name.starts_with("Filter$") { "Filter by content" } else { name };
             (name.split('$').next().unwrap().to_owned(), plugin.definition)
         })
         .collect();

@@ -81,6 +81,8 @@ fn every_obeyed_setting_is_read() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/plugins");
     for plugin in all() {
         let file = match plugin.class.rsplit('.').next().unwrap().split('$').next().unwrap() {
+            "Filter" if plugin.class.contains('$') => "confluent/filter",
+            "MessageTimestampRouter" => "confluent/router",
             "Filter" | "ReadToInsertEvent" => continue,
             "Cast" => "cast",
             "DropHeaders" | "HeaderFrom" | "InsertHeader" => "headers",
