@@ -34,6 +34,7 @@ pub mod http;
 pub mod jdbc;
 mod kafka;
 pub mod mirror;
+pub mod mongodb;
 mod service;
 pub mod snowflake;
 #[cfg(test)]
@@ -48,6 +49,7 @@ pub fn all() -> Vec<ConnectorPlugin> {
     all.extend(jdbc::other_sinks());
     all.push(cdc::postgres());
     all.extend(cdc::mysql());
+    all.extend([mongodb::source(), mongodb::debezium_source(), mongodb::sink()]);
     all.extend([
         firebase::firestore_sink(),
         firebase::realtime_sink(),
@@ -57,6 +59,7 @@ pub fn all() -> Vec<ConnectorPlugin> {
         elasticsearch::opensearch_sink(),
         http::sink(),
         http::aiven_sink(),
+        http::source(),
     ]);
     // A mirror changes the topics, groups and ACLs of a whole cluster, so no list of resources limits it.
     all.into_iter().map(ConnectorPlugin::declaring_resources).chain(mirror::plugins()).collect()

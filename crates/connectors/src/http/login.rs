@@ -1,4 +1,4 @@
-//! The header `Authorization` of the HTTP sink.
+//! The header `Authorization` of the HTTP sink and source.
 
 use super::target::Target;
 use crate::service::{choice, endpoint, refusal};
@@ -8,7 +8,7 @@ use web::Method;
 
 pub(super) enum Login {
     None,
-    Basic(String),
+    Fixed(String),
     OAuth(Box<ClientCredentials>),
 }
 
@@ -28,9 +28,16 @@ impl Login {
                 || refusal(key, format!("is missing, but auth.type is {}", config.string("auth.type")));
             endpoint::text(config, key).ok_or_else(missing)
         };
+        if choice::is(config, "auth.type", "BEARER") {
+            let missing = || refusal("bearer.token", "is missing, but auth.type is BEARER");
+            return Ok(Self::Fixed(format!(
+                "Bearer {}",
+                config.non_empty_secret("bearer.token").ok_or_else(missing)?
+            )));
+        }
         if choice::is(config, "auth.type", "BASIC") {
             let password = endpoint::secret(config, "connection.password");
-            return Ok(Self::Basic(endpoint::basic(required("connection.user")?, password)));
+            return Ok(Self::Fixed(endpoint::basic(required("connection.user")?, password)));
         }
         if choice::is(config, "auth.type", "NONE") {
             return match ["connection.user", "oauth2.token.url"]
@@ -58,7 +65,7 @@ impl Login {
     pub(super) async fn authorization(&mut self, client: &web::Client) -> Result<Option<String>> {
         Ok(match self {
             Self::None => None,
-            Self::Basic(header) => Some(header.clone()),
+            Self::Fixed(header) => Some(header.clone()),
             Self::OAuth(grant) => Some(format!("Bearer {}", grant.token(client).await?)),
         })
     }

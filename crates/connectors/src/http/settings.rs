@@ -1,13 +1,13 @@
-//! The settings of the HTTP sink.
+//! The settings of the HTTP sink, and the reading of those that the source shares.
 
-use crate::service::endpoint;
+use crate::service::{endpoint, refusal};
 use connect_api::config_def::{
-    ConfigDef,
+    Config, ConfigDef,
     Importance::Low,
     Key, Policy,
     keys::{choice, flag, int, optional, required, secret, text},
 };
-use connect_api::proxy::ProxyKeys;
+use connect_api::{Result, proxy::ProxyKeys};
 
 pub(super) const TLS_PREFIX: &str = "https.";
 pub(super) const PROXY: ProxyKeys = ProxyKeys {
@@ -116,6 +116,26 @@ pub(super) fn definition() -> ConfigDef {
     ConfigDef::of([keys, PROXY.keys()].concat())
         .with_policy(policy)
         .with_review(|settings| endpoint::review_tls(TLS_PREFIX, settings))
+}
+
+pub(super) fn client(config: &Config) -> Result<web::Client> {
+    let mut client = endpoint::client(config, TLS_PREFIX, &PROXY)?;
+    client.connect_timeout = config.millis("http.connect.timeout.ms").unwrap_or_default();
+    client.timeout = config.millis("http.request.timeout.ms");
+    Ok(client)
+}
+
+pub(super) fn headers(config: &Config, keys: [&str; 2], separator: &str) -> Result<Vec<(String, String)>> {
+    let mut headers = Vec::new();
+    for key in keys {
+        let all = endpoint::secret(config, key).split(separator);
+        for header in all.filter(|header| !header.trim().is_empty()) {
+            let wrong = || refusal(key, "has a header that does not look like `NAME:VALUE`");
+            let (name, value) = header.split_once(':').ok_or_else(wrong)?;
+            headers.push((name.trim().to_owned(), value.trim().to_owned()));
+        }
+    }
+    Ok(headers)
 }
 
 pub(super) fn max_retries() -> Key {

@@ -1,16 +1,10 @@
 //! Sends the records of each `put` in order, and decides what a status means for them.
 
-use super::{
-    body::Format,
-    login::Login,
-    reporter::Reporter,
-    settings::{PROXY, TLS_PREFIX},
-    target::Target,
-};
+use super::{body::Format, login::Login, reporter::Reporter, settings, target::Target};
 use crate::service::{
     self,
     choice::{self, OnBadRecord},
-    endpoint, refusal,
+    refusal,
 };
 use bytes::Bytes;
 use client::TopicPartition;
@@ -68,20 +62,15 @@ enum Part {
 
 impl Task {
     pub(super) fn new(config: &Config) -> Result<Self> {
-        let mut client = endpoint::client(config, TLS_PREFIX, &PROXY)?;
-        client.connect_timeout = config.millis("http.connect.timeout.ms").unwrap_or_default();
-        client.timeout = config.millis("http.request.timeout.ms");
+        let client = settings::client(config)?;
         let format = Format::new(config)?;
         let kind = if format.is_json { "application/json" } else { "text/plain; charset=UTF-8" };
         let mut headers = vec![("Content-Type".to_owned(), kind.to_owned())];
-        for key in ["headers", "sensitive.headers"] {
-            let all = endpoint::secret(config, key).split(config.string("header.separator"));
-            for header in all.filter(|header| !header.trim().is_empty()) {
-                let wrong = || refusal(key, "has a header that does not look like `NAME:VALUE`");
-                let (name, value) = header.split_once(':').ok_or_else(wrong)?;
-                headers.push((name.trim().to_owned(), value.trim().to_owned()));
-            }
-        }
+        headers.extend(settings::headers(
+            config,
+            ["headers", "sensitive.headers"],
+            config.string("header.separator"),
+        )?);
         let method = [Method::PUT, Method::PATCH]
             .into_iter()
             .find(|it| choice::is(config, "request.method", it.as_str()));

@@ -4,6 +4,7 @@ mod crashes;
 mod disruptions;
 mod firestore;
 mod http;
+mod http_source;
 mod manual;
 mod realtime;
 mod realtime_server;

@@ -32,6 +32,7 @@ const DESCRIPTIONS = [
   [/OpenSearchSink/i, "Indexes records as documents in OpenSearch."],
   [/aiven.*HttpSink/, "Sends records to an HTTP endpoint, with Aiven's settings."],
   [/confluent.*HttpSink/, "Sends records to an HTTP endpoint, with Confluent's settings."],
+  [/confluent.*HttpSource/, "Polls an HTTP API for JSON, page by page."],
   [/FirestoreSink/, "Writes documents to Cloud Firestore."],
   [/FirebaseSink/, "Writes values to Firebase's Realtime Database."],
   [/SnowflakeStreamingSink/, "Streams rows into Snowflake tables."],

@@ -1,0 +1,68 @@
+//! The settings of the HTTP source.
+
+use crate::{
+    http::settings::{self as sink, TLS_PREFIX},
+    service::endpoint,
+};
+use connect_api::config_def::{
+    ConfigDef,
+    Importance::{High, Low},
+    Policy,
+    keys::{choice, int, list, required, secret, text},
+};
+
+/// Beginnings of the settings that the sink has, too.
+const SHARED: [&str; 5] = ["connection.", "oauth2.", "http.proxy.", "http.connect.", "http.request.timeout."];
+
+pub(in crate::http) fn definition() -> ConfigDef {
+    let mut keys = vec![
+        required("url", "The URL. Its path and query can have `${offset}` and `${entityName}`. Certificates are set with Kafka's `ssl.*` settings behind `https.`."),
+        text("topic.name.pattern", "${entityName}", "The topic.").non_empty().importance(High),
+        list("entity.names", "", "The values of `${entityName}`. Each has its own offset, and the tasks share them."),
+        choice(
+            "http.offset.mode",
+            &["SIMPLE_INCREMENTING", "CHAINING", "CURSOR_PAGINATION"],
+            "Whether `${offset}` counts the records, comes from the last record, or comes from the last response.",
+        )
+        .importance(High),
+        text("http.initial.offset", "", "The offset of the first request.").importance(High),
+        text("http.response.data.json.pointer", "", "JSON Pointer to an array of records, or to one. Empty means the whole response.").importance(High),
+        text("http.offset.json.pointer", "", "For `CHAINING`: JSON Pointer to the offset in each record."),
+        text("http.next.page.json.pointer", "", "For `CURSOR_PAGINATION`: JSON Pointer to the cursor or the link of the next page."),
+        int("request.interval.ms", 60_000, "Time between two pages of an entity.").at_least(1),
+        int("mainstem.page.interval.ms", -1, "That time while the offset advances. -1 means `request.interval.ms`.").at_least(-1),
+        choice(
+            "mainstem.history.check",
+            &["fail", "warn", "none"],
+            "What happens if the last record has changed or is gone. `fail` reports a loss. `none` saves one request for each page.",
+        ),
+        choice("mainstem.value.type", &["struct", "map"], "`struct` derives a schema from each record. `map` leaves it without one."),
+        int("mainstem.response.max.bytes", 8 << 20, "Maximum size of a response. Its records take several times as much memory.").at_least(1).at_most(64 << 20),
+        choice("http.request.method", &["GET", "POST", "PUT"], "The method of the requests."),
+        text("http.request.parameters", "", "Parameters for the query, as `NAME=VALUE`. They can have the placeholders of `url`."),
+        text("http.request.parameters.separator", "&", "The text between two parameters.").non_empty().importance(Low),
+        text("http.request.body", "", "The body. It can have the placeholders of `url`. The offset is escaped for JSON."),
+        secret("http.request.headers", "Headers of each request, as `NAME:VALUE`. They are hidden, because they often have a token."),
+        secret("http.request.sensitive.headers", "More headers."),
+        text("http.request.headers.separator", "|", "The text between two headers.").non_empty().importance(Low),
+        choice("auth.type", &["NONE", "BASIC", "OAUTH2", "BEARER"], "The login. `OAUTH2` is the grant `client_credentials`."),
+        secret("bearer.token", "The token for `BEARER`."),
+    ];
+    keys.extend(
+        sink::definition()
+            .keys()
+            .iter()
+            .filter(|key| SHARED.iter().any(|start| key.name.starts_with(start)))
+            .cloned(),
+    );
+    let policy = Policy::new()
+        .obey(["https.*"])
+        .without_effect(["confluent.license", "confluent.topic", "confluent.topic.*"], "no licence is needed")
+        .without_effect(
+            ["max.retries", "retry.backoff.ms", "retry.backoff.policy", "retry.on.status.codes"],
+            "the worker retries after 408, 429 and 5xx, as long as the outage lasts",
+        )
+        .refuse(["output.data.format"], "a converter chooses the format; set value.converter")
+        .refuse_unless("oauth2.jwt.enabled", &["false"], "this grant is not supported; use a client secret");
+    ConfigDef::of(keys).with_policy(policy).with_review(|settings| endpoint::review_tls(TLS_PREFIX, settings))
+}
