@@ -29,6 +29,7 @@ mod files;
 mod folder;
 mod functions;
 mod java;
+mod java_worker;
 mod kcat;
 pub mod librdkafka;
 mod million;
@@ -383,6 +384,15 @@ const SUITES: &[Suite] = &[
         minutes: 3,
         waits: true,
         run: connect::run,
+    },
+    Suite {
+        name: "java-worker",
+        about: "Apache Kafka's worker behind ours, the HTTP source on Datasette, and Filter beside JsonPath",
+        always: true,
+        needs: &[Need::KafkaConnect, Need::PythonClient],
+        minutes: 3,
+        waits: true,
+        run: java_worker::run,
     },
     Suite {
         name: "mirror",

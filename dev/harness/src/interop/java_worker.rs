@@ -1,0 +1,51 @@
+//! Apache Kafka's worker behind ours, the HTTP source on Datasette, and `Filter` beside Jayway's JsonPath. The checks are in
+//! `interop/connect/java_worker.py`.
+
+use super::{
+    broker::{self, Kind},
+    files, process,
+    provision::{self, CONNECT},
+    session::Session,
+};
+use crate::workspace;
+use anyhow::Result;
+use std::env;
+
+const ARTIFACTS: [(&str, &str, &str); 6] = [
+    ("org.apache.kafka", "connect-runtime", CONNECT),
+    ("org.apache.kafka", "connect-file", CONNECT),
+    ("org.apache.kafka", "connect-test-plugins", CONNECT),
+    ("org.slf4j", "slf4j-simple", "1.7.36"),
+    ("io.debezium", "debezium-connector-sqlserver", "3.7.1.Final"),
+    ("com.jayway.jsonpath", "json-path", "2.10.0"),
+];
+
+const USERS: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="hush" user_shop="hush" user_guest="hush";"#;
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    let [jars, datasette] = ["java-worker", "datasette"].map(|name| session.tools.root.join(name));
+    let pom = provision::pom_of(&ARTIFACTS);
+    provision::piece(&jars, &pom, || provision::fetch_libraries(&jars, &pom))?;
+    provision::python_packages(&datasette, &["datasette==0.65.5"])?;
+    let [port] = broker::free_ports()?;
+    let listener = format!("SASL_PLAINTEXT://127.0.0.1:{port}");
+    let settings = [
+        ("listeners", listener.as_str()),
+        (
+            "listener.security.protocol.map",
+            "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
+        ),
+        ("sasl.enabled.mechanisms", "PLAIN"),
+        ("listener.name.sasl_plaintext.plain.sasl.jaas.config", USERS),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS;User:admin"),
+    ];
+    let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
+    let (mut python, scripts) = (process::command("python3"), workspace::root().join("interop/connect"));
+    python.arg("-B").arg(scripts.join("java_worker.py")).arg(session.folder("workers")).args(session.only);
+    python
+        .env("PYTHONPATH", env::join_paths([scripts.join("files"), datasette])?)
+        .env("JARS", jars.join("libs/*"));
+    python.env("MAINSTEM_BINARY", broker::binary()).env("BOOTSTRAP", &broker.address);
+    files::run_checks(session, python.env("SASL_BOOTSTRAP", format!("127.0.0.1:{port}")))
+}
