@@ -15,11 +15,12 @@ from pathlib import Path
 from typing import Any
 
 import duckdb
-from chains import CLOSING, END, START, TIMEOUT, Server, wait
+from chains import CLOSING, END, HOUR, START, TIMEOUT, Server, wait
 
 # The timestamp of a record is so much later than the time of its event.
 ARRIVAL_DELAY = 3000
 PARTITIONS = 3
+DAY = 24 * HOUR
 WINDOWS = re.compile(r"TABLE\((?:TUMBLE|HOP)\(TABLE (\w+), DESCRIPTOR\(ts\), (.*?)\)\)")
 MACROS = """
 CREATE MACRO date_format(ts, pattern) AS IF(pattern = 'HH:mm', strftime(ts, '%H:%M'), strftime(ts, '%Y-%m-%d'));
@@ -36,7 +37,7 @@ def batch_windows(call: re.Match) -> str:
     return f"(SELECT * EXCLUDE (back), {bounds} FROM {call[1]}, range(0, {size}, {step}) steps(back))"
 
 
-def comparable(rows: list[Any]) -> Counter:
+def comparable(rows: list[Any], start: int) -> Counter:
     """Rounds fractions, and leaves out the rows of the events that only close windows."""
 
     def value(cell: object) -> object:
@@ -44,7 +45,7 @@ def comparable(rows: list[Any]) -> Counter:
             return datetime.fromisoformat(cell)
         return round(float(cell), 4) if isinstance(cell, float | Decimal) else cell
 
-    end = datetime.fromisoformat("1970-01-01") + timedelta(milliseconds=END)
+    end = datetime.fromisoformat("1970-01-01") + timedelta(milliseconds=start + END - START)
     rows = [tuple(map(value, row)) for row in rows]
     return Counter(row for row in rows if not any(isinstance(cell, datetime) and cell >= end for cell in row))
 
@@ -53,7 +54,7 @@ class Market:
     """Makes the events, writes them to the topics, and keeps them for DuckDB."""
 
     def __init__(self, options: argparse.Namespace, prefix: str) -> None:
-        self.options, self.prefix, self.dice, self.time = options, prefix, random.Random(options.seed), START
+        self.options, self.prefix, self.dice, self.time = options, prefix, random.Random(options.seed), options.start
         self.rows: dict[str, list[dict[str, Any]]] = {"person": [], "auction": [], "bid": [], "label": []}
 
     def recent(self, kind: str, count: int) -> int:
@@ -88,7 +89,8 @@ class Market:
         subprocess.run(command, input=lines, capture_output=True, text=True, check=True, timeout=TIMEOUT)
 
     def write_labels(self) -> None:
-        rows = [{"id": number % 9, "label": f"label {number}", "ts": START + number * 2000} for number in range(200)]
+        start = self.options.start
+        rows = [{"id": number % 9, "label": f"label {number}", "ts": start + number * 2000} for number in range(200)]
         self.rows["label"] = rows
         self.produce("labels", [{"key": str(it["id"]), "value": json.dumps(it), "timestamp": it["ts"]} for it in rows])
 
@@ -97,7 +99,7 @@ class Market:
         self.produce("events", [self.event(kind, self.dice.randrange(PARTITIONS)) for kind in kinds])
 
     def close_windows(self) -> None:
-        self.time = CLOSING
+        self.time = self.options.start + CLOSING - START
         self.produce("events", [self.event("bid", partition) for partition in range(PARTITIONS)])
 
     def database(self) -> duckdb.DuckDBPyConnection:
@@ -117,15 +119,15 @@ def pull(server: Server, query: str) -> list[Any]:
         return json.load(response)[1:]
 
 
-def compare(server: Server, database: duckdb.DuckDBPyConnection, block: str) -> None:
+def compare(server: Server, database: duckdb.DuckDBPyConnection, block: str, start: int) -> None:
     name, query = re.search(r"CREATE \w+ (\w+) AS (.*)", block, re.DOTALL).groups()
     result = database.execute(WINDOWS.sub(batch_windows, query.split("-- batch:")[-1]))
-    columns, expected = ", ".join(column[0] for column in result.description), comparable(result.fetchall())
+    columns, expected = ", ".join(column[0] for column in result.description), comparable(result.fetchall(), start)
     assert expected, f"{name} has no rows in DuckDB"
 
     def difference() -> str | None:
         try:
-            found = comparable(pull(server, f"SELECT {columns} FROM {name};"))
+            found = comparable(pull(server, f"SELECT {columns} FROM {name};"), start)
         except OSError as error:
             return f"{name}: {error}"
         missing, wrong = list(expected - found), list(found - expected)
@@ -173,7 +175,7 @@ def run(options: argparse.Namespace, servers: list[Server]) -> None:
     market.close_windows()
     database = market.database()
     for block in blocks:
-        compare(servers[0], database, block)
+        compare(servers[0], database, block, options.start)
     late = [line for server in servers for line in server.metrics('reason="late"') if line[-2:] != " 0"]
     assert not late, late
 
@@ -187,9 +189,17 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--events", type=int, default=500, help="at the start, and before and after each kill")
     parser.add_argument("--kills", type=int, default=1, help="every second one loses the state on disk")
+    parser.add_argument("--start", type=int, help="the time of the first event in ms, two to six days ago")
+    options = parser.parse_args()
+    if options.start is None:
+        # Queries read the hour, so the seed chooses it. The date stays recent, or retention would delete the events.
+        options.start = START - START % DAY - DAY + options.seed % 24 * HOUR
+    if options.start > START:
+        parser.error(f"--start={options.start} must be at most {START}")
+    print(f"to repeat: --seed={options.seed} --start={options.start}", flush=True)
     servers: list[Server] = []
     try:
-        run(parser.parse_args(), servers)
+        run(options, servers)
     finally:
         for server in servers:
             server.kill()
