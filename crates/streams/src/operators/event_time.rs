@@ -13,6 +13,9 @@ use crate::{
 use bytes::Bytes;
 use std::{fmt, sync::Arc};
 
+/// An operator pauses after so many rows, so that the task can send their results.
+const ROWS_PER_STEP: usize = 4096;
+
 /// An operator with one ordered state store and a clock. See [`KStream::operate`](crate::KStream::operate).
 ///
 /// Each error stops the task.
@@ -50,6 +53,8 @@ impl fmt::Debug for OperatorError {
 /// What an [`EventTimeOperator`] can do.
 pub struct OperatorContext<'a, 'b, K: Datum, R: Datum> {
     context: &'a mut Context<'b, StreamRecord<K, R>>,
+    /// How many more rows this step takes. `None` if the operator cannot pause.
+    rows_left: Option<usize>,
     store: StoreId,
     clock: Option<ClockId>,
 }
@@ -103,6 +108,13 @@ impl<K: Datum, R: Datum> OperatorContext<'_, '_, K, R> {
         self.context.engine.held.bytes += bytes;
     }
 
+    /// Counts rows that have left. If it returns true, [`advance`](EventTimeOperator::advance) should return, and is called
+    /// again before the watermark moves.
+    pub fn should_pause(&mut self, rows: usize) -> bool {
+        self.rows_left = self.rows_left.map(|left| left.saturating_sub(rows));
+        self.rows_left == Some(0)
+    }
+
     /// Counts the current record as late, and asks the error policy about it.
     pub fn drop_late(&mut self) -> Result<(), OperatorError> {
         let watermark = self.watermark();
@@ -137,12 +149,29 @@ fn guarded<T>(method: impl FnOnce() -> Result<T, OperatorError>) -> Result<T, Fa
         .map_err(|error| error.0)
 }
 
+impl<K: Datum, V: Datum, R: Datum> Adapter<K, V, R> {
+    fn advance(
+        &mut self,
+        context: &mut Context<'_, StreamRecord<K, R>>,
+        rows_left: Option<usize>,
+    ) -> Result<(), Failure> {
+        let Some(clock) = self.clock else { return Ok(()) };
+        // The record that was read last is not to blame for a result that has waited.
+        context.engine.current.carry(None, 0);
+        let mut context = OperatorContext { context, rows_left, store: self.store, clock: self.clock };
+        let pending = guarded(|| self.operator.advance(&mut context))?;
+        let clock = context.context.engine.clocks.get(clock);
+        (clock.pending, clock.is_paused) = (pending.unwrap_or(i64::MAX), context.rows_left == Some(0));
+        Ok(())
+    }
+}
+
 impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
     type In = StreamRecord<Bytes, V>;
     type Out = StreamRecord<K, R>;
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let mut context = OperatorContext { context, store: self.store, clock: self.clock };
+        let mut context = OperatorContext { context, rows_left: None, store: self.store, clock: self.clock };
         let Record { value: Some(value), timestamp, headers, .. } = record else { return Ok(()) };
         let record = Record { key: (), value, timestamp, headers };
         let waits = context.waits_for_writers();
@@ -151,23 +180,22 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
             context.context.engine.clocks.observe(clock, record.timestamp + i64::from(waits));
         }
         guarded(|| self.operator.process(&mut context, record))?;
-        if waits { Ok(()) } else { self.close_windows(context.context) }
+        if waits { Ok(()) } else { self.advance(context.context, None) }
     }
 
     fn close_windows(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        let Some(clock) = self.clock else { return Ok(()) };
-        // The record that was read last is not to blame for a result that has waited.
-        context.engine.current.carry(None, 0);
-        let mut context = OperatorContext { context, store: self.store, clock: self.clock };
-        let pending = guarded(|| self.operator.advance(&mut context))?;
-        context.context.engine.clocks.get(clock).pending = pending.unwrap_or(i64::MAX);
-        Ok(())
+        self.advance(context, Some(ROWS_PER_STEP))
     }
 
     fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         context.engine.current.carry(None, 0);
         guarded(|| {
-            self.operator.flush(&mut OperatorContext { context, store: self.store, clock: self.clock })
+            self.operator.flush(&mut OperatorContext {
+                context,
+                rows_left: None,
+                store: self.store,
+                clock: self.clock,
+            })
         })
     }
 }

@@ -304,3 +304,17 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     engine.is_headless = true;
     assert_eq!(prepare(&engine), Ok(()));
 }
+
+#[test]
+fn rows_of_one_millisecond_keep_their_order_through_several_steps() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(
+        "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, value_format='JSON');",
+    );
+    node.write("s", (0..10_000).rev().map(|n| (None, 5, "a".to_owned(), format!(r#"{{"n":{n}}}"#))));
+    node.await_rows(
+        "SELECT COUNT(*) FROM (SELECT n, LAG(n) OVER (ORDER BY ROWTIME, n) AS m FROM s) WHERE m = n - 1;",
+        &[row([9999_i64.into()])],
+    );
+}

@@ -57,7 +57,11 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let due = self.rows.due(context, &self.plan);
-        while let Some(mut record) = self.rows.pop(context, due, 1)? {
+        loop {
+            if context.should_pause(1) {
+                return self.rows.queue.first_time(context);
+            }
+            let Some(mut record) = self.rows.pop(context, due, 1)? else { break };
             let (key, time) = (key_of(GROUP, &record.value, &self.plan.partition), record.timestamp);
             if first_time(context, &key)?.is_some_and(|first| !self.is_forgotten(first, time)) {
                 continue;

@@ -279,15 +279,19 @@ impl EventTimeOperator<Key, Input, Row> for Over {
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let (due, mut peers) = (self.rows.due(context, &self.definition.plan), Vec::<WaitingRow>::new());
+        let has_range = self.definition.functions.iter().any(|(_, frame)| frame.is_range);
         while let Some(row) = self.rows.pop(context, due, self.definition.functions.len())? {
-            if !self.rows.awaits_peers
-                || peers.first().is_some_and(|peer| (peer.timestamp, &peer.key) != (row.timestamp, &row.key))
-            {
-                self.send_peers(context, &mut peers)?;
-            }
+            let has_peer = has_range && self.rows.has_peer(context, &row)?;
             peers.push(row);
+            if has_peer {
+                continue;
+            }
+            let count = peers.len();
+            self.send_peers(context, &mut peers)?;
+            if context.should_pause(count) {
+                return self.rows.queue.first_time(context);
+            }
         }
-        self.send_peers(context, &mut peers)?;
         let definition = &*self.definition;
         let now = retention_clock(due, &definition.evaluator.host);
         for (_, key) in

@@ -98,7 +98,11 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let (plan, due, mut newest) = (&*self.plan, self.rows.due(context, &self.plan), Groups::new());
-        while let Some(mut record) = self.rows.pop(context, due, self.width)? {
+        loop {
+            if context.should_pause(1) {
+                return self.rows.queue.first_time(context);
+            }
+            let Some(mut record) = self.rows.pop(context, due, self.width)? else { break };
             let (key, start) =
                 (key_of(GROUP, &record.value, &plan.partition), record.value.len() - self.width);
             self.joined.raise(context, record.timestamp)?;

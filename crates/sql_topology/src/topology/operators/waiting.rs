@@ -55,6 +55,13 @@ impl WaitingRows {
         Ok(())
     }
 
+    /// Whether the next row has the time and the keys of this one.
+    pub(super) fn has_peer(&mut self, context: &mut Context<'_, '_>, row: &WaitingRow) -> Outcome<bool> {
+        let next = self.queue.peek(context, row.timestamp)?;
+        let length = (row.key.len() as u32).to_be_bytes();
+        Ok(next.is_some_and(|(_, entry)| entry.starts_with(&row.key) && entry.ends_with(&length)))
+    }
+
     /// Takes the next row up to a time, with room for so many more columns.
     pub(super) fn pop(
         &mut self,

@@ -59,6 +59,8 @@ pub(crate) struct OperatorClock {
     pub(crate) follows_writers: bool,
     /// False until a commit has found out what is pending.
     pub(crate) knows_pending: bool,
+    /// Whether its operator has more results that are due, and must be called again before the clock moves.
+    pub(crate) is_paused: bool,
     pub(crate) throttle: EmitThrottle,
 }
 
@@ -92,6 +94,7 @@ impl Clocks {
             has_ordered_sides: false,
             follows_writers: kind == ClockKind::EventTime,
             knows_pending: false,
+            is_paused: false,
             throttle,
         });
         ClockId(self.operators.len() - 1)

@@ -40,7 +40,7 @@ impl Task {
                 engine.clocks.operators.iter_mut().find(|clock| clock.nodes.last() == Some(&node))
             {
                 limit = clock.nodes.iter().map(|node| closing.limits[*node]).fold(limit, i64::min);
-                if closing.advance(clock, limit) {
+                if std::mem::take(&mut clock.is_paused) || closing.advance(clock, limit) {
                     engine.current.timestamp = clock.latest.max(0);
                     engine.call(node, Callback::CloseWindows)?;
                     return engine.settle().map(|()| true);
