@@ -363,8 +363,14 @@ impl<'a> TopologyBuilder<'a> {
         let table =
             reader.and_then(|reader| StoredTable::new(&sink.source, reader, keys(), Arc::clone(&writer)));
         let (keys, counts) = (EdgeKeys(keys()), Arc::clone(&self.state.layout.counts.written));
+        let has_operator = sink.source.steps().into_iter().any(|step| step.operator().is_some());
+        let as_json =
+            has_operator.then(|| [&relation.key, &relation.columns].map(|it| Codec::internal(it.clone())));
         let written = records(relation.flow).try_map_records(move |record, context| {
-            let record = writer.encode(record)?;
+            let record = match &as_json {
+                Some(codecs) => writer.encode_result(record, codecs)?,
+                None => writer.encode(record)?,
+            };
             counts.add(context.wall_time);
             Ok(record)
         });

@@ -108,7 +108,7 @@ pub use instance::{
 };
 pub use model::{
     drops::DropReason,
-    error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord},
+    error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, FailedResult},
     ids::{Host, InvalidHost, TaskId},
     record::{Change, Datum, Header, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord},
     serde,

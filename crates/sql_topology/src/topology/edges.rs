@@ -18,7 +18,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 use streams::{
-    Headers, StreamRecord, Window,
+    BoxError, FailedResult, Headers, InputRecord, StreamRecord, Window,
     serde::{Serde, SerdeError},
 };
 
@@ -329,6 +329,20 @@ impl Writer {
                 topic,
             )?,
             timestamp: TimestampAt::new(step.timestamp_column.as_ref(), key, columns)?,
+        })
+    }
+
+    /// As [`encode`](Self::encode), for a row whose input record is no longer known. An error has the row, as these codecs write it.
+    pub(super) fn encode_result(
+        &self,
+        record: StreamRecord<Key, Row>,
+        [keys, values]: &[Codec; 2],
+    ) -> Result<StreamRecord<Key, Bytes>, BoxError> {
+        let (key, row, timestamp) = (record.key.clone(), record.value.clone(), record.timestamp);
+        self.encode(record).map_err(|error| {
+            let key = keys.write(key.as_ref().map(|key| &*key.columns)).ok().flatten().map(Bytes::from);
+            let value = values.write(row.as_deref()).ok().flatten().map(Bytes::from);
+            FailedResult::new(error, InputRecord { timestamp, key, value, ..InputRecord::default() }).into()
         })
     }
 

@@ -111,6 +111,23 @@ impl fmt::Display for ErrorKind {
     }
 }
 
+/// The error of a result that no single input record has caused. The [`ErrorPolicy`] gets the cause as the error, and the
+/// content as the record, without a partition.
+#[derive(Debug, thiserror::Error)]
+#[error("a result has failed")]
+pub struct FailedResult {
+    #[source]
+    pub(crate) cause: BoxError,
+    pub(crate) content: InputRecord,
+}
+
+impl FailedResult {
+    /// Joins an error with what its dead letter should hold.
+    pub fn new(cause: impl Into<BoxError>, content: InputRecord) -> Self {
+        Self { cause: cause.into(), content }
+    }
+}
+
 /// A record that failed, as the [`ErrorPolicy`] sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct FailedRecord<'a> {

@@ -318,3 +318,20 @@ fn rows_of_one_millisecond_keep_their_order_through_several_steps() {
         &[row([9999_i64.into()])],
     );
 }
+
+#[test]
+fn the_dead_letter_of_a_row_that_has_waited_holds_that_row() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(
+        "CREATE STREAM s (k STRING KEY, n BIGINT) WITH (kafka_topic='s', partitions=1, value_format='JSON');",
+    );
+    node.write("s", [1, 2, 3].map(|n| (None, n, "a".to_owned(), format!(r#"{{"n":{n}}}"#))));
+    node.must(
+        "SET 'errors.dead.letter.queue.topic.name'='dead'; SET 'auto.offset.reset'='earliest';
+         CREATE STREAM o WITH (timestamp='m') AS SELECT k, n, LAG(n) OVER (PARTITION BY k ORDER BY ROWTIME, n) AS m FROM s;",
+    );
+    node.await_rows("SELECT m FROM o WHERE n = 2;", &[row([1_i64.into()])]);
+    node.must("CREATE STREAM dead (n BIGINT) WITH (kafka_topic='dead', value_format='JSON');");
+    node.await_rows("SELECT n FROM dead;", &[row([1_i64.into()])]);
+}

@@ -3,7 +3,9 @@
 use super::Engine;
 use crate::model::{
     drops::{DropReason, Drops},
-    error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, Failure, is_outage},
+    error::{
+        BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, FailedResult, Failure, is_outage,
+    },
     record::{InputRecord, OutputRecord, Partitioning},
     watermark::without_partition_time,
 };
@@ -66,6 +68,14 @@ impl ErrorHandler {
         let (kind, error) = match failure {
             Failure::Record(kind, error) => (kind, error),
             Failure::Fatal(error) => return Err(*error),
+        };
+        let error = match error.downcast::<FailedResult>() {
+            Ok(result) => {
+                let FailedResult { cause, content } = *result;
+                let subject = Subject { position: None, record: Some(&content), ..subject };
+                return self.handle(subject, Failure::Record(kind, cause), wall_time);
+            }
+            Err(error) => error,
         };
         let Subject { node, position, record, timestamp } = subject;
         let partition = position.map(|(partition, _)| partition);
