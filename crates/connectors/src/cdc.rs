@@ -17,7 +17,7 @@ pub mod fuzz;
 mod incremental;
 mod mask;
 mod mysql;
-mod names;
+pub(crate) mod names;
 mod postgres;
 mod reader;
 mod report;
@@ -30,10 +30,14 @@ mod table_set;
 mod task;
 
 use connect_api::plugin::ConnectorPlugin;
-pub(crate) use database::Operation;
-pub(crate) use field::parse_iso_timestamp;
-pub(crate) use field::placeholder::is_placeholder;
+pub(crate) use database::{Operation, now};
+pub(crate) use events::{context_headers, times};
+pub(crate) use connect_api::placeholder::is_placeholder;
+pub(crate) use field::{named, parse_iso_timestamp, structure};
 use flavor::Flavor;
+pub(crate) use flavor::common_source_fields;
+pub(crate) use settings::{adjustment, common_policy};
+pub(crate) use table::transaction_block;
 
 /// Returns the connector for PostgreSQL.
 pub fn postgres() -> ConnectorPlugin {

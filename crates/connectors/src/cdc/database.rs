@@ -236,6 +236,6 @@ pub(super) fn explain(error: driver::Error) -> Error {
 }
 
 /// Returns microseconds since 1970.
-pub(super) fn now() -> i64 {
+pub(crate) fn now() -> i64 {
     jiff::Timestamp::now().as_microsecond()
 }

@@ -57,17 +57,10 @@ pub(super) struct Events {
 impl Events {
     pub(super) fn new(settings: &Arc<Settings>) -> Self {
         let (flavor, prefix) = (settings.flavor.name(), settings.prefix.as_str());
-        let run = uuid(rand::random());
-        let context =
-            [("connectorLogicalName", prefix), ("taskId", "0"), ("connectorName", flavor), ("runId", &run)];
-        let header = |(name, value): (&str, &str)| Header {
-            key: format!("__debezium.context.{name}").into(),
-            value: Data::new(Schema::string(), value),
-        };
         Self {
             partition: settings.partition(),
             connector: [concat!("mainstem-", env!("CARGO_PKG_VERSION")), flavor, prefix].map(Value::string),
-            headers: context.into_iter().filter(|_| settings.context_headers).map(header).collect(),
+            headers: if settings.context_headers { context_headers(flavor, prefix) } else { Vec::new() },
             schemas: Schemas::new(settings),
             transaction: None,
             ready: VecDeque::new(),
@@ -307,7 +300,7 @@ fn is_partial(row: Option<&Row>) -> bool {
     row.is_some_and(|row| row.contains(&Raw::Absent))
 }
 
-fn times(micros: i64) -> [Value; 3] {
+pub(crate) fn times(micros: i64) -> [Value; 3] {
     [micros.div_euclid(1000), micros, micros.saturating_mul(1000)].map(Value::Int64)
 }
 
@@ -345,4 +338,16 @@ impl Schemas {
             schema_change: pair(flavor.name(), change_names, text("databaseName"), schema_change),
         }
     }
+}
+
+/// Returns the headers that name the connector and this run of it.
+pub(crate) fn context_headers(flavor: &str, prefix: &str) -> Vec<Header> {
+    let run = uuid(rand::random());
+    let context =
+        [("connectorLogicalName", prefix), ("taskId", "0"), ("connectorName", flavor), ("runId", &run)];
+    let header = |(name, value): (&str, &str)| Header {
+        key: format!("__debezium.context.{name}").into(),
+        value: Data::new(Schema::string(), value),
+    };
+    context.into_iter().map(header).collect()
 }

@@ -98,12 +98,12 @@ pub(super) enum BinaryMode {
     Hex,
 }
 
-pub(super) fn named(schema: Schema, name: &str) -> Schema {
+pub(crate) fn named(schema: Schema, name: &str) -> Schema {
     schema.with_name(format!("io.debezium.{name}")).with_version(1)
 }
 
 /// Builds a struct whose field names are known to differ.
-pub(super) fn structure(fields: impl IntoIterator<Item = (&'static str, Schema)>) -> Schema {
+pub(crate) fn structure(fields: impl IntoIterator<Item = (&'static str, Schema)>) -> Schema {
     let builder = fields.into_iter().fold(Schema::structure(), |all, (name, schema)| all.field(name, schema));
     builder.build().expect("the names of the fields differ")
 }

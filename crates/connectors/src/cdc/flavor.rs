@@ -28,19 +28,9 @@ impl Flavor {
 
     /// Returns the schema of the field `source`.
     pub(super) fn source_schema(self) -> Schema {
-        let allowed = "true,first,first_in_data_collection,last_in_data_collection,last,false,incremental";
-        let snapshot = named(Schema::string(), "data.Enum").with_parameter("allowed", allowed).optional();
         let (text, number) = (|name| (name, Schema::string()), |name| (name, Schema::int64()));
         let optional = |(name, schema): (&'static str, Schema)| (name, schema.optional());
-        let mut fields = vec![
-            text("version"),
-            text("connector"),
-            text("name"),
-            number("ts_ms"),
-            ("snapshot", snapshot.with_default("false").expect("it is a string")),
-            text("db"),
-        ];
-        fields.extend([text("sequence"), number("ts_us"), number("ts_ns")].map(optional));
+        let mut fields = common_source_fields();
         if self == Self::Postgres {
             fields.extend([text("schema"), text("table")]);
             fields.extend(["txId", "lsn", "xmin"].map(number).map(optional));
@@ -168,4 +158,21 @@ impl Flavor {
             name
         }
     }
+}
+
+/// Returns the fields with which `source` begins for every database.
+pub(crate) fn common_source_fields() -> Vec<(&'static str, Schema)> {
+    let allowed = "true,first,first_in_data_collection,last_in_data_collection,last,false,incremental";
+    let snapshot = named(Schema::string(), "data.Enum").with_parameter("allowed", allowed).optional();
+    vec![
+        ("version", Schema::string()),
+        ("connector", Schema::string()),
+        ("name", Schema::string()),
+        ("ts_ms", Schema::int64()),
+        ("snapshot", snapshot.with_default("false").expect("it is a string")),
+        ("db", Schema::string()),
+        ("sequence", Schema::string().optional()),
+        ("ts_us", Schema::int64().optional()),
+        ("ts_ns", Schema::int64().optional()),
+    ]
 }

@@ -26,11 +26,11 @@ impl fmt::Display for TableId {
 
 /// Regular expressions, of which one must match a whole name. Case does not count.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Patterns(Vec<AnchoredPattern>);
+pub(crate) struct Patterns(Vec<AnchoredPattern>);
 
 impl Patterns {
     /// Reads a list with commas. `key` is the setting to blame.
-    pub(super) fn parse(key: &str, list: &str) -> Result<Self, Finding> {
+    pub(crate) fn parse(key: &str, list: &str) -> Result<Self, Finding> {
         let (mut depth, mut is_escaped) = (0_u32, false);
         let separates = |character| {
             match (std::mem::take(&mut is_escaped), character) {
@@ -51,8 +51,13 @@ impl Patterns {
         texts.map(compile).collect::<Result<_, _>>().map(Self)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Returns one expression that matches the same names, for a server that filters.
+    pub(crate) fn to_regex(&self) -> String {
+        format!("^(?:{})$", self.0.iter().map(AnchoredPattern::as_str).collect::<Vec<_>>().join("|"))
     }
 
     /// Whether an expression spells out this name.
@@ -93,7 +98,7 @@ impl Patterns {
         })
     }
 
-    pub(super) fn matches(&self, name: &str) -> bool {
+    pub(crate) fn matches(&self, name: &str) -> bool {
         self.0.iter().any(|pattern| {
             pattern.matches(name).unwrap_or_else(|error| {
                 tracing::warn!("the pattern `{}` counts as not matching `{name}`: {error}", pattern.as_str());
@@ -109,9 +114,9 @@ fn looks_ahead(pattern: &str) -> bool {
 
 /// An include list and an exclude list.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Filter {
-    pub(super) include: Patterns,
-    pub(super) exclude: Patterns,
+pub(crate) struct Filter {
+    pub(crate) include: Patterns,
+    pub(crate) exclude: Patterns,
 }
 
 impl Filter {
@@ -128,25 +133,25 @@ impl Filter {
             && !self.exclude.matches_all_below(&prefix)
     }
 
-    pub(super) fn allows(&self, name: &str) -> bool {
+    pub(crate) fn allows(&self, name: &str) -> bool {
         (self.include.is_empty() || self.include.matches(name)) && !self.exclude.matches(name)
     }
 }
 
 /// How names are made valid for Avro.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Adjustment {
+pub(crate) enum Adjustment {
     None,
     Underscore,
     Unicode,
 }
 
 impl Adjustment {
-    pub(super) fn schema_name(self, name: &str) -> String {
+    pub(crate) fn schema_name(self, name: &str) -> String {
         name.split('.').map(|part| self.field_name(part)).collect::<Vec<_>>().join(".")
     }
 
-    pub(super) fn field_name(self, name: &str) -> String {
+    pub(crate) fn field_name(self, name: &str) -> String {
         if self == Self::None {
             return name.to_owned();
         }
@@ -165,12 +170,12 @@ impl Adjustment {
     }
 }
 
-pub(super) fn is_topic_character(character: char) -> bool {
+pub(crate) fn is_topic_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '-')
 }
 
 /// Joins the parts of a topic's name, with `_` for each character that Kafka does not allow.
-pub(super) fn topic(parts: &[&str], delimiter: &str) -> String {
+pub(crate) fn topic(parts: &[&str], delimiter: &str) -> String {
     parts.join(delimiter).chars().map(|it| if is_topic_character(it) { it } else { '_' }).collect()
 }
 

@@ -3,6 +3,7 @@
 mod definitions;
 mod policy;
 
+pub(crate) use self::policy::common_policy;
 use super::{
     database::Operation,
     field::{BinaryMode, DecimalMode, Modes, TimeMode},
@@ -340,7 +341,7 @@ fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
     Ok(modes)
 }
 
-fn adjustment(word: &str) -> Adjustment {
+pub(crate) fn adjustment(word: &str) -> Adjustment {
     match word {
         "avro" => Adjustment::Underscore,
         "avro_unicode" => Adjustment::Unicode,

@@ -81,7 +81,7 @@ pub(super) struct Table {
     settings: Arc<Settings>,
 }
 
-pub(super) fn transaction_block() -> Schema {
+pub(crate) fn transaction_block() -> Schema {
     let orders = ["total_order", "data_collection_order"].map(|name| (name, Schema::int64()));
     let fields = [("id", Schema::string())].into_iter().chain(orders);
     structure(fields).with_name("event.block").with_version(1).optional()

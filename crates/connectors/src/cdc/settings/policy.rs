@@ -62,16 +62,22 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
     ("source.struct.version", &["v2"], "`source` always has its second form; remove it"),
 ];
 
-pub(super) fn apply(definition: ConfigDef, flavor: Flavor) -> ConfigDef {
-    let mut policy =
-        Policy::new().obey(["column.mask.*", "column.truncate.*", "snapshot.select.statement.overrides.*"]);
-    policy = policy.obey(["signal.consumer.*"]);
+/// Returns the rules that hold for every database.
+pub(crate) fn common_policy() -> Policy {
+    let mut policy = Policy::new();
     for (names, reason) in WITHOUT_EFFECT {
         policy = policy.without_effect(names.split_whitespace(), reason);
     }
     for (name, allowed, reason) in REFUSED {
         policy = policy.refuse_unless(*name, allowed, reason);
     }
+    policy
+}
+
+pub(super) fn apply(definition: ConfigDef, flavor: Flavor) -> ConfigDef {
+    let mut policy =
+        common_policy().obey(["column.mask.*", "column.truncate.*", "snapshot.select.statement.overrides.*"]);
+    policy = policy.obey(["signal.consumer.*"]);
     let policy = if flavor == Flavor::Postgres { postgres(policy) } else { mysql(policy, flavor) };
     let definition = definition.with_policy(policy);
     let known = definition.policy();
