@@ -90,6 +90,7 @@ impl Settings {
 
 fn catalogue() -> Catalogue {
     let mut catalogue = Catalogue::new([connectors::all(), files::all()].concat());
+    catalogue.transformations.extend(connectors::mongodb::transformations(&catalogue.transformations));
     catalogue.transformations.extend(connect_sql::transformations());
     catalogue.predicates.extend(connect_sql::predicates());
     catalogue

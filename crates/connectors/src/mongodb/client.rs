@@ -1,0 +1,326 @@
+//! A client with one connection, to the primary of a replica set or to a router.
+//!
+//! It repeats nothing. After an outage it drops the connection, and the next request searches for the primary again.
+
+mod connection;
+mod cursor;
+mod login;
+mod seed_list;
+mod uri;
+
+use super::bson::{Bson, Document};
+use connect_api::{
+    Error, Result,
+    connector::Step,
+    resources::{self, Resource},
+};
+use connection::Connection;
+pub(super) use cursor::Cursor;
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use transport::tls::{Identity, Pem, Roots, Tls};
+pub(super) use uri::Uri;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// For this long after a timeout, requests get twice the time. So a request that is only slow ends at last.
+const SLOW_PERIOD: Duration = Duration::from_secs(3600);
+/// MongoDB 4.2, the first with `startAfter`.
+const MIN_WIRE_VERSION: i64 = 8;
+const MAX_HOSTS: usize = 100;
+/// Lets the connector of a team reach hosts that its connection string does not list.
+const DISCOVERY: &str = "mongodb.discovery";
+/// Codes of network errors, elections, shutdowns, timeouts, stale routing, lost cursors and a full disk.
+const OUTAGES: &[i64] = &[
+    6, 7, 24, 43, 46, 50, 63, 64, 89, 91, 112, 133, 134, 136, 150, 175, 189, 202, 234, 237, 262, 9001, 10107,
+    11600, 11601, 11602, 13388, 13435, 13436, 14031, 16500,
+];
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Namespace {
+    pub(super) database: String,
+    pub(super) collection: String,
+}
+
+impl Namespace {
+    pub(super) fn new(database: &str, collection: &str) -> Self {
+        Self { database: database.to_owned(), collection: collection.to_owned() }
+    }
+
+    pub(super) fn parse(name: &str) -> Self {
+        let (database, collection) = name.split_once('.').unwrap_or((name, ""));
+        Self::new(database, collection)
+    }
+}
+
+impl std::fmt::Display for Namespace {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let dot = if self.collection.is_empty() { "" } else { "." };
+        write!(f, "{}{dot}{}", self.database, self.collection)
+    }
+}
+
+pub(super) struct Request<'a> {
+    command: Document,
+    /// An array of the command, with its name, whose documents are encoded already.
+    pub(super) sequence: Option<(&'static str, &'a [Vec<u8>])>,
+}
+
+impl Request<'_> {
+    pub(super) fn new(database: &str, command: Document) -> Self {
+        Self { command: command.with("$db", database), sequence: None }
+    }
+
+    pub(super) fn admin(command: &str) -> Self {
+        Self::new("admin", Document::of(command, 1))
+    }
+
+    pub(super) fn with(mut self, name: &str, value: impl Into<Bson>) -> Self {
+        self.command.set(name, value.into());
+        self
+    }
+}
+
+/// The path of a trust store or a key store, and its password.
+pub(super) type Store<'a> = (Option<&'a str>, Option<&'a str>);
+
+pub(super) struct Client {
+    pub(super) uri: Uri,
+    tls: Option<Tls>,
+    may_discover: bool,
+    /// The members that the last primary named. They count beside the hosts of the connection string.
+    members: Vec<String>,
+    connection: Option<Connection>,
+    /// When a request timed out last, and after how long.
+    last_timeout: Option<(Instant, Duration)>,
+    pub(super) last_contact: Option<Instant>,
+}
+
+impl Client {
+    /// Declares the resources, and does not connect yet.
+    pub(super) fn new(uri: Uri, trust_store: Store<'_>, key_store: Store<'_>) -> Result<Self> {
+        for host in &uri.hosts {
+            resources::require(Resource::Address(uri::with_port(host)))?;
+        }
+        if uri.is_srv {
+            resources::require_feature(DISCOVERY)?;
+        }
+        let file = |path: &str| resources::require_path(path).map(|()| Pem::File(path.into()));
+        let roots = trust_store.0.or(uri.option("tlscafile")).map(file).transpose()?;
+        let identity = key_store.0.or(uri.option("tlscertificatekeyfile")).map(file).transpose()?;
+        let has_tls = uri.flag("tls").unwrap_or(uri.is_srv || roots.is_some() || identity.is_some());
+        let mut tls = Tls {
+            roots: roots.map_or(Roots::System, Roots::Pem),
+            identity: identity.map(|key| Identity { certificates: key.clone(), key }),
+            check_host_name: uri.flag("tlsallowinvalidhostnames") != Some(true),
+            ..Tls::default()
+        };
+        tls.roots_opening.password = trust_store.1.map(str::to_owned);
+        tls.identity_opening.password = key_store.1.map(str::to_owned);
+        tls.identity_opening.key_password = uri.option("tlscertificatekeyfilepassword").map(str::to_owned);
+        let may_discover = !uri.is_direct() && resources::require_feature(DISCOVERY).is_ok();
+        Ok(Self {
+            uri,
+            tls: has_tls.then_some(tls),
+            may_discover,
+            members: Vec::new(),
+            connection: None,
+            last_timeout: None,
+            last_contact: None,
+        })
+    }
+
+    /// Fails for an outage. Any other error is in the response; see [`check`].
+    pub(super) fn send<'a>(&'a mut self, mut request: Request<'a>) -> Step<'a, Result<Document>> {
+        Box::pin(async move {
+            // If this future is dropped, the connection goes with it, and no later request gets its response.
+            let mut connection = self.take_connection().await?;
+            if connection.hello.is_true("secondary") {
+                request = request.with("$readPreference", Document::of("mode", "primaryPreferred"));
+            }
+            let longer = self
+                .last_timeout
+                .filter(|(at, _)| at.elapsed() < SLOW_PERIOD)
+                .map(|(_, limit)| SLOW_PERIOD.min(limit * 2));
+            let limit = self.uri.timeout("sockettimeoutms").or(longer).unwrap_or(REQUEST_TIMEOUT);
+            let Ok(response) = timeout(limit, connection.send(&request)).await else {
+                self.last_timeout = Some((Instant::now(), limit));
+                return Err(Error::retriable(format!(
+                    "MongoDB at {} has not responded for {limit:?}",
+                    connection.address
+                )));
+            };
+            let response = response?;
+            self.last_contact = Some(Instant::now());
+            if let Some(outage) = find_outage(&response) {
+                return Err(outage);
+            }
+            self.connection = Some(connection);
+            Ok(response)
+        })
+    }
+
+    pub(super) async fn run(&mut self, request: Request<'_>) -> Result<Document> {
+        check(self.send(request).await?)
+    }
+
+    /// Returns all results of a command with a cursor.
+    pub(super) async fn list(&mut self, mut request: Request<'_>) -> Result<Vec<Document>> {
+        let mut all = Vec::new();
+        loop {
+            let cursor = Cursor::new(self.send(request).await?)?;
+            for bytes in &cursor.batch {
+                all.push(Document::decode(bytes)?);
+            }
+            if !cursor.is_open() {
+                return Ok(all);
+            }
+            request = cursor.get_more();
+        }
+    }
+
+    /// Whether the server is part of a replica set or a sharded cluster.
+    pub(super) async fn is_replicated(&mut self) -> Result<bool> {
+        let connection = self.take_connection().await?;
+        let hello = &self.connection.insert(connection).hello;
+        Ok(hello.get("setName").is_some() || hello.text("msg") == Some("isdbgrid"))
+    }
+
+    pub(super) async fn has_retryable_writes(&mut self) -> Result<bool> {
+        Ok(self.is_replicated().await? && self.uri.flag("retrywrites") != Some(false))
+    }
+
+    pub(super) fn write_concern(&self) -> Document {
+        let members = self.uri.option("w").unwrap_or("majority");
+        let mut concern =
+            Document::of("w", members.parse().map_or_else(|_| Bson::from(members), Bson::Int32));
+        if let Some(journal) = self.uri.flag("journal") {
+            concern.set("j", journal.into());
+        }
+        concern.with("wtimeout", self.uri.timeout("wtimeoutms").map_or(0, |limit| limit.as_millis() as i64))
+    }
+
+    async fn take_connection(&mut self) -> Result<Connection> {
+        match self.connection.take() {
+            Some(connection) => Ok(connection),
+            None => Box::pin(self.connect()).await,
+        }
+    }
+
+    async fn connect(&mut self) -> Result<Connection> {
+        let mut uri = self.uri.clone();
+        if uri.is_srv {
+            seed_list::resolve(&mut uri, &seed_list::name_servers()).await?;
+        }
+        let mut connection = self.find_primary(&uri).await?;
+        if connection.hello.int("maxWireVersion") < Some(MIN_WIRE_VERSION) {
+            return Err(Error::new(format!("MongoDB at {} is older than version 4.2", connection.address)));
+        }
+        let login = timeout(REQUEST_TIMEOUT, login::log_in(&mut connection, &uri)).await;
+        login.map_err(|_| Error::retriable("MongoDB does not respond to the login"))??;
+        self.members = self.members_in(&connection.hello);
+        Ok(connection)
+    }
+
+    /// Asks all hosts at once, so that a silent one delays nothing.
+    async fn find_primary(&self, uri: &Uri) -> Result<Connection> {
+        let config = self.tls.as_ref().map(Tls::client_config).transpose();
+        let config = config.map_err(|error| Error::new("the files for TLS cannot be used").because(error))?;
+        let tls = config.map(|config| TlsConnector::from(Arc::new(config)));
+        let mut candidates: Vec<String> = uri.hosts.iter().map(|host| uri::with_port(host)).collect();
+        candidates.extend_from_slice(&self.members);
+        let (mut known, mut reasons, mut handshakes) = (Vec::new(), Vec::new(), FuturesUnordered::new());
+        loop {
+            for address in candidates.drain(..) {
+                if known.len() < MAX_HOSTS && !known.contains(&address) {
+                    known.push(address.clone());
+                    handshakes.push(handshake(address, uri, tls.as_ref()));
+                }
+            }
+            match handshakes.next().await {
+                Some(Ok(connection)) if uri.is_direct() || connection.hello.is_true("ismaster") => {
+                    return Ok(connection);
+                }
+                Some(Ok(connection)) => {
+                    candidates = self.members_in(&connection.hello);
+                    reasons.push(format!("{} is not the primary", connection.address));
+                }
+                Some(Err(reason)) => reasons.push(reason),
+                None => {
+                    return Err(Error::retriable(format!("MongoDB is not available: {}", reasons.join("; "))));
+                }
+            }
+        }
+    }
+
+    fn members_in(&self, hello: &Document) -> Vec<String> {
+        hello
+            .items("hosts")
+            .iter()
+            .filter(|_| self.may_discover)
+            .filter_map(Bson::as_str)
+            .map(str::to_owned)
+            .collect()
+    }
+}
+
+async fn handshake(address: String, uri: &Uri, tls: Option<&TlsConnector>) -> Result<Connection, String> {
+    let client =
+        Document::of("application", Document::of("name", uri.option("appname").unwrap_or("mainstem")))
+            .with("driver", Document::of("name", "mainstem").with("version", env!("CARGO_PKG_VERSION")))
+            .with("os", Document::of("type", std::env::consts::OS));
+    let mut request = Request::admin("isMaster").with("client", client);
+    if !uri.user.is_empty() {
+        request = request.with("saslSupportedMechs", format!("{}.{}", login::source(uri), uri.user));
+    }
+    let greet = async {
+        let mut connection = Connection::open(&address, tls).await?;
+        connection.hello = check(connection.send(&request).await?)?;
+        match uri.option("replicaset") {
+            Some(name) if connection.hello.text("setName") != Some(name) => {
+                Err(Error::new(format!("it is no member of the replica set `{name}`")))
+            }
+            _ => Ok(connection),
+        }
+    };
+    let greeted = timeout(uri.timeout("connecttimeoutms").unwrap_or(CONNECT_TIMEOUT), greet).await;
+    greeted
+        .map_err(|_| format!("{address} does not respond"))?
+        .map_err(|error: Error| format!("{address}: {error}"))
+}
+
+/// Fails if the response says that its command has failed.
+pub(super) fn check(response: Document) -> Result<Document> {
+    if response.int("ok") == Some(1) {
+        return Ok(response);
+    }
+    Err(find_outage(&response).unwrap_or_else(|| Error::new(describe(&response))))
+}
+
+pub(super) fn describe(error: &Document) -> String {
+    format!(
+        "MongoDB reports error {}: {}",
+        error.int("code").unwrap_or(0),
+        error.text("errmsg").unwrap_or("no reason")
+    )
+}
+
+fn find_outage(response: &Document) -> Option<Error> {
+    let is_label = |label: &Bson| {
+        matches!(
+            label.as_str(),
+            Some("RetryableWriteError" | "ResumableChangeStreamError" | "RetryableError")
+        )
+    };
+    let has_label = response.items("errorLabels").iter().any(is_label);
+    let inner = response.items("writeErrors").iter().chain(response.get("writeConcernError"));
+    let mut errors = inner.filter_map(Bson::as_document).chain([response]);
+    let outage =
+        errors.find(|error| error.int("code").is_some_and(|code| has_label || OUTAGES.contains(&code)))?;
+    Some(Error::retriable(describe(outage)))
+}

@@ -1,0 +1,234 @@
+//! The task of the sink.
+//!
+//! The requests for a `put` outlive an outage. They are sent again with the same session and transaction number, so that MongoDB applies
+//! each once, also after an election.
+
+mod batch;
+mod changes;
+mod collections;
+mod definition;
+mod documents;
+mod ids;
+mod processors;
+mod projection;
+mod strategies;
+#[cfg(test)]
+mod tests;
+mod topic;
+mod write;
+
+use super::{
+    bson::Document,
+    client::{Client, Namespace},
+    report, settings,
+};
+use base::ColdSort;
+use batch::Batch;
+use client::TopicPartition;
+use collections::Collections;
+use connect_api::{
+    Error, Result,
+    config_def::{Config, tolerates_errors},
+    connector::{SinkReply, SinkTask, Step},
+    loss::CommittedPosition,
+    progress::Progress,
+    record::SinkRecord,
+};
+pub(super) use definition::definition;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Instant,
+};
+use topic::Topic;
+
+const MAX_CACHED_TOPICS: usize = 1000;
+
+/// What remains to do for a `put`.
+#[derive(Default)]
+struct Pending {
+    /// The partition and the offset of its first record, and the number of records.
+    records: Option<(TopicPartition, i64, usize)>,
+    batches: VecDeque<Batch>,
+    reply: SinkReply,
+}
+
+pub(super) struct Task {
+    pub(super) client: Client,
+    config: Config,
+    topics: BTreeMap<Arc<str>, Arc<Topic>>,
+    pending: Pending,
+    session: Document,
+    transaction_number: i64,
+    /// The requests so far that count for `rate.limiting.every.n`.
+    limited_requests: usize,
+    collections: Collections,
+    /// A collection that each partition has written to lately.
+    targets: BTreeMap<TopicPartition, Arc<Namespace>>,
+    progress: Progress,
+}
+
+impl Task {
+    pub(super) fn new(config: &Config) -> Result<Self> {
+        Topic::check_all(config)?;
+        Ok(Self {
+            client: settings::client(config)?,
+            config: config.clone(),
+            topics: BTreeMap::new(),
+            pending: Pending::default(),
+            session: Document::of("id", ids::binary_uuid()),
+            transaction_number: 0,
+            limited_requests: 0,
+            collections: Collections::new(),
+            targets: BTreeMap::new(),
+            progress: Progress::default(),
+        })
+    }
+
+    fn topic(&mut self, name: &Arc<str>) -> Result<Arc<Topic>> {
+        if let Some(topic) = self.topics.get(name) {
+            return Ok(Arc::clone(topic));
+        }
+        if self.topics.len() == MAX_CACHED_TOPICS {
+            self.topics.clear();
+        }
+        let topic = Arc::new(Topic::new(&self.config, name)?);
+        self.topics.insert(Arc::clone(name), Arc::clone(&topic));
+        Ok(topic)
+    }
+
+    fn plan(&mut self, records: &[SinkRecord]) -> Result<()> {
+        let identity = records.first().map(|first| (first.at.clone(), first.offset, records.len()));
+        if identity == self.pending.records {
+            return Ok(());
+        }
+        self.pending = Pending::default();
+        self.transaction_number += 1;
+        for (index, record) in records.iter().enumerate() {
+            let topic = self.topic(&record.record.topic)?;
+            if let Err(error) = self.add(&topic, index, record) {
+                self.reject(&topic, (index, record), error)?;
+            }
+        }
+        self.pending.records = identity;
+        Ok(())
+    }
+
+    fn add(&mut self, topic: &Arc<Topic>, index: usize, record: &SinkRecord) -> Result<()> {
+        let (namespace, statements) = topic.statements(record)?;
+        if statements.is_empty() && !record.record.value.value.is_null() {
+            report::count_dropped(
+                &mut self.progress,
+                format!(
+                    "an event that changes no single document, such as a drop, was not applied to `{namespace}`"
+                ),
+            );
+        }
+        let batches = &mut self.pending.batches;
+        for (command, statement) in statements {
+            if !batches.back().is_some_and(|batch| batch.takes(topic, &namespace, command)) {
+                batches.push_back(Batch::new(topic, &namespace, command));
+            }
+            batches.back_mut().expect("there is a batch").push(index, statement);
+        }
+        if self.targets.get(&record.at) != Some(&namespace) {
+            self.targets.insert(record.at.clone(), namespace);
+        }
+        Ok(())
+    }
+
+    /// Fails unless the record may be skipped, so that no later one overtakes it.
+    fn reject(&mut self, topic: &Topic, (index, record): (usize, &SinkRecord), error: Error) -> Result<()> {
+        let message = format!("the record at offset {} of {} cannot be written", record.offset, record.at);
+        match (
+            topic.config.lowercase("mongo.errors.tolerance").as_str(),
+            tolerates_errors(self.config.settings()),
+        ) {
+            ("none", _) | ("", false) => return Err(Error::new(message).because(error)),
+            (_, true) => self.pending.reply.rejected.push((index, error)),
+            (_, false) => {
+                report::count_dropped(&mut self.progress, format!("{message}, and is skipped: {error}"))
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, records: &[SinkRecord]) -> Result<SinkReply> {
+        self.plan(records)?;
+        while let Some(namespace) = self.collections.find_replaced(&mut self.client).await? {
+            report::warn(
+                &mut self.progress,
+                format!(
+                    "the collection `{namespace}` was dropped or replaced; reset the offsets to fill it again"
+                ),
+            );
+        }
+        while let Some(batch) = self.pending.batches.front_mut() {
+            let (topic, namespace) = (Arc::clone(&batch.topic), Arc::clone(&batch.namespace));
+            collections::prepare(&mut self.client, &namespace, &topic.config).await?;
+            let mut request = batch.request().with("writeConcern", self.client.write_concern());
+            if self.client.has_retryable_writes().await? {
+                request =
+                    request.with("lsid", self.session.clone()).with("txnNumber", self.transaction_number);
+            }
+            let response = self.client.send(request).await?;
+            let refused = batch.settle(response)?;
+            self.transaction_number += 1;
+            self.pending.batches.pop_front_if(|batch| batch.is_empty());
+            for (index, error) in refused {
+                self.reject(&topic, (index, &records[index]), error)?;
+            }
+            self.limit_rate(&topic.config);
+            self.collections.watch(&mut self.client, &namespace).await?;
+        }
+        let mut reply = std::mem::take(&mut self.pending).reply;
+        reply.rejected.cold_sort_by_key(|(index, _)| *index);
+        reply.rejected.dedup_by_key(|(index, _)| *index);
+        Ok(reply)
+    }
+
+    fn limit_rate(&mut self, config: &Config) {
+        let every = config.count("rate.limiting.every.n");
+        self.limited_requests += usize::from(every > 0);
+        if self.limited_requests.checked_rem(every) == Some(0) {
+            *self.pending.reply.pause.get_or_insert_default() +=
+                config.millis("rate.limiting.timeout").unwrap_or_default();
+        }
+    }
+}
+
+impl SinkTask for Task {
+    fn progress(&self) -> Progress {
+        let mut progress = self.progress.clone();
+        progress.last_contact = self.client.last_contact;
+        progress
+    }
+
+    fn max_batch_records(&self) -> usize {
+        2000
+    }
+
+    fn restore(&mut self, at: &TopicPartition, committed: &CommittedPosition) {
+        if let Some(namespace) = committed.bookmark.as_deref().and_then(|text| self.collections.restore(text))
+        {
+            self.targets.insert(at.clone(), namespace.into());
+        }
+    }
+
+    fn bookmark(&self, at: &TopicPartition) -> Option<String> {
+        self.collections.bookmark(self.targets.get(at)?)
+    }
+
+    fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
+        Box::pin(async move { self.write(records).await.map_err(Error::unrelated_to_record) })
+    }
+
+    fn call_again_at(&self) -> Option<Instant> {
+        Some(self.collections.check_at)
+    }
+
+    fn revoked<'a>(&'a mut self, _: &'a [TopicPartition]) -> Step<'a, Result<()>> {
+        self.pending = Pending::default();
+        Box::pin(async { Ok(()) })
+    }
+}

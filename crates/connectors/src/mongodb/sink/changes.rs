@@ -1,0 +1,156 @@
+//! `change.data.capture.handler`: the writes that repeat a change event. An event without writes, such as a drop, is skipped.
+
+use super::{
+    documents::{Documents, Side},
+    ids::object_id,
+    write::Write,
+};
+use crate::mongodb::{
+    bson::{Bson, Document, read_json},
+    settings::class,
+};
+use connect_api::{Error, Result, config_def::Config};
+
+pub(super) type Handler = fn(Document, &mut Documents<'_>) -> Result<Vec<Write>>;
+
+const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
+
+const CLASSES: &[(&str, Handler)] = &[
+    ("mongodb.ChangeStreamHandler", change_stream),
+    ("debezium.mongodb.ChangeStreamHandler", debezium_document),
+    ("debezium.mongodb.MongoDbHandler", debezium_document),
+    ("debezium.rdbms.RdbmsHandler", debezium_row),
+    ("debezium.rdbms.mysql.MysqlHandler", debezium_row),
+    ("debezium.rdbms.postgres.PostgresHandler", debezium_row),
+];
+
+pub(super) fn handler(config: &Config) -> Result<Option<Handler>> {
+    const KEY: &str = "change.data.capture.handler";
+    config.non_empty_string(KEY).map(|name| class(KEY, name, "sink.cdc", CLASSES)).transpose()
+}
+
+fn missing(field: &str) -> Error {
+    Error::new(format!(
+        "the event has no valid `{field}`; check change.data.capture.handler and the converters"
+    ))
+}
+
+/// Takes a document, which may be a JSON text.
+fn part(event: &mut Document, name: &str) -> Result<Option<Document>> {
+    match event.remove(name) {
+        None | Some(Bson::Null) => Ok(None),
+        Some(Bson::Document(document)) => Ok(Some(document)),
+        Some(Bson::String(json)) => read_json::document(&json).map(Some),
+        Some(_) => Err(missing(name)),
+    }
+}
+
+fn required(event: &mut Document, name: &str) -> Result<Document> {
+    part(event, name)?.ok_or_else(|| missing(name))
+}
+
+fn change_stream(mut event: Document, _: &mut Documents<'_>) -> Result<Vec<Write>> {
+    match event.text("operationType").ok_or_else(|| missing("operationType"))? {
+        "delete" => Ok(vec![Write::Delete(required(&mut event, "documentKey")?)]),
+        "insert" | "replace" | "update" => {
+            upsert(required(&mut event, "documentKey")?, event, "fullDocument")
+        }
+        _ => Ok(Vec::new()),
+    }
+}
+
+fn debezium_document(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Write>> {
+    let id = read_json::value(documents.get(Side::Key)?.text("id").ok_or_else(|| missing("id"))?)?;
+    let filter = Document::of("_id", id);
+    // Debezium 1 sent the entry of the oplog.
+    match (part(&mut event, "patch")?, event.text("op")) {
+        (_, Some("d")) => Ok(vec![Write::Delete(filter)]),
+        (None, Some("c" | "r" | "u")) => upsert(filter, event, "after"),
+        (Some(document), Some("u")) if document.get("_id").is_some() => {
+            Ok(vec![Write::Replace { filter, document }])
+        }
+        (Some(mut operators), Some("u")) => {
+            operators.remove("$v");
+            let is_valid = operators.get("$set").or(operators.get("$unset")).is_some();
+            if is_valid {
+                Ok(vec![Write::Update { filter, operators, upsert: false }])
+            } else {
+                Err(missing("patch"))
+            }
+        }
+        _ => Err(missing("op")),
+    }
+}
+
+/// Writes the whole document in the field `name`, or else applies the description of the update.
+fn upsert(filter: Document, mut event: Document, name: &str) -> Result<Vec<Write>> {
+    if let Some(document) = part(&mut event, name)? {
+        return Ok(vec![Write::Replace { filter, document }]);
+    }
+    let mut update = part(&mut event, "updateDescription")?.ok_or_else(|| missing(name))?;
+    let ambiguous = part(&mut update, "disambiguatedPaths")?.unwrap_or_default();
+    if let Some((path, _)) =
+        ambiguous.0.iter().find(|(path, _)| ambiguous.items(path).len() != path.split('.').count())
+    {
+        return Err(Error::new(format!(
+            "a name in the path `{path}` has a dot; let the source send whole documents"
+        )));
+    }
+    let mut truncations = Document::default();
+    for array in update.items("truncatedArrays").iter().filter_map(Bson::as_document) {
+        let (path, size) = array
+            .text("field")
+            .zip(array.int("newSize").or(array.int("size")))
+            .ok_or_else(|| missing("truncatedArrays"))?;
+        truncations.set(path, Document::of("$each", Bson::Array(Vec::new())).with("$slice", size).into());
+    }
+    let removed = update
+        .items("removedFields")
+        .iter()
+        .filter_map(Bson::as_str)
+        .map(|path| (path.into(), Bson::from("")));
+    let removed = Document(removed.collect());
+    let changes =
+        Document::of("$set", part(&mut update, "updatedFields")?.unwrap_or_default()).with("$unset", removed);
+    let mut writes = Vec::new();
+    // One update cannot both shorten an array and change its items.
+    for mut operators in [Document::of("$push", truncations), changes] {
+        operators.0.retain(|(_, fields)| fields.as_document().is_some_and(|fields| !fields.0.is_empty()));
+        if !operators.0.is_empty() {
+            writes.push(Write::Update { filter: filter.clone(), operators, upsert: false });
+        }
+    }
+    Ok(writes)
+}
+
+fn debezium_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Write>> {
+    let (is_new, is_delete) = match event.text("op") {
+        None if event.get("ddl").is_some() => return Ok(Vec::new()),
+        Some("c" | "r") => (true, false),
+        Some(operation @ ("u" | "d")) => (false, operation == "d"),
+        _ => return Err(missing("op")),
+    };
+    let key = documents.take(Side::Key)?;
+    let filter = match (key.0.is_empty(), is_new) {
+        (false, _) => Document::of("_id", key.clone()),
+        (true, true) => Document::of("_id", object_id()),
+        (true, false) => required(&mut event, "before")?,
+    };
+    if is_delete {
+        return Ok(vec![Write::Delete(filter)]);
+    }
+    let mut document = required(&mut event, "after")?;
+    document.0.retain(|(name, _)| key.get(name).is_none());
+    // PostgreSQL leaves out a large value that has not changed. The stored one must stay.
+    let columns = document.0.len();
+    document.0.retain(|(_, value)| match value {
+        Bson::String(text) => is_new || text.as_utf8() != UNAVAILABLE,
+        Bson::Binary(_, bytes) => is_new || **bytes != *UNAVAILABLE,
+        _ => true,
+    });
+    Ok(vec![if document.0.len() == columns {
+        Write::Replace { filter, document }
+    } else {
+        Write::Update { filter, operators: Document::of("$set", document), upsert: true }
+    }])
+}
