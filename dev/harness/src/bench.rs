@@ -233,6 +233,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("adhoc", rest)) => adhoc::run(rest),
         Some(("broker", rest)) => peers::run(&peers::Options::parse(rest)?),
         Some(("buckets", rest)) => buckets::run(rest),
+        Some(("mongodb", rest)) => crate::interop::mongodb::bench(rest),
         Some(("capture", rest)) => capture::run(rest),
         Some(("client", rest)) => client::run(&client::Options::parse(rest)?),
         Some(("cluster", rest)) => cluster::run(&cluster::Options::parse(rest)?),

@@ -35,6 +35,7 @@ pub mod librdkafka;
 mod million;
 mod mirror;
 mod mixed;
+pub(crate) mod mongodb;
 pub(crate) mod nodes;
 mod page;
 mod pipeline;
@@ -144,6 +145,33 @@ const SUITES: &[Suite] = &[
         minutes: 12,
         waits: true,
         run: databases::run_setups,
+    },
+    Suite {
+        name: "mongodb",
+        about: "a copy from MongoDB to MongoDB, with all types and an election",
+        always: true,
+        needs: &[Need::PythonClient],
+        minutes: 4,
+        waits: false,
+        run: mongodb::run,
+    },
+    Suite {
+        name: "mongodb-faults",
+        about: "the connectors for MongoDB through kills, restores and a lost resume token",
+        always: false,
+        needs: &[Need::PythonClient, Need::Openssl],
+        minutes: 20,
+        waits: false,
+        run: mongodb::run_faults,
+    },
+    Suite {
+        name: "mongodb-originals",
+        about: "the connectors for MongoDB beside MongoDB's and Debezium's jars",
+        always: false,
+        needs: &[Need::PythonClient, Need::KafkaConnect],
+        minutes: 15,
+        waits: false,
+        run: mongodb::run_beside_originals,
     },
     Suite {
         name: "capture-debezium",

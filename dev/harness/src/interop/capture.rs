@@ -5,7 +5,7 @@ use anyhow::Result;
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(1200);
-const DEBEZIUM: &str = "3.7.1.Final";
+pub(super) const DEBEZIUM: &str = "3.7.1.Final";
 
 /// Maven's group, artifact and version of each of Debezium's connectors.
 pub(super) const ARTIFACTS: [(&str, &str, &str); 3] = [

@@ -1,0 +1,30 @@
+"""The other system of the conformance tests in `crates/connectors/tests/worker/mongodb.rs`. Each line of input gets one of numbers."""
+
+import sys
+from contextlib import ExitStack
+
+from rig import ReplicaSet, until
+
+with ExitStack() as stack:
+    database = ReplicaSet(stack)
+    for line in sys.stdin:
+        collection, result = database.members[0].client.d.c, []
+        match line.split():
+            case ["port"]:
+                result = [database.members[0].port]
+            case ["write", start, end]:
+                collection.insert_many({"_id": number} for number in range(int(start), int(end)))
+            case ["read"]:
+                result = [document["n"] for document in collection.find()]
+            case ["copy", source, target]:
+                database.members[0].copy_files(source, target)
+                until("primary", database.members[0].is_primary)
+            case ["drop"]:
+                collection.drop()
+            case ["replace"]:
+                (database.members[0].folder / "empty").mkdir()
+                database.members[0].copy_files("empty", "data")
+                database.initiate()
+            case _:
+                raise ValueError(line)
+        print(result, flush=True)
