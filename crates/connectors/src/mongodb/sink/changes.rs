@@ -13,7 +13,7 @@ use connect_api::{Error, Result, config_def::Config};
 
 pub(super) type Handler = fn(Document, &mut Documents<'_>) -> Result<Vec<Write>>;
 
-const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
+const UNAVAILABLE: &[u8] = connect_api::placeholder::PLACEHOLDER.as_bytes();
 
 const CLASSES: &[(&str, Handler)] = &[
     ("mongodb.ChangeStreamHandler", change_stream),
