@@ -2,7 +2,10 @@
 
 mod chain;
 mod profiles;
+mod signer;
 mod source;
+
+pub use signer::Signer;
 
 use crate::{
     Bucket, Connection, Environment, Error, Result, Usage, connection::retry, listing, objects::Backend,

@@ -117,8 +117,9 @@ impl Login {
         fields.extend([("Version", "2011-06-15"), ("RoleArn", &role.arn), ("RoleSessionName", session)]);
         let mut request = request(&self.client, Method::POST, &self.sts_url)?.form(&fields);
         if let Some(caller) = caller {
-            for (name, value) in self.sign(caller, form_encode(&fields))?.headers() {
-                request = request.header(name.as_str(), value.to_str().unwrap_or_default());
+            let authorizer = AwsAuthorizer::new(caller, "sts", &self.sts_region);
+            for (name, value) in sign(&authorizer, Method::POST, &self.sts_url, &form_encode(&fields))? {
+                request = request.header(&name, &value);
             }
         }
         let read = |xml: String| {
@@ -130,17 +131,24 @@ impl Login {
             .and_then(read)
             .map_err(|error| error.within(&format!("cannot assume the role {}", role.arn)))
     }
+}
 
-    fn sign(&self, caller: &AwsCredential, body: String) -> Result<HttpRequest> {
-        let mut request = HttpRequest::new(body.into());
-        *request.method_mut() = Method::POST;
-        *request.uri_mut() =
-            self.sts_url.parse().map_err(|_| Error::refused(format!("`{}` is no URL", self.sts_url)))?;
-        AwsAuthorizer::new(caller, "sts", &self.sts_region)
-            .try_authorize(&mut request, None)
-            .map_err(|error| Error::of_library(&error))?;
-        Ok(request)
-    }
+/// Returns the headers that sign a request.
+pub(super) fn sign(
+    authorizer: &AwsAuthorizer<'_>,
+    method: Method,
+    url: &str,
+    body: &str,
+) -> Result<Vec<(String, String)>> {
+    let mut request = HttpRequest::new(body.to_owned().into());
+    *request.method_mut() = method;
+    *request.uri_mut() = url.parse().map_err(|_| Error::refused(format!("`{url}` is no URL")))?;
+    authorizer.try_authorize(&mut request, None).map_err(|error| Error::of_library(&error))?;
+    Ok(request
+        .headers()
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.to_str().unwrap_or_default().to_owned()))
+        .collect())
 }
 
 /// Asks the instance metadata service, in its version 2 unless it has only version 1.
