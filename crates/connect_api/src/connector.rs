@@ -20,6 +20,7 @@ use crate::{
     payload::Parts,
     progress::Progress,
     record::{Document, Header, Record, SinkRecord, SourceOffsets, SourceRecord, WrittenRecord},
+    tables::ServedTable,
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
 use bytes::Bytes;
@@ -76,6 +77,12 @@ pub trait Connector: Send {
     /// `transaction.boundary=connector` accepted.
     fn can_define_transactions(&self) -> bool {
         false
+    }
+
+    /// Returns the tables of the Iceberg sink that the worker serves, or only the one with a name.
+    fn served_tables<'a>(&'a mut self, only: Option<&'a str>) -> Step<'a, Result<Vec<ServedTable>>> {
+        let _ = only;
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Is called once when the connector has been deleted and its tasks have ended. It removes what the connector made

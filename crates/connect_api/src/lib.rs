@@ -15,11 +15,13 @@ pub mod connector;
 mod error;
 pub mod loss;
 pub mod payload;
+pub mod placeholder;
 pub mod plugin;
 pub mod progress;
 pub mod proxy;
 pub mod record;
 pub mod resources;
+pub mod tables;
 pub mod transactions;
 
 pub use error::{Error, Result};
