@@ -23,7 +23,7 @@ use bytes::Bytes;
 use schema::data::{Data, Schema, Value};
 use std::{io, sync::Arc, time::Instant};
 
-const DECIMAL_PRECISION: &str = "connect.decimal.precision";
+pub(crate) const DECIMAL_PRECISION: &str = "connect.decimal.precision";
 
 /// How a file is read.
 #[derive(Clone)]
@@ -194,11 +194,11 @@ fn unzigzag(number: u64) -> i64 {
 }
 
 /// Returns the value that is written for a null: the default of its schema, as the converters do.
-fn or_default<'a>(schema: Option<&'a Schema>, value: &'a Value) -> &'a Value {
+pub(crate) fn or_default<'a>(schema: Option<&'a Schema>, value: &'a Value) -> &'a Value {
     if value.is_null() { schema.and_then(Schema::default).unwrap_or(value) } else { value }
 }
 
 /// Returns the beginning of a text, for a message.
-fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     format!("{:?}", text.chars().take(60).collect::<String>())
 }

@@ -1,4 +1,5 @@
 //! One source and one sink for files, over a folder, HDFS and object stores, in lines, CSV, JSON, Avro and Parquet. The source also reads ORC.
+//! The sink for Iceberg tables builds on the same stores and formats.
 //!
 //! Each connector class only translates its settings into the plan of the source or of the sink. Stores and formats block, so a
 //! task does its work on a thread for blocking calls.
@@ -15,6 +16,7 @@
 
 mod blocking;
 mod format;
+mod iceberg;
 mod settings;
 mod sink;
 mod source;
@@ -31,5 +33,6 @@ pub use format::fuzz;
 pub fn all() -> Vec<ConnectorPlugin> {
     let mut all = source::plugins();
     all.extend(sink::plugins());
+    all.push(iceberg::plugin());
     all.into_iter().map(ConnectorPlugin::declaring_resources).collect()
 }

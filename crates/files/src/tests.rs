@@ -2,6 +2,7 @@
 
 mod disruptions;
 mod formats;
+mod iceberg;
 mod settings;
 mod sink;
 mod source;

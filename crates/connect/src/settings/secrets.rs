@@ -19,7 +19,10 @@ const SECRET_ENDINGS: &[&str] = &[
     "ssl.keystore.key",
     "private.key",
     "access.key",
+    "account.key",
     "api.key",
+    "header.authorization",
+    "header.x-api-key",
     "basic.auth.user.info",
 ];
 
@@ -39,7 +42,9 @@ fn is_secret(definition: Option<&ConfigDef>, key: &str) -> bool {
         Some(key) => key.kind == Type::Password,
         None => {
             let key = key.to_ascii_lowercase();
-            SECRET_ENDINGS.iter().any(|ending| key.ends_with(ending)) || resembles_secret(&key)
+            SECRET_ENDINGS.iter().any(|ending| key.ends_with(ending))
+                || key.contains(".sas-token.")
+                || resembles_secret(&key)
         }
     }
 }

@@ -263,9 +263,41 @@ pub(crate) fn write_long(number: i64, out: &mut Vec<u8>) {
     out.push(zigzag as u8);
 }
 
-fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     write_long(bytes.len() as i64, out);
     out.extend_from_slice(bytes);
+}
+
+fn write_header(entries: &[(&str, String)], codec: Codec, sync: [u8; 16], out: &mut Vec<u8>) {
+    out.extend_from_slice(MAGIC);
+    write_long(entries.len() as i64 + 1, out);
+    let texts = entries.iter().flat_map(|(key, value)| [*key, value.as_str()]);
+    texts
+        .chain(["avro.codec", Codec::NAMES[codec as usize]])
+        .for_each(|text| write_bytes(text.as_bytes(), out));
+    write_long(0, out);
+    out.extend_from_slice(&sync);
+}
+
+fn write_block(count: i64, block: &[u8], sync: [u8; 16], out: &mut Vec<u8>) {
+    write_long(count, out);
+    write_bytes(block, out);
+    out.extend_from_slice(&sync);
+}
+
+/// Returns a whole file of encoded records. The header must have `avro.schema`.
+pub(crate) fn container(
+    header: &[(&str, String)],
+    records: &[Vec<u8>],
+    sync: [u8; 16],
+) -> io::Result<Vec<u8>> {
+    const BLOCK_RECORDS: usize = 100;
+    let mut out = Vec::new();
+    write_header(header, Codec::Deflate, sync, &mut out);
+    for block in records.chunks(BLOCK_RECORDS) {
+        write_block(block.len() as i64, &Codec::Deflate.compress(&block.concat())?, sync, &mut out);
+    }
+    Ok(out)
 }
 
 /// A schema of Avro, and its text.
@@ -331,20 +363,12 @@ impl Writer for AvroWriter {
 
     fn flush(&mut self, out: &mut Vec<u8>) -> Result<(), String> {
         if !std::mem::replace(&mut self.has_header, true) {
-            out.extend_from_slice(MAGIC);
-            write_long(2, out);
-            for text in ["avro.schema", &self.avro.1, "avro.codec", Codec::NAMES[self.codec as usize]] {
-                write_bytes(text.as_bytes(), out);
-            }
-            write_long(0, out);
-            out.extend_from_slice(&self.sync);
+            write_header(&[("avro.schema", self.avro.1.clone())], self.codec, self.sync, out);
         }
         if self.count > 0 {
             let block =
                 self.codec.compress(&std::mem::take(&mut self.block)).map_err(|error| error.to_string())?;
-            write_long(std::mem::take(&mut self.count), out);
-            write_bytes(&block, out);
-            out.extend_from_slice(&self.sync);
+            write_block(std::mem::take(&mut self.count), &block, self.sync, out);
         }
         Ok(())
     }

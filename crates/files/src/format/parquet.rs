@@ -19,5 +19,6 @@ mod write;
 
 use super::Precision;
 
-pub(super) use read::ParquetReader;
+pub(crate) use encode::{Cell, Encoder, MAX_COLUMNS, spool};
+pub(crate) use read::ParquetReader;
 pub(crate) use write::Encoding;

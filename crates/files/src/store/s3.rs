@@ -77,6 +77,31 @@ pub(crate) const HADOOP: Names = Names {
     },
 };
 
+pub(crate) const ICEBERG: Names = Names {
+    endpoint: "iceberg.catalog.s3.endpoint",
+    region: "iceberg.catalog.client.region",
+    default_region: "us-east-1",
+    keys: [
+        "iceberg.catalog.s3.access-key-id",
+        "iceberg.catalog.s3.secret-access-key",
+        "iceberg.catalog.s3.session-token",
+    ],
+    provider: "iceberg.catalog.client.credentials-provider",
+    path_style: "iceberg.catalog.s3.path-style-access",
+    role: [
+        "iceberg.catalog.client.assume-role.arn",
+        "iceberg.catalog.client.assume-role.session-name",
+        "iceberg.catalog.client.assume-role.external-id",
+        "iceberg.catalog.client.assume-role.sts-endpoint",
+    ],
+    proxy: ProxyKeys {
+        address: "iceberg.catalog.http-client.proxy-endpoint",
+        port: None,
+        user: "iceberg.catalog.http-client.proxy-username",
+        password: "iceberg.catalog.http-client.proxy-password",
+    },
+};
+
 #[derive(Clone, Default)]
 pub(crate) struct Settings {
     pub(crate) endpoint: Option<String>,
@@ -161,7 +186,7 @@ impl Settings {
         })
     }
 
-    pub(super) fn config(&self) -> aws::Config {
+    pub(crate) fn config(&self) -> aws::Config {
         let mut config = aws::Config { encryption: self.encryption.clone(), ..self.config.clone() };
         config.connection.endpoint.clone_from(&self.endpoint);
         config

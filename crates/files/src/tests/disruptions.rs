@@ -13,14 +13,14 @@ use schema::data::Data;
 use std::{fs, io::Write, ops::Range, path::Path};
 use tempfile::{TempDir, tempdir};
 
-struct Folder {
+pub(super) struct Folder {
     live: TempDir,
     backup: TempDir,
     settings: Settings,
 }
 
 impl Folder {
-    fn new(parts: &[Pairs<'_>]) -> Self {
+    pub(super) fn new(parts: &[Pairs<'_>]) -> Self {
         let live = tempdir().unwrap();
         Self { settings: settings(live.path(), parts), live, backup: tempdir().unwrap() }
     }

@@ -20,7 +20,7 @@ const FS: Pairs<'_> = &[
 ];
 
 /// Returns why a connector cannot be created. It sends no request.
-fn refusal(class: &str, parts: &[Pairs<'_>]) -> Option<String> {
+pub(super) fn refusal(class: &str, parts: &[Pairs<'_>]) -> Option<String> {
     let (plugin, settings) = (plugin(class).connector, settings(Path::new("/"), parts));
     plugin
         .definition

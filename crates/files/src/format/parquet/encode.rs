@@ -5,25 +5,27 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use parquet::{
-    column::writer::ColumnWriter, data_type::ByteArray, errors::ParquetError,
+    column::writer::ColumnWriter,
+    data_type::{ByteArray, FixedLenByteArray},
+    errors::ParquetError,
     file::writer::SerializedFileWriter,
 };
 use std::io::{self, BufRead, BufReader, Read};
 
 /// The size in the spool at which a row group is written.
 const ROW_GROUP_SIZE: usize = 32 << 20;
-pub(super) const MAX_COLUMNS: usize = 1 << 16;
+pub(crate) const MAX_COLUMNS: usize = 1 << 16;
 
 /// The value of an entry.
 #[derive(Clone, Copy)]
-pub(super) enum Cell<'a> {
+pub(crate) enum Cell<'a> {
     Absent,
     Word(u64),
     Bytes(&'a [u8]),
 }
 
 /// Appends an entry to a row. The maximum depth of a schema keeps the levels below 256.
-pub(super) fn spool(column: usize, (definition, repetition): (i16, i16), cell: Cell<'_>, out: &mut Vec<u8>) {
+pub(crate) fn spool(column: usize, (definition, repetition): (i16, i16), cell: Cell<'_>, out: &mut Vec<u8>) {
     let [low, high] = (column as u16).to_le_bytes();
     let head = |tag| [low, high, definition as u8, repetition as u8, tag];
     match cell {
@@ -40,7 +42,7 @@ pub(super) fn spool(column: usize, (definition, repetition): (i16, i16), cell: C
     }
 }
 
-pub(super) struct Encoder<'a> {
+pub(crate) struct Encoder<'a> {
     rows: BufReader<Box<dyn Read + 'a>>,
     /// `None` behind the footer.
     file: Option<SerializedFileWriter<Vec<u8>>>,
@@ -48,7 +50,7 @@ pub(super) struct Encoder<'a> {
 }
 
 impl<'a> Encoder<'a> {
-    pub(super) fn new(rows: Box<dyn Read + 'a>, file: SerializedFileWriter<Vec<u8>>) -> Self {
+    pub(crate) fn new(rows: Box<dyn Read + 'a>, file: SerializedFileWriter<Vec<u8>>) -> Self {
         Self { rows: BufReader::with_capacity(64 << 10, rows), file: Some(file), encoded: Bytes::new() }
     }
 
@@ -123,6 +125,9 @@ impl Column {
         }
         let (words, definitions, repetitions) =
             (&self.words, Some(&self.definitions[..]), Some(&self.repetitions[..]));
+        let (mut rest, mut start) = (Bytes::from(self.bytes), 0);
+        let mut next =
+            |end: u64| ByteArray::from(rest.split_to((end - std::mem::replace(&mut start, end)) as usize));
         match writer {
             ColumnWriter::BoolColumnWriter(it) => {
                 it.write_batch(&all(words, |word| word != 0), definitions, repetitions)
@@ -140,11 +145,13 @@ impl Column {
                 it.write_batch(&all(words, f64::from_bits), definitions, repetitions)
             }
             ColumnWriter::ByteArrayColumnWriter(it) => {
-                let (mut rest, mut start) = (Bytes::from(self.bytes), 0);
-                let next =
-                    |end| ByteArray::from(rest.split_to((end - std::mem::replace(&mut start, end)) as usize));
                 it.write_batch(&all(words, next), definitions, repetitions)
             }
+            ColumnWriter::FixedLenByteArrayColumnWriter(it) => it.write_batch(
+                &all(words, |end| FixedLenByteArray::from(next(end))),
+                definitions,
+                repetitions,
+            ),
             _ => Err(ParquetError::General("no column is written with this type".to_owned())),
         }
     }

@@ -13,6 +13,7 @@ use parquet::{
     data_type::{AsBytes, DataType},
     errors::ParquetError,
     file::metadata::{ParquetMetaData, RowGroupMetaData},
+    schema::types::Type,
 };
 use schema::data::{Data, Value};
 use std::{
@@ -30,7 +31,8 @@ pub(crate) struct ParquetReader {
     memory: Arc<Memory>,
     batch_rows: usize,
     root: Node,
-    leaves: Vec<Leaf>,
+    /// The columns that are read, with their indexes in the file.
+    leaves: Vec<(usize, Leaf)>,
     columns: Vec<Column>,
     next_group: usize,
     /// Rows of the current row group that are not decoded.
@@ -55,12 +57,35 @@ impl ParquetReader {
             batch_rows: BATCH_ROWS,
             input,
             root,
-            leaves,
+            leaves: leaves.into_iter().enumerate().collect(),
             columns: Vec::new(),
             next_group: 0,
             rows_in_group: 0,
             rows_in_batch: 0,
         })
+    }
+
+    /// Restricts a new reader to the top-level fields with these ids, and returns their schema. Times keep their own units.
+    pub(crate) fn select(&mut self, ids: &[i32]) -> Result<Type, String> {
+        let schema = self.file.file_metadata().schema_descr();
+        let is_wanted =
+            |field: &Type| field.get_basic_info().has_id() && ids.contains(&field.get_basic_info().id());
+        let fields: Vec<_> =
+            schema.root_schema().get_fields().iter().filter(|field| is_wanted(field)).cloned().collect();
+        if fields.is_empty() {
+            return Err(format!("it has none of the field ids {ids:?}"));
+        }
+        let message = Type::group_type_builder("selection")
+            .with_fields(fields)
+            .build()
+            .map_err(|error| error.to_string())?;
+        let (root, leaves) = tree::build(&message, Precision::Exact)?;
+        self.leaves = (0..schema.num_columns())
+            .filter(|index| is_wanted(schema.get_column_root(*index)))
+            .zip(leaves)
+            .collect();
+        self.root = root;
+        Ok(message)
     }
 
     /// Returns `false` at the end of the file.
@@ -75,7 +100,7 @@ impl ParquetReader {
             self.columns.clear();
             (self.memory, self.batch_rows) = (Memory::new(self.input.max_memory).into(), batch_rows(group));
             let rows = [self.rows_in_group, self.batch_rows];
-            for (index, leaf) in self.leaves.iter().enumerate().filter(|_| self.rows_in_group > 0) {
+            for &(index, leaf) in self.leaves.iter().filter(|_| self.rows_in_group > 0) {
                 let pages = Box::new(CheckedPages::open(
                     &self.input,
                     group.column(index),
@@ -83,7 +108,7 @@ impl ParquetReader {
                     self.memory.clone(),
                 )?);
                 self.columns
-                    .push(Column::new(get_column_reader(group.schema_descr().column(index), pages), *leaf));
+                    .push(Column::new(get_column_reader(group.schema_descr().column(index), pages), leaf));
             }
         }
         self.rows_in_batch = self.rows_in_group.min(self.batch_rows);

@@ -1,0 +1,140 @@
+//! Merges small files and applies position deletes, within one partition each.
+//!
+//! Only files of a similar size are merged, so a row is rewritten a few times in all. The deletes that remain become one file.
+
+use super::{
+    data_file::{Layout, OpenFile, upload_deletes},
+    scan::{self, Deletes},
+    snapshot::{self, Draft},
+    spec::manifest::{Content, ContentFile, PARQUET},
+    table::{ATTEMPTS, Table},
+};
+use base::CollectOrdered;
+use connect_api::{Error, Result, config_def::Settings};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
+
+/// So many data files of a similar size, or so many delete files, are merged.
+const MIN_FILES: usize = 8;
+const MAX_FILES: usize = 200;
+/// All files below this size count as similar.
+const TINY_SIZE: i64 = 256 << 10;
+/// A file is rewritten when one in so many rows is deleted.
+const DELETED_RATIO: i64 = 5;
+
+type Files = Vec<Arc<ContentFile>>;
+
+/// Compacts one partition, and more until the deadline.
+pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) -> Result<()> {
+    if table.metadata().version != 2 {
+        return Err(Error::new("only tables of format version 2 are compacted; let a query engine do it"));
+    }
+    let live = table.live_files()?;
+    if live.iter().any(|file| file.content == Content::EqualityDeletes || file.format != PARQUET) {
+        return Err(Error::new(
+            "it has equality deletes, or files that are not Parquet; let a query engine rewrite those",
+        ));
+    }
+    let mut rewrite = Rewrite {
+        data_layout: Layout::new(table, Content::Data, overrides)?,
+        delete_layout: Layout::new(table, Content::PositionDeletes, overrides)?,
+        added: Vec::new(),
+        removed: Vec::new(),
+    };
+    for files in scan::by_partition(&live) {
+        rewrite.add_partition(table, files)?;
+        if !rewrite.removed.is_empty() && deadline <= Instant::now() {
+            break;
+        }
+    }
+    if rewrite.removed.is_empty() { Ok(()) } else { rewrite.commit(table, &live) }
+}
+
+struct Rewrite {
+    data_layout: Arc<Layout>,
+    delete_layout: Arc<Layout>,
+    added: Vec<ContentFile>,
+    removed: Files,
+}
+
+impl Rewrite {
+    fn add_partition(&mut self, table: &Table, files: Files) -> Result<()> {
+        let (partition, layout) = (files[0].partition.clone(), &self.data_layout);
+        let (data, delete_files): (Files, Files) =
+            files.into_iter().partition(|file| file.content == Content::Data);
+        let rows = |files: &Files| files.iter().map(|file| file.rows).sum::<i64>();
+        let has_many_deletes =
+            delete_files.len() >= MIN_FILES || rows(&delete_files) * DELETED_RATIO > rows(&data);
+        if !has_many_deletes && choose(&data, &Deletes::new(), layout.target_size).is_empty() {
+            return Ok(());
+        }
+        let mut deletes = scan::deletes(table, &delete_files)?;
+        let (inputs, mut output) =
+            (choose(&data, &deletes, layout.target_size), OpenFile::new(layout, partition.clone()));
+        for input in &inputs {
+            scan::rows(table, input, layout.schema.children(), &deletes, &mut |_, row| output.write(&row))?;
+            deletes.remove(&input.path);
+        }
+        if output.rows > 0 {
+            self.added.push(output.upload(table)?);
+        }
+        let paths = data.iter().map(|file| file.path.as_str()).collect_set();
+        deletes.retain(|path, _| paths.contains(path.as_str()));
+        if !deletes.is_empty() {
+            self.added.push(upload_deletes(table, &self.delete_layout, &partition, &deletes)?);
+        }
+        self.removed.extend(inputs.into_iter().chain(delete_files));
+        Ok(())
+    }
+
+    /// Gives up if an input is gone, or if there are new deletes, whose rows would come back. `seen` has the files that it began with.
+    fn commit(&self, table: &mut Table, seen: &[Arc<ContentFile>]) -> Result<()> {
+        let (id, seen) = (snapshot::new_id(), seen.iter().map(|file| file.path.as_str()).collect_set());
+        for _ in 0..ATTEMPTS {
+            let live = table.live_files()?;
+            let paths = live.iter().map(|file| file.path.as_str()).collect_set();
+            let has_new_deletes =
+                live.iter().any(|file| file.content != Content::Data && !seen.contains(file.path.as_str()));
+            // The inputs are also gone when the last attempt has landed.
+            if has_new_deletes
+                || table.metadata().version != 2
+                || !self.removed.iter().all(|file| paths.contains(file.path.as_str()))
+            {
+                return Ok(());
+            }
+            let draft = Draft {
+                id,
+                added: &self.added,
+                removed: &self.removed,
+                properties: Settings::new(),
+                merges_manifests: true,
+            };
+            draft.propose(table)?;
+        }
+        Err(table.contention())
+    }
+}
+
+/// Returns the data files that become one.
+fn choose(files: &[Arc<ContentFile>], deletes: &Deletes, target_size: i64) -> Files {
+    let (mut sparse, mut tiers) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    for file in files {
+        if deletes
+            .get(&file.path)
+            .is_some_and(|positions| positions.len() as i64 * DELETED_RATIO >= file.rows)
+        {
+            sparse.push(file);
+        } else if file.size < target_size / 4 {
+            tiers.entry((file.size / TINY_SIZE).checked_ilog(MIN_FILES as i64)).or_default().push(file);
+        }
+    }
+    let small = tiers.into_values().filter(|tier| tier.len() >= MIN_FILES).flatten();
+    let (mut chosen, mut size) = (Vec::new(), 0);
+    for file in small.chain(sparse).take(MAX_FILES) {
+        if size >= target_size {
+            break;
+        }
+        size += file.size;
+        chosen.push(file.clone());
+    }
+    chosen
+}

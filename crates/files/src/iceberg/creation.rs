@@ -1,0 +1,64 @@
+//! Pure: derives a new table from its first record.
+
+use super::{
+    plan::Plan,
+    rows::{convert::Row, evolve::Evolution, members},
+    spec::{
+        metadata::{Definition, MAX_SNAPSHOT_AGE},
+        types::Type,
+    },
+    upserts::Ids,
+};
+use connect_api::{Error, Result};
+use schema::data::View;
+use serde_json::json;
+
+/// Iceberg's defaults suit a few commits a day. With a stream, they let the metadata grow large.
+const UPKEEP_PROPERTIES: [(&str, &str); 3] = [
+    (MAX_SNAPSHOT_AGE, "3600000"),
+    ("history.expire.min-snapshots-to-keep", "20"),
+    ("write.metadata.delete-after-commit.enabled", "true"),
+];
+
+/// An error is one of the record.
+pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> Result<Definition> {
+    let options = plan.options(name);
+    let mut evolution = Evolution { rules: plan.rules, last_id: 0, identifier_ids: Vec::new() };
+    let mut columns = evolution.create(row).map_err(Error::new)?;
+    let (mut id_names, mut field_ids) = (options.id_columns.clone(), Vec::new());
+    if id_names.is_empty() && plan.has_upserts {
+        id_names.extend(members(key).map(|(name, _)| name.to_string()));
+    }
+    for name in id_names {
+        let column = columns.iter_mut().find(|column| column.name == name);
+        let column = column
+            .ok_or_else(|| Error::new(format!("the id column {name} is null or missing in the value")))?;
+        column.is_required = true;
+        field_ids.push(column.id);
+    }
+    let schema = Type::Struct(columns);
+    if plan.has_upserts || !field_ids.is_empty() {
+        Ids::new(&schema, &field_ids)?;
+    }
+    Row::new(&schema, row, plan.rules, plan.has_upserts).map_err(Error::new)?;
+    let fields: Vec<_> = options
+        .partition_by
+        .iter()
+        .enumerate()
+        .map(|(index, term)| term.to_json(index, &schema))
+        .collect::<Result<_>>()?;
+    let mut properties = plan.creation_properties.clone();
+    properties.remove("format-version");
+    for (key, value) in UPKEEP_PROPERTIES.into_iter().filter(|_| plan.has_upkeep) {
+        properties.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+    }
+    let mut schema = schema.to_json();
+    schema["schema-id"] = 0.into();
+    schema["identifier-field-ids"] = field_ids.into();
+    Ok(Definition {
+        schema,
+        last_column_id: evolution.last_id,
+        spec: json!({ "spec-id": 0, "fields": fields }),
+        properties,
+    })
+}

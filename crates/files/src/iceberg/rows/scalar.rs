@@ -1,0 +1,153 @@
+//! Converts a value to a primitive type. No conversion loses a digit.
+
+use super::debezium_name;
+use crate::{
+    format::json::to_text,
+    iceberg::spec::{
+        partition::MICROS_PER_DAY,
+        types::{MAX_SOURCE_SCALE, Type},
+    },
+};
+use jiff::{civil, fmt::temporal::Pieces, tz::Offset};
+use schema::data::{Decimal, Value, View};
+
+const MAX_NUMBER_LENGTH: usize = 200;
+pub(super) const VARIABLE_SCALE: &str = "data.VariableScaleDecimal";
+
+pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
+    Some(match (kind, view.value) {
+        (Type::String, Value::String(_))
+        | (Type::Long, Value::Int64(_))
+        | (Type::Int, Value::Int32(_))
+        | (Type::Double, Value::Float64(_))
+        | (Type::Float, Value::Float32(_))
+        | (Type::Boolean, Value::Boolean(_))
+        | (Type::Binary, Value::Bytes(_)) => view.value.clone(),
+        (Type::Double, Value::Float32(_)) | (Type::Uuid, Value::String(_)) => {
+            kind.promote(view.value.clone())?
+        }
+        (Type::Boolean, Value::String(text)) => text.to_ascii_lowercase().parse::<bool>().ok()?.into(),
+        (Type::Int | Type::Long, value) => {
+            let integer =
+                value.as_i64().or_else(|| number(view)?.with_scale(0)?.unscaled_i128()?.try_into().ok());
+            kind.promote(integer?.into())?
+        }
+        (Type::Float, Value::Float64(wide)) if wide.is_nan() || f64::from(*wide as f32) == *wide => {
+            (*wide as f32).into()
+        }
+        (Type::Float | Type::Double, _) => {
+            let exact = number(view)?;
+            let value: Value =
+                if *kind == Type::Float { (exact.to_f64() as f32).into() } else { exact.to_f64().into() };
+            number(View { schema: None, value: &value })?.compare(&exact).is_eq().then_some(value)?
+        }
+        (Type::Decimal { .. }, _) => kind.promote(number(view)?.into())?,
+        (Type::Date, Value::Date(days)) => (*days).into(),
+        (Type::Date, value)
+            if value.as_i64().is_some() && matches!(debezium_name(view), "" | "time.Date") =>
+        {
+            kind.promote(value.clone())?
+        }
+        (Type::Date, _) => kind.promote(divide(timestamp(view)?.into(), MICROS_PER_DAY)?.into())?,
+        (Type::Time, _) => time(view).filter(|micros| (0..MICROS_PER_DAY).contains(micros))?.into(),
+        (Type::Timestamp | Type::TimestampTz, _) => timestamp(view)?.into(),
+        (Type::Uuid, Value::Bytes(bytes)) if bytes.len() == 16 => view.value.clone(),
+        (Type::Fixed(length), Value::Bytes(bytes)) if bytes.len() == *length as usize => view.value.clone(),
+        (Type::String, Value::Bytes(_)) => return None,
+        (Type::String, value)
+            if matches!(value, Value::Decimal(_)) || debezium_name(view) == VARIABLE_SCALE =>
+        {
+            number(view)?.to_plain_string().into()
+        }
+        (Type::String, value) => to_text(view.schema.map(|schema| &**schema), value).ok()?.into(),
+        _ => return None,
+    })
+}
+
+/// Returns any number as a decimal. A float has the shortest digits that identify it.
+fn number(view: View<'_>) -> Option<Decimal> {
+    let number: Decimal = match view.value {
+        Value::Float32(number) => number.to_string().parse().ok()?,
+        Value::Float64(number) => number.to_string().parse().ok()?,
+        Value::String(text) if text.len() <= MAX_NUMBER_LENGTH => text.parse().ok()?,
+        Value::Struct(_) if debezium_name(view) == VARIABLE_SCALE => {
+            let scale = view.get("scale")?.value.as_i64()?.try_into().ok()?;
+            Decimal::from_signed_bytes(view.get("value")?.value.as_bytes()?, scale)
+        }
+        other => other.to_decimal()?,
+    };
+    (number.scale().unsigned_abs() <= MAX_SOURCE_SCALE).then_some(number)
+}
+
+fn time(view: View<'_>) -> Option<i64> {
+    match view.value {
+        Value::Time(millis) => Some(i64::from(*millis) * 1000),
+        Value::String(text) => {
+            divide(text.parse::<civil::Time>().ok()?.duration_since(civil::Time::midnight()).as_nanos(), 1000)
+        }
+        _ => micros(view),
+    }
+}
+
+/// A text without an offset is in UTC.
+fn timestamp(view: View<'_>) -> Option<i64> {
+    match view.value {
+        Value::Timestamp(millis) => millis.checked_mul(1000),
+        Value::Date(days) => i64::from(*days).checked_mul(MICROS_PER_DAY),
+        Value::String(text) if text.as_str() == "infinity" => Some(i64::MAX),
+        Value::String(text) if text.as_str() == "-infinity" => Some(-i64::MAX),
+        Value::String(text) => {
+            // The library's instants end before the last day of 9999, which databases often use for "never".
+            let pieces = Pieces::parse(text.as_str()).ok()?;
+            if pieces.offset().is_none() && pieces.time_zone_annotation().is_some() {
+                return None;
+            }
+            let local = pieces.date().to_datetime(pieces.time().unwrap_or(civil::Time::midnight()));
+            let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC).duration_since(Offset::UTC);
+            divide((local.duration_since(civil::datetime(1970, 1, 1, 0, 0, 0, 0)) - offset).as_nanos(), 1000)
+        }
+        _ => micros(view),
+    }
+}
+
+/// An integer counts milliseconds, as in Apache's sink, unless its schema names another unit.
+fn micros(view: View<'_>) -> Option<i64> {
+    let number = view.value.as_i64()?;
+    match debezium_name(view) {
+        "time.MicroTime" | "time.MicroTimestamp" => Some(number),
+        "time.NanoTime" | "time.NanoTimestamp" => divide(number.into(), 1000),
+        "time.Date" => number.checked_mul(MICROS_PER_DAY),
+        _ => number.checked_mul(1000),
+    }
+}
+
+/// Divides, if there is no remainder.
+fn divide(number: i128, divisor: i64) -> Option<i64> {
+    let divisor = i128::from(divisor);
+    (number % divisor == 0).then_some(number / divisor)?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_kept_exactly_or_refused() {
+        let money = || Type::Decimal { precision: 4, scale: 2 };
+        let cases: [(Type, Value, Option<Value>); 10] = [
+            (Type::Long, 2.0_f64.into(), Some(2_i64.into())),
+            (Type::Long, 2.5_f64.into(), None),
+            (Type::Int, i64::MAX.into(), None),
+            (Type::Double, ((1_i64 << 53) + 1).into(), None),
+            (Type::Float, 0.1_f64.into(), Some(0.1_f32.into())),
+            (money(), 0.1_f64.into(), Some(Decimal::new(10, 2).into())),
+            (money(), "100".into(), None),
+            (Type::Date, "1969-12-31".into(), Some(Value::Int32(-1))),
+            (Type::TimestampTz, "1970-01-01T01:00:00.000001+01:00".into(), Some(1_i64.into())),
+            (Type::TimestampTz, "9999-12-31T00:00:00Z".into(), Some(253_402_214_400_000_000_i64.into())),
+        ];
+        for (kind, value, expected) in cases {
+            assert_eq!(convert(&kind, View { schema: None, value: &value }), expected, "{value:?}");
+        }
+    }
+}

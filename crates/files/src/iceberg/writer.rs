@@ -1,0 +1,278 @@
+//! Writes one task's records to one table, and commits them with their offsets.
+
+use super::{
+    batch::Batch,
+    data_file::Layout,
+    index::{self, Index},
+    offsets::{Assignment, Cursor, Position},
+    plan::Plan,
+    rows::{
+        change::Change,
+        convert::{self, Row},
+        evolve::Evolution,
+    },
+    snapshot::{self, Draft},
+    spec::{manifest::Content, types::Type},
+    table::{ATTEMPTS, Table},
+    upkeep::Upkeep,
+    upserts::{Ids, Upserts},
+};
+use base::CollectOrdered;
+use client::TopicPartition;
+use connect_api::{Error, Result};
+use schema::data::{Schema, View};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+const MAX_NAMED_FIELDS: usize = 10;
+/// Uploaded files must not become old enough to be deleted as orphans.
+const MAX_BATCH_AGE: Duration = Duration::from_secs(48 * 3600);
+
+/// Why a record can never be written, if that is so.
+pub(super) type Rejection = Option<String>;
+
+pub(super) struct Writer {
+    pub(super) table: Table,
+    pub(super) cursors: BTreeMap<TopicPartition, Cursor>,
+    pub(super) batch: Batch,
+    pub(super) upserts: Option<Upserts>,
+    pub(super) upkeep: Upkeep,
+    /// Some of the fields that were left out for lack of a column.
+    pub(super) omitted: BTreeSet<String>,
+    /// The id of the next snapshot.
+    snapshot_id: i64,
+    batch_start: Instant,
+    /// The last schema of a record for which the table needs no evolution.
+    known_schema: Option<Arc<Schema>>,
+}
+
+impl Writer {
+    pub(super) fn new(
+        table: Table,
+        plan: &Plan,
+        assignments: &BTreeMap<TopicPartition, Assignment>,
+        index: Option<Index>,
+    ) -> Result<Self> {
+        let mut cursors = BTreeMap::new();
+        for (at, assignment) in assignments {
+            cursors.insert(at.clone(), Cursor::new(table.metadata(), &table.branch, assignment)?);
+        }
+        Ok(Self {
+            cursors,
+            batch: Batch::new(&table, &plan.write_properties)?,
+            upserts: index
+                .map(|index| id_columns(&table, plan).map(|ids| Upserts::new(ids, index)))
+                .transpose()?,
+            upkeep: Upkeep::default(),
+            omitted: BTreeSet::new(),
+            snapshot_id: snapshot::new_id(),
+            batch_start: Instant::now(),
+            known_schema: None,
+            table,
+        })
+    }
+
+    /// After a retriable error or a rejection, nothing of the change was taken.
+    pub(super) fn write(&mut self, change: Change<'_>, plan: &Plan) -> Result<Rejection> {
+        let view = match change {
+            Change::Write(view) => view,
+            Change::Delete(view) => return Ok(self.delete(view, plan).err()),
+        };
+        let mut row = Row::new(&self.batch.layout.schema, view, plan.rules, plan.has_upserts);
+        let is_known = view
+            .schema
+            .is_none_or(|schema| self.known_schema.as_ref().is_some_and(|known| Schema::same(known, schema)));
+        if plan.evolves_schemas && !(is_known && row.as_ref().is_ok_and(|row| row.unknown.is_empty())) {
+            if let Some(reason) = self.evolve(view, plan)? {
+                return Ok(Some(reason));
+            }
+            self.known_schema = view.schema.cloned();
+            row = Row::new(&self.batch.layout.schema, view, plan.rules, plan.has_upserts);
+        }
+        let prepared = row.and_then(|row| {
+            let key = self.upserts.as_ref().map(|upserts| upserts.ids.key(&row.values)).transpose()?;
+            Ok((key, self.batch.spec.partition_of(&row.values)?, row))
+        });
+        let (key, partition, row) = match prepared {
+            Ok(prepared) => prepared,
+            Err(reason) => return Ok(Some(reason)),
+        };
+        let room = MAX_NAMED_FIELDS - self.omitted.len();
+        self.omitted.extend(row.unknown.iter().take(room).map(|name| format!("{:.100}", name.as_str())));
+        match self.upserts.as_mut().zip(key) {
+            Some((upserts, key)) if !row.unchanged.is_empty() => upserts.defer(key, row),
+            Some((upserts, key)) => upserts.set(key, Some(self.batch.write(&partition, &row.values)?)),
+            None => _ = self.batch.write(&partition, &row.values)?,
+        }
+        Ok(None)
+    }
+
+    fn delete(&mut self, view: View<'_>, plan: &Plan) -> Result<(), String> {
+        let upserts = self.upserts.as_mut().expect("only upserts have deletes");
+        let key = index::key(convert::ids(&upserts.ids.columns, view, plan.rules)?.iter())?;
+        upserts.set(key, None);
+        Ok(())
+    }
+
+    /// Changes the table's schema so that a row fits. A row that would not fit even then changes nothing.
+    fn evolve(&mut self, view: View<'_>, plan: &Plan) -> Result<Rejection> {
+        for _ in 0..ATTEMPTS {
+            let (schema, last_id) = match self.extended_schema(view, plan) {
+                Ok(extended) => extended,
+                Err(reason) => return Ok(Some(reason)),
+            };
+            if schema != self.table.metadata().schema {
+                let update = self.table.metadata().schema_update(&schema, last_id);
+                self.table.propose(&update)?;
+                continue;
+            }
+            if schema != self.batch.layout.schema {
+                self.complete_updates(plan)?;
+                self.follow_schema(plan)?;
+            }
+            return Ok(None);
+        }
+        Err(self.table.contention())
+    }
+
+    fn extended_schema(&self, view: View<'_>, plan: &Plan) -> Result<(Type, i32), String> {
+        let metadata = self.table.metadata();
+        let mut evolution = Evolution {
+            rules: plan.rules,
+            last_id: metadata.last_column_id,
+            identifier_ids: metadata.identifier_ids(),
+        };
+        let schema = evolution.extend(&metadata.schema, view)?;
+        Row::new(&schema, view, plan.rules, plan.has_upserts)?;
+        Ok((schema, evolution.last_id))
+    }
+
+    fn complete_updates(&mut self, plan: &Plan) -> Result<()> {
+        let Some(upserts) = &mut self.upserts else { return Ok(()) };
+        upserts.complete(&mut self.table, &mut self.batch, &plan.accepted)
+    }
+
+    fn follow_schema(&mut self, plan: &Plan) -> Result<()> {
+        let schema = &self.table.metadata().schema;
+        if *schema != self.batch.layout.schema {
+            self.omitted.clear();
+            self.known_schema = None;
+        }
+        if let Some(upserts) = &mut self.upserts {
+            upserts.ids = Ids::new(schema, &upserts.ids.field_ids())?;
+        }
+        self.batch.follow(&self.table, &plan.write_properties)
+    }
+
+    /// Makes all rows visible. After an error, no row may be written before a call has succeeded, since the commit may have landed.
+    pub(super) fn commit(&mut self, plan: &Plan) -> Result<()> {
+        self.table.refresh()?;
+        for _ in 0..ATTEMPTS {
+            if let Some(sequence) =
+                self.table.metadata().snapshots.get(&self.snapshot_id).map(|it| it.sequence)
+            {
+                self.finish(sequence)?;
+            }
+            self.verify(plan)?;
+            if self.cursors.values().all(|cursor| cursor.pending.is_none()) {
+                self.batch_start = Instant::now();
+                return self.follow_schema(plan);
+            }
+            self.propose(plan)?;
+        }
+        Err(self.table.contention())
+    }
+
+    /// Checks that the table still has what this task builds on.
+    fn verify(&mut self, plan: &Plan) -> Result<()> {
+        if self.batch_start.elapsed() > MAX_BATCH_AGE {
+            return Err(self.table.mark_stale("has taken no commit for two days"));
+        }
+        for (at, cursor) in &self.cursors {
+            if Position::read(self.table.metadata(), &cursor.key)? != cursor.stored {
+                return Err(self
+                    .table
+                    .mark_stale(&format!("has another offset for {at} than this task has stored")));
+            }
+        }
+        let (name, head) = (&self.table.name, self.table.head()?.map_or(0, |head| head.sequence));
+        if self.cursors.values().filter_map(|cursor| cursor.stored).any(|stored| stored.sequence > head) {
+            let message = format!(
+                "the table {name} was rolled back to the sequence number {head}, so it lacks records that its offsets cover"
+            );
+            plan.accepted.check(
+                &format!("{name} rolled back to {head} before {}", snapshot::next_sequence(&self.table)),
+                &message,
+            )?;
+        }
+        Ok(())
+    }
+
+    fn propose(&mut self, plan: &Plan) -> Result<()> {
+        self.complete_updates(plan)?;
+        self.batch.upload(&self.table)?;
+        let mut added = self.batch.uploaded.clone();
+        if let Some(upserts) = &mut self.upserts {
+            check_version(&self.table)?;
+            let layout = Layout::new(&self.table, Content::PositionDeletes, &plan.write_properties)?;
+            added.extend(upserts.upload_deletes(&mut self.table, &layout, &self.batch.uploaded)?);
+        }
+        let sequence = snapshot::next_sequence(&self.table);
+        let properties = self
+            .cursors
+            .values()
+            .filter_map(|cursor| Some((cursor.key.clone(), cursor.pending?.to_text(sequence))))
+            .collect_map();
+        let draft = Draft {
+            id: self.snapshot_id,
+            added: &added,
+            removed: &[],
+            properties,
+            merges_manifests: plan.has_upkeep,
+        };
+        draft.propose(&mut self.table)
+    }
+
+    fn finish(&mut self, sequence: i64) -> Result<()> {
+        for cursor in self.cursors.values_mut() {
+            if let Some(position) = cursor.pending.take() {
+                cursor.stored.insert(position).sequence = sequence;
+            }
+        }
+        let (id, files) = (
+            std::mem::replace(&mut self.snapshot_id, snapshot::new_id()),
+            std::mem::take(&mut self.batch.uploaded),
+        );
+        self.upserts.as_mut().map_or(Ok(()), |upserts| upserts.finish(id, &files))
+    }
+}
+
+/// Returns the columns by which upserts find their rows.
+pub(super) fn id_columns(table: &Table, plan: &Plan) -> Result<Ids> {
+    check_version(table)?;
+    let (metadata, names) = (table.metadata(), &plan.options(&table.name).id_columns);
+    let field_id = |name: &String| {
+        metadata.schema.named(name).map(|column| column.id).ok_or_else(|| {
+            Error::new(format!("the table {} has no column {name}; correct id-columns", table.name))
+        })
+    };
+    let field_ids = if names.is_empty() {
+        metadata.identifier_ids()
+    } else {
+        names.iter().map(field_id).collect::<Result<_>>()?
+    };
+    Ids::new(&metadata.schema, &field_ids)
+}
+
+fn check_version(table: &Table) -> Result<()> {
+    match table.metadata().version {
+        2 => Ok(()),
+        version => Err(Error::new(format!(
+            "the table {} has format version {version}; upserts need a table of version 2",
+            table.name
+        ))),
+    }
+}

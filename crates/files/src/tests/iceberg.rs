@@ -1,0 +1,267 @@
+use super::{Pairs, disruptions::Folder, plugin, settings, task};
+use crate::iceberg::testing::rows;
+use client::TopicPartition;
+use connect_api::{
+    config_def::Settings,
+    conformance::{
+        Disruption, Moment, Outcome, SinkSystem, System, check_sink_disruption, check_sink_exactly_once,
+    },
+    connector::{SinkReply, SinkTask},
+    loss::Fingerprint,
+    placeholder::PLACEHOLDER,
+    plugin::Task,
+    record::{Record, SinkRecord},
+};
+use schema::data::{Data, Value};
+use std::{collections::BTreeMap, fs, time::SystemTime};
+use tempfile::{TempDir, tempdir};
+
+const TABLE: Pairs<'_> = &[
+    ("iceberg.catalog.warehouse", "DIR"),
+    ("iceberg.tables", "db.t"),
+    ("iceberg.tables.auto-create-enabled", "true"),
+    ("iceberg.tables.evolve-schema-enabled", "true"),
+    ("iceberg.control.commit.interval-ms", "0"),
+];
+const UPSERTS: Pairs<'_> = &[("iceberg.tables.upsert-mode-enabled", "true")];
+
+fn record(id: i64, fields: &[(&str, Value)]) -> Record {
+    let value = Value::map([("id", Value::from(id))].into_iter().chain(fields.iter().cloned()));
+    Record { key: Data::schemaless(Value::map([("id", id)])), ..Record::new("t", Data::schemaless(value)) }
+}
+
+fn tombstone(id: i64) -> Record {
+    Record { value: Data::null(), ..record(id, &[]) }
+}
+
+fn ids(settings: &Settings) -> Vec<i64> {
+    rows(settings).iter().map(|row| row[0].as_i64().unwrap()).collect()
+}
+
+fn at() -> TopicPartition {
+    TopicPartition::new("t", 0)
+}
+
+async fn start(settings: &Settings) -> Box<dyn SinkTask> {
+    let Task::Sink(mut task) = task("IcebergSink", settings) else { panic!("it is a sink") };
+    task.assigned(&[at()]).await.unwrap();
+    task
+}
+
+struct Lake {
+    task: Box<dyn SinkTask>,
+    folder: TempDir,
+    settings: Settings,
+    offset: i64,
+}
+
+impl Lake {
+    async fn new(parts: &[Pairs<'_>]) -> Self {
+        let folder = tempdir().unwrap();
+        let settings = settings(folder.path(), parts);
+        Self { task: start(&settings).await, folder, settings, offset: 0 }
+    }
+
+    /// Puts a batch, and commits it.
+    async fn write(&mut self, records: Vec<Record>) -> connect_api::Result<SinkReply> {
+        let batch: Vec<_> = (self.offset..)
+            .zip(records)
+            .map(|(offset, record)| SinkRecord { record, at: at(), offset })
+            .collect();
+        self.offset += batch.len() as i64;
+        self.task
+            .identify_records(&mut batch.iter().map(|it| Fingerprint { offset: it.offset, checksum: 7 }));
+        let reply = self.task.put(&batch).await?;
+        self.task.put(&[]).await.map(|_| reply)
+    }
+
+    fn files(&self, folder: &str) -> Vec<std::path::PathBuf> {
+        fs::read_dir(self.folder.path().join("db/t").join(folder))
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .collect()
+    }
+}
+
+#[tokio::test]
+async fn zombies_write_no_record_twice() {
+    for (seed, mode) in [(1, &[][..]), (2, UPSERTS)] {
+        let folder = tempdir().unwrap();
+        let (settings, records) =
+            (settings(folder.path(), &[TABLE, mode]), (0..90).map(|id| record(id, &[])).collect());
+        check_sink_exactly_once(&plugin("IcebergSink"), &settings, records, async || ids(&settings), seed)
+            .await;
+    }
+}
+
+struct Warehouse(Folder);
+
+impl System for Warehouse {
+    fn settings(&self) -> Settings {
+        self.0.settings()
+    }
+
+    async fn back_up(&mut self) {
+        self.0.back_up().await;
+    }
+
+    async fn disrupt(&mut self, disruption: Disruption) {
+        self.0.disrupt(disruption).await;
+    }
+}
+
+impl SinkSystem for Warehouse {
+    fn record(&self, number: u64) -> Record {
+        record(number.cast_signed(), &[])
+    }
+
+    async fn stored(&mut self) -> Vec<u64> {
+        ids(&self.settings()).into_iter().map(i64::cast_unsigned).collect()
+    }
+}
+
+#[tokio::test]
+async fn a_table_has_each_record_once_after_any_disruption() {
+    for disruption in
+        [Disruption::Restore, Disruption::Recreate, Disruption::OtherCluster, Disruption::RecreateTopic]
+    {
+        for moment in [Moment::Running, Moment::Stopped] {
+            let mut warehouse = Warehouse(Folder::new(&[TABLE]));
+            let outcome =
+                check_sink_disruption(&plugin("IcebergSink"), &mut warehouse, disruption, moment).await;
+            assert_eq!(
+                (outcome, warehouse.stored().await),
+                (Outcome::Complete, Vec::from_iter(0..40)),
+                "{disruption:?} {moment:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn upserts_stay_right_and_compact_through_restarts() {
+    let brief: Pairs<'_> = &[
+        ("iceberg.tables.default-partition-by", "bucket(n, 2)"),
+        ("iceberg.tables.auto-create-props.history.expire.max-snapshot-age-ms", "0"),
+        ("iceberg.tables.auto-create-props.history.expire.min-snapshots-to-keep", "1"),
+        ("iceberg.tables.auto-create-props.write.metadata.previous-versions-max", "2"),
+    ];
+    let (mut lake, mut model) = (Lake::new(&[TABLE, UPSERTS, brief]).await, BTreeMap::new());
+    for round in 0..40_i64 {
+        let mut batch = Vec::new();
+        for n in round * 10..round * 10 + 10 {
+            let id = n * n % 101;
+            if n % 7 == 6 {
+                model.remove(&id);
+                batch.push(tombstone(id));
+            } else {
+                model.insert(id, vec![Value::from(id), n.into()]);
+                batch.push(record(id, &[("n", n.into())]));
+            }
+        }
+        lake.write(batch).await.unwrap();
+        assert_eq!(rows(&lake.settings), Vec::from_iter(model.values().cloned()), "round {round}");
+        assert_eq!(lake.task.progress().warnings, [""; 0]);
+        if round % 15 == 14 {
+            lake.task = start(&lake.settings).await;
+        }
+    }
+    assert!(lake.files("data").len() < 40 && lake.files("metadata").len() < 45);
+}
+
+#[tokio::test]
+async fn a_placeholder_keeps_the_earlier_value_or_is_a_loss() {
+    let row = |id, n: i64, text: &str| record(id, &[("n", n.into()), ("text", text.into())]);
+    let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
+    lake.write(vec![row(1, 0, "one")]).await.unwrap();
+    lake.write(vec![
+        row(1, 1, PLACEHOLDER),
+        row(2, 2, "two"),
+        row(2, 3, PLACEHOLDER),
+        row(1, 4, PLACEHOLDER),
+    ])
+    .await
+    .unwrap();
+    assert_eq!(
+        rows(&lake.settings),
+        [(1_i64, 4_i64, "one"), (2, 3, "two")].map(|(id, n, text)| vec![
+            Value::from(id),
+            n.into(),
+            text.into()
+        ])
+    );
+    assert!(lake.write(vec![row(3, 5, PLACEHOLDER)]).await.unwrap_err().loss_id().is_some());
+}
+
+#[tokio::test]
+async fn a_bad_record_is_rejected_and_adds_no_column() {
+    let mut lake = Lake::new(&[TABLE]).await;
+    lake.settings.insert("errors.tolerance".to_owned(), "all".to_owned());
+    lake.task = start(&lake.settings).await;
+    let list = Value::array([Value::array([1_i64.into(), Value::Null]), Value::array([]), Value::Null]);
+    let batch = vec![
+        record(1, &[("n", 1_i64.into())]),
+        record(2, &[("n", "x".into()), ("other", true.into())]),
+        record(3, &[("list", list.clone())]),
+    ];
+    let rejected = lake.write(batch).await.unwrap().rejected;
+    assert!(
+        matches!(&rejected[..], [(1, error)] if error.to_string().contains("value.n is \"x\"")),
+        "{rejected:?}"
+    );
+    assert_eq!(
+        rows(&lake.settings),
+        [[1_i64.into(), 1_i64.into(), Value::Null], [3_i64.into(), Value::Null, list]]
+    );
+}
+
+#[tokio::test]
+async fn no_record_is_skipped_before_the_worker_has_compared_the_last_stored_one() {
+    let mut lake = Lake::new(&[TABLE]).await;
+    lake.write(vec![record(0, &[]), record(1, &[])]).await.unwrap();
+    (lake.task, lake.offset) = (start(&lake.settings).await, 0);
+    assert_eq!(lake.write(vec![record(0, &[])]).await.unwrap().rewind[&at()], 2);
+    assert_eq!(lake.task.last_written(&at()), Some(Fingerprint { offset: 1, checksum: 7 }));
+}
+
+#[tokio::test]
+async fn only_old_orphans_of_the_sink_are_deleted() {
+    let mut lake = Lake::new(&[TABLE]).await;
+    lake.write(vec![record(0, &[])]).await.unwrap();
+    let live = lake.files("data").remove(0);
+    let paths = [
+        live.with_extension("young"),
+        live.with_extension("old"),
+        live.with_file_name("foreign.parquet"),
+        live,
+    ];
+    fs::write(&paths[0], "x").unwrap();
+    for path in &paths[1..] {
+        fs::File::options()
+            .create(true)
+            .append(true)
+            .open(path)
+            .unwrap()
+            .set_modified(SystemTime::UNIX_EPOCH)
+            .unwrap();
+    }
+    lake.task = start(&lake.settings).await;
+    lake.write(vec![record(1, &[])]).await.unwrap();
+    assert_eq!(paths.map(|path| path.exists()), [true, false, true, true]);
+}
+
+#[test]
+fn what_cannot_be_obeyed_is_refused_by_its_name() {
+    for pair in [
+        ("iceberg.catalog.type", "hive"),
+        ("iceberg.catalog.s3.sse.type", "kms"),
+        ("iceberg.tables", "../t"),
+        ("iceberg.tables.dynamic-enabled", "true"),
+        ("iceberg.tables.route-field", "kind"),
+        ("iceberg.tables.default-partition-by", "bucket(id, 0)"),
+        ("iceberg.table.db.t.partition", "id"),
+    ] {
+        let reason = super::settings::refusal("IcebergSink", &[TABLE, &[pair]]);
+        assert!(reason.is_some_and(|reason| reason.contains(pair.0)), "{pair:?}");
+    }
+}
