@@ -55,6 +55,11 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
     let for_all_users = [
         "GET /",
         "GET /connectors",
+        "GET /iceberg/v1/config",
+        "GET /iceberg/v1/namespaces",
+        "GET /iceberg/v1/namespaces/{namespace}",
+        "GET /iceberg/v1/namespaces/{namespace}/tables",
+        "GET /iceberg/v1/namespaces/{namespace}/tables/{table}",
         "GET /connector-plugins",
         "GET /connector-plugins/{plugin}/config",
         "POST /connectors",
@@ -93,8 +98,37 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
         assert_eq!(fixture.status(leader, "reader", call).await, expected, "{call}");
     }
     assert_eq!(fixture.send(leader, "reader", "PUT /connectors/shop-b/config", &config).await.0, 403);
+    check_iceberg_catalog(fixture, leader).await;
     check_users_of_a_file(fixture).await;
     leader
+}
+
+/// A table shows only to those who may read all topics in it.
+async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
+    let warehouse = fixture.folder.path().join("lake");
+    let metadata = json!({
+        "format-version": 2,
+        "table-uuid": "u",
+        "location": warehouse.join("db/t"),
+        "last-column-id": 0,
+        "current-schema-id": 0,
+        "schemas": [{ "schema-id": 0, "type": "struct", "fields": [] }],
+        "properties": { "mainstem.offset/lake-a//0/c/main": "", "mainstem.offset/lake-b//0/c/main": "" },
+    });
+    fs::create_dir_all(warehouse.join("db/t/metadata")).unwrap();
+    fs::write(warehouse.join("db/t/metadata/v1.metadata.json"), metadata.to_string()).unwrap();
+    let config = json!({ "connector.class": "IcebergSink", "topics": "lake-a", "iceberg.tables": "db.t", "iceberg.catalog.warehouse": warehouse });
+    let stopped = json!({ "name": "lake", "config": config, "initial_state": "STOPPED" });
+    eventually("it is created", async || {
+        fixture.send(worker, "admin", "POST /connectors", &stopped).await.0 == 201
+    })
+    .await;
+    let call = "GET /iceberg/v1/namespaces/db/tables/t";
+    fixture.allow("reader", &[AclOperation::Read], AclResourceType::Topic, "lake-a").await;
+    eventually("it is served", async || fixture.status(worker, "admin", call).await == 200).await;
+    assert_eq!(fixture.status(worker, "reader", call).await, 404);
+    fixture.allow("reader", &[AclOperation::Read], AclResourceType::Topic, "lake-b").await;
+    eventually("the reader sees it", async || fixture.status(worker, "reader", call).await == 200).await;
 }
 
 /// Kafka Connect's own settings. The worker's connection to Kafka has no TLS, so `ssl.*` is for the port alone.
