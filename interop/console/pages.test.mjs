@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { createServer, request } from "node:http";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
@@ -311,6 +311,19 @@ test("the JSON of a connector fills the form", async () => {
     name: "pasted",
     iterations: "1",
   });
+});
+
+test("a button keeps a topic as an Iceberg table", async () => {
+  await run(["produce", "lake-feed"], '{"id":1}\n');
+  await visit("topics/lake-feed");
+  await press("Iceberg table");
+  await dialog.getByLabel("Warehouse").fill(scratch);
+  await dialog.getByLabel("More settings").fill("iceberg.control.commit.interval-ms=0");
+  refusals = /status of 404/;
+  await confirm("Create table");
+  const commit = join(scratch, "kafka/lake_feed/metadata/v2.metadata.json");
+  await eventually("the table has a commit", async () => existsSync(commit));
+  assert.equal(JSON.parse(readFileSync(commit, "utf8")).snapshots[0].summary["total-records"], "1");
 });
 
 test("schemas are registered, checked, compared and used", async () => {

@@ -1,6 +1,7 @@
 //! `mainstem connect`: runs a worker of Kafka Connect, and controls any worker by its REST API.
 mod api;
 mod dlq;
+mod iceberg;
 mod run;
 
 use crate::{
@@ -33,6 +34,7 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem connect create file-source.json jdbc-sink.properties")]
     Create(Files),
+    Iceberg(iceberg::Arguments),
     /// Show the state of connectors and their tasks, with the reason for a failure.
     #[command(before_help = "Examples:
   mainstem connect status
@@ -197,6 +199,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
             output::wide_list(output.format, &all(&Api::new(worker)?)?, wide)
         }
         Command::Create(arguments) => create(arguments),
+        Command::Iceberg(arguments) => iceberg::run(arguments),
         Command::Status(Status { names, output, worker }) => {
             let api = Api::new(worker)?;
             let (connectors, failure) =

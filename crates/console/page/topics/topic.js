@@ -15,6 +15,7 @@ import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
 import { addPartitions, deleteTopic, emptyTopic } from "./actions.js";
 import { configsView } from "./configs.js";
+import { createIcebergTable } from "./iceberg.js";
 
 /** @param {string} topic @returns {Column<Partition>[]} */
 const partitionColumns = (topic) => [
@@ -74,6 +75,7 @@ export function topicView(visit) {
     setup.hasSql &&
       !setup.refusesUnmasked &&
       h("a", { class: "button", href: address(["sql"], { topic: name }) }, "Query"),
+    setup.connect.length > 0 && action("Iceberg table", () => createIcebergTable(name)),
     action("Import", () => latest && importRecords(latest)),
     action("Empty", () => emptyTopic(name), { class: "danger" }),
     action("Delete", () => latest && deleteTopic(latest), { class: "danger" }),
