@@ -28,6 +28,7 @@ mod dist;
 mod files;
 mod folder;
 mod functions;
+mod iceberg;
 mod java;
 mod java_worker;
 mod kcat;
@@ -277,6 +278,33 @@ const SUITES: &[Suite] = &[
         minutes: 2,
         waits: true,
         run: backup::run_tiering,
+    },
+    Suite {
+        name: "iceberg",
+        about: "PostgreSQL captured into Iceberg through kills, read by pyiceberg, DuckDB and Java",
+        always: true,
+        needs: &[Need::PythonClient, Need::FileJudges, Need::Iceberg],
+        minutes: 1,
+        waits: true,
+        run: iceberg::run,
+    },
+    Suite {
+        name: "iceberg-long",
+        about: "the same with thirty kills, and with S3, a signed catalog and a silent one",
+        always: false,
+        needs: &[Need::PythonClient, Need::FileJudges, Need::Iceberg],
+        minutes: 10,
+        waits: true,
+        run: iceberg::run_long,
+    },
+    Suite {
+        name: "iceberg-speed",
+        about: "the rows per CPU second of the Iceberg sink, beside Apache's",
+        always: false,
+        needs: &[Need::KafkaConnect, Need::PythonClient, Need::FileJudges, Need::Iceberg],
+        minutes: 10,
+        waits: false,
+        run: iceberg::run_speed,
     },
     Suite {
         name: "files",

@@ -166,7 +166,7 @@ class S3(Folder):
 
 
 @contextlib.contextmanager
-def seaweedfs(folder: Path) -> Iterator[S3]:
+def seaweedfs(folder: Path, catalog_port: int = 0) -> Iterator[S3]:
     folder.mkdir(parents=True)
     credentials = [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}]
     identity = {"name": "tester", "credentials": credentials, "actions": ["Admin", "Read", "Write", "List"]}
@@ -175,7 +175,7 @@ def seaweedfs(folder: Path) -> Iterator[S3]:
     names = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
     ports = free_ports(len(names))
     command = [os.environ["SEAWEEDFS"], "server", "-dir=.", "-ip=127.0.0.1", "-s3", "-s3.config=keys.json"]
-    command += ["-s3.port.iceberg=0", "-master.volumeSizeLimitMB=1024", "-volume.max=50", "-master.telemetry=false"]
+    command += [f"-s3.port.iceberg={catalog_port}", "-master.volumeSizeLimitMB=1024", "-volume.max=50", "-master.telemetry=false"]
     with running(command + [f"-{name}={port}" for name, port in zip(names, ports, strict=True)], folder):
         until("S3", lambda: http("GET", f"http://127.0.0.1:{ports[0]}")[0])
         store = S3(ports[0])

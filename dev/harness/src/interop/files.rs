@@ -23,7 +23,7 @@ const EMULATORS: [&str; 4] =
     ["moto[s3]==5.2.5", "flask==3.1.3", "flask-cors==6.0.5", "azure-storage-blob==12.31.1"];
 const AZURITE: &str = "azurite@3.37.0";
 const SEAWEEDFS: &str = "seaweedfs=4.18";
-const HADOOP: &str = "3.5.0";
+pub(super) const HADOOP: &str = "3.5.0";
 const SPARK: &str = "4.0.1";
 const TIMEOUT: Duration = Duration::from_secs(3600);
 

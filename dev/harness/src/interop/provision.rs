@@ -76,6 +76,8 @@ pub(crate) enum Need {
     FileJudges,
     /// A cluster of HDFS in one process, and Spark.
     Hadoop,
+    /// Readers of Iceberg tables, Apache's sink, and PostgreSQL.
+    Iceberg,
     /// Emulators of AWS and of Azure's storage.
     CloudEmulators,
     /// Clients of ksqlDB.
@@ -136,7 +138,7 @@ impl Need {
             Self::SecurityClients | Self::CloudEmulators => {
                 &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
             }
-            Self::PostgresClients => &[
+            Self::PostgresClients | Self::Iceberg => &[
                 ("/usr/lib/postgresql/15/bin/postgres", "postgresql-15"),
                 ("/usr/bin/javac", "default-jdk-headless"),
                 ("/usr/bin/mvn", "maven"),
@@ -206,6 +208,7 @@ impl Need {
             Self::PythonClient => python_packages(&tools.python_packages(), &PYTHON_CLIENT),
             Self::FirebaseClients => python_packages(&tools.firebase_packages(), &FIREBASE_CLIENTS),
             Self::FileJudges => super::files::fetch_judges(tools),
+            Self::Iceberg => super::iceberg::install(tools),
             Self::Hadoop => super::files::fetch_hadoop(tools),
             Self::CloudEmulators => super::files::fetch_emulators(tools),
             Self::SecurityClients => security_clients(tools),

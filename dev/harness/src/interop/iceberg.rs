@@ -1,0 +1,79 @@
+//! The Iceberg sink, judged by pyiceberg, DuckDB and Iceberg's Java reader. The checks are in `interop/connect/iceberg`.
+
+use super::{
+    broker, files, process,
+    provision::{self, Tools},
+    session::Session,
+};
+use crate::workspace;
+use anyhow::Result;
+use std::fs;
+
+/// An extension of DuckDB loads only into its own version, and only with DuckDB's signature.
+const LIBRARIES: [&str; 8] = [
+    "pyiceberg==0.12.0",
+    "pyiceberg-core==0.11.0",
+    "duckdb==1.5.5",
+    "duckdb-extension-iceberg==1.5.5",
+    "duckdb-extension-avro==1.5.5",
+    "duckdb-extension-httpfs==1.5.5",
+    "psycopg[binary]==3.3.9",
+    "pytz==2026.6",
+];
+const ICEBERG: &str = "1.12.0";
+
+pub(super) fn install(tools: &Tools) -> Result<()> {
+    provision::python_packages(&tools.root.join("iceberg-libraries"), &LIBRARIES)?;
+    let pom = provision::pom_of(&[
+        ("org.apache.iceberg", "iceberg-kafka-connect", ICEBERG),
+        ("org.apache.iceberg", "iceberg-parquet", ICEBERG),
+        ("org.apache.iceberg", "iceberg-orc", ICEBERG),
+        ("org.apache.hadoop", "hadoop-client-api", files::HADOOP),
+        ("org.apache.hadoop", "hadoop-client-runtime", files::HADOOP),
+    ]);
+    let folder = tools.root.join("iceberg");
+    provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))
+}
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    check(session, "quick")
+}
+
+pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
+    check(session, "long")
+}
+
+pub(super) fn run_speed(session: &mut Session<'_>) -> Result<()> {
+    check(session, "speed")
+}
+
+fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
+    let (tools, folder, scripts) =
+        (session.tools, session.folder("checks"), workspace::root().join("interop/connect"));
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    let modules = [
+        scripts.join("files"),
+        tools.root.join("iceberg-libraries"),
+        files::libraries(tools),
+        tools.python_packages(),
+    ];
+    let mut python = process::command("python3");
+    python.arg("-B").arg(scripts.join("iceberg/suite.py")).arg(set).arg(&folder).args(session.only);
+    python
+        .env("PYTHONPATH", std::env::join_paths(modules)?)
+        .env("MAINSTEM_BINARY", broker::binary())
+        .env("ICEBERG_CLASSES", tools.root.join("iceberg/libs/*"))
+        .env("CONNECT_CLASSES", tools.connect_libraries().join("*"))
+        .env("NO_PROXY", "127.0.0.1")
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env_remove("SEAWEEDFS");
+    let seaweedfs = tools.root.join("seaweedfs/bin/weed");
+    if seaweedfs.exists() {
+        python.env("SEAWEEDFS", seaweedfs);
+    } else if set == "long" {
+        session.skip("S3", "no micromamba to install SeaweedFS");
+    }
+    files::run_checks(session, &mut python)
+}

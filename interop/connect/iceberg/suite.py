@@ -1,0 +1,42 @@
+"""Runs the checks of the suites for Iceberg, and prints one line of JSON for each.
+
+Usage: suite.py quick|long|speed FOLDER [PART OF A NAME]
+
+The environment has MAINSTEM_BINARY, ICEBERG_CLASSES, CONNECT_CLASSES and SEAWEEDFS. PYTHONPATH has the folder of the suite `files`.
+"""
+
+import os
+import sys
+from pathlib import Path
+
+import capture
+import catalogs
+import speed
+from stage import Stage
+
+
+def main(kind: str, stage: Stage) -> None:
+    stage.start()
+    # Importing it needs the address of the broker.
+    from run import check
+
+    if kind == "speed":
+        check(speed.beside_apaches_sink, stage)
+        return
+    if kind == "quick":
+        check(catalogs.commits_with_lost_responses_count_once, stage)
+        check(catalogs.records_choose_their_tables, stage)
+    else:
+        check(catalogs.a_silent_catalog_shows_in_the_status, stage)
+        if "SEAWEEDFS" in os.environ:
+            check(catalogs.a_bucket_alone_and_with_a_signed_catalog, stage)
+    check(
+        capture.three_readers_return_the_rows_of_postgres,
+        stage,
+        6 if kind == "quick" else 100,
+    )
+
+
+if __name__ == "__main__":
+    with Stage(Path(sys.argv[2])) as running_stage:
+        main(sys.argv[1], running_stage)
