@@ -13,6 +13,7 @@
 mod api;
 mod connectors;
 mod group;
+mod iceberg;
 mod java;
 mod loggers;
 mod modules;
@@ -74,7 +75,7 @@ fn routes(has_admin: bool) -> Routes<Api> {
         .get("/health", Need::Nothing, endpoint(health))
         .get("/metrics", Need::Cluster(Operation::Describe), endpoint(metrics));
     let routes = plugins::add_routes(group::add_routes(connectors::add_routes(routes)));
-    let routes = modules::add_routes(routes);
+    let routes = iceberg::add_routes(modules::add_routes(routes));
     if has_admin { loggers::add_routes(routes) } else { routes }
 }
 
