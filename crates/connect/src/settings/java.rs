@@ -28,17 +28,22 @@ pub(crate) fn is_needed(catalogue: &Catalogue, settings: &Settings) -> bool {
         || !missing_classes(catalogue, settings).is_empty()
 }
 
-/// Returns the classes of the connector, its converters, transformations and predicates that the catalogue lacks.
-pub(crate) fn missing_classes<'a>(catalogue: &Catalogue, settings: &'a Settings) -> Vec<&'a str> {
-    let mut keys = vec!["connector.class".to_owned()];
-    keys.extend(CONVERTERS.map(str::to_owned));
+/// Returns the classes of the connector, its converters, transformations and predicates, each behind the prefix of its settings.
+pub(crate) fn plugins(settings: &Settings) -> Vec<(String, &str)> {
+    let mut keys = vec![(String::new(), "connector.class".to_owned())];
+    keys.extend(CONVERTERS.map(|key| (format!("{key}."), key.to_owned())));
     for chain in ["transforms", "predicates"] {
-        keys.extend(lookup::list(settings, chain).iter().map(|alias| format!("{chain}.{alias}.type")));
+        for alias in lookup::list(settings, chain) {
+            keys.push((format!("{chain}.{alias}."), format!("{chain}.{alias}.type")));
+        }
     }
-    let classes = keys.iter().filter_map(|key| settings.get(key)).map(|class| class.trim());
-    classes
-        .filter(|class| !class.is_empty() && !class.contains("${") && catalogue.definition(class).is_none())
-        .collect()
+    let plugins = keys.into_iter().filter_map(|(prefix, key)| Some((prefix, settings.get(&key)?.trim())));
+    plugins.filter(|(_, class)| !class.is_empty() && !class.contains("${")).collect()
+}
+
+pub(crate) fn missing_classes<'a>(catalogue: &Catalogue, settings: &'a Settings) -> Vec<&'a str> {
+    let classes = plugins(settings).into_iter().map(|(_, class)| class);
+    classes.filter(|class| catalogue.definition(class).is_none()).collect()
 }
 
 /// Returns the references to configuration providers in a value, without `${` and `}`.
