@@ -93,7 +93,9 @@ impl Service {
     /// A cursor that has no place in the request is a link. It cannot choose the server, which gets the login.
     fn path(&self, entity: &str, offset: &str) -> Result<String> {
         if !self.has_cursors || self.has_offset() || offset.is_empty() {
-            return Ok(self.path.replace(ENTITY, entity).replace(OFFSET, &percent_encode(offset)));
+            // An entity can be several segments of the path.
+            let entity = percent_encode(entity).replace("%2F", "/");
+            return Ok(self.path.replace(ENTITY, &entity).replace(OFFSET, &percent_encode(offset)));
         }
         match Url::parse_resource(offset) {
             _ if offset.starts_with('/') => Ok(offset.to_owned()),
