@@ -193,7 +193,7 @@ impl Call {
                 ));
             }
             [.., "resume" | "restart"] => {
-                readmit_to_java(&self.api.connect.shared, java, &self.name, connector).await?
+                readmit_to_java(&self.api.connect.shared, java, &self.name, connector).await?;
             }
             _ => {}
         }

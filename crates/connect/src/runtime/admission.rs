@@ -5,7 +5,7 @@
 use super::{
     clients,
     context::WorkerContext,
-    guard::{Guard, denial, of_record},
+    guard::{Guard, denial},
     java_worker::{JavaConnector, JavaWorker},
 };
 use crate::{
@@ -91,12 +91,17 @@ pub(crate) fn readmit_to_java<'a>(
         if !guard.has_owner() {
             return Ok(());
         }
-        for topic in worker.topics(name).await? {
-            if connector.kind() == Kind::Sink {
-                guard.require_subscribed(&topic)?;
-            } else {
-                guard.require(Operation::Write.on_topic(topic)).map_err(of_record)?;
-            }
+        let topics = worker.topics(name).await?;
+        if topics.is_none() && connector.config.contains_key(TEAM_MARK) {
+            return Err(denial(
+                "the connector of a team needs `topic.tracking.enable=true` on the Java worker",
+            ));
+        }
+        let operation = if connector.kind() == Kind::Sink { Operation::Read } else { Operation::Write };
+        for topic in topics.unwrap_or_default() {
+            // The name can come from a record, so it is only in the cause, which a status can hide.
+            let text = "the owner lacks a right on a topic that the connector has used; if it uses that no more, send `PUT /connectors/NAME/topics/reset`";
+            guard.require(operation.on_topic(topic)).map_err(|error| Error::new(text).because(error))?;
         }
         Ok(())
     })

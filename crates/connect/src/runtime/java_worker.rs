@@ -7,7 +7,7 @@ use crate::{
     catalogue::{Kind, names},
     config_def::{Config, ConfigDef, Settings, keys},
     connector::Step,
-    settings::java::{class_of, is_addressable},
+    settings::java::{is_addressable, plugins},
 };
 use base::CollectOrdered;
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ pub(crate) struct JavaWorker {
 #[derive(Default)]
 struct State {
     /// The settings of each class that are passwords.
-    passwords: BTreeMap<String, ConfigDef>,
+    passwords: BTreeMap<String, Vec<String>>,
     /// The names of the connectors that are being created, on either worker.
     reserved: BTreeSet<String>,
     /// `None` if the last round of supervision has not reached the worker.
@@ -173,9 +173,19 @@ impl JavaWorker {
         Ok(classes.any(|class| names(class, Kind::Source).contains(&name)))
     }
 
-    /// Returns the settings that the class of a connector declares as passwords.
+    /// Returns the settings that the plug-ins of a connector declare as passwords.
     pub(crate) async fn passwords(&self, settings: &Settings) -> Result<ConfigDef> {
-        let class = class_of(settings);
+        let mut all = ConfigDef::new();
+        for (prefix, class) in plugins(settings) {
+            for name in self.passwords_of(class).await? {
+                all = all.merge(ConfigDef::of(vec![keys::secret(&format!("{prefix}{name}"), "")]));
+            }
+        }
+        Ok(all)
+    }
+
+    /// A class that the worker lacks has none.
+    async fn passwords_of(&self, class: &str) -> Result<Vec<String>> {
         let known = self.state().passwords.get(class).cloned();
         if let Some(known) = known {
             return Ok(known);
@@ -186,19 +196,22 @@ impl JavaWorker {
             return Err(self.unexpected(status, &all));
         }
         let passwords = items(&all).iter().filter(|key| key["type"] == "PASSWORD");
-        let passwords = ConfigDef::of(
-            passwords.filter_map(|key| Some(keys::secret(key["name"].as_str()?, ""))).collect(),
-        );
+        let passwords: Vec<_> = passwords.filter_map(|key| key["name"].as_str()).map(str::to_owned).collect();
         if status.is_success() {
             self.state().passwords.insert(class.to_owned(), passwords.clone());
         }
         Ok(passwords)
     }
 
-    /// Returns the topics that a connector has used. There are none if the worker does not track them.
-    pub(crate) async fn topics(&self, name: &str) -> Result<Vec<String>> {
-        let (_, body) = self.look_up(&connector_path(name, "/topics")?).await?;
-        Ok(items(&body[name]["topics"]).iter().filter_map(Value::as_str).map(str::to_owned).collect())
+    /// Returns the topics that a connector has used. `None` if the worker does not track them.
+    pub(crate) async fn topics(&self, name: &str) -> Result<Option<Vec<String>>> {
+        let (status, body) = self.look_up(&connector_path(name, "/topics")?).await?;
+        let topics = items(&body[name]["topics"]).iter().filter_map(Value::as_str).map(str::to_owned);
+        match status {
+            StatusCode::OK => Ok(Some(topics.collect())),
+            StatusCode::FORBIDDEN => Ok(None),
+            _ => Err(self.unexpected(status, &body)),
+        }
     }
 
     /// Returns `None` if another request has the name.
