@@ -111,7 +111,7 @@ impl Sink {
                 Some(Obstacle::Rewind) => return Ok(self.reply(records, index)),
                 Some(Obstacle::Comparison(last)) => return Ok(self.compare(records, index, last)),
                 Some(Obstacle::Rejection(reason)) if plan.tolerates_errors => {
-                    _ = self.rejected.insert((record.at.clone(), record.offset), reason)
+                    _ = self.rejected.insert((record.at.clone(), record.offset), reason);
                 }
                 Some(Obstacle::Rejection(reason)) => {
                     // The task is going to fail. The records before this one become visible first.
@@ -149,7 +149,7 @@ impl Sink {
             match self.write(plan, name, (record, checksum), change)? {
                 None => {}
                 Some(Obstacle::Rejection(reason)) => {
-                    rejection = Some(Obstacle::Rejection(format!("cannot write to {name}: {reason}")))
+                    rejection = Some(Obstacle::Rejection(format!("cannot write to {name}: {reason}")));
                 }
                 obstacle => return Ok(obstacle),
             }

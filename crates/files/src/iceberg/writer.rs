@@ -198,15 +198,15 @@ impl Writer {
                     .mark_stale(&format!("has another offset for {at} than this task has stored")));
             }
         }
-        let (name, head) = (&self.table.name, self.table.head()?.map_or(0, |head| head.sequence));
-        if self.cursors.values().filter_map(|cursor| cursor.stored).any(|stored| stored.sequence > head) {
+        let (name, head) = (&self.table.name, self.table.head()?.map(|head| head.id));
+        for stored in self.cursors.values().filter_map(|cursor| cursor.stored) {
+            let Some([before, after]) = self.table.metadata().gap_around(head, stored.sequence) else {
+                continue;
+            };
             let message = format!(
-                "the table {name} was rolled back to the sequence number {head}, so it lacks records that its offsets cover"
+                "the table {name} was rolled back to the sequence number {before}, so it lacks records that its offsets cover"
             );
-            plan.accepted.check(
-                &format!("{name} rolled back to {head} before {}", snapshot::next_sequence(&self.table)),
-                &message,
-            )?;
+            plan.accepted.check(&format!("{name} rolled back to {before} before {after}"), &message)?;
         }
         Ok(())
     }

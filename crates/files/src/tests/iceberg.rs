@@ -225,6 +225,21 @@ async fn no_record_is_skipped_before_the_worker_has_compared_the_last_stored_one
 }
 
 #[tokio::test]
+async fn a_rollback_is_a_loss_also_behind_the_commit_of_another_writer() {
+    let mut lake = Lake::new(&[TABLE]).await;
+    for id in 0..2 {
+        lake.write(vec![record(id, &[])]).await.unwrap();
+    }
+    let file = lake.folder.path().join("db/t/metadata/v3.metadata.json");
+    let mut metadata: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    metadata["snapshots"][1]["sequence-number"] = 3.into();
+    metadata["last-sequence-number"] = 3.into();
+    fs::write(file, metadata.to_string()).unwrap();
+    let error = lake.write(vec![record(2, &[])]).await.unwrap_err();
+    assert_eq!(error.loss_id(), Some("db.t rolled back to 1 before 3"));
+}
+
+#[tokio::test]
 async fn only_old_orphans_of_the_sink_are_deleted() {
     let mut lake = Lake::new(&[TABLE]).await;
     lake.write(vec![record(0, &[])]).await.unwrap();

@@ -152,7 +152,7 @@ impl Catalog for FolderCatalog {
     fn names(&self) -> Result<Vec<String>> {
         let mut names = Vec::new();
         self.storage.list(&self.warehouse, &mut |path, _| {
-            names.extend(path.strip_suffix(HINT).map(|it| it.replace('/', ".")))
+            names.extend(path.strip_suffix(HINT).map(|it| it.replace('/', ".")));
         })?;
         Ok(names)
     }

@@ -11,6 +11,8 @@ use crate::{
 use jiff::{civil, fmt::temporal::Pieces, tz::Offset};
 use schema::data::{Decimal, Value, View};
 
+/// The year 10000. A larger number without a unit probably counts microseconds.
+const MAX_PLAIN_MILLIS: u64 = 253_402_300_800_000;
 const MAX_NUMBER_LENGTH: usize = 200;
 pub(super) const VARIABLE_SCALE: &str = "data.VariableScaleDecimal";
 
@@ -117,7 +119,8 @@ fn micros(view: View<'_>) -> Option<i64> {
         "time.MicroTime" | "time.MicroTimestamp" => Some(number),
         "time.NanoTime" | "time.NanoTimestamp" => divide(number.into(), 1000),
         "time.Date" => number.checked_mul(MICROS_PER_DAY),
-        _ => number.checked_mul(1000),
+        "time.Timestamp" => number.checked_mul(1000),
+        _ => number.checked_mul(1000).filter(|_| number.unsigned_abs() < MAX_PLAIN_MILLIS),
     }
 }
 
@@ -134,7 +137,8 @@ mod tests {
     #[test]
     fn a_value_is_kept_exactly_or_refused() {
         let money = || Type::Decimal { precision: 4, scale: 2 };
-        let cases: [(Type, Value, Option<Value>); 10] = [
+        let cases: [(Type, Value, Option<Value>); 11] = [
+            (Type::Timestamp, 1_700_000_000_000_000_i64.into(), None),
             (Type::Long, 2.0_f64.into(), Some(2_i64.into())),
             (Type::Long, 2.5_f64.into(), None),
             (Type::Int, i64::MAX.into(), None),

@@ -154,6 +154,18 @@ impl Metadata {
             .take(self.snapshots.len())
     }
 
+    /// Returns the sequence numbers around one that a rollback has taken out of the history of `head`. Expired history proves nothing.
+    pub(crate) fn gap_around(&self, head: Option<i64>, sequence: i64) -> Option<[i64; 2]> {
+        let mut after = self.counter("last-sequence-number") + 1;
+        for snapshot in self.ancestors(head) {
+            if snapshot.sequence <= sequence {
+                return (snapshot.sequence < sequence).then_some([snapshot.sequence, after]);
+            }
+            after = snapshot.sequence;
+        }
+        head.is_none().then_some([0, after])
+    }
+
     /// Returns a branch that is moved to a snapshot, with its rules of retention.
     pub(crate) fn moved_branch(&self, branch: &str, snapshot: &Json) -> Json {
         let mut moved = Json::Object(self.json["refs"][branch].as_object().cloned().unwrap_or_default());
