@@ -39,7 +39,7 @@ pub(crate) enum Body {
     /// The result is NULL if an argument is. With `setof`, it is an array of the rows.
     Strict(Scalar),
     /// It is also called with NULL.
-    Total(Scalar),
+    CalledOnNull(Scalar),
     /// Makes its rows one at a time.
     Generator(fn(&Call<'_>) -> Result<Series>),
     Aggregate(aggregate::Aggregate),
@@ -143,7 +143,7 @@ impl Function {
                 let (names, rest) = signature.split_once('(').expect("a signature has parameters");
                 let (list, result) = rest.split_once(") ").expect("a signature has a result");
                 let parameters: Vec<_> = list.split_terminator(", ").map(pattern).collect();
-                let most = if list.contains("...") { usize::MAX } else { parameters.len() };
+                let max_arguments = if list.contains("...") { usize::MAX } else { parameters.len() };
                 let columns = result
                     .trim_start_matches("setof ")
                     .split(", ")
@@ -153,7 +153,7 @@ impl Function {
                     functions.push(Arc::new(Self {
                         name: name.replace('T', kind),
                         parameters: parameters.clone(),
-                        arity: parameters.len() - list.matches('?').count()..=most,
+                        arity: parameters.len() - list.matches('?').count()..=max_arguments,
                         results: results.clone(),
                         returns_rows: result.starts_with("setof "),
                         body: body.clone(),
@@ -194,7 +194,7 @@ impl Function {
         )?;
         match &self.body {
             Body::Strict(_) | Body::Generator(_) if call.has_null() => Ok(Value::Null),
-            Body::Strict(body) | Body::Total(body) => body(call),
+            Body::Strict(body) | Body::CalledOnNull(body) => body(call),
             Body::External => call.session.environment.call(&self.name, call.arguments),
             Body::Streaming(program) => streaming::run(program, call),
             Body::Generator(_) | Body::Aggregate(_) | Body::Window(_) => {

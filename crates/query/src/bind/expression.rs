@@ -64,7 +64,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Binds a count or a distance, which must not read the rows of its query.
-    pub(super) fn amount(&mut self, node: &'a Node, clause: &str) -> Result<Expr> {
+    pub(super) fn offset_expression(&mut self, node: &'a Node, clause: &str) -> Result<Expr> {
         let expr = self.scalar(node, clause)?;
         if expr.reads(&|slot| self.scope().has(slot)) {
             fail!(INVALID_COLUMN_REFERENCE @ expr.at, "argument of {clause} must not contain variables");

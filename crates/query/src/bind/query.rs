@@ -149,7 +149,7 @@ impl<'a> Binder<'a> {
 
     pub(super) fn row_count(&mut self, node: Option<&'a Node>, clause: &str) -> Result<Expr> {
         let Some(node) = node else { return Ok(Expr::constant(Value::Null, Type::Int8)) };
-        let mut count = self.amount(node, clause)?;
+        let mut count = self.offset_expression(node, clause)?;
         self.require(&mut count, Type::Int8, clause).map(|()| count)
     }
 }

@@ -78,7 +78,7 @@ impl<'a> Binder<'a> {
 
     /// Returns the key plus or minus an offset. The key gets a type in which that neither overflows nor wraps.
     fn range_edge(&mut self, key: &mut Expr, operator: &str, offset: &'a Node) -> Result<Expr> {
-        let mut offset = self.amount(offset, "RANGE")?;
+        let mut offset = self.offset_expression(offset, "RANGE")?;
         let (key_kind, offset_kind) = match key.kind {
             Type::Int2 | Type::Int4 | Type::Int8 => (Type::Numeric, Type::Int8),
             Type::Numeric => (Type::Numeric, Type::Numeric),

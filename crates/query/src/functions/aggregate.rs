@@ -21,7 +21,7 @@ pub(super) const fn strict(transition: Transition, result: Final) -> Body {
     Body::Aggregate(Aggregate { transition, result, skips_nulls: true })
 }
 
-const fn total(transition: Transition, result: Final) -> Body {
+const fn called_on_null(transition: Transition, result: Final) -> Body {
     Body::Aggregate(Aggregate { transition, result, skips_nulls: false })
 }
 
@@ -82,10 +82,10 @@ pub(super) const FUNCTIONS: Entries = &[
     ("bit_and(T) T for int2 int4 int8", strict(|state, c| bits(state, c, |old, new| old & new), value)),
     ("bit_or(T) T for int2 int4 int8", strict(|state, c| bits(state, c, |old, new| old | new), value)),
     ("bit_xor(T) T for int2 int4 int8", strict(|state, c| bits(state, c, |old, new| old ^ new), value)),
-    ("array_agg(anyelement) anyarray", total(collect, |_, c| Ok(Value::array(c.to_vec())))),
-    ("string_agg(text, text) text", total(collect, join)),
-    ("T_agg(any) T for json jsonb", total(collect, |_, c| json::build_array(c, ", \n "))),
-    ("T_object_agg(any, any) T for json jsonb", total(collect, |_, c| json::build_object(c, " "))),
+    ("array_agg(anyelement) anyarray", called_on_null(collect, |_, c| Ok(Value::array(c.to_vec())))),
+    ("string_agg(text, text) text", called_on_null(collect, join)),
+    ("T_agg(any) T for json jsonb", called_on_null(collect, |_, c| json::build_array(c, ", \n "))),
+    ("T_object_agg(any, any) T for json jsonb", called_on_null(collect, |_, c| json::build_object(c, " "))),
 ];
 
 fn value(state: &State, _: &Call<'_>) -> Result<Value> {

@@ -1,6 +1,6 @@
 //! Functions of arrays, and `generate_series`.
 use super::{
-    Body::{Generator, Strict, Total},
+    Body::{CalledOnNull, Generator, Strict},
     Call, Entries, Series,
     session::count,
 };
@@ -16,14 +16,12 @@ pub(super) const FUNCTIONS: Entries = &[
     ("[](anyarray, int4, int4) anyarray", Strict(slice)),
     (
         "|| array_cat(anyarray, anyarray) anyarray",
-        Total(
-            |c| {
-                if c.iter().all(Value::is_null) { Ok(Value::Null) } else { chain(c[0].items(), c[1].items()) }
-            },
-        ),
+        CalledOnNull(|c| {
+            if c.iter().all(Value::is_null) { Ok(Value::Null) } else { chain(c[0].items(), c[1].items()) }
+        }),
     ),
-    ("|| array_append(anyarray, anyelement) anyarray", Total(|c| chain(c[0].items(), &c[1..]))),
-    ("|| array_prepend(anyelement, anyarray) anyarray", Total(|c| chain(&c[..1], c[1].items()))),
+    ("|| array_append(anyarray, anyelement) anyarray", CalledOnNull(|c| chain(c[0].items(), &c[1..]))),
+    ("|| array_prepend(anyelement, anyarray) anyarray", CalledOnNull(|c| chain(&c[..1], c[1].items()))),
     ("@>(anyarray, anyarray) bool", Strict(|c| Ok((shared(&c[1], &c[0]) == c[1].items().len()).into()))),
     ("<@(anyarray, anyarray) bool", Strict(|c| Ok((shared(&c[0], &c[1]) == c[0].items().len()).into()))),
     ("&&(anyarray, anyarray) bool", Strict(|c| Ok((shared(&c[0], &c[1]) > 0).into()))),
@@ -36,17 +34,17 @@ pub(super) const FUNCTIONS: Entries = &[
     ("array_length(anyarray, int4) int4", Strict(|c| dimension(c, |range| (range.end - range.start).into()))),
     ("array_lower(anyarray, int4) int4", Strict(|c| dimension(c, |range| range.start.into()))),
     ("array_upper(anyarray, int4) int4", Strict(|c| dimension(c, |range| (range.end - 1).into()))),
-    ("array_position(anyarray, anyelement, int4?) int4", Total(first_position)),
+    ("array_position(anyarray, anyelement, int4?) int4", CalledOnNull(first_position)),
     (
         "array_positions(anyarray, anyelement) int4[]",
-        Total(|c| derived(c, &mut positions(c).map(Value::Int))),
+        CalledOnNull(|c| derived(c, &mut positions(c).map(Value::Int))),
     ),
     (
         "array_remove(anyarray, anyelement) anyarray",
-        Total(|c| derived(c, &mut c[0].items().iter().filter(|item| **item != c[1]).cloned())),
+        CalledOnNull(|c| derived(c, &mut c[0].items().iter().filter(|item| **item != c[1]).cloned())),
     ),
-    ("array_replace(anyarray, anyelement, anyelement) anyarray", Total(replace)),
-    ("array_to_string(anyarray, text, text?) text", Total(to_string)),
+    ("array_replace(anyarray, anyelement, anyelement) anyarray", CalledOnNull(replace)),
+    ("array_to_string(anyarray, text, text?) text", CalledOnNull(to_string)),
     ("unnest(anyarray) setof anyelement", Strict(|c| Ok(c[0].clone()))),
     (
         "generate_subscripts(anyarray, int4) setof int4",

@@ -1,6 +1,6 @@
 //! Reads and builds `json` and `jsonb`. A `json` is its text, and keeps its spaces and duplicate keys.
 use super::{
-    Body::{Strict, Total},
+    Body::{CalledOnNull, Strict},
     Call, Entries,
     session::count,
 };
@@ -36,8 +36,8 @@ pub(super) const FUNCTIONS: Entries = &[
     ),
     ("to_T(any) T for json jsonb", Strict(to_json)),
     ("row_to_json(record) json; array_to_json(anyarray) json", Strict(to_json)),
-    ("T_build_array(any...?) T for json jsonb", Total(|c| build_array(c, ", "))),
-    ("T_build_object(any...?) T for json jsonb", Total(|c| build_object(c, ""))),
+    ("T_build_array(any...?) T for json jsonb", CalledOnNull(|c| build_array(c, ", "))),
+    ("T_build_object(any...?) T for json jsonb", CalledOnNull(|c| build_object(c, ""))),
     ("json_strip_nulls(json) json", Strict(|c| strip_nulls(c, c.text(0).trim_ascii()).map(Value::from))),
     ("@> jsonb_contains(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[0], &c[1]))),
     ("<@(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[1], &c[0]))),

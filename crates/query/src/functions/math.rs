@@ -1,6 +1,6 @@
 //! Arithmetic, rounding and trigonometry.
 use super::{
-    Body::{Strict, Total},
+    Body::{CalledOnNull, Strict},
     Call, Entries,
     session::count,
 };
@@ -93,11 +93,11 @@ pub(super) const FUNCTIONS: Entries = &[
     ("width_bucket(T, T, T, int4) int4 for numeric float8", Strict(width_bucket)),
     (
         "greatest(anyelement...) anyelement",
-        Total(|c| Ok(c.iter().rev().filter(|value| !value.is_null()).max().cloned().into())),
+        CalledOnNull(|c| Ok(c.iter().rev().filter(|value| !value.is_null()).max().cloned().into())),
     ),
-    ("least(anyelement...) anyelement", Total(|c| Ok(c.iter().min().cloned().into()))),
-    ("num_nulls(any...) int4", Total(|c| count(c.iter().filter(|value| value.is_null()).count()))),
-    ("num_nonnulls(any...) int4", Total(|c| count(c.iter().filter(|value| !value.is_null()).count()))),
+    ("least(anyelement...) anyelement", CalledOnNull(|c| Ok(c.iter().min().cloned().into()))),
+    ("num_nulls(any...) int4", CalledOnNull(|c| count(c.iter().filter(|value| value.is_null()).count()))),
+    ("num_nonnulls(any...) int4", CalledOnNull(|c| count(c.iter().filter(|value| !value.is_null()).count()))),
 ];
 
 fn divisor(call: &Call<'_>) -> Result<i64> {

@@ -1,17 +1,17 @@
 //! Functions that write or read parts of SQL.
 use super::{
-    Body::{Strict, Total},
+    Body::{CalledOnNull, Strict},
     Call, Entries,
 };
 use crate::{Result, TokenKind, Type, Value, error::fail, quote_identifier, tokenize};
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("format(text, any...?) text", Total(format)),
+    ("format(text, any...?) text", CalledOnNull(format)),
     ("quote_ident(text) text", Strict(|c| Ok(quote_identifier(c.text(0)).into()))),
     ("quote_literal(any) text", Strict(quote_value)),
-    ("quote_nullable(any) text", Total(quote_value)),
+    ("quote_nullable(any) text", CalledOnNull(quote_value)),
     ("parse_ident(text) text[]", Strict(parse_ident)),
-    ("pg_typeof(any) regtype", Total(|c| Ok(Value::object(c.kind(0).oid(), &c.kind(0).to_string())))),
+    ("pg_typeof(any) regtype", CalledOnNull(|c| Ok(Value::object(c.kind(0).oid(), &c.kind(0).to_string())))),
 ];
 
 fn quote_literal(text: &str) -> String {

@@ -1,6 +1,6 @@
 //! Functions of strings and bytes. Positions count characters from 1.
 use super::{
-    Body::{Strict, Total},
+    Body::{CalledOnNull, Strict},
     Call, Entries,
     session::count,
 };
@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 
 pub(super) const FUNCTIONS: Entries = &[
     ("||(text, text) text; ||(text, anynonarray) text; ||(anynonarray, text) text", Strict(concatenate)),
-    ("concat(any...) text", Total(|c| concat(c, 0, ""))),
+    ("concat(any...) text", CalledOnNull(|c| concat(c, 0, ""))),
     (
         "concat_ws(text, any...) text",
-        Total(|c| if c[0].is_null() { Ok(Value::Null) } else { concat(c, 1, c.text(0)) }),
+        CalledOnNull(|c| if c[0].is_null() { Ok(Value::Null) } else { concat(c, 1, c.text(0)) }),
     ),
     ("length char_length character_length(text) int4", Strict(|c| count(c.text(0).chars().count()))),
     ("octet_length(T) int4 for text bpchar bytea", Strict(|c| count(c[0].as_bytes().len()))),
@@ -62,7 +62,7 @@ pub(super) const FUNCTIONS: Entries = &[
     ("split_part(text, text, int4) text", Strict(split_part)),
     (
         "string_to_array(text, text, text?) text[]; string_to_table(text, text, text?) setof text",
-        Total(string_to_array),
+        CalledOnNull(string_to_array),
     ),
     ("ascii(text) int4", Strict(|c| count(c.text(0).chars().next().unwrap_or('\0') as usize))),
     ("chr(int4) text", Strict(chr)),

@@ -23,7 +23,7 @@ pub(super) struct Parser<'a> {
     depth: usize,
     relations: usize,
     /// The greatest height of a node in what is being measured.
-    pub tallest: usize,
+    pub max_height: usize,
 }
 
 impl<'a> Parser<'a> {
@@ -41,7 +41,7 @@ impl<'a> Parser<'a> {
                 spans[start] = index - start;
             }
         }
-        Ok(Self { text, tokens, spans, position: 0, depth: 0, relations: 0, tallest: 0 })
+        Ok(Self { text, tokens, spans, position: 0, depth: 0, relations: 0, max_height: 0 })
     }
 
     /// The offset of the next token.
@@ -185,9 +185,9 @@ impl<'a> Parser<'a> {
 
     /// Runs a rule, and also returns the height of its tallest node.
     pub(super) fn measured<T>(&mut self, rule: impl FnOnce(&mut Self) -> Result<T>) -> Result<(T, usize)> {
-        let before = std::mem::take(&mut self.tallest);
-        let result = (rule(self)?, self.tallest);
-        self.tallest = self.tallest.max(before);
+        let before = std::mem::take(&mut self.max_height);
+        let result = (rule(self)?, self.max_height);
+        self.max_height = self.max_height.max(before);
         Ok(result)
     }
 
@@ -197,7 +197,7 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn height_above(&mut self, below: usize) -> Result<usize> {
-        self.tallest = self.tallest.max(below + 1);
+        self.max_height = self.max_height.max(below + 1);
         self.check_height(below + 1).map(|()| below + 1)
     }
 
