@@ -1,3 +1,4 @@
+import java.io.File;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
@@ -9,16 +10,21 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.*;
 import org.apache.kafka.tools.GetOffsetShell;
 
-/** Prints what the Java client and kafka-get-offsets learn of tiered topics. Ten records fill a segment. */
+/**
+ * Prints what the Java client and kafka-get-offsets learn of tiered topics. Ten records fill a segment.
+ * The arguments are the broker's address and the folder of its remote store.
+ */
 public class TieringAnswers {
     static final long TIME = 1_700_000_000_000L;
     static final String TIERED = "remote.storage.enable=true segment.bytes=1048576 segment.ms=999999999999 retention.ms=-1 ";
     static String address;
+    static File store;
     static Admin admin;
 
     public static void main(String[] arguments) throws Exception {
         address = arguments[0];
-        admin = Admin.create(client(""));
+        store = new File(arguments[1]);
+        admin = Admin.create(client("default.api.timeout.ms=180000"));
         refusals();
         create("empty", TIERED);
         create("plain", "");
@@ -40,6 +46,7 @@ public class TieringAnswers {
         await("kept", OffsetSpec.latestTiered(), 49);
         await("late", OffsetSpec.latestTiered(), 29);
         for (String topic : List.of("moved", "off", "transactions")) await(topic, OffsetSpec.earliestLocal(), 50);
+        awaitObjects(23);
         for (String topic : List.of("empty", "plain", "kept", "late", "moved")) offsets(topic);
         var tool = GetOffsetShell.class.getDeclaredMethod("execute", String[].class);
         tool.setAccessible(true);
@@ -53,10 +60,15 @@ public class TieringAnswers {
         System.out.println("deleted " + deleted.lowWatermarks().get(first("moved")).get().lowWatermark());
         offsets("moved");
         for (long from : new long[] {12, 13}) read("moved", from, "read_uncommitted");
+        // Kafka counts a segment below the log start as excess, and does not subtract it when it deletes it.
+        // So a round of expiry that sees both changes deletes one segment too many.
+        awaitObjects(22);
         alter("moved", "retention.bytes=2000000");
+        awaitObjects(20);
         await("moved", OffsetSpec.earliest(), 30);
         offsets("moved");
         alter("kept", "retention.bytes=1");
+        awaitObjects(15);
         await("kept", OffsetSpec.earliest(), 50);
         // Kafka finds nothing by time until it has also deleted the local segments.
         await("kept", OffsetSpec.forTimestamp(TIME + 490), 50);
@@ -67,6 +79,7 @@ public class TieringAnswers {
         alter("off", "remote.log.copy.disable=true local.retention.bytes=-2");
         read("off", 0, "read_uncommitted");
         alter("off", "remote.storage.enable=false remote.log.delete.on.disable=true");
+        awaitObjects(10);
         await("off", OffsetSpec.earliest(), 50);
         offsets("off");
         admin.close();
@@ -120,6 +133,18 @@ public class TieringAnswers {
 
     static void await(String topic, OffsetSpec spec, long offset) throws Exception {
         while (list(topic, spec).offset() < offset) Thread.sleep(100);
+    }
+
+    /** Objects go last, after the log start has moved and the leader epochs are cut. */
+    static void awaitObjects(int count) throws Exception {
+        while (objects(store) > count) Thread.sleep(100);
+        System.out.println("objects " + objects(store));
+    }
+
+    static int objects(File file) {
+        File[] children = file.listFiles();
+        if (children == null) return file.getName().endsWith(".log") ? 1 : 0;
+        return Arrays.stream(children).mapToInt(TieringAnswers::objects).sum();
     }
 
     static void create(String topic, String settings) throws Exception {

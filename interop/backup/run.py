@@ -220,7 +220,9 @@ def a_drill_gets_a_deleted_topic_back_and_harms_nothing(folder: Path, s3: S3) ->
         mainstem("restore", "-c", drill.files[1], "--at", then, *options)
         drill.start()
         assert read(drill, "t") == records
-        drill.run("topic", "create", "later")
+        drill.run("topic", "create", "later", "-p", 2)
+        # Both brokers then know the topic.
+        drill.wait_for_point()
         inherited, kept = (drill.run("config", "describe", "topic", name, "--all", "-o", "json") for name in ("later", "t"))
         assert '"3600000000"' in inherited and '"123456789"' in kept and '"3600000000"' not in kept, (inherited, kept)
         drill.run("topic", "delete", "t", "--yes")

@@ -18,12 +18,13 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, OffsetSpec
 from nodes import BINARY, CLUSTER_ID, TIERING, Cluster, login, mainstem
 from run import check
 from servers import (
     JAVA,
     S3,
+    TIMEOUT_S,
     Proxy,
     Settings,
     free_ports,
@@ -47,10 +48,12 @@ def records(count: int) -> Records:
 
 
 def write(cluster: Cluster, topic: str, written: Records) -> Records:
-    producer, errors = Producer({"bootstrap.servers": cluster.address, "enable.idempotence": True, "batch.size": 100_000}), []
+    # With this linger, only sizes and the flush end a batch.
+    settings = {"enable.idempotence": True, "batch.size": 100_000, "linger.ms": 60_000}
+    producer, errors = Producer(settings | {"bootstrap.servers": cluster.address}), []
     for key, value in written:
         producer.produce(topic, value, key, on_delivery=lambda error, _: errors.append(error))
-    assert producer.flush(60) == 0 and not any(errors), errors[:3]
+    assert producer.flush(TIMEOUT_S) == 0 and not any(errors), errors[:3]
     return written
 
 
@@ -59,11 +62,25 @@ def read(cluster: Cluster, topic: str) -> Records:
     found: Records = []
     with contextlib.closing(Consumer(settings | {"bootstrap.servers": cluster.address, "check.crcs": True})) as consumer:
         consumer.assign([TopicPartition(topic, 0, -2)])
-        while (message := consumer.poll(60)) is not None and not message.error():
+        while (message := consumer.poll(TIMEOUT_S)) is not None and not message.error():
             found.append((message.key(), message.value()))
         if message is None or message.error().code() != KafkaError._PARTITION_EOF:
             raise OSError(len(found), "no response" if message is None else message.error().name())
     return found
+
+
+def log_end(cluster: Cluster) -> int:
+    admin = AdminClient({"bootstrap.servers": cluster.address})
+    [result] = admin.list_offsets({TopicPartition("t", 0): OffsetSpec.latest()}).values()
+    return result.result().offset
+
+
+def stored_bytes(folder: Path) -> int:
+    total = 0
+    for path in folder.glob("bucket/**/*.log"):
+        with contextlib.suppress(FileNotFoundError):
+            total += path.stat().st_size
+    return total
 
 
 def local_start(cluster: Cluster, node: int, topic: str = "t") -> int:
@@ -98,7 +115,9 @@ def stops_at(cluster: Cluster) -> int:
 
 def the_java_client_and_the_tools_get_the_answers_of_kafka(folder: Path, _: S3) -> None:
     java = [*JAVA, "-cp", os.environ["KAFKA_CLASSES"]]
-    settings = TIERING | {
+    # A broker that is fenced on a busy machine comes back with other leader epochs.
+    never_fenced = {"broker.session.timeout.ms": "600000"}
+    settings = TIERING | never_fenced | {
         "remote.log.storage.system.enable": "true",
         "remote.log.storage.manager.class.name": "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
         "rsm.config.dir": str(folder / "kafka"),
@@ -107,18 +126,18 @@ def the_java_client_and_the_tools_get_the_answers_of_kafka(folder: Path, _: S3) 
     for topic in ("rlmm.config.remote.log.metadata.topic", "transaction.state.log"):
         settings |= {f"{topic}.{it}": "1" for it in ("replication.factor", "min.isr", "num.partitions")}
 
-    def answers(cluster: Cluster) -> list[str]:
+    def answers(cluster: Cluster, store: Path) -> list[str]:
         program = Path(__file__).with_name("TieringAnswers.java")
-        done = subprocess.run([*java, program, cluster.address], capture_output=True, text=True, timeout=200, check=False)
+        done = subprocess.run([*java, program, cluster.address, store], capture_output=True, text=True, timeout=200, check=False)
         assert done.returncode == 0, done.stderr
         (cluster.folder / "answers").write_text(done.stdout)
         return done.stdout.splitlines()
 
-    with Cluster(folder / "ours", [1], in_folder(folder)) as ours, Cluster(folder / "kafka", [1], settings) as kafka:
+    with Cluster(folder / "ours", [1], in_folder(folder) | never_fenced) as ours, Cluster(folder / "kafka", [1], settings) as kafka:
         subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", kafka.files[0]], capture_output=True, check=True)
         kafka.enter_context(running([*java, "kafka.Kafka", str(kafka.files[0])], kafka.folder))
         ours.start()
-        found, expected = answers(ours), answers(kafka)
+        found, expected = answers(ours, folder / "bucket"), answers(kafka, kafka.folder / "kafka-tiered-storage")
         assert len(found) > 130 and found == expected, "\n".join(difflib.unified_diff(expected, found, n=0))
 
 
@@ -297,11 +316,13 @@ def a_topic_is_compacted_in_the_bucket(folder: Path, _: S3) -> None:
                 producer.produce("t", value, key)
             producer.flush()
             end()
+        # A marker behind the tombstones could cause a second compaction, which removes them.
+        until("both markers", lambda: log_end(cluster) == 452)
         tombstones = write(cluster, "t", [(key, None) for key, _ in latest[:50]])
         until("compaction", lambda: read(cluster, "t") == latest[50:] + tombstones)
         last = write(cluster, "t", [(b"last", b"")])
         until("removal of tombstones", lambda: read(cluster, "t") == latest[50:] + last)
-        until("deletion of objects", lambda: sum(it.stat().st_size for it in folder.glob("bucket/**/*.log")) < MIB)
+        until("deletion of objects", lambda: stored_bytes(folder) < MIB)
 
 
 def a_lost_object_is_uploaded_again_before_its_segment_goes(folder: Path, _: S3) -> None:

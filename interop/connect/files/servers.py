@@ -8,6 +8,7 @@ import select
 import socket
 import socketserver
 import subprocess
+import sys
 import threading
 import time
 import urllib.error
@@ -23,11 +24,21 @@ TIMEOUT_S = 180
 ACCESS_KEY, SECRET_KEY = "tester", "secret-of-the-tests"
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+RESERVED: list[socket.socket] = []
 
 
 def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    """On Linux they stay bound, so that no other process gets one before its server starts, or between two starts.
+
+    A server with SO_REUSEADDR can listen there all the same.
+    """
+    sockets = [socket.socket() for _ in range(count)]
+    for it in sockets:
+        it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        it.bind(("127.0.0.1", 0))
+    if sys.platform == "linux":
+        RESERVED.extend(sockets)
+    return [it.getsockname()[1] for it in sockets]
 
 
 def until(what: str, is_done: Callable[[], object], timeout_s: float = TIMEOUT_S) -> None:
