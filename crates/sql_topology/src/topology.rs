@@ -151,6 +151,8 @@ struct TopologyBuilder<'a> {
     is_total: bool,
     /// Whether the next table must send each version of its rows, to a temporal join.
     keeps_versions: bool,
+    /// Whether only an operator reads the next aggregate, so that no stored format binds its repartition topic.
+    packs_groups: bool,
     /// The only columns that the next join must have.
     joined_columns: Option<Vec<String>>,
     state: StatePlan,
@@ -170,6 +172,7 @@ impl<'a> TopologyBuilder<'a> {
             only_final: false,
             is_total: false,
             keeps_versions: false,
+            packs_groups: false,
             joined_columns: None,
             state,
         }

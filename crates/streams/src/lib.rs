@@ -121,6 +121,7 @@ pub use operators::{
     calls::AsyncProcessor,
     event_time::{EventTimeOperator, MakeOperator, OperatorContext, OperatorError},
     multisets::{MultisetId, Multisets},
+    packed::PackedSerde,
     processor::{Entries, Processor, ProcessorContext, SessionStore, Setup, Store, WindowStore},
     table_reader::TableReader,
 };

@@ -7,6 +7,7 @@ pub(crate) mod edges;
 pub(crate) mod event_time;
 pub(crate) mod foreign_join;
 pub(crate) mod multisets;
+pub(crate) mod packed;
 pub(crate) mod processor;
 pub(crate) mod session;
 pub(crate) mod sliding;

@@ -305,6 +305,7 @@ impl TopologyBuilder<'_> {
             Step::StreamGroupByKey(it) => (&it.source, &it.internal_formats, None),
             other => return Err(Error::new(format!("{} cannot be aggregated", other.kind()))),
         };
+        let packs_groups = std::mem::take(&mut self.packs_groups);
         let name = self.operator_name(&it.source, "GroupBy");
         let relation = self.build(source)?;
         let scope = Scope::new(&relation.columns, self.functions);
@@ -373,6 +374,7 @@ impl TopologyBuilder<'_> {
             // This drops null values, which would open windows without rows.
             None => stream.filter(|_, _| true),
         };
+        let stream = if packs_groups { self.routed_groups(step, &stream) } else { stream };
         let groups = stream.group_by_key(grouped);
         let Some(window) = window else {
             let table = groups.aggregate_in_place(start, add, store);

@@ -11,6 +11,7 @@ mod horizon;
 mod layout_check;
 mod over;
 mod queue;
+mod routing;
 mod stream_join;
 mod temporal_join;
 mod top_n;
@@ -30,16 +31,13 @@ use crate::{
     plan::{Operator, OperatorKind, Step},
     text::{Call, Error, Expression, Field, SqlType},
 };
-use bytes::Bytes;
-use encoding::{InputSerde, key_of};
+use encoding::key_of;
 use first_row::FirstRow;
 use horizon::Horizon;
 use schema::data::Value;
 use std::{sync::Arc, time::Duration};
 use stream_join::{Join, JoinDefinition};
-use streams::{
-    KStream, MakeOperator, Materialized, OperatorContext, OperatorError, Record, Repartitioned, serde::Raw,
-};
+use streams::{KStream, MakeOperator, Materialized, OperatorContext, OperatorError, Record};
 use temporal_join::TemporalJoin;
 use top_n::TopN;
 
@@ -84,20 +82,6 @@ fn call_of(expression: &Expression) -> Result<&Call> {
     Ok(call)
 }
 
-/// Returns those of a side's key columns that choose the task.
-fn routing(plan: &Operator, key: &[usize]) -> Vec<usize> {
-    key.iter()
-        .zip(&plan.partition)
-        .filter(|(_, left)| plan.routing.contains(left))
-        .map(|(own, _)| *own)
-        .collect()
-}
-
-/// Returns the key of a record in a repartition topic.
-fn route(row: &[Value], columns: &[usize]) -> Bytes {
-    key_of(0, row, columns).into()
-}
-
 impl TopologyBuilder<'_> {
     pub(super) fn operator(
         &mut self,
@@ -115,6 +99,7 @@ impl TopologyBuilder<'_> {
             }
             _ => {}
         }
+        self.packs_groups = routing::can_pack_groups(step.inputs()[0]);
         let Relation { flow, key, mut columns, .. } = self.build(step.inputs()[0])?;
         let (scope, shared) = (Scope::new(&columns, self.functions), Arc::clone(&plan));
         let (make, kinds): (Make, _) = match plan.kind {
@@ -161,7 +146,12 @@ impl TopologyBuilder<'_> {
                 self.keys(step.inputs()[0], (&key, None), &self.state.layout.topic(&name, "changelog"));
             }
             let rows = self.inputs(flow, &plan, &plan.partition, false);
-            operate(&if plan.is_keyed { rows } else { self.routed(step, "Rows", &rows) }, &name, &plan, make)
+            operate(
+                &if plan.is_keyed { rows } else { self.routed(step, "Rows", &rows, &plan.partition) },
+                &name,
+                &plan,
+                make,
+            )
         };
         let relation = Relation { flow: Flow::Stream(results), key: result_key, columns, window: None };
         match plan.is_table {
@@ -183,7 +173,7 @@ impl TopologyBuilder<'_> {
         let right = self.build(right)?;
         let (widths, columns) =
             ([left.columns.len(), right.columns.len()], [left.columns, right.columns].concat());
-        let (make, others): (Make, _) = if let OperatorKind::StreamJoin(join) = &plan.kind {
+        let (make, others, right_key): (Make, _, _) = if let OperatorKind::StreamJoin(join) = &plan.kind {
             let definition = Arc::new(JoinDefinition {
                 plan: Arc::clone(plan),
                 join: join.clone(),
@@ -197,32 +187,33 @@ impl TopologyBuilder<'_> {
             (
                 Box::new(move || Box::new(Join::new(&definition))),
                 self.inputs(right.flow, plan, &join.right_key, true),
+                join.right_key.clone(),
             )
         } else {
-            let (routing, plan) = (routing(plan, &Vec::from_iter(0..right.key.len())), Arc::clone(plan));
-            let host = Arc::clone(&self.host);
-            let versions =
-                records(right.flow).flat_map_records(move |Record { key, value, timestamp, .. }| {
-                    let Some(Key { columns, .. }) = key else { return Vec::new() };
-                    let key = Some(route(&columns, &routing));
-                    vec![Record::new(
-                        key,
-                        Some(Input { new: value, old: None, key: Some(columns), is_right: true }),
-                        timestamp,
-                    )]
-                });
-            (Box::new(move || Box::new(TemporalJoin::new(&plan, widths[1], &host))), versions)
+            let (plan, host) = (Arc::clone(plan), Arc::clone(&self.host));
+            let versions = records(right.flow).try_map_records(|Record { key, value, timestamp, .. }, _| {
+                let version =
+                    key.map(|key| Input { new: value, old: None, key: Some(key.columns), is_right: true });
+                Ok(Record::new(None, version, timestamp))
+            });
+            (
+                Box::new(move || Box::new(TemporalJoin::new(&plan, widths[1], &host))),
+                versions,
+                Vec::from_iter(0..right.key.len()),
+            )
         };
         let rows = self.inputs(left.flow, plan, &plan.partition, false);
         let make = layout_check::checked(make, plan, &columns, condition);
-        let both = self.routed(step, "Left", &rows).merge(&self.routed(step, "Right", &others));
+        let both = self
+            .routed(step, "Left", &rows, &plan.partition)
+            .merge(&self.routed(step, "Right", &others, &right_key));
         let flow = Flow::Stream(operate(&both, &self.name(step, "State"), plan, make));
         Ok(Relation { flow, key: Vec::new(), columns, window: None })
     }
 
-    /// Returns the rows or the changes of an input, under the keys that choose their tasks.
-    fn inputs(&self, flow: Flow, plan: &Operator, key: &[usize], is_right: bool) -> KStream<Bytes, Input> {
-        let (routing, host, is_keyed) = (routing(plan, key), Arc::clone(&self.host), plan.is_keyed);
+    /// Returns the rows or the changes of an input. A row that moves to another task is two changes.
+    fn inputs(&self, flow: Flow, plan: &Operator, key: &[usize], is_right: bool) -> KStream<Key, Input> {
+        let (routing, host, is_keyed) = (routing::routing(plan, key), Arc::clone(&self.host), plan.is_keyed);
         // The key of a table cannot be NULL, and GROUP BY on a table leaves out each row with a NULL in its key. Records without
         // a key are in any partition.
         let is_grouped = plan.reads_table && matches!(plan.kind, OperatorKind::Aggregate);
@@ -243,42 +234,27 @@ impl TopologyBuilder<'_> {
             has_key
         };
         let Flow::Table(table) = flow else {
-            return records(flow).flat_map_records(move |mut record| {
-                let Some(row) = record.value.take().filter(|row| has_key(row, true)) else {
-                    return Vec::new();
-                };
-                let key = (!is_keyed).then(|| route(&row, &routing));
-                vec![record.with_key(key).with_value(Some(Input {
-                    new: Some(row),
-                    is_right,
-                    ..Input::default()
-                }))]
+            return records(flow).try_map_records(move |mut record, _| {
+                let row = record.value.take().filter(|row| has_key(row, true));
+                Ok(record.with_value(row.map(|row| Input { new: Some(row), is_right, ..Input::default() })))
             });
         };
         table.to_changes().flat_map_records(move |Record { key, value, timestamp, .. }| {
             let Some((key, change)) = key.zip(value) else { return Vec::new() };
             let (old, new) =
                 (change.old.filter(|row| has_key(row, false)), change.new.filter(|row| has_key(row, true)));
-            let [from, to] = [&old, &new].map(|row| row.as_ref().map(|row| route(row, &routing)));
-            let record = |route, old, new| {
-                Record::new(
-                    route,
-                    Some(Input { new, old, key: Some(Row::clone(&key.columns)), is_right }),
-                    timestamp,
-                )
+            let [from, to] = [&old, &new].map(|row| row.as_ref().map(|row| key_of(0, row, &routing)));
+            let record = |old: Option<Row>, new: Option<Row>| {
+                let input = (old.is_some() || new.is_some()).then(|| Input {
+                    new,
+                    old,
+                    key: Some(Row::clone(&key.columns)),
+                    is_right,
+                });
+                Record::new(None, input, timestamp)
             };
-            let mut records = if from == to {
-                vec![record(to, old, new)]
-            } else {
-                vec![record(from, old, None), record(to, None, new)]
-            };
-            records.retain(|record| record.key.is_some());
-            records
+            if from == to { vec![record(old, new)] } else { vec![record(old, None), record(None, new)] }
         })
-    }
-
-    fn routed(&mut self, step: &Step, part: &str, inputs: &KStream<Bytes, Input>) -> KStream<Bytes, Input> {
-        inputs.repartition(Repartitioned::with(Raw, InputSerde).name(self.name(step, part)))
     }
 
     fn evaluator_of(&self, calls: &[Expression]) -> Evaluator {
@@ -315,6 +291,6 @@ impl TopologyBuilder<'_> {
     }
 }
 
-fn operate(inputs: &KStream<Bytes, Input>, name: &str, plan: &Operator, make: Make) -> KStream<Key, Row> {
+fn operate(inputs: &KStream<Key, Input>, name: &str, plan: &Operator, make: Make) -> KStream<Key, Row> {
     inputs.operate(name, plan.has_clock().then(|| Duration::from_millis(plan.grace_ms.unsigned_abs())), make)
 }

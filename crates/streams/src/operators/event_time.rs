@@ -15,6 +15,8 @@ use std::{fmt, sync::Arc};
 
 /// An operator pauses after so many rows, so that the task can send their results.
 const ROWS_PER_STEP: usize = 4096;
+/// An operator that has paused is flushed only after so many steps, because its next rows change the same entries.
+const STEPS_PER_FLUSH: usize = 16;
 
 /// An operator with one ordered state store and a clock. See [`KStream::operate`](crate::KStream::operate).
 ///
@@ -127,6 +129,8 @@ pub type MakeOperator<K, V, R> = Box<dyn Fn() -> Box<dyn EventTimeOperator<K, V,
 
 struct Adapter<K: Datum, V, R: Datum> {
     operator: Box<dyn EventTimeOperator<K, V, R>>,
+    /// How many steps in a row have ended with a pause.
+    pauses: usize,
     store: StoreId,
     clock: Option<ClockId>,
 }
@@ -138,7 +142,7 @@ pub(crate) fn event_time<K: Datum, V: Datum, R: Datum>(
 ) -> NodeFactory {
     factory(move |init| {
         let clock = has_clock.then(|| init.clock(&store, ClockKind::EventTime));
-        Ok(Adapter { operator: make(), store: init.store(&store)?, clock })
+        Ok(Adapter { operator: make(), pauses: 0, store: init.store(&store)?, clock })
     })
 }
 
@@ -162,12 +166,13 @@ impl<K: Datum, V: Datum, R: Datum> Adapter<K, V, R> {
         let pending = guarded(|| self.operator.advance(&mut context))?;
         let clock = context.context.engine.clocks.get(clock);
         (clock.pending, clock.is_paused) = (pending.unwrap_or(i64::MAX), context.rows_left == Some(0));
+        self.pauses = if clock.is_paused { self.pauses + 1 } else { 0 };
         Ok(())
     }
 }
 
 impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
-    type In = StreamRecord<Bytes, V>;
+    type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, R>;
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
@@ -188,6 +193,10 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
     }
 
     fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
+        // No commit comes before the step that follows a pause.
+        if !self.pauses.is_multiple_of(STEPS_PER_FLUSH) {
+            return Ok(());
+        }
         context.engine.current.carry(None, 0);
         guarded(|| {
             self.operator.flush(&mut OperatorContext {

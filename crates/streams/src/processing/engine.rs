@@ -11,6 +11,7 @@ mod current;
 mod failures;
 mod host;
 mod operator;
+mod packs;
 mod stages;
 
 pub use calls::Concurrency;
@@ -19,6 +20,7 @@ pub(crate) use context::{Context, Message, batch_of};
 pub(crate) use failures::{ErrorHandler, Subject, dead_letter};
 pub use host::TaskHost;
 pub(crate) use operator::{Callback, InitContext, NodeFactory, NodeTraits, Operator, Release, factory};
+pub(crate) use packs::{Pack, Packs};
 
 use crate::{
     model::{
@@ -76,6 +78,7 @@ pub(crate) struct Engine {
     pub(crate) held: HeldBack,
     pub(crate) errors: ErrorHandler,
     pub(crate) outputs: Vec<OutputRecord>,
+    pub(crate) packs: Packs,
     pub(crate) host: TaskHost,
 }
 
@@ -93,6 +96,7 @@ impl Engine {
             held: HeldBack::default(),
             errors: ErrorHandler::default(),
             outputs: Vec::new(),
+            packs: Packs::default(),
             host: TaskHost::detached(),
         }
     }

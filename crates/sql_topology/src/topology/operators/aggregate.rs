@@ -163,6 +163,9 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
             if self.definition.functions.iter().any(Function::has_entries) {
                 delete_all(context, &key, &key)?;
             }
+            if context.should_pause(1) {
+                break;
+            }
         }
         self.windows.first_time(context)
     }

@@ -1,12 +1,8 @@
 //! Pure: the bytes of the operators' keys and rows. They are stored, and must never change.
-use super::Input;
 use crate::{plan::SortColumn, topology::rows::Row};
 use bytes::{Buf as _, Bytes};
 use schema::data::{Decimal, Value};
-use streams::{
-    OperatorError,
-    serde::{Serde, SerdeError},
-};
+use streams::OperatorError;
 
 /// No type is nested deeper.
 const MAX_DEPTH: usize = 600;
@@ -88,6 +84,10 @@ fn invert(bytes: &mut [u8]) {
 }
 
 fn write_terminated(bytes: &mut Vec<u8>, content: &[u8]) {
+    if !content.contains(&0) {
+        bytes.extend_from_slice(content);
+        return bytes.extend_from_slice(&[0, 0]);
+    }
     for piece in content.split(|byte| *byte == 0) {
         bytes.extend_from_slice(piece);
         bytes.extend([0, 1]);
@@ -190,6 +190,7 @@ impl<'a> Decoder<'a> {
         self.0.split_off(..usize::try_from(length).ok()?)
     }
 
+    #[inline]
     fn try_number(&mut self) -> Option<i64> {
         let mut bits = 0_u64;
         for (index, byte) in self.0.iter().take(10).enumerate() {
@@ -227,31 +228,6 @@ impl<'a> Decoder<'a> {
             ),
             _ => return None,
         })
-    }
-}
-
-/// The values of an operator's repartition topic: a bit for each part that follows, and one for the side.
-pub(super) struct InputSerde;
-
-impl Serde<Input> for InputSerde {
-    fn serialize(&self, _: &str, input: &Input) -> Result<Bytes, SerdeError> {
-        let mut bytes = Vec::with_capacity(128);
-        bytes.push(u8::from(input.is_right));
-        for (bit, part) in [(2, &input.new), (4, &input.old), (8, &input.key)] {
-            if let Some(row) = part {
-                bytes[0] |= bit;
-                write_row(&mut bytes, row);
-            }
-        }
-        Ok(bytes.into())
-    }
-
-    fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Input, SerdeError> {
-        const DAMAGED: &str = "the record was not written by this query";
-        let (bits, rows) = bytes.split_first().ok_or(DAMAGED)?;
-        let mut decoder = Decoder(rows);
-        let mut part = |bit: u8| (bits & bit != 0).then(|| decoder.row()).transpose().map_err(|_| DAMAGED);
-        Ok(Input { new: part(2)?, old: part(4)?, key: part(8)?, is_right: bits & 1 != 0 })
     }
 }
 

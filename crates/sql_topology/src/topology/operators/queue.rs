@@ -4,18 +4,20 @@
 //! record holds many entries, and only the chunks that overlap the current entry are in memory.
 use super::{
     Context, Outcome,
-    encoding::{Decoder, behind, from_sortable, sortable, write_bytes},
+    encoding::{Decoder, behind, from_sortable, sortable, write_bytes, write_number},
 };
 use bytes::Bytes;
-use std::{cmp::Reverse, collections::BinaryHeap};
+use std::{
+    cmp::Ordering,
+    collections::{BinaryHeap, binary_heap::PeekMut},
+    ops::Range,
+};
 
-const CHUNK_BYTES: usize = 8 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 /// The key of a chunk has so many bytes of its first entry, besides the time.
 const PREFIX_BYTES: usize = 120;
-/// Precedes those bytes. Earlier releases wrote keys without them, which must sort first.
-const HAS_PREFIX: u8 = 0xff;
 /// What an entry takes in memory besides its bytes.
-const ENTRY_OVERHEAD: usize = 100;
+const ENTRY_OVERHEAD: usize = 40;
 /// Maximum number of timers that expire at once.
 const MAX_EXPIRED: usize = 50_000;
 
@@ -23,20 +25,109 @@ pub(super) struct Queue {
     /// Begins all its keys. Alone, it is the key of `next_number`.
     tag: u8,
     is_open: bool,
-    /// Each entry begins with its time.
-    entries: BinaryHeap<Reverse<Bytes>>,
+    unsorted: Unsorted,
+    /// The chunks that are being read. They are no longer in the store.
+    cursors: BinaryHeap<Cursor>,
     /// The key and the value of the first chunk.
     first_chunk: Option<(Bytes, Bytes)>,
     next_number: i64,
     stored_number: i64,
 }
 
+/// New entries, in one buffer.
+#[derive(Default)]
+struct Unsorted {
+    bytes: Vec<u8>,
+    entries: Vec<(i64, Range<usize>)>,
+    first_time: Option<i64>,
+}
+
+impl Unsorted {
+    fn push(&mut self, time: i64, entry: &[u8]) {
+        self.entries.push((time, self.bytes.len()..self.bytes.len() + entry.len()));
+        self.bytes.extend_from_slice(entry);
+        self.first_time = Some(self.first_time.map_or(time, |first| first.min(time)));
+    }
+
+    /// Takes all entries in their order. In a chunk, each follows its distance in time from the one before.
+    fn take_chunks(&mut self, max_bytes: usize) -> Vec<Bytes> {
+        let Self { bytes, mut entries, .. } = std::mem::take(self);
+        entries.sort_by(|one, other| {
+            one.0.cmp(&other.0).then_with(|| bytes[one.1.clone()].cmp(&bytes[other.1.clone()]))
+        });
+        let (mut entries, mut chunks) = (entries.into_iter().peekable(), Vec::new());
+        while entries.peek().is_some() {
+            let (mut chunk, mut previous) = (Vec::new(), 0);
+            while let Some((time, entry)) =
+                entries.next_if(|(_, entry)| chunk.is_empty() || chunk.len() + entry.len() <= max_bytes)
+            {
+                write_number(&mut chunk, time.wrapping_sub(std::mem::replace(&mut previous, time)));
+                write_bytes(&mut chunk, &bytes[entry]);
+            }
+            chunks.push(chunk.into());
+        }
+        chunks
+    }
+}
+
+/// An entry of a chunk. The earliest is the greatest, as a heap needs it.
+struct Cursor {
+    time: i64,
+    range: Range<usize>,
+    chunk: Bytes,
+}
+
+impl Cursor {
+    fn new(chunk: Bytes) -> Outcome<Self> {
+        let mut cursor = Self { time: 0, range: 0..0, chunk };
+        cursor.advance().map(|_| cursor)
+    }
+
+    fn entry(&self) -> &[u8] {
+        &self.chunk[self.range.clone()]
+    }
+
+    /// Moves to the next entry, and returns whether there is one.
+    fn advance(&mut self) -> Outcome<bool> {
+        let mut decoder = Decoder(&self.chunk[self.range.end..]);
+        if decoder.0.is_empty() {
+            return Ok(false);
+        }
+        self.time = self.time.wrapping_add(decoder.number()?);
+        let length = decoder.bytes()?.len();
+        let end = self.chunk.len() - decoder.0.len();
+        self.range = end - length..end;
+        Ok(true)
+    }
+}
+
+impl Ord for Cursor {
+    fn cmp(&self, other: &Self) -> Ordering {
+        other.time.cmp(&self.time).then_with(|| other.entry().cmp(self.entry()))
+    }
+}
+
+impl PartialOrd for Cursor {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Cursor {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Cursor {}
+
 impl Queue {
     pub(super) fn new(tag: u8) -> Self {
         Self {
             tag,
             is_open: false,
-            entries: BinaryHeap::new(),
+            unsorted: Unsorted::default(),
+            cursors: BinaryHeap::new(),
             first_chunk: None,
             next_number: 0,
             stored_number: 0,
@@ -62,14 +153,15 @@ impl Queue {
     /// Adds an entry. Those of one time leave in the order of their bytes.
     pub(super) fn push(&mut self, context: &mut Context<'_, '_>, time: i64, entry: &[u8]) {
         context.hold(entry.len() + ENTRY_OVERHEAD);
-        self.entries.push(Reverse([&sortable(time), entry].concat().into()));
+        self.unsorted.push(time, entry);
     }
 
     /// Returns the first time in the store and in memory.
     fn first_times(&mut self, context: &Context<'_, '_>) -> Outcome<[i64; 2]> {
         self.open(context)?;
         let stored = self.first_chunk.as_ref().map_or(Ok(i64::MAX), |(key, _)| from_sortable(&key[1..]))?;
-        Ok([stored, self.entries.peek().map_or(Ok(i64::MAX), |entry| from_sortable(&entry.0))?])
+        let sorted = self.cursors.peek().map_or(i64::MAX, |cursor| cursor.time);
+        Ok([stored, self.unsorted.first_time.map_or(sorted, |first| first.min(sorted))])
     }
 
     pub(super) fn first_time(&mut self, context: &Context<'_, '_>) -> Outcome<Option<i64>> {
@@ -79,7 +171,12 @@ impl Queue {
     /// Takes the first entry, unless its time is after `until`.
     pub(super) fn pop(&mut self, context: &mut Context<'_, '_>, until: i64) -> Outcome<Option<(i64, Bytes)>> {
         let Some((time, _)) = self.peek(context, until)? else { return Ok(None) };
-        Ok(self.entries.pop().map(|entry| (time, entry.0.slice(8..))))
+        let Some(mut cursor) = self.cursors.peek_mut() else { return Ok(None) };
+        let entry = cursor.chunk.slice(cursor.range.clone());
+        if !cursor.advance()? {
+            PeekMut::pop(cursor);
+        }
+        Ok(Some((time, entry)))
     }
 
     /// Returns what [`pop`](Self::pop) would take.
@@ -93,17 +190,20 @@ impl Queue {
             if stored.min(time) > until {
                 return Ok(None);
             }
+            if self.unsorted.first_time == Some(time) {
+                for chunk in self.unsorted.take_chunks(usize::MAX) {
+                    self.cursors.push(Cursor::new(chunk)?);
+                }
+            }
             let is_next = |(key, _): &mut (Bytes, Bytes)| {
                 stored < time
-                    || (stored == time && self.entries.peek().is_none_or(|entry| may_precede(key, &entry.0)))
+                    || (stored == time
+                        && self.cursors.peek().is_none_or(|cursor| may_precede(key, cursor.entry())))
             };
             let Some((key, chunk)) = self.first_chunk.take_if(is_next) else {
-                return Ok(self.entries.peek().map(|entry| (time, &entry.0[8..])));
+                return Ok(self.cursors.peek().map(|cursor| (time, cursor.entry())));
             };
-            let mut decoder = Decoder(&chunk);
-            while !decoder.0.is_empty() {
-                self.entries.push(Reverse(chunk.slice_ref(decoder.bytes()?)));
-            }
+            self.cursors.push(Cursor::new(chunk)?);
             context.put(&key, None)?;
             self.first_chunk = context.scan(&key, &behind(&[self.tag]), 1)?.pop();
         }
@@ -125,18 +225,15 @@ impl Queue {
     }
 
     pub(super) fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
-        let mut entries: Vec<Bytes> =
-            std::mem::take(&mut self.entries).into_iter().map(|entry| entry.0).collect();
-        entries.sort_unstable();
-        let mut entries = entries.iter().peekable();
-        while let Some(first) = entries.next() {
-            let key = chunk_key(self.tag, first, self.next_number(context)?);
-            let mut chunk = Vec::new();
-            write_bytes(&mut chunk, first);
-            while let Some(entry) = entries.next_if(|entry| chunk.len() + entry.len() <= CHUNK_BYTES) {
-                write_bytes(&mut chunk, entry);
+        for mut cursor in std::mem::take(&mut self.cursors) {
+            self.unsorted.push(cursor.time, cursor.entry());
+            while cursor.advance()? {
+                self.unsorted.push(cursor.time, cursor.entry());
             }
-            let chunk = Bytes::from(chunk);
+        }
+        for chunk in self.unsorted.take_chunks(CHUNK_BYTES) {
+            let first = Cursor::new(chunk.clone())?;
+            let key = chunk_key(self.tag, (first.time, first.entry()), self.next_number(context)?);
             context.put(&key, Some(chunk.clone()))?;
             if self.first_chunk.as_ref().is_none_or(|(first, _)| key < *first) {
                 self.first_chunk = Some((key, chunk));
@@ -149,45 +246,45 @@ impl Queue {
     }
 }
 
-fn chunk_key(tag: u8, first_entry: &[u8], number: [u8; 8]) -> Bytes {
-    let (time, rest) = first_entry.split_at(8);
-    let (mut prefix, length) = ([0; PREFIX_BYTES], rest.len().min(PREFIX_BYTES));
-    prefix[..length].copy_from_slice(&rest[..length]);
-    [&[tag][..], time, &[HAS_PREFIX][..], &prefix[..], &number[..]].concat().into()
+fn chunk_key(tag: u8, (time, first_entry): (i64, &[u8]), number: [u8; 8]) -> Bytes {
+    let (mut prefix, length) = ([0; PREFIX_BYTES], first_entry.len().min(PREFIX_BYTES));
+    prefix[..length].copy_from_slice(&first_entry[..length]);
+    [&[tag][..], &sortable(time), &prefix, &number].concat().into()
 }
 
 /// Whether the chunk with this key can begin before an entry of the same time. If not, no later chunk can.
 fn may_precede(key: &[u8], entry: &[u8]) -> bool {
-    let (Some([HAS_PREFIX, prefix @ ..]), Some(entry)) = (key.get(9..10 + PREFIX_BYTES), entry.get(8..))
-    else {
-        return true;
-    };
     let length = entry.len().min(PREFIX_BYTES);
-    prefix[..length] <= entry[..length]
+    key.get(9..9 + length) <= Some(&entry[..length])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn entry(text: &str) -> Vec<u8> {
-        [&sortable(5)[..], text.as_bytes()].concat()
-    }
-
     #[test]
     fn a_chunk_stays_in_the_store_until_its_first_entry_is_next() {
-        let key = chunk_key(b'w', &entry("bb"), sortable(1));
+        let key = chunk_key(b'w', (5, b"bb"), sortable(1));
         assert_eq!(
-            ["a", "ba", "bb", "bba", "c"].map(|it| may_precede(&key, &entry(it))),
+            ["a", "ba", "bb", "bba", "c"].map(|it| may_precede(&key, it.as_bytes())),
             [false, false, true, true, true]
         );
-        assert!(chunk_key(b'w', &entry("b"), sortable(2)) < key);
+        assert!(chunk_key(b'w', (5, b"b"), sortable(2)) < key);
     }
 
     #[test]
-    fn a_chunk_of_an_earlier_release_is_read_first() {
-        let key = [&b"w"[..], &sortable(5)[..], &sortable(9)[..]].concat();
-        assert!(may_precede(&key, &entry("a")));
-        assert!(key[..] < chunk_key(b'w', &entry(""), sortable(1))[..]);
+    fn chunks_have_their_entries_in_order() {
+        let entries = [(i64::MIN, "z"), (5, ""), (5, "a"), (5, "longer than a chunk"), (i64::MAX - 1, "b")];
+        let (mut unsorted, mut expected) =
+            (Unsorted::default(), entries.iter().map(|it| (it.0, it.1.as_bytes())));
+        expected.clone().rev().for_each(|(time, entry)| unsorted.push(time, entry));
+        for chunk in unsorted.take_chunks(16) {
+            let (mut cursor, mut has_entry) = (Cursor::new(chunk).unwrap(), true);
+            while has_entry {
+                assert_eq!(Some((cursor.time, cursor.entry())), expected.next());
+                has_entry = cursor.advance().unwrap();
+            }
+        }
+        assert_eq!(expected.next(), None);
     }
 }

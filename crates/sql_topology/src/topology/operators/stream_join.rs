@@ -1,11 +1,14 @@
 //! Joins two streams by equal keys and any further condition.
 //!
-//! Each row is stored under its side, its key, its time and a number, and searches the other side when it comes. So pairs never
-//! wait. A row without a partner waits until the watermark has passed the last time at which it could get one.
+//! Each row searches the other side when it comes, so pairs never wait. A row without a partner waits until the watermark has
+//! passed the last time at which it could get one.
+//!
+//! Rows of a side and a key that are near in time are stored as one block, under the side, the key, their first time and a
+//! number. A row that waits for a partner has a block of its own.
 use super::{
     Context, Horizon, Input, Outcome, closed_until,
-    encoding::{Decoder, behind, damaged, from_sortable, key_of, sortable, write_row},
-    groups::PAGE,
+    encoding::{Decoder, behind, damaged, key_of, sortable, write_bytes, write_number, write_row},
+    groups::{Groups, PAGE},
     queue::Queue,
 };
 use crate::{
@@ -18,15 +21,15 @@ use crate::{
 };
 use bytes::Bytes;
 use schema::data::Value;
-use std::{collections::HashMap, sync::Arc};
+use std::{ops::RangeInclusive, sync::Arc};
 use streams::{EventTimeOperator, Record};
 
 const SIDES: [u8; 2] = [b'l', b'r'];
-const MAX_CACHED_ROWS: usize = 8;
-/// What an entry of the cache takes besides its bytes.
-const CACHE_OVERHEAD: usize = 150;
+const MAX_CACHED_BLOCKS: usize = 8;
+/// A block of this size takes no more rows.
+const BLOCK_BYTES: usize = 1 << 10;
 
-/// The first byte of a stored row: it waits for a partner, or needs none any more, or was sent without one.
+/// The first byte of a block: its row waits for a partner, or needs none any more, or was sent without one.
 const UNMATCHED: u8 = 0;
 const SETTLED: u8 = 1;
 const SENT_ALONE: u8 = 2;
@@ -42,28 +45,165 @@ pub(super) struct JoinDefinition {
 
 pub(super) struct Join {
     definition: Arc<JoinDefinition>,
-    /// Both have the keys of rows, by the last time at which these can get a partner.
+    /// Both have the keys of blocks, by the last time at which their rows can get a partner.
     unmatched: Queue,
     expiry: Queue,
-    /// For each side, the last such time of a row that has expired.
+    /// For each side, the last such time of a block that has expired.
     horizons: [Horizon; 2],
-    /// All entries of a side and a key that was searched since the last commit, if they are few. Most joins have such a side.
-    cache: HashMap<Vec<u8>, Option<Entries>>,
+    /// Both sides of the keys that have had a row since the last commit, under the prefix of the left side.
+    keys: Groups<[Side; 2]>,
+    buffer: Vec<u8>,
 }
 
-type Entries = Arc<[(Bytes, Bytes)]>;
-
-fn time_in(key: &[u8]) -> Outcome<i64> {
-    from_sortable(key.last_chunk::<16>().ok_or_else(damaged)?)
+#[derive(Default)]
+struct Side {
+    /// The rows that are not in the store yet.
+    open: Option<Block>,
+    stored: StoredBlocks,
 }
 
-fn with_status(status: u8, entry: &[u8]) -> Bytes {
-    [&[status], &entry[1..]].concat().into()
+/// Most joins have a side with few rows for each key, which need not be searched again for each row.
+#[derive(Default)]
+enum StoredBlocks {
+    #[default]
+    Unknown,
+    Few(Vec<(Bytes, Bytes)>),
+    Many,
+}
+
+impl StoredBlocks {
+    fn invalidate(&mut self) {
+        if matches!(self, Self::Few(_)) {
+            *self = Self::Unknown;
+        }
+    }
+}
+
+struct Block {
+    first_time: i64,
+    last_time: i64,
+    /// The status, and then the time and the bytes of each row.
+    bytes: Vec<u8>,
+}
+
+impl Block {
+    fn new(status: u8, time: i64) -> Self {
+        Self { first_time: time, last_time: time, bytes: vec![status] }
+    }
+
+    fn has_room(&self, time: i64, span: i64) -> bool {
+        self.bytes.len() < BLOCK_BYTES && self.last_time.max(time) - self.first_time.min(time) <= span
+    }
+
+    fn push(&mut self, time: i64, row: &[u8]) {
+        (self.first_time, self.last_time) = (self.first_time.min(time), self.last_time.max(time));
+        write_number(&mut self.bytes, time);
+        write_bytes(&mut self.bytes, row);
+    }
+}
+
+/// The search of a row for its partners.
+struct Probe<'a> {
+    definition: &'a JoinDefinition,
+    record: &'a Record<(), Input>,
+    row: &'a [Value],
+    times: RangeInclusive<i64>,
+    has_partner: bool,
+    /// Whether a partner was sent without one.
+    is_late: bool,
+}
+
+fn side_of(key: &[u8]) -> usize {
+    usize::from(key.starts_with(&SIDES[1..]))
+}
+
+fn with_status(status: u8, block: &[u8]) -> Bytes {
+    [&[status], &block[1..]].concat().into()
 }
 
 fn joined(side: usize, own: &[Value], other: &[Value]) -> Row {
     let (left, right) = if side == 0 { (own, other) } else { (other, own) };
     left.iter().chain(right).cloned().collect()
+}
+
+impl JoinDefinition {
+    /// Returns how far apart the rows of a block can be. Searches begin so much earlier, so it must never shrink.
+    fn block_span(&self) -> i64 {
+        let [Some(left), Some(right)] = self.join.reach_ms else { return 60_000 };
+        (left + right).max(0)
+    }
+
+    fn send_alone(&self, context: &mut Context<'_, '_>, side: usize, row: &[Value], time: i64) -> Outcome {
+        context.forward(Record::new(
+            None,
+            Some(joined(side, row, &vec![Value::Null; self.widths[1 - side]])),
+            time,
+        ))
+    }
+}
+
+impl Probe<'_> {
+    /// Sends the pairs with the rows of a block. Returns whether one of them has waited for that.
+    fn in_block(&mut self, context: &mut Context<'_, '_>, block: &[u8]) -> Outcome<bool> {
+        let (JoinDefinition { condition, evaluator, .. }, record) = (self.definition, self.record);
+        let (status, rows) = block.split_first().ok_or_else(damaged)?;
+        let (mut rows, mut has_waited) = (Decoder(rows), false);
+        while !rows.0.is_empty() {
+            let (time, other) = (rows.number()?, rows.bytes()?);
+            if !self.times.contains(&time) {
+                continue;
+            }
+            let pair = joined(usize::from(record.value.is_right), self.row, &Decoder(other).row()?);
+            if condition.as_ref().is_some_and(|it| !evaluator.run(|scratch| it.keeps(&pair, scratch))) {
+                continue;
+            }
+            (self.has_partner, has_waited) = (true, *status == UNMATCHED);
+            if *status == SENT_ALONE {
+                self.is_late = true;
+                continue;
+            }
+            let (timestamp, headers) = (time.max(record.timestamp), record.headers.clone());
+            context.forward(Record { key: None, value: Some(pair), timestamp, headers })?;
+        }
+        Ok(has_waited)
+    }
+
+    fn in_stored(&mut self, context: &mut Context<'_, '_>, blocks: &mut [(Bytes, Bytes)]) -> Outcome {
+        for (key, block) in blocks {
+            if self.in_block(context, block)? {
+                *block = with_status(SETTLED, block);
+                context.put(key, Some(block.clone()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the pairs with a side whose blocks have this prefix.
+    fn in_side(&mut self, context: &mut Context<'_, '_>, prefix: &[u8], side: &mut Side) -> Outcome {
+        if matches!(side.stored, StoredBlocks::Unknown) {
+            let blocks =
+                context.scan(&Bytes::copy_from_slice(prefix), &behind(prefix), MAX_CACHED_BLOCKS + 1)?;
+            side.stored = StoredBlocks::Many;
+            if blocks.len() <= MAX_CACHED_BLOCKS {
+                context.hold(blocks.iter().map(|(key, block)| key.len() + block.len()).sum());
+                side.stored = StoredBlocks::Few(blocks);
+            }
+        }
+        if let StoredBlocks::Few(blocks) = &mut side.stored {
+            self.in_stored(context, blocks)?;
+        } else {
+            let at = |time: i64| Bytes::from([prefix, &sortable(time)].concat());
+            let mut from = at(self.times.start().saturating_sub(self.definition.block_span()));
+            let end = at(self.times.end().saturating_add(1));
+            loop {
+                let mut page = context.scan(&from, &end, PAGE)?;
+                self.in_stored(context, &mut page)?;
+                let Some((last, _)) = page.get(PAGE - 1) else { break };
+                from = [&last[..], &[0]].concat().into();
+            }
+        }
+        side.open.iter().try_for_each(|block| self.in_block(context, &block.bytes).map(drop))
+    }
 }
 
 impl Join {
@@ -73,141 +213,111 @@ impl Join {
             unmatched: Queue::new(b'u'),
             expiry: Queue::new(b'e'),
             horizons: [b'x', b'y'].map(Horizon::new),
-            cache: HashMap::new(),
+            keys: Groups::new(),
+            buffer: Vec::new(),
         }
     }
 
-    fn send_alone(&self, context: &mut Context<'_, '_>, side: usize, row: &[Value], time: i64) -> Outcome {
-        context.forward(Record::new(
-            None,
-            Some(joined(side, row, &vec![Value::Null; self.definition.widths[1 - side]])),
-            time,
-        ))
-    }
-
-    fn cached(&mut self, context: &mut Context<'_, '_>, prefix: &[u8]) -> Outcome<Option<Entries>> {
-        if let Some(known) = self.cache.get(prefix) {
-            return Ok(known.clone());
-        }
-        let entries = context.scan(&Bytes::copy_from_slice(prefix), &behind(prefix), MAX_CACHED_ROWS + 1)?;
-        context.hold(CACHE_OVERHEAD + entries.iter().map(|(key, row)| key.len() + row.len()).sum::<usize>());
-        // Those of the store would keep its whole blocks in memory.
-        let copy = |(key, row): &(Bytes, Bytes)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(row));
-        let entries: Option<Entries> =
-            (entries.len() <= MAX_CACHED_ROWS).then(|| entries.iter().map(copy).collect());
-        self.cache.insert(prefix.to_vec(), entries.clone());
-        Ok(entries)
-    }
-
-    fn put(&mut self, context: &mut Context<'_, '_>, key: &Bytes, entry: Option<Bytes>) -> Outcome {
-        let (prefix, _) = key.split_last_chunk::<16>().ok_or_else(damaged)?;
-        if self.cache.get(prefix).is_some_and(Option::is_some) {
-            self.cache.remove(prefix);
-        }
-        context.put(key, entry)
-    }
-
-    /// Sends the pairs of a row with the stored rows whose keys have this prefix. Returns whether it has a partner.
-    fn send_pairs(
+    /// Stores a block of a side. The prefix is that of either side.
+    fn store(
         &mut self,
         context: &mut Context<'_, '_>,
-        prefix: &[u8],
-        row: &[Value],
-        record: &Record<(), Input>,
-    ) -> Outcome<bool> {
-        let JoinDefinition { join, condition, evaluator, .. } = &*Arc::clone(&self.definition);
-        let (side, time) = (usize::from(record.value.is_right), record.timestamp);
-        let at = |time: i64| Bytes::from([prefix, &sortable(time)].concat());
-        let mut from = at(join.reach_ms[1 - side].map_or(i64::MIN, |reach| time - reach));
-        let end = at(join.reach_ms[side].map_or(i64::MAX, |reach| time + reach + 1));
-        let (mut has_partner, mut is_late) = (false, false);
-        loop {
-            let page = match self.cached(context, prefix)? {
-                Some(all) => all,
-                None => context.scan(&from, &end, PAGE)?.into(),
-            };
-            for (key, entry) in page.iter().filter(|(key, _)| from <= *key && *key < end) {
-                let (status, other) = entry.split_first().ok_or_else(damaged)?;
-                let pair = joined(side, row, &Decoder(other).row()?);
-                if condition.as_ref().is_some_and(|it| !evaluator.run(|scratch| it.keeps(&pair, scratch))) {
-                    continue;
-                }
-                (has_partner, is_late) = (true, is_late || *status == SENT_ALONE);
-                if *status == UNMATCHED {
-                    self.put(context, key, Some(with_status(SETTLED, entry)))?;
-                }
-                if *status != SENT_ALONE {
-                    context.forward(Record {
-                        key: None,
-                        value: Some(pair),
-                        timestamp: time.max(time_in(key)?),
-                        headers: record.headers.clone(),
-                    })?;
+        (side, prefix): (usize, &[u8]),
+        block: Block,
+    ) -> Outcome {
+        let key =
+            [&[SIDES[side]], &prefix[1..], &sortable(block.first_time), &self.expiry.next_number(context)?]
+                .concat();
+        if let Some(reach) = self.definition.join.reach_ms[side] {
+            self.expiry.push(context, block.last_time + reach, &key);
+            if block.bytes[0] == UNMATCHED {
+                self.unmatched.push(context, block.last_time + reach, &key);
+            }
+        }
+        context.put(&key.into(), Some(block.bytes.into()))
+    }
+
+    /// Stores the open blocks, and forgets what was read.
+    fn write_keys(&mut self, context: &mut Context<'_, '_>) -> Outcome {
+        for (prefix, sides) in self.keys.take() {
+            for (side, Side { open, .. }) in sides.into_iter().enumerate() {
+                if let Some(block) = open {
+                    self.store(context, (side, &prefix), block)?;
                 }
             }
-            let Some((last, _)) = page.get(PAGE - 1) else { break };
-            from = [&last[..], &[0]].concat().into();
         }
-        if is_late {
-            context.drop_late()?;
-        }
-        Ok(has_partner)
+        Ok(())
     }
 }
 
 impl EventTimeOperator<Key, Input, Row> for Join {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
-        let JoinDefinition { plan, join, .. } = &*Arc::clone(&self.definition);
-        let Some(row) = &record.value.new else {
-            return Ok(());
-        };
+        let definition @ JoinDefinition { plan, join, .. } = &*self.definition;
+        let Some(row) = &record.value.new else { return Ok(()) };
         let (side, time) = (usize::from(record.value.is_right), record.timestamp);
         let (columns, outer) = [(&plan.partition, JoinType::Left), (&join.right_key, JoinType::Right)][side];
         let is_outer = [outer, JoinType::Outer].contains(&join.join_type);
         if columns.iter().any(|column| row[*column].is_null()) {
-            return if is_outer { self.send_alone(context, side, row, time) } else { Ok(()) };
+            return if is_outer { definition.send_alone(context, side, row, time) } else { Ok(()) };
         }
         if time <= self.horizons[1 - side].get(context)? {
             return context.drop_late();
         }
-        let mut key = key_of(SIDES[1 - side], row, columns);
-        let waits = !self.send_pairs(context, &key, row, &record)? && is_outer;
-        key[0] = SIDES[side];
-        key.extend(sortable(time));
-        key.extend(self.expiry.next_number(context)?);
-        if let Some(reach) = join.reach_ms[side] {
-            self.expiry.push(context, time + reach, &key);
-            if waits {
-                self.unmatched.push(context, time + reach, &key);
-            }
+        let mut prefix = key_of(SIDES[0], row, columns);
+        let sides = self.keys.get(context, &prefix, &mut |_| Ok([Side::default(), Side::default()]))?;
+        let times = join.reach_ms[1 - side].map_or(i64::MIN, |reach| time - reach)
+            ..=join.reach_ms[side].map_or(i64::MAX, |reach| time + reach);
+        let mut probe = Probe { definition, record: &record, row, times, has_partner: false, is_late: false };
+        prefix[0] = SIDES[1 - side];
+        probe.in_side(context, &prefix, &mut sides[1 - side])?;
+        if probe.is_late {
+            context.drop_late()?;
         }
-        let mut entry = Vec::with_capacity(128);
-        entry.push(if waits { UNMATCHED } else { SETTLED });
-        write_row(&mut entry, row);
-        self.put(context, &key.into(), Some(entry.into()))
+
+        self.buffer.clear();
+        write_row(&mut self.buffer, row);
+        let Side { open, stored } = &mut sides[side];
+        let complete = if is_outer && !probe.has_partner {
+            let mut block = Block::new(UNMATCHED, time);
+            block.push(time, &self.buffer);
+            Some(block)
+        } else {
+            let full = open.take_if(|block| !block.has_room(time, definition.block_span()));
+            context.hold(self.buffer.len() + size_of::<i64>());
+            open.get_or_insert_with(|| Block::new(SETTLED, time)).push(time, &self.buffer);
+            full
+        };
+        let Some(block) = complete else { return Ok(()) };
+        stored.invalidate();
+        self.store(context, (side, &prefix), block)
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
-        let JoinDefinition { plan, join, .. } = &*Arc::clone(&self.definition);
-        let (until, side_of) =
-            (closed_until(context, plan), |key: &[u8]| usize::from(key.starts_with(&SIDES[1..])));
-        while let Some((_, key)) = self.unmatched.pop(context, until)? {
-            if let Some(entry) = context.get(&key)?.filter(|entry| entry.starts_with(&[UNMATCHED])) {
-                self.put(context, &key, Some(with_status(SENT_ALONE, &entry)))?;
-                self.send_alone(context, side_of(&key), &Decoder(&entry[1..]).row()?, time_in(&key)?)?;
+        let definition @ JoinDefinition { plan, join, .. } = &*Arc::clone(&self.definition);
+        self.write_keys(context)?;
+        let (until, mut is_paused) = (closed_until(context, plan), false);
+        while !is_paused && let Some((_, key)) = self.unmatched.pop(context, until)? {
+            if let Some(block) = context.get(&key)?.filter(|block| block.starts_with(&[UNMATCHED])) {
+                context.put(&key, Some(with_status(SENT_ALONE, &block)))?;
+                let mut decoder = Decoder(&block[1..]);
+                let (time, row) = (decoder.number()?, Decoder(decoder.bytes()?).row()?);
+                definition.send_alone(context, side_of(&key), &row, time)?;
+                is_paused = context.should_pause(1);
             }
         }
-        let until = until.min(context.watermark() - 1 - join.lateness_ms);
-        for (time, key) in self.expiry.take_expired(context, until)? {
-            self.horizons[side_of(&key)].raise(context, time)?;
-            self.put(context, &key, None)?;
+        if !is_paused {
+            let until = until.min(context.watermark() - 1 - join.lateness_ms);
+            for (time, key) in self.expiry.take_expired(context, until)? {
+                self.horizons[side_of(&key)].raise(context, time)?;
+                context.put(&key, None)?;
+            }
         }
         let longest = join.reach_ms.into_iter().flatten().max().unwrap_or(0);
         Ok(self.unmatched.first_time(context)?.map(|time| time - longest))
     }
 
     fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
-        self.cache = HashMap::new();
+        self.write_keys(context)?;
         self.horizons.iter_mut().try_for_each(|horizon| horizon.flush(context))?;
         self.unmatched.flush(context)?;
         self.expiry.flush(context)

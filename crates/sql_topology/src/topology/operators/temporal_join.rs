@@ -28,6 +28,9 @@ pub(super) struct TemporalJoin {
     horizon: Horizon,
     /// The time of the latest row that has left.
     joined: Horizon,
+    /// The version that keys had at the time `newest_at`, as far as rows have asked for them.
+    newest: Groups<Option<Version>>,
+    newest_at: i64,
     host: Arc<Host>,
 }
 
@@ -57,6 +60,8 @@ impl TemporalJoin {
             expiry: Queue::new(b'e'),
             horizon: Horizon::new(b'x'),
             joined: Horizon::new(b'y'),
+            newest: Groups::new(),
+            newest_at: -1,
             host: Arc::clone(host),
         }
     }
@@ -91,15 +96,22 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
         if self.plan.retention_ms.is_some() {
             self.expiry.push(context, time, &key);
         }
+        self.newest.take();
         let mut entry = Vec::new();
         record.value.new.iter().for_each(|row| write_row(&mut entry, row));
         context.put(&version_key(&key, time), Some(entry.into()))
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
-        let (plan, due, mut newest) = (&*self.plan, self.rows.due(context, &self.plan), Groups::new());
+        let (plan, due) = (&*self.plan, self.rows.due(context, &self.plan));
+        // They are kept only over a pause.
+        let mut newest = std::mem::replace(&mut self.newest, Groups::new());
+        if std::mem::replace(&mut self.newest_at, due) != due {
+            newest.take();
+        }
         loop {
             if context.should_pause(1) {
+                self.newest = newest;
                 return self.rows.queue.first_time(context);
             }
             let Some(mut record) = self.rows.pop(context, due, self.width)? else { break };
@@ -128,6 +140,7 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
     }
 
     fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
+        self.newest.take();
         self.horizon.flush(context)?;
         self.joined.flush(context)?;
         self.rows.queue.flush(context)?;

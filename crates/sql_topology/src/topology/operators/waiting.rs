@@ -69,23 +69,18 @@ impl WaitingRows {
         until: i64,
         extra: usize,
     ) -> Outcome<Option<WaitingRow>> {
-        let Some((timestamp, entry)) = self.queue.pop(context, until)? else { return Ok(None) };
+        let Some((timestamp, mut entry)) = self.queue.pop(context, until)? else { return Ok(None) };
         let (content, length) = entry.split_last_chunk().ok_or_else(damaged)?;
         let length = u32::from_be_bytes(*length) as usize;
         let mut decoder = Decoder(content.get(length + 8..).ok_or_else(damaged)?);
         let (value, mut headers) = (decoder.row_with(extra)?, Vec::new());
         while !decoder.0.is_empty() {
-            headers.push((
-                String::from_utf8_lossy(decoder.bytes()?).into_owned(),
-                decoder.value()?.as_bytes().map(Bytes::copy_from_slice),
-            ));
+            let name = String::from_utf8_lossy(decoder.bytes()?).into_owned();
+            headers.push((name, decoder.value()?.as_bytes().map(Bytes::copy_from_slice)));
         }
-        Ok(Some(Record {
-            key: entry.slice(..length),
-            value,
-            timestamp,
-            headers: headers.into_iter().collect(),
-        }))
+        entry.truncate(length);
+        let headers = if headers.is_empty() { Headers::default() } else { headers.into_iter().collect() };
+        Ok(Some(Record { key: entry, value, timestamp, headers }))
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a query engine needs to add operators of its own.
 use super::{
     options::Materialized,
+    repartition::names,
     stream::KStream,
     table::{KTable, write_table_source},
 };
@@ -11,18 +12,35 @@ use crate::{
     },
     operators::{
         event_time::{MakeOperator, event_time},
+        packed::{self, PackedSerde},
         stateless::stateless,
     },
-    processing::{engine::Context, topology::Role},
+    processing::{
+        engine::Context,
+        topology::{Role, SinkTopic, SourceTopic},
+    },
     state::store::{StoreKind, StoreSpec},
 };
-use bytes::Bytes;
 use std::{sync::Arc, time::Duration};
 
-impl<V: Datum> KStream<Bytes, V> {
+impl<K: Datum, V: Datum> KStream<K, V> {
+    /// As [`repartition`](Self::repartition), but the rows that one step of a task has for a partition share a record. It leaves out
+    /// null values. The serde chooses the partitions, so the result can be joined only with another such stream.
+    #[must_use]
+    pub fn repartition_packed(&self, name: &str, serde: Arc<dyn PackedSerde<K, V>>) -> Self {
+        let graph = &self.graph;
+        let (topic, [sink, _, source]) = names(graph, name, None);
+        let topic = SourceTopic::internal(topic);
+        let (write, read) = (packed::sink(topic.clone(), Arc::clone(&serde)), packed::source(serde));
+        let sink = graph.sink(&sink, &[self.node], SinkTopic::One(topic.clone()), write);
+        let node = graph
+            .add(&source, &[sink], move |builder, site| builder.source(&site.name, vec![topic], None, read));
+        Self::new(graph, source, node, None, None)
+    }
+
     /// Adds an [`EventTimeOperator`](crate::EventTimeOperator) and its store, which both get this name. It has a clock only if
     /// it has a grace period. Records are not repartitioned for it.
-    pub fn operate<K: Datum, R: Datum>(
+    pub fn operate<R: Datum>(
         &self,
         name: &str,
         grace: Option<Duration>,
@@ -42,9 +60,7 @@ impl<V: Datum> KStream<Bytes, V> {
         results.key_changed = true;
         results
     }
-}
 
-impl<K: Datum, V: Datum> KStream<K, V> {
     /// As [`to_table`](Self::to_table), for a stream that has all records of a key in one partition, whichever that is. So the
     /// table must not be joined. It gets its store only if a later operator needs old values.
     pub fn to_local_table(&self, materialized: Materialized<K, V>) -> KTable<K, V> {

@@ -71,7 +71,7 @@ pub(super) fn add_topic<K: Datum, V: Datum>(
 }
 
 /// Returns the name of the topic, and those of its sink, its filter and its source.
-fn names(graph: &Graph, prefix: &str, unnamed: Option<&'static str>) -> (String, [String; 3]) {
+pub(super) fn names(graph: &Graph, prefix: &str, unnamed: Option<&'static str>) -> (String, [String; 3]) {
     const SUFFIX: &str = "-repartition";
     let topic = if prefix.ends_with(SUFFIX) { prefix.to_owned() } else { format!("{prefix}{SUFFIX}") };
     if let Some(call) = unnamed {

@@ -46,6 +46,25 @@ impl CurrentRecord {
         self.input.clear();
     }
 
+    /// Makes one row of a pack the input record, so that a dead letter has only that row.
+    #[inline]
+    pub(crate) fn begin_part(&mut self, offset: i64, timestamp: i64, row: Bytes, headers: &Headers) {
+        self.index = self.input.len();
+        self.input.push(InputRecord {
+            offset,
+            timestamp,
+            key: None,
+            value: Some(row),
+            headers: headers.clone(),
+        });
+    }
+
+    /// Forgets so many rows, which all operators have processed.
+    pub(crate) fn end_parts(&mut self, count: usize) {
+        self.input.truncate(self.input.len() - count);
+        self.copied = None;
+    }
+
     /// Continues with something that an earlier input record has caused.
     pub(crate) fn carry(&mut self, origin: Origin, size: usize) {
         (self.carried, self.carried_size) = (origin, size);

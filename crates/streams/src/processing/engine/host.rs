@@ -51,6 +51,11 @@ impl TaskHost {
         Self { runtime: None, wake: Arc::default(), partition_counts: None, interrupt: None }
     }
 
+    /// `None` also if the owner has not told the numbers.
+    pub(super) fn known_partition_count(&self, topic: &str) -> Option<u32> {
+        self.partition_counts.as_ref()?(topic)
+    }
+
     pub(crate) fn partition_count(&self, topic: &str) -> Option<u32> {
         self.partition_counts.as_ref().map_or(Some(1), |count| count(topic))
     }

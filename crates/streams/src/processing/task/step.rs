@@ -135,6 +135,7 @@ impl Task {
         (self.flush.next_store, self.flush.releasing) = (0, None);
         let progress = self.run_timers().and_then(|()| self.process(limit)).map_err(fatal)?;
         outputs.append(&mut self.engine.outputs);
+        self.engine.packs.close(outputs);
         Ok(progress)
     }
 
@@ -150,6 +151,7 @@ impl Task {
         self.begin(wall_time)?;
         let progress = self.send_held(deadline).map_err(fatal)?;
         outputs.append(&mut self.engine.outputs);
+        self.engine.packs.close(outputs);
         Ok(progress)
     }
 
