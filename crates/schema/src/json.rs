@@ -24,6 +24,7 @@
 //!
 //! Not here: JSON that is neither a record nor a schema, such as REST bodies. That is read with `serde_json`.
 
+mod plain;
 mod reader;
 mod rows;
 #[cfg(test)]

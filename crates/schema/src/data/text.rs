@@ -1,5 +1,6 @@
 //! Strings and bytes of 16 bytes each, which can share the buffer that they were read from.
 
+use super::Value;
 use bytes::Bytes;
 use std::{
     borrow::{Borrow, Cow},
@@ -20,8 +21,13 @@ pub struct Blob(Slice);
 
 #[derive(Clone)]
 enum Slice {
-    Shared { buffer: Arc<Bytes>, start: u32, len: u32 },
-    Inline { len: u8, bytes: [u8; INLINE] },
+    Shared {
+        buffer: Arc<Bytes>,
+        start: u32,
+        len: u32,
+    },
+    /// The last byte is the length.
+    Inline([u8; INLINE + 1]),
 }
 
 impl Blob {
@@ -39,11 +45,19 @@ impl Blob {
         }
     }
 
+    /// Builds the bytes in a register. The processor stalls when it moves a value that was just written in smaller parts.
+    #[inline]
     fn inline(content: &[u8]) -> Self {
-        let mut bytes = [0; INLINE];
-        bytes[..content.len()].copy_from_slice(content);
-        let len = u8::try_from(content.len()).expect("the caller looked at the length");
-        Self(Slice::Inline { len, bytes })
+        let length = content.len();
+        assert!(length <= INLINE, "the caller looked at the length");
+        let word = match (content.first_chunk(), content.last_chunk()) {
+            (Some(first), Some(last)) => {
+                u64::from(u32::from_le_bytes(*first))
+                    | (u64::from(u32::from_le_bytes(*last)) << (8 * (length - 4)))
+            }
+            _ => content.iter().rfold(0, |word, byte| (word << 8) | u64::from(*byte)),
+        };
+        Self(Slice::Inline((word | ((length as u64) << (8 * INLINE))).to_le_bytes()))
     }
 
     /// Returns the bytes.
@@ -51,7 +65,7 @@ impl Blob {
     pub fn as_slice(&self) -> &[u8] {
         match &self.0 {
             Slice::Shared { buffer, start, len } => &buffer[*start as usize..][..*len as usize],
-            Slice::Inline { len, bytes } => &bytes[..usize::from(*len)],
+            Slice::Inline(bytes) => &bytes[..usize::from(bytes[INLINE])],
         }
     }
 
@@ -61,7 +75,7 @@ impl Blob {
             Slice::Shared { buffer, start, len } => {
                 buffer.slice(*start as usize..*start as usize + *len as usize)
             }
-            Slice::Inline { .. } => Bytes::copy_from_slice(self),
+            Slice::Inline(_) => Bytes::copy_from_slice(self),
         }
     }
 
@@ -224,6 +238,28 @@ impl Text {
     /// The same text in a buffer of its own, for what outlives the batch that it came in.
     pub fn detached(&self) -> Self {
         Self(self.0.detached())
+    }
+}
+
+impl Value {
+    /// Makes this value a string. Returns `false`, and changes nothing, if the bytes are not UTF-8.
+    #[inline]
+    #[must_use]
+    pub fn set_text(&mut self, bytes: &[u8]) -> bool {
+        let is_text = bytes.is_ascii() || std::str::from_utf8(bytes).is_ok();
+        if is_text {
+            self.set_checked_text(bytes);
+        }
+        is_text
+    }
+
+    /// The same for bytes that are known to be UTF-8.
+    pub(crate) fn set_checked_text(&mut self, bytes: &[u8]) {
+        if bytes.len() <= INLINE {
+            self.set_with(|| Self::String(Text(Blob::inline(bytes))));
+        } else {
+            self.set_with(|| Self::String(Text(bytes.into())));
+        }
     }
 }
 

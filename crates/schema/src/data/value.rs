@@ -69,6 +69,22 @@ impl Value {
         matches!(self, Self::Null)
     }
 
+    /// Replaces this value. In a loop over records it is faster than an assignment, which builds the new value elsewhere,
+    /// calls the destructor, and then copies.
+    #[inline(always)]
+    pub fn set_with(&mut self, make: impl FnOnce() -> Self) {
+        if !matches!(self, Self::Null | Self::Int32(_) | Self::Int64(_)) {
+            self.clear();
+        }
+        // The old value owns no memory.
+        std::mem::forget(std::mem::replace(self, make()));
+    }
+
+    #[inline(never)]
+    fn clear(&mut self) {
+        *self = Self::Null;
+    }
+
     /// The value of a boolean.
     pub fn as_bool(&self) -> Option<bool> {
         match self {

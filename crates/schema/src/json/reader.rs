@@ -412,7 +412,7 @@ impl ExpectedKey {
 
     /// Returns its length if the bytes begin with it. Near the end of the input it may not be found.
     #[inline]
-    fn length_in(&self, bytes: &[u8]) -> Option<usize> {
+    pub(super) fn length_in(&self, bytes: &[u8]) -> Option<usize> {
         let found = bytes.as_chunks::<8>().0.get(..self.words.len())?;
         let mut pairs = found.iter().zip(&self.words);
         pairs.all(|(found, (word, mask))| u64::from_le_bytes(*found) & mask == *word).then_some(self.length)

@@ -3,7 +3,7 @@
 //! The reader handles what nearly all records look like. It gives up on everything else, errors included, so that its
 //! caller has the rules for those cases in one place.
 
-use super::{Dialect, Reader, Token, Writer, reader::ExpectedKey};
+use super::{Dialect, Reader, Token, Writer, plain, reader::ExpectedKey};
 use crate::data::Value;
 use base::ColdSort;
 use std::{cmp::Ordering, fmt};
@@ -60,7 +60,7 @@ impl ValueReader {
         fn put<T>(found: Option<T>, slot: Option<&mut Value>, value: impl FnOnce(T) -> Value) -> bool {
             let Some(found) = found else { return false };
             if let Some(slot) = slot {
-                *slot = value(found);
+                slot.set_with(|| value(found));
             }
             true
         }
@@ -123,7 +123,7 @@ impl ValueReader {
             }
             (Shape::Struct(fields), false) => {
                 let mut values = vec![Value::Null; if wanted { fields.columns.len() } else { 0 }];
-                fields.read_members(text, reader, &mut values)?;
+                fields.read_members(text, reader, &mut values, None)?;
                 Some(Value::Struct(values.into()))
             }
             _ => {
@@ -156,6 +156,28 @@ struct Column {
 }
 
 impl Column {
+    /// Reads the scalar that [plain] bytes begin with, if it is one of the most frequent. Returns the rest.
+    #[inline(always)]
+    fn read_scalar<'a>(&self, bytes: &'a [u8], slot: &mut Value) -> Option<&'a [u8]> {
+        let shape = &self.reader.shape;
+        if let Shape::String = shape {
+            let (text, rest) = plain::string(bytes)?;
+            if self.is_wanted {
+                slot.set_checked_text(text);
+            }
+            return Some(rest);
+        }
+        let (number, rest) = plain::integer(bytes)?;
+        match (shape, i32::try_from(number)) {
+            (Shape::Int64 | Shape::Timestamp, _) | (Shape::Int32, Ok(_)) if !self.is_wanted => {}
+            (Shape::Int64, _) => slot.set_with(|| Value::Int64(number)),
+            (Shape::Timestamp, _) => slot.set_with(|| Value::Timestamp(number)),
+            (Shape::Int32, Ok(number)) => slot.set_with(|| Value::Int32(number)),
+            _ => return None,
+        }
+        Some(rest)
+    }
+
     /// Orders by length first, which mostly decides.
     #[inline]
     fn compare(&self, name: &[u8]) -> Ordering {
@@ -215,14 +237,64 @@ impl RowReader {
     /// value that cannot be converted. Some columns may have been set by then.
     #[must_use]
     pub fn read(&self, bytes: &[u8], dialect: &'static Dialect, row: &mut [Value]) -> bool {
+        let (mut position, mut next) = (0, 0);
+        if bytes.starts_with(b"{") && plain::is_plain(bytes) {
+            while let Some((rest @ [end @ (b',' | b'}'), ..], is_column)) =
+                self.read_plain_member(&bytes[position + 1..], next, row)
+            {
+                if *end == b'}' {
+                    return true;
+                }
+                (position, next) = (bytes.len() - rest.len(), next + usize::from(is_column));
+            }
+        }
         let Ok(text) = std::str::from_utf8(bytes) else { return false };
         let mut reader = Reader::from_text(text, dialect);
-        matches!(reader.token(), Ok(Token::Object)) && self.read_members(text, &mut reader, row).is_some()
+        if !matches!(reader.token(), Ok(Token::Object)) {
+            return false;
+        }
+        if position > 0 {
+            reader = reader.at(position);
+        }
+        self.read_members(text, &mut reader, row, (position > 0).then_some(next)).is_some()
     }
 
-    /// Columns beyond the end of `row` are only checked.
-    fn read_members<'a>(&self, text: &'a str, reader: &mut Reader<'a>, row: &mut [Value]) -> Option<()> {
-        let (mut seen, mut first, mut next) = ([0_u64; MAX_COLUMNS / 64], true, 0);
+    /// Reads a member from [plain] bytes, if it belongs to the column `next` or to none. Returns the rest, and whether it had a
+    /// column. The value counts only if a comma or a brace follows.
+    #[inline(always)]
+    fn read_plain_member<'a>(
+        &self,
+        bytes: &'a [u8],
+        next: usize,
+        row: &mut [Value],
+    ) -> Option<(&'a [u8], bool)> {
+        let without_blank = |bytes: &'a [u8]| if let [b' ', rest @ ..] = bytes { rest } else { bytes };
+        let (bytes, column) = (without_blank(bytes), self.columns.get(next));
+        let value = if let Some(length) = column.and_then(|column| column.key.as_ref()?.length_in(bytes)) {
+            bytes.get(length..)?
+        } else {
+            let (name, [b':', value @ ..]) = plain::string(bytes)? else { return None };
+            let Some(index) = self.find(name) else {
+                let value = without_blank(value);
+                let rest = plain::string(value).map(|it| it.1).or_else(|| Some(plain::integer(value)?.1))?;
+                return Some((rest, false));
+            };
+            (index == next).then_some(value)?
+        };
+        Some((column?.read_scalar(without_blank(value), row.get_mut(next)?)?, true))
+    }
+
+    /// Columns beyond the end of `row` are only checked. If the reader has passed some members, `done` says how many of the
+    /// first columns these were for.
+    fn read_members<'a>(
+        &self,
+        text: &'a str,
+        reader: &mut Reader<'a>,
+        row: &mut [Value],
+        done: Option<usize>,
+    ) -> Option<()> {
+        let (mut first, done) = (done.is_none(), done.unwrap_or(0));
+        let (mut seen, mut next) = ([0_u64; MAX_COLUMNS / 64], done);
         loop {
             // Members mostly come in the order of the columns.
             let expected = self.columns.get(next).and_then(|column| column.key.as_ref());
@@ -239,7 +311,7 @@ impl RowReader {
                 index
             };
             let (word, bit) = (&mut seen[index / 64], 1 << (index % 64));
-            if *word & bit != 0 {
+            if *word & bit != 0 || index < done {
                 return None;
             }
             (*word, next) = (*word | bit, index + 1);
@@ -285,6 +357,23 @@ impl RowWriter {
         Self { prefixes, length, dialect }
     }
 
+    /// Appends the object for a row. Returns `false`, with a part appended, at a value that [`write`](Self::write) leaves to its
+    /// caller.
+    #[must_use]
+    pub fn append_scalars(&self, row: &[Value], out: &mut Vec<u8>) -> bool {
+        out.push(b'{');
+        for (prefix, value) in self.prefixes.iter().zip(row) {
+            out.extend_from_slice(prefix.as_bytes());
+            match value {
+                Value::Int64(number) => out.extend_from_slice(itoa::Buffer::new().format(*number).as_bytes()),
+                value if is_for_caller(value) => return false,
+                scalar => Writer::new(out, self.dialect).scalar(scalar),
+            }
+        }
+        out.push(b'}');
+        true
+    }
+
     /// Returns the object for a row.
     ///
     /// `other` gets arrays, maps, structs and numbers that are narrower than `Int32` and `Float64`, with the index of their
@@ -300,16 +389,23 @@ impl RowWriter {
         for (index, (prefix, value)) in self.prefixes.iter().zip(row).enumerate() {
             text.push_str(prefix);
             match value {
-                Value::Array(_)
-                | Value::Map(_)
-                | Value::Struct(_)
-                | Value::Int8(_)
-                | Value::Int16(_)
-                | Value::Float32(_) => other(&mut text, index, value).then_some(())?,
+                value if is_for_caller(value) => other(&mut text, index, value).then_some(())?,
                 scalar => Writer::new(&mut text, self.dialect).scalar(scalar),
             }
         }
         text.push('}');
         Some(text)
     }
+}
+
+fn is_for_caller(value: &Value) -> bool {
+    matches!(
+        value,
+        Value::Array(_)
+            | Value::Map(_)
+            | Value::Struct(_)
+            | Value::Int8(_)
+            | Value::Int16(_)
+            | Value::Float32(_)
+    )
 }

@@ -156,19 +156,8 @@ impl<'a, O: Output> Writer<'a, O> {
         self.out.append_fmt(format_args!("{number}"));
     }
 
-    /// Takes a third of the time of formatting.
     fn integer(&mut self, number: i64) {
-        let (mut text, mut start, mut rest) = ([b'-'; 20], 20, number.unsigned_abs());
-        loop {
-            start -= 1;
-            text[start] = b'0' + (rest % 10) as u8;
-            rest /= 10;
-            if rest == 0 {
-                break;
-            }
-        }
-        let text = &text[start - usize::from(number < 0)..];
-        self.raw(std::str::from_utf8(text).expect("digits are UTF-8"));
+        self.raw(itoa::Buffer::new().format(number));
     }
 
     fn float(&mut self, text: &str, is_finite: bool) {
