@@ -15,6 +15,7 @@ mod active;
 mod aligner;
 mod assignment;
 mod backlogs;
+mod catch_up;
 mod committing;
 mod cycles;
 mod disorder;
@@ -141,7 +142,7 @@ impl StreamThread {
             aligner: Aligner::new(&shared),
             cycles: CycleSlices::default(),
             backlogs: Backlogs::default(),
-            commits: CommitSchedule::new(config.commit_interval()),
+            commits: CommitSchedule::new(&shared),
             purger: RepartitionPurger::new(),
             retry: RetryState::Healthy,
             status: ThreadStatus::new(number),
@@ -221,6 +222,7 @@ impl StreamThread {
             self.hold_windows();
             pause = self.step().await?;
             self.follow_watermarks();
+            self.postpone_commit();
             if let Some(scope) = self.due_commit() {
                 self.commit(scope).await?;
                 pause = Duration::ZERO;

@@ -2,7 +2,7 @@
 //!
 //! Mainstem and Flink read JSON from four partitions of one broker, and write JSON to it. Their cost is the processor time of
 //! their own process. DuckDB reads and writes files with one thread. Every result is compared with the right one.
-//! Both commit at the same interval: Mainstem exactly once, and Flink at least once.
+//! Mainstem has its default settings, and is exactly once. Flink is at least once. `--commit-ms` gives both the same interval.
 //!
 //! Flink runs all jobs in one JVM, with a parallelism of 1 and its state on the heap. It is warmed with each query, and the cost
 //! of a job with a thousand bids is subtracted. It writes only the final result of a window, and Mainstem one for each commit.
@@ -47,6 +47,8 @@ const FEW: u64 = 1000;
 const WARM_UP: u64 = 300_000;
 /// A query that uses next to no processor time for so long has probably ended.
 const QUIET: Duration = Duration::from_millis(1200);
+/// The interval of Flink's checkpoints, which have no default.
+const CHECKPOINT_MS: u32 = 2000;
 /// How long idle queries rest before they are measured.
 const SETTLING: Duration = Duration::from_secs(10);
 
@@ -54,8 +56,8 @@ const SETTLING: Duration = Duration::from_secs(10);
 pub(crate) struct Options {
     runs: u32,
     events: u64,
-    /// The interval of commits and of Flink's checkpoints.
-    commit_ms: u32,
+    /// The interval of commits and of Flink's checkpoints, if not the default.
+    commit_ms: Option<u32>,
     format: Format,
     idle: u32,
     idle_seconds: u64,
@@ -69,7 +71,7 @@ impl Options {
         let mut options = Self {
             runs: 2,
             events: 1_000_000,
-            commit_ms: 2000,
+            commit_ms: None,
             format: Format::Json,
             idle: 1000,
             idle_seconds: 20,
@@ -82,7 +84,7 @@ impl Options {
             match (word.as_str(), value.as_str()) {
                 ("--runs", _) => options.runs = value.parse()?,
                 ("--events", _) => options.events = value.parse()?,
-                ("--commit-ms", _) => options.commit_ms = value.parse()?,
+                ("--commit-ms", _) => options.commit_ms = Some(value.parse()?),
                 ("--format", "json") => options.format = Format::Json,
                 ("--format", "avro") => options.format = Format::Avro,
                 ("--format", "protobuf") => options.format = Format::Protobuf,
@@ -149,7 +151,7 @@ struct Bench {
     registry: Option<(Process, String)>,
     broker: Broker,
     folder: PathBuf,
-    commit_ms: u32,
+    commit_ms: Option<u32>,
     format: Format,
     /// How many output topics there have been.
     outputs: u32,
@@ -299,7 +301,8 @@ impl Bench {
             "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",
             input.text_of(query.mainstem)
         );
-        execute(port, &format!("SET 'commit.interval.ms' = '{}'; {create}", self.commit_ms))?;
+        let set = self.commit_ms.map(|interval| format!("SET 'commit.interval.ms' = '{interval}'; "));
+        execute(port, &(set.unwrap_or_default() + &create))?;
         let (began, mut last, mut found) = (Instant::now(), before, Digest::default());
         while found != input.expected[index] {
             ensure!(
@@ -333,7 +336,7 @@ impl Bench {
         ]);
         command
             .arg(workspace::root().join("interop/sql/FlinkSql.java"))
-            .args([port.to_string(), self.commit_ms.to_string()]);
+            .args([port.to_string(), self.commit_ms.unwrap_or(CHECKPOINT_MS).to_string()]);
         let mut flink = Process::start("Flink", &mut command, &self.folder.join("flink.log"))?;
         flink.until("its port", RUN_TIMEOUT, |said| said.contains("ready"))?;
         self.flink = Some((flink, port));

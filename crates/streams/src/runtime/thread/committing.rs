@@ -3,6 +3,7 @@
 
 use super::{
     PAUSE, StreamThread,
+    catch_up::CatchUp,
     retry::{RESTART_PAUSE, RetryState},
     step_size::STEP_TIME,
 };
@@ -46,14 +47,28 @@ pub(super) struct CommitSchedule {
     pub(super) due_at: Instant,
     /// When the tasks commit that others wait for.
     progress_at: Instant,
+    catch_up: CatchUp,
+    /// Neither commit is due before this time, because the thread is catching up.
+    not_before: Option<Instant>,
+    /// Whether the last step has processed records.
+    pub(super) has_progress: bool,
     /// A commit that is sent, but not confirmed by the group. The tasks rest until it is.
     pub(super) pending: Option<PendingCommit>,
 }
 
 impl CommitSchedule {
-    pub(super) fn new(interval: Duration) -> Self {
-        let now = Instant::now();
-        Self { due_at: now + interval, progress_at: now, pending: None }
+    pub(super) fn new(shared: &Shared) -> Self {
+        let (now, config) = (Instant::now(), &shared.config);
+        let is_default = config.is_exactly_once() && config.commit_interval.is_none();
+        let catch_up = CatchUp::new(is_default.then_some(shared.producer.config.transaction_timeout));
+        Self {
+            due_at: now + config.commit_interval(),
+            progress_at: now,
+            catch_up,
+            not_before: None,
+            has_progress: false,
+            pending: None,
+        }
     }
 }
 
@@ -68,9 +83,19 @@ impl StreamThread {
         self.shared.dataflow.awaited.contains(&id.subtopology)
     }
 
+    /// Decides after a step whether the next commit waits.
+    pub(super) fn postpone_commit(&mut self) {
+        if self.is_paused || self.retry != RetryState::Healthy {
+            self.commits.not_before = None;
+        } else if std::mem::take(&mut self.commits.has_progress) {
+            let backlog = || self.tasks.backlog(&self.inputs.consumer);
+            self.commits.not_before = self.commits.catch_up.on_progress(Instant::now(), backlog);
+        }
+    }
+
     pub(super) fn due_commit(&self) -> Option<Scope> {
         let now = Instant::now();
-        if self.group.is_rebalancing() {
+        if self.group.is_rebalancing() || Some(now) < self.commits.not_before {
             return None;
         }
         if now >= self.commits.due_at {
@@ -95,7 +120,7 @@ impl StreamThread {
         } else {
             self.commits.due_at
         };
-        due.saturating_duration_since(Instant::now())
+        due.max(self.commits.not_before.unwrap_or(due)).saturating_duration_since(Instant::now())
     }
 
     /// Commits what the tasks have done. If that is not possible for now, returns why, and the tasks rest until it is
@@ -281,6 +306,7 @@ impl StreamThread {
         if self.tasks.opening().next().is_none() && (has_advanced || self.is_paused || is_idle()) {
             self.retry.on_progress(now);
         }
+        self.commits.catch_up.on_commit(now, || self.tasks.backlog(&self.inputs.consumer));
         let interval = self.shared.config.commit_interval();
         self.commits.due_at =
             now + if self.retry == RetryState::Healthy { interval } else { interval.min(RESTART_PAUSE) };

@@ -138,6 +138,7 @@ impl StreamThread {
         }
         let processed = waiting - running.task.waiting();
         self.shared.metrics.processed.add(processed as u64);
+        self.commits.has_progress |= processed > 0;
         let before = std::mem::replace(&mut running.uncommitted, running.task.uncommitted_bytes());
         self.tasks.uncommitted = self.tasks.uncommitted + running.uncommitted - before;
         let bytes =

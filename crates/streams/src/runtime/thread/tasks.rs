@@ -132,6 +132,15 @@ impl TaskSet {
         }
     }
 
+    /// How many records of all inputs are known to be unprocessed.
+    pub(super) fn backlog(&self, consumer: &client::Consumer) -> u64 {
+        let of_task = |running: &ActiveTask| {
+            let lags = running.inputs.keys().filter_map(|at| consumer.current_lag(at));
+            lags.map(i64::unsigned_abs).fold(running.task.waiting() as u64, u64::saturating_add)
+        };
+        self.active.values().map(of_task).fold(0, u64::saturating_add)
+    }
+
     pub(super) fn has_uncommitted_work(&self) -> bool {
         self.active.values().any(|running| running.has_worked)
     }

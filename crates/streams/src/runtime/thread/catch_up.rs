@@ -1,0 +1,64 @@
+//! Pure: lets a stream thread commit less often while it works through a backlog.
+//!
+//! Each commit sends all aggregates that have changed, and the results of a backlog are late anyway. A thread that has been near the
+//! end of its inputs at any time since its last commit is live, and commits on time.
+
+use std::time::{Duration, Instant};
+
+/// A thread with at least so many unprocessed records is behind.
+const MIN_BACKLOG: u64 = 10_000;
+/// The longest time between the commits of such a thread.
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
+/// Tasks that take no record for this long may be waiting for the commit.
+const MAX_STALL: Duration = Duration::from_millis(50);
+
+pub(super) struct CatchUp {
+    max_interval: Duration,
+    /// The latest time of the next commit. `None` if the thread is live.
+    deadline: Option<Instant>,
+}
+
+impl CatchUp {
+    /// Without a transaction timeout, no commit is postponed.
+    pub(super) fn new(transaction_timeout: Option<Duration>) -> Self {
+        Self { max_interval: MAX_INTERVAL.min(transaction_timeout.unwrap_or_default() / 10), deadline: None }
+    }
+
+    /// Begins the next interval.
+    pub(super) fn on_commit(&mut self, now: Instant, backlog: impl FnOnce() -> u64) {
+        self.deadline = Some(now + self.max_interval);
+        self.on_progress(now, backlog);
+    }
+
+    /// Is called when tasks have processed records. Returns the time before which no commit is needed.
+    pub(super) fn on_progress(&mut self, now: Instant, backlog: impl FnOnce() -> u64) -> Option<Instant> {
+        self.deadline = self.deadline.filter(|deadline| now < *deadline && backlog() >= MIN_BACKLOG);
+        Some(self.deadline?.min(now + MAX_STALL))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Plays `(ms since a commit, backlog)`, and expects until when the next commit waits after the last of these.
+    #[track_caller]
+    fn check(timeout_ms: Option<u64>, steps: &[(u64, u64)], expected: Option<u64>) {
+        let (start, mut catch_up) = (Instant::now(), CatchUp::new(timeout_ms.map(Duration::from_millis)));
+        let at = |ms| start + Duration::from_millis(ms);
+        catch_up.on_commit(start, || steps[0].1);
+        let found = steps.iter().fold(None, |_, (ms, backlog)| catch_up.on_progress(at(*ms), || *backlog));
+        assert_eq!(found, expected.map(at));
+    }
+
+    #[test]
+    fn only_a_thread_that_stays_behind_postpones_its_commit() {
+        check(Some(10_000), &[(10, 50_000), (200, 10_000)], Some(250));
+        check(Some(10_000), &[(10, 50_000), (200, 9_999)], None);
+        check(Some(10_000), &[(10, 0), (90, 50_000)], None);
+        check(Some(60_000), &[(990, 50_000)], Some(1000));
+        check(Some(60_000), &[(1000, 50_000)], None);
+        check(Some(1000), &[(100, 50_000)], None);
+        check(None, &[(0, 50_000)], None);
+    }
+}
