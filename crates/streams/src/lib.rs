@@ -123,6 +123,7 @@ pub use operators::{
     multisets::{MultisetId, Multisets},
     packed::PackedSerde,
     processor::{Entries, Processor, ProcessorContext, SessionStore, Setup, Store, WindowStore},
+    source_steps::{Shortcut, SourceSteps},
     table_reader::TableReader,
 };
 pub use processing::{

@@ -11,6 +11,7 @@ pub(crate) mod packed;
 pub(crate) mod processor;
 pub(crate) mod session;
 pub(crate) mod sliding;
+pub(crate) mod source_steps;
 pub(crate) mod stateless;
 pub(crate) mod stream_join;
 pub(crate) mod suppress;

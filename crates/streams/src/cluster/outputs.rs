@@ -124,13 +124,20 @@ impl Outputs {
 
     /// Removes the changelog records from the records of a commit, and returns them.
     pub(crate) fn take_logged(&self, records: &mut Vec<OutputRecord>) -> Vec<OutputRecord> {
+        let mut runs = records.chunk_by(|one, next| Arc::ptr_eq(&one.topic, &next.topic));
+        if runs.all(|run| self.changelogs.contains(&run[0].topic)) {
+            return std::mem::take(records);
+        }
         records.extract_if(.., |record| self.changelogs.contains(&record.topic)).collect()
     }
 
     /// Sends the changelog records of a task.
     pub(crate) async fn send_logged(&mut self, records: &[OutputRecord]) -> Result<LastLogged, Error> {
-        let last: BTreeMap<&Arc<str>, usize> =
-            records.iter().map(|record| &record.topic).zip(0..).collect_map();
+        let (mut last, mut count) = (BTreeMap::new(), 0);
+        for run in records.chunk_by(|one, next| Arc::ptr_eq(&one.topic, &next.topic)) {
+            count += run.len();
+            last.insert(&run[0].topic, count - 1);
+        }
         let (mut logged, mut from) = (LastLogged::new(), 0);
         for end in last.into_values().collect_set() {
             self.send(&records[from..end]).await?;

@@ -65,6 +65,12 @@ pub trait Serde<T>: Send + Sync + 'static {
     /// Reads a value from the bytes of a record of this topic.
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<T, SerdeError>;
 
+    /// Appends the bytes of a value to a buffer, which spares an allocation. They must be those of [`serialize`](Self::serialize),
+    /// for any topic. If it returns `false`, the buffer is discarded, and `serialize` is called.
+    fn try_append(&self, _value: &T, _buffer: &mut Vec<u8>) -> bool {
+        false
+    }
+
     /// The part of a serialised key that chooses its partition: all of it, unless a window stands behind it.
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         key.clone()
@@ -103,6 +109,10 @@ impl<T: 'static> Serde<T> for DynSerde<T> {
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<T, SerdeError> {
         (**self).deserialize(topic, bytes)
+    }
+
+    fn try_append(&self, value: &T, buffer: &mut Vec<u8>) -> bool {
+        (**self).try_append(value, buffer)
     }
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {

@@ -64,8 +64,15 @@ impl TimeWindows {
     /// Where the windows start that a time lies in.
     #[inline]
     pub(crate) fn starts(self, time: i64) -> impl Iterator<Item = i64> {
-        let first = (time - self.size + self.advance).max(0) / self.advance * self.advance;
+        let (first, _) = self.first_and_last_start(time);
         (0..).map(move |index| first + index * self.advance).take_while(move |start| *start <= time)
+    }
+
+    /// The first and the last of these. For a negative time, the last is before the first.
+    #[inline]
+    pub(crate) fn first_and_last_start(self, time: i64) -> (i64, i64) {
+        let first = (time - self.size + self.advance).max(0) / self.advance * self.advance;
+        (first, time.div_euclid(self.advance) * self.advance)
     }
 }
 

@@ -33,6 +33,11 @@ pub(crate) trait Fold<K, V, A>: Send + Sync + 'static {
         *aggregate = self.add(key, value.clone(), Some(aggregate.clone()));
     }
 
+    /// Whether it changes aggregates where they are. A session that only grows is then not merged with a new aggregate.
+    fn is_in_place(&self) -> bool {
+        false
+    }
+
     /// Takes in a null, which only windowed aggregates see. It leaves all but counts as they are.
     fn add_null(&self, aggregate: Option<A>) -> Option<A> {
         aggregate.or_else(|| self.start())
@@ -120,6 +125,10 @@ where
     fn add_to(&self, key: &K, value: &V, aggregate: &mut A) {
         (self.add)(key, value, aggregate);
     }
+
+    fn is_in_place(&self) -> bool {
+        true
+    }
 }
 
 /// `reduce`.
@@ -179,6 +188,7 @@ struct StreamAggregate<K, V, A> {
     store: TableStore<K, A>,
     spiller: Option<Spiller<A>>,
     changed: Option<ChangedAggregates<A>>,
+    key_buffer: Vec<u8>,
 }
 
 /// Aggregates the records of a stream by key. Records with a null key or value are skipped.
@@ -189,7 +199,13 @@ pub(crate) fn stream_aggregate<K: Datum, V: Datum, A: Datum>(
     factory(move |init| {
         let store = table.open(init)?;
         let changed = ChangedAggregates::open(init, store.store.id, &table.format);
-        Ok(StreamAggregate { fold: Arc::clone(&fold), spiller: fold.spiller(init)?, store, changed })
+        Ok(StreamAggregate {
+            fold: Arc::clone(&fold),
+            spiller: fold.spiller(init)?,
+            store,
+            changed,
+            key_buffer: Vec::new(),
+        })
     })
 }
 
@@ -209,7 +225,10 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         };
         let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.store.store.format);
         let mut changed = match &mut self.changed {
-            Some(changed) => Some((changed.index(context.engine, &format.key(&key)?), changed)),
+            Some(changed) => Some((
+                changed.index(context.engine, &format.keyed_in(&key, &mut self.key_buffer)?.bytes),
+                changed,
+            )),
             None => None,
         };
         let add = |aggregate: &mut A| self.fold.add_to(&key, &value, aggregate);

@@ -4,23 +4,24 @@ use crate::{
     model::{
         drops::DropReason,
         error::{BoxError, ErrorKind, Failure, call, guard},
-        record::{Datum, OutputRecord, Partitioning, Record, StreamRecord},
+        record::{Datum, Decoded, OutputRecord, Partitioning, Record, StreamRecord},
         serde::{DynSerde, Unavailable},
         watermark::without_partition_time,
     },
     processing::{
-        engine::{Arrival, Context, NodeFactory, Operator, TaskHost, factory},
+        engine::{Arrival, Context, Engine, NodeFactory, Operator, TaskHost, factory},
         topology::{Role, SourceTopic},
     },
     state::store::{decode, encode},
 };
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
 
-struct Source<K, V> {
-    keys: DynSerde<K>,
-    values: DynSerde<V>,
-    skips_negative_times: bool,
+#[derive(Clone)]
+pub(crate) struct Source<K, V> {
+    pub(crate) keys: DynSerde<K>,
+    pub(crate) values: DynSerde<V>,
+    pub(crate) skips_negative_times: bool,
 }
 
 /// Reads keys and values. A negative timestamp is an error, unless a function of the user has chosen it.
@@ -39,23 +40,40 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
     type Out = StreamRecord<K, V>;
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Arrival) -> Result<(), Failure> {
-        if record.timestamp < 0 && self.skips_negative_times {
-            context.engine.drop_record(DropReason::NegativeTimestamp);
+        if !self.accepts(context.engine, record.timestamp)? {
             return Ok(());
         }
-        if record.timestamp < 0 {
-            return Err(Failure::invalid_timestamp(record.timestamp));
+        let decoded = context.engine.current.take_decoded();
+        let record = self.read(context.engine, decoded)?;
+        context.forward(record)
+    }
+}
+
+impl<K: Datum, V: Datum> Source<K, V> {
+    /// Checks the time of the current record. Returns `false` if it has dropped the record.
+    #[inline]
+    pub(super) fn accepts(&self, engine: &mut Engine, timestamp: i64) -> Result<bool, Failure> {
+        let latest = engine.clocks.latest_allowed;
+        match timestamp {
+            ..0 if self.skips_negative_times => {
+                engine.drop_record(DropReason::NegativeTimestamp);
+                Ok(false)
+            }
+            ..0 => Err(Failure::invalid_timestamp(timestamp)),
+            _ if timestamp > latest => Err(Failure::future_timestamp(timestamp, latest)),
+            _ => Ok(true),
         }
-        let latest = context.engine.clocks.latest_allowed;
-        if record.timestamp > latest {
-            return Err(Failure::future_timestamp(record.timestamp, latest));
+    }
+
+    /// Deserializes the current record, unless it was kept as `decoded`.
+    #[inline]
+    pub(super) fn read(&self, engine: &Engine, decoded: Decoded) -> Result<StreamRecord<K, V>, Failure> {
+        let input = engine.current.input();
+        if let Some(Ok(decoded)) = decoded.map(|decoded| decoded.downcast::<StreamRecord<K, V>>()) {
+            return Ok(decoded.at(input.timestamp));
         }
-        if let Some(decoded) = context.engine.current.take_decoded::<Self::Out>() {
-            return context.forward(decoded.at(record.timestamp));
-        }
-        let input = context.engine.current.input();
         let joined;
-        let record = if record.headers.is_empty() {
+        let record = if input.headers.is_empty() {
             input
         } else {
             joined = input
@@ -63,11 +81,11 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
                 .with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
             &joined
         };
-        let topic = context.engine.current.partition.as_ref().map_or("", |partition| &*partition.topic);
+        let topic = engine.current.partition.as_ref().map_or("", |partition| &*partition.topic);
         let key = record.key.as_ref().map(|key| decode(&self.keys, topic, key)).transpose()?;
         let value = record.value.as_ref().map(|value| decode(&self.values, topic, value)).transpose()?;
         let (timestamp, headers) = (record.timestamp, without_partition_time(&record.headers));
-        context.forward(Record { key, value, timestamp, headers })
+        Ok(Record { key, value, timestamp, headers })
     }
 }
 
@@ -121,6 +139,40 @@ struct Sink<K, V> {
     placement: Placement<K, V>,
     /// Whether a serde may want the id of its schema in a header.
     may_move_ids: bool,
+    arena: Arena,
+}
+
+/// Lets small keys and values share their allocations.
+#[derive(Default)]
+struct Arena {
+    buffer: Vec<u8>,
+    chunk: BytesMut,
+}
+
+impl Arena {
+    const CHUNK_BYTES: usize = 4096;
+
+    #[inline]
+    fn encode<T: 'static>(&mut self, serde: &DynSerde<T>, topic: &str, value: &T) -> Result<Bytes, Failure> {
+        self.buffer.clear();
+        if guard(ErrorKind::Serialize, || serde.try_append(value, &mut self.buffer))? {
+            Ok(self.take())
+        } else {
+            encode(serde, topic, value)
+        }
+    }
+
+    #[inline]
+    fn take(&mut self) -> Bytes {
+        if self.buffer.len() > Self::CHUNK_BYTES / 2 {
+            return std::mem::take(&mut self.buffer).into();
+        }
+        if self.chunk.capacity() < self.buffer.len() {
+            self.chunk = BytesMut::with_capacity(Self::CHUNK_BYTES);
+        }
+        self.chunk.extend_from_slice(&self.buffer);
+        self.chunk.split().freeze()
+    }
 }
 
 /// Writes records into topics.
@@ -138,7 +190,7 @@ pub(crate) fn sink<K: Datum, V: Datum>(
         }
         let may_move_ids = !is_internal && (keys.has_schema_id() || values.has_schema_id());
         let (keys, values) = (Arc::clone(&keys), Arc::clone(&values));
-        Ok(Sink { target, keys, values, placement: placement.clone(), may_move_ids })
+        Ok(Sink { target, keys, values, placement: placement.clone(), may_move_ids, arena: Arena::default() })
     })
 }
 
@@ -151,8 +203,9 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
             Target::One(topic) => Arc::clone(&topic.name),
             Target::Chosen(choose) => call(|| choose(&record))?.into(),
         };
-        let key = record.key.as_ref().map(|key| encode(&self.keys, &topic, key)).transpose()?;
-        let value = record.value.as_ref().map(|value| encode(&self.values, &topic, value)).transpose()?;
+        let key = record.key.as_ref().map(|key| self.arena.encode(&self.keys, &topic, key)).transpose()?;
+        let value =
+            record.value.as_ref().map(|value| self.arena.encode(&self.values, &topic, value)).transpose()?;
         let chosen = match &self.placement {
             Placement::ByKey => None,
             Placement::ByValue(choose) => record.value.as_ref().and_then(choose),

@@ -117,7 +117,7 @@ impl SetStore<'_> {
     fn put(&mut self, key: Vec<u8>, numbers: Option<&[i64]>) -> Result<(), Error> {
         let value = numbers.map(|numbers| numbers.iter().flat_map(|number| number.to_be_bytes()).collect());
         let cause = self.engine.cause(self.id);
-        self.engine.stores.put(self.id, &key.into(), value, cause)
+        self.engine.stores.put(self.id, &key, value, cause)
     }
 
     fn header(&self, set: &[u8]) -> Result<Option<(i64, i64)>, Error> {

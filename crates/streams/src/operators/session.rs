@@ -82,6 +82,9 @@ struct SessionAggregate<K, V, A> {
     old_values: bool,
     feeds_regroup: bool,
     clock: ClockId,
+    /// Whether a session that only grows stays where it is.
+    extends_in_place: bool,
+    key_buffer: Vec<u8>,
 }
 
 /// Aggregates over sessions. Only a null key skips a record.
@@ -103,6 +106,8 @@ pub(crate) fn sessions<K: Datum, V: Datum, A: Datum>(
             fold: Arc::clone(&fold),
             spiller: fold.spiller(init)?,
             merge: Arc::clone(&merge),
+            extends_in_place: fold.is_in_place(),
+            key_buffer: Vec::new(),
             changed: ChangedAggregates::open(init, store.id, &store.format).filter(|_| cached),
             store,
             closing,
@@ -175,9 +180,20 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         let SessionWindows { gap, grace, may_reopen } = self.windows;
         let watermark = context.engine.observe_for_lateness(self.clock, timestamp);
         let close = context.engine.clocks.get(self.clock).stream_time - grace - gap;
-        let keyed = store.format.keyed(&key)?;
+        let first_open = watermark - grace - gap;
+        let mut key_buffer = std::mem::take(&mut self.key_buffer);
+        let keyed = store.format.keyed_in(&key, &mut key_buffer)?;
         let mut changed =
             self.changed.as_mut().map(|changed| (changed.index(context.engine, &keyed.bytes), changed));
+        if self.extends_in_place
+            && let (Some((index, changed)), Some(value)) = (&mut changed, &value)
+            && changed.extend_session(context.engine, *index, (gap, first_open), |old| {
+                self.fold.add_to(&key, value, old)
+            })?
+        {
+            self.key_buffer = key_buffer;
+            return Ok(());
+        }
         let mut found = Vec::new();
         if changed.as_ref().is_none_or(|(index, changed)| changed.may_be_stored(*index, timestamp - gap)) {
             match (
@@ -199,7 +215,6 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             );
             found.sort_by_key(|(session, _)| (session.end, session.start));
         }
-        let first_open = watermark - grace - gap;
         if !may_reopen && timestamp - gap < first_open {
             found.retain(|(session, _)| session.end >= first_open);
         }
@@ -248,6 +263,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             store.put(context.engine, &keyed, window, new.as_ref())?;
             self.update(context, Windowed { key, window }, old, new)?;
         }
+        self.key_buffer = key_buffer;
         self.send_closed(context, close, &headers)
     }
 

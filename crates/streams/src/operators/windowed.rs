@@ -13,7 +13,7 @@ use crate::{
         windows::{TimeWindows, Window, Windowed},
     },
     processing::{
-        aggregate_cache::ChangedAggregates,
+        aggregate_cache::{ChangedAggregates, Combine},
         engine::{
             ClockId, ClockKind, Context, EmitThrottle, Engine, InitContext, NodeFactory, Operator, factory,
         },
@@ -223,6 +223,9 @@ struct TimeWindowed<K, V, A> {
     output: Output<K, A>,
     changed: Option<ChangedAggregates<A>>,
     spiller: Option<Spiller<A>>,
+    /// Set if records are aggregated in slices.
+    combine: Option<Combine<A>>,
+    key_buffer: Vec<u8>,
 }
 
 /// Aggregates over tumbling or hopping windows. Only a null key skips a record.
@@ -230,11 +233,22 @@ pub(crate) fn time_windowed<K: Datum, V: Datum, A: Datum>(
     windows: TimeWindows,
     table: Arc<WindowedTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
+    combine: Option<Combine<A>>,
 ) -> NodeFactory {
     factory(move |init| {
         let output = Output::open(init, &table)?;
         let changed = ChangedAggregates::open(init, output.store.id, &table.format).filter(|_| output.cached);
-        Ok(TimeWindowed { windows, fold: Arc::clone(&fold), spiller: fold.spiller(init)?, output, changed })
+        let spiller = fold.spiller(init)?;
+        let combine = combine.clone().filter(|_| spiller.is_none() && windows.advance < windows.size);
+        Ok(TimeWindowed {
+            windows,
+            fold: Arc::clone(&fold),
+            output,
+            changed,
+            spiller,
+            combine,
+            key_buffer: Vec::new(),
+        })
     })
 }
 
@@ -265,7 +279,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
     type Out = Out<K, A>;
 
     fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(engine, &self.output.store.format))
+        let Some(changed) = &mut self.changed else { return Ok(()) };
+        if let Some(combine) = &self.combine {
+            changed.close_slices(engine, combine)?;
+        }
+        changed.write_back(engine, &self.output.store.format)
     }
 
     fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
@@ -276,8 +294,25 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
         let watermark = context.engine.observe_for_lateness(self.output.clock, timestamp);
         let close = context.engine.clocks.get(self.output.clock).stream_time - self.windows.grace;
         let mut is_late = false;
-        let keyed = self.output.store.format.keyed(&key)?;
-        let (fold, mut index) = (&self.fold, None);
+        let keyed = self.output.store.format.keyed_in(&key, &mut self.key_buffer)?;
+        let (fold, mut index, mut slice) = (&self.fold, None, None);
+        if let (Some(changed), Some(combine)) = (&mut self.changed, &self.combine)
+            && let starts = self.windows.first_and_last_start(timestamp)
+            && let last_closed = watermark - self.windows.grace - self.windows.size
+            && starts.1 > last_closed
+        {
+            let index = *index.insert(changed.index(context.engine, &keyed.bytes));
+            if let Some(value) = value.as_ref().filter(|_| starts.0 > last_closed) {
+                let first = || fold.add(&key, value.clone(), None);
+                if changed.add_to_slice(context.engine, (index, starts), first, |old| {
+                    fold.add_to(&key, value, old)
+                })? {
+                    return Ok(());
+                }
+                slice = Some((index, starts));
+            }
+            changed.close_slice(context.engine, index, combine)?;
+        }
         for start in self.windows.starts(timestamp) {
             if start + self.windows.size <= watermark - self.windows.grace {
                 // Each window counts, as in Kafka Streams, but the policy decides once.
@@ -330,7 +365,10 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                 (new, _) => self.output.put(context, &keyed, start, sent, new, (timestamp, &headers))?,
             }
         }
-        self.send_closed(context, close, &headers)
+        if let (Some(changed), Some((index, starts))) = (&mut self.changed, slice) {
+            changed.open_slice(index, starts);
+        }
+        if self.output.closing.is_on() { self.send_closed(context, close, &headers) } else { Ok(()) }
     }
 
     fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {

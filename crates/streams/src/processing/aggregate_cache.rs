@@ -2,6 +2,10 @@
 //!
 //! An aggregate that changes often is then encoded once for each commit. The stored bytes are the same.
 
+mod slices;
+
+pub(crate) use slices::Combine;
+
 use super::engine::{Engine, InitContext};
 use crate::{
     model::{
@@ -9,10 +13,12 @@ use crate::{
         record::Datum,
         serde::Serde,
     },
-    state::store::{Cause, Format, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp},
+    state::store::{
+        Cause, CompactKey, Format, KeyMap, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp,
+    },
 };
 use bytes::Bytes;
-use std::collections::HashMap;
+use slices::Slice;
 
 /// What an entry takes besides its key and value, here or later in its store.
 const ENTRY_SIZE: usize = 300;
@@ -26,7 +32,7 @@ pub(crate) struct ChangedAggregates<A> {
     store: StoreId,
     size_of: fn(&A) -> usize,
     overhead: usize,
-    indexes: HashMap<Bytes, KeyIndex>,
+    indexes: KeyMap<KeyIndex>,
     keys: Vec<ChangedKey<A>>,
     next_revision: u64,
     /// The part of [`Engine::held`] that these entries make.
@@ -39,7 +45,8 @@ pub(crate) struct ChangedAggregates<A> {
 pub(crate) struct KeyIndex(usize);
 
 struct ChangedKey<A> {
-    bytes: Bytes,
+    bytes: CompactKey,
+    slice: Option<Slice<A>>,
     /// By suffix.
     entries: Vec<Changed<A>>,
     /// The store is known to have nothing of this key from this time on. It gets nothing until the write-back.
@@ -72,7 +79,7 @@ impl<A: Datum> ChangedAggregates<A> {
             } else {
                 AGGREGATE_SIZE
             },
-            indexes: HashMap::new(),
+            indexes: KeyMap::default(),
             keys: Vec::new(),
             next_revision: 0,
             records: 0,
@@ -84,10 +91,15 @@ impl<A: Datum> ChangedAggregates<A> {
         if let Some(index) = self.indexes.get(key) {
             return *index;
         }
-        let (index, key) = (KeyIndex(self.keys.len()), Bytes::copy_from_slice(key));
+        let (index, key) = (KeyIndex(self.keys.len()), CompactKey::from(key));
         self.count(engine, (0, ENTRY_SIZE + key.len()), (0, 0));
         self.indexes.insert(key.clone(), index);
-        self.keys.push(ChangedKey { bytes: key, entries: Vec::with_capacity(1), store_ends_at: i64::MAX });
+        self.keys.push(ChangedKey {
+            bytes: key,
+            slice: None,
+            entries: Vec::with_capacity(1),
+            store_ends_at: i64::MAX,
+        });
         index
     }
 
@@ -151,15 +163,50 @@ impl<A: Datum> ChangedAggregates<A> {
         change: impl FnOnce(&mut A),
     ) -> Result<bool, Failure> {
         let Ok(at) = self.find(key, suffix) else { return Ok(false) };
+        self.update_at(engine, (key, at), timestamp, change).map(|()| true)
+    }
+
+    /// Adds the current record to the last session of a key, if it belongs to that one alone. Returns whether it does. Sessions that
+    /// end before `first_open` are left alone.
+    #[inline]
+    pub(crate) fn extend_session(
+        &mut self,
+        engine: &mut Engine,
+        key: KeyIndex,
+        (gap, first_open): (i64, i64),
+        add: impl FnOnce(&mut A),
+    ) -> Result<bool, Failure> {
+        let time = engine.current.timestamp;
+        let Some((last, earlier)) = self.keys[key.0].entries.split_last() else { return Ok(false) };
+        let (start, end, at) = (last.suffix.session_start(), last.suffix.time(), earlier.len());
+        let has_others = self.may_be_stored(key, time - gap)
+            || earlier.last().is_some_and(|entry| entry.suffix.time() >= time - gap);
+        if has_others || start > time + gap || end < first_open.max(time - gap) {
+            return Ok(false);
+        }
+        self.update_at(engine, (key, at), time, add)?;
+        self.keys[key.0].entries[at].suffix = Suffix::session(start.min(time), end.max(time));
+        Ok(true)
+    }
+
+    #[inline]
+    fn update_at(
+        &mut self,
+        engine: &mut Engine,
+        (key, at): (KeyIndex, usize),
+        timestamp: i64,
+        change: impl FnOnce(&mut A),
+    ) -> Result<(), Failure> {
         let entry = &mut self.keys[key.0].entries[at];
         call(|| change(&mut entry.aggregate.value))?;
         entry.aggregate.timestamp = entry.aggregate.timestamp.max(timestamp);
-        (entry.revision, entry.cause) = (self.next_revision, engine.cause(self.store));
+        engine.update_cause(self.store, &mut entry.cause);
+        entry.revision = self.next_revision;
         self.next_revision += 1;
         let size = self.overhead + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
         let freed = std::mem::replace(&mut entry.size, size);
         self.count(engine, (0, size), (0, freed));
-        Ok(true)
+        Ok(())
     }
 
     /// Forgets an aggregate. Returns whether it was here.
@@ -176,20 +223,21 @@ impl<A: Datum> ChangedAggregates<A> {
         engine: &mut Engine,
         format: &Format<K, A>,
     ) -> Result<(), Failure> {
+        let (mut entries, mut buffer) = (Vec::with_capacity(self.records), Vec::new());
         self.count(engine, (0, 0), (self.records, self.bytes));
-        self.indexes = HashMap::new();
-        let (keys, mut entries) = (std::mem::take(&mut self.keys), Vec::new());
+        self.indexes = KeyMap::default();
+        let keys = std::mem::take(&mut self.keys);
         let kind = engine.stores.kind(self.store);
         for ChangedKey { bytes: key, entries: changes, .. } in keys {
             for Changed {
                 suffix, aggregate: ValueAndTimestamp { value, timestamp }, revision, cause, ..
             } in changes
             {
-                let value = if kind.is_stamped() {
-                    format.stamped(ValueAndTimestamp { value: &value, timestamp })?
-                } else {
-                    format.value(&value)?
-                };
+                buffer.clear();
+                if kind.is_stamped() {
+                    buffer.extend(timestamp.to_be_bytes());
+                }
+                let value = format.value_behind(&mut buffer, &value)?;
                 entries.push(Encoded { revision, key: key.clone(), suffix, value, cause });
             }
         }
@@ -218,7 +266,7 @@ impl<A: Datum> ChangedAggregates<A> {
 
 struct Encoded {
     revision: u64,
-    key: Bytes,
+    key: CompactKey,
     suffix: Suffix,
     value: Bytes,
     cause: Cause,
@@ -226,7 +274,7 @@ struct Encoded {
 
 impl Stores {
     fn put_in_order(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
-        entries.sort_unstable_by_key(|entry| entry.revision);
+        entries.sort_by_cached_key(|entry| entry.revision);
         let has_windows = self.kind(id).retention().is_some();
         for Encoded { key, suffix, value, cause, .. } in entries {
             if has_windows {

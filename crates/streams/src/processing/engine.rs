@@ -29,7 +29,6 @@ use crate::{
     },
     state::store::{FlushedEntry, Globals, StoreId, Stores},
 };
-use bytes::Bytes;
 use client::TopicPartition;
 use context::{Batch, Index};
 use current::CurrentRecord;
@@ -137,8 +136,8 @@ impl Engine {
     pub(crate) fn call(&mut self, at: usize, callback: Callback) -> Result<bool, Failure> {
         let current = &mut self.current;
         match &callback {
-            Callback::Flushed(FlushedEntry { key, new, timestamp, headers, origin, .. }) => {
-                current.carry(origin.clone(), key.len() + new.as_ref().map_or(0, Bytes::len));
+            Callback::Flushed(entry @ FlushedEntry { timestamp, headers, origin, .. }) => {
+                current.carry(origin.clone(), entry.size());
                 (current.timestamp, current.headers) = (*timestamp, headers.clone());
             }
             Callback::EmitDeferred | Callback::CloseWindows => {
@@ -149,9 +148,23 @@ impl Engine {
                 current.carry(None, 0);
                 (current.timestamp, current.headers) = (*time, Headers::default());
             }
-            Callback::WriteBack | Callback::Release(_) => {}
+            Callback::FlushedBatch(_) | Callback::WriteBack | Callback::Release(_) => {}
         }
         self.with_node(at, |engine, node| node.call(engine, callback))
+    }
+
+    /// Takes several entries of a cache through the operators behind its owner.
+    pub(crate) fn send_flushed(
+        &mut self,
+        owner: usize,
+        mut entries: Vec<FlushedEntry>,
+    ) -> Result<(), Failure> {
+        self.current.carried_batch =
+            entries.iter_mut().map(|entry| (entry.origin.take(), entry.size())).collect();
+        let result = self.call(owner, Callback::FlushedBatch(entries));
+        let (origin, size) = std::mem::take(&mut self.current.carried_batch).pop().unwrap_or_default();
+        self.current.carry(origin, size);
+        result.map(drop)
     }
 
     /// Advances a clock to the current record, and returns the time by which that record is late. Watermarks excuse only
@@ -217,7 +230,9 @@ impl Engine {
     /// The same for a batch that another input record has caused.
     fn forward_from(&mut self, origin: Origin, batch: Box<dyn Batch>) -> Result<(), Failure> {
         let before = (self.current.partition.take(), std::mem::replace(&mut self.current.carried, origin));
+        let origins = std::mem::take(&mut self.current.carried_batch);
         let result = self.forward_now(None, batch);
+        self.current.carried_batch = origins;
         (self.current.partition, self.current.carried) = before;
         result
     }

@@ -68,12 +68,13 @@ impl Partition {
 
     /// Extracts the times of the first `count` waiting records, and of all others unless the source keeps them decoded.
     /// Decoded records take memory, and are processed faster while the processor's cache still has them.
+    #[inline]
     fn extract_times(&mut self, count: usize) -> Result<(), Error> {
         let Some(extract) = &self.timestamps else { return Ok(()) };
         while (self.decoded.len() < count || self.decoded.back().is_none_or(Option::is_none))
             && let Some(record) = self.waiting.get_mut(self.decoded.len())
         {
-            let (time, decoded) = extract(&self.at.topic, record, self.time)?;
+            let (time, decoded) = extract(&self.at, record, self.time)?;
             self.is_retimed |= time != record.timestamp;
             record.timestamp = time;
             self.time = self.time.max(self.usable(time));
@@ -115,7 +116,11 @@ impl PartitionGroup {
         let partition = &mut self.partitions[index];
         let was_empty = partition.waiting.is_empty();
         partition.waiting_bytes += records.iter().map(InputRecord::size).sum::<usize>();
-        partition.waiting.extend(records);
+        if was_empty {
+            partition.waiting = records.into();
+        } else {
+            partition.waiting.extend(records);
+        }
         partition.extract_times(1)?;
         if let Some(head) = partition.waiting.front().filter(|_| was_empty) {
             self.heap.push((partition.usable(head.timestamp), index));
@@ -149,25 +154,25 @@ impl PartitionGroup {
         let Some((_, index)) = self.heap.peek().filter(|(time, _)| *time <= up_to) else { return Ok(None) };
         self.heap.pop();
         let partition = &mut self.partitions[index];
-        let expected =
-            limit.min(partition.waiting.len()).min(if self.heap.peek().is_none() { 1024 } else { 8 });
-        let decoded = Vec::with_capacity(if partition.timestamps.is_some() { expected } else { 0 });
-        let mut run = InputRun { partition: index, records: Vec::with_capacity(expected), decoded };
+        let mut count = 1;
         loop {
-            run.records.extend(
-                partition.waiting.pop_front().inspect(|record| partition.waiting_bytes -= record.size()),
-            );
-            run.decoded.extend(partition.decoded.pop_front());
-            partition.extract_times(1)?;
-            if let Some(head) = partition.waiting.front() {
-                self.heap.push((partition.usable(head.timestamp), index));
+            partition.extract_times(count + 1)?;
+            let Some(head) = partition.waiting.get(count) else { break };
+            let time = partition.usable(head.timestamp);
+            let may_go_on = count < limit && time <= up_to;
+            if !may_go_on || self.heap.peek().is_some() {
+                self.heap.push((time, index));
+                if !may_go_on || self.heap.peek() != Some((time, index)) {
+                    break;
+                }
+                self.heap.pop();
             }
-            let goes_on = self.heap.peek().is_some_and(|(time, next)| next == index && time <= up_to);
-            if !goes_on || run.records.len() >= limit {
-                return Ok(Some(run));
-            }
-            self.heap.pop();
+            count += 1;
         }
+        partition.waiting_bytes -= partition.waiting.range(..count).map(InputRecord::size).sum::<usize>();
+        let records = partition.waiting.drain(..count).collect();
+        let decoded = partition.decoded.drain(..count.min(partition.decoded.len())).collect();
+        Ok(Some(InputRun { partition: index, records, decoded }))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -271,7 +276,7 @@ mod tests {
 
     #[test]
     fn records_that_stay_decoded_are_decoded_when_they_are_needed() {
-        let extract = |_: &str, record: &InputRecord, _| {
+        let extract = |_: &TopicPartition, record: &InputRecord, _| {
             let decoded: Decoded = Some(Box::new(record.offset));
             Ok((record.offset * 10, decoded))
         };

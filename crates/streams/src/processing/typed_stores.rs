@@ -28,6 +28,22 @@ impl Engine {
         }
     }
 
+    /// Makes the current record the cause of a change in a cached store. Mostly, only its time and its offset are new.
+    #[inline]
+    pub(crate) fn update_cause(&mut self, store: StoreId, cause: &mut Cause) {
+        match (&mut cause.origin, self.current.position()) {
+            (Some(origin), Some((partition, offset)))
+                if !self.errors.policy.reads_records()
+                    && origin.record.is_none()
+                    && std::sync::Arc::ptr_eq(&origin.partition.topic, &partition.topic) =>
+            {
+                (origin.partition.partition, origin.offset) = (partition.partition, offset);
+                (cause.timestamp, cause.headers) = (self.current.timestamp, self.current.headers.clone());
+            }
+            _ => *cause = self.cause(store),
+        }
+    }
+
     /// Writes bytes to a store without windows.
     pub(crate) fn put(&mut self, store: StoreId, key: &Bytes, value: Option<Bytes>) -> Result<(), Failure> {
         let cause = self.cause(store);
@@ -84,7 +100,7 @@ impl<K: 'static, V: 'static> KeyValues<K, V> {
     {
         match stores.kind(self.id) {
             StoreKind::Versioned { .. } => self.get_at(stores, key, Some(at)),
-            _ => stores.look_up(self.id, &self.format.key(key)?, &self.format),
+            _ => stores.look_up(self.id, key, &self.format),
         }
     }
 

@@ -13,6 +13,7 @@ mod cursor;
 mod format;
 mod globals;
 mod groups;
+mod key_map;
 mod key_range;
 mod key_value;
 mod kind;
@@ -29,6 +30,7 @@ pub(crate) use cursor::{Cursor, Page, Selection, StoredEntry};
 pub(crate) use format::{EncodedKey, Format, ValueAndTimestamp, decode, encode, too_short};
 pub(crate) use globals::Globals;
 pub(crate) use groups::Suffix;
+pub(crate) use key_map::{CompactKey, KeyMap};
 pub(crate) use key_range::KeyRange;
 pub(crate) use kind::{StoreKind, StoreSpec};
 pub(crate) use layout::{MetaRow, split_window_key};
@@ -91,7 +93,7 @@ struct Store {
     /// The entries that are in memory, if it has.
     groups: Groups,
     lookups: LookupCache,
-    dirty: HashMap<Bytes, DirtyEntry>,
+    dirty: HashMap<Bytes, DirtyEntry, foldhash::fast::RandomState>,
     revisions: BTreeMap<u64, Bytes>,
     next_revision: u64,
     /// The operator that hands flushed entries on.
@@ -189,7 +191,7 @@ impl Stores {
                 saved_observed: None,
                 groups: Groups::new(state.room_for_entries()),
                 lookups: LookupCache::new(state.room_for_lookups()),
-                dirty: HashMap::new(),
+                dirty: HashMap::default(),
                 revisions: BTreeMap::new(),
                 next_revision: 0,
                 owner: None,

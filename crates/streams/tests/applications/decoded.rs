@@ -11,7 +11,7 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// Counts its calls.
@@ -225,4 +225,80 @@ fn a_record_whose_time_is_in_its_value_is_decoded_once() {
         outputs.iter().map(|record| (record.timestamp, record.value.clone().unwrap())).collect();
     assert_eq!(found, [5, 7, 6, 9].map(|time| (time, Bytes::from(time.to_string()))));
     assert_eq!(texts.calls.load(Relaxed), 5);
+}
+
+#[test]
+fn slices_give_the_records_of_whole_windows_in_the_same_order() {
+    static COMBINED: AtomicUsize = AtomicUsize::new(0);
+    fn build<const SIZE: u64, const ADVANCE: u64>(
+        _: &StreamsBuilder,
+        stream: &Stream,
+        store: Materialized<String, String>,
+    ) -> Stream {
+        let windows = Hopping::of(ms(SIZE), ms(ADVANCE)).grace(ms(10));
+        let combine = |all: &mut String, later: &String| {
+            COMBINED.fetch_add(1, Relaxed);
+            all.push_str(later);
+        };
+        let windows = stream.group_by_key(Grouped::with(Str, Str)).windowed_by(windows);
+        flat(&windows.aggregate_in_slices(String::new, |_, value, all| all.push_str(value), combine, store))
+    }
+    let builds: [Build; 4] = [build::<100, 20>, build::<900, 300>, build::<250, 170>, build::<30, 20>];
+    for build in builds {
+        let expected = run(build, false).0;
+        assert_eq!(COMBINED.load(Relaxed), 0);
+        assert_eq!(run(build, true).0, expected);
+        assert!(COMBINED.swap(0, Relaxed) > 50);
+    }
+}
+
+#[test]
+fn sessions_that_grow_in_place() {
+    fn build<const GAP: u64, const IN_PLACE: bool>(
+        _: &StreamsBuilder,
+        stream: &Stream,
+        store: Materialized<String, String>,
+    ) -> Stream {
+        let windows = SessionWindows::of(ms(GAP)).grace(ms(10));
+        let windows = if GAP < 10 { windows.never_reopen() } else { windows };
+        let sessions = stream.group_by_key(Grouped::with(Str, Str)).windowed_by(windows);
+        let merge = |_: &String, left: String, right: String| left + &right;
+        flat(&if IN_PLACE {
+            sessions.aggregate_in_place(String::new, |_, value, all| all.push_str(value), merge, store)
+        } else {
+            sessions.aggregate(String::new, add, merge, store)
+        })
+    }
+    assert_eq!(run(build::<8, true>, true).0, run(build::<8, false>, true).0);
+    assert_eq!(run(build::<25, true>, true).0, run(build::<25, false>, true).0);
+}
+
+#[test]
+fn results_that_are_flushed_together_each_keep_their_input_record() {
+    let builder = StreamsBuilder::new();
+    let counts = builder.stream("in", Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+    let results =
+        counts.count(Materialized::named("store")).to_stream().try_map_records(|record, context| {
+            let offset =
+                context.origin.map(|(_, offset)| offset).filter(|offset| offset % 7 != 0).ok_or("refused")?;
+            Ok(record.with_value(Some(offset.to_string())))
+        });
+    results.to("out", Produced::with(Str, Str));
+    let errors = ErrorPolicy::always(Decision::DeadLetter("dead".into()));
+    let options = TaskOptions { caches: true, errors, ..TaskOptions::new("app") };
+    let mut task = Task::open(&builder.build().unwrap(), Part::Whole, 0, options).unwrap();
+    let text = |offset: i64| Some(Bytes::from(offset.to_string()));
+    let record =
+        |offset| InputRecord { offset, key: text(offset), value: text(offset), ..InputRecord::default() };
+    task.offer(&TopicPartition::new("in", 0), (0..300).map(record).collect()).unwrap();
+    let mut outputs = Vec::new();
+    task.step(0, 300, &mut outputs).unwrap();
+    task.drain(0, Some(Instant::now() + Duration::from_secs(3600)), &mut outputs).unwrap();
+    for (topic, is_refused) in [("out", false), ("dead", true)] {
+        let found =
+            outputs.iter().filter(|it| &*it.topic == topic).map(|it| (it.key.clone(), it.value.clone()));
+        let expected =
+            (0..300).filter(|offset| (offset % 7 == 0) == is_refused).map(|it| (text(it), text(it)));
+        assert_eq!(found.collect::<Vec<_>>(), expected.collect::<Vec<_>>());
+    }
 }

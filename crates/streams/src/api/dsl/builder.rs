@@ -13,6 +13,7 @@ use crate::{
     operators::{
         edges,
         processor::{SessionStore, Store, WindowStore},
+        source_steps::{self, SourceSteps},
         table_lookup::GlobalView,
     },
     processing::topology::{
@@ -80,6 +81,27 @@ impl StreamsBuilder {
         self.read_stream(&[&format!("/{pattern}/")], Some(pattern.to_owned()), consumed)
     }
 
+    /// Reads a topic as a stream, and runs some steps in its source. No other stream can read the topic.
+    ///
+    /// It is for programs that generate topologies, and can filter and project records faster while they deserialize them.
+    pub fn stream_with_steps<K: Datum, V: Datum, R: Datum>(
+        &self,
+        topic: &str,
+        consumed: Consumed<K, V>,
+        steps: Arc<dyn SourceSteps<K, V, R>>,
+    ) -> KStream<K, R> {
+        let Consumed { name, keys, values, timestamps } = consumed;
+        let name = self.graph.name(name.as_deref(), "KSTREAM-SOURCE-");
+        let types = (TypeId::of::<K>(), TypeId::of::<R>());
+        let stream = StreamSource { topics: vec![topic.to_owned()], types, exclusive: Some(name.clone()) };
+        let source =
+            edges::Source { keys: Arc::clone(&keys), values, skips_negative_times: timestamps.is_some() };
+        let make = source_steps::source(source, Arc::clone(&steps));
+        let node =
+            self.graph.add_stream(&name, stream, None, source_steps::timestamps(steps, timestamps), make);
+        KStream::new(&self.graph, name, node, Some(keys), None)
+    }
+
     fn read_stream<K: Datum, V: Datum>(
         &self,
         topics: &[&str],
@@ -89,7 +111,7 @@ impl StreamsBuilder {
         let Consumed { name, keys, values, timestamps } = consumed;
         let name = self.graph.name(name.as_deref(), "KSTREAM-SOURCE-");
         let topics = topics.iter().copied().map(str::to_owned).collect();
-        let source = StreamSource { topics, types: (TypeId::of::<K>(), TypeId::of::<V>()) };
+        let source = StreamSource { topics, types: (TypeId::of::<K>(), TypeId::of::<V>()), exclusive: None };
         let make = edges::source(Arc::clone(&keys), Arc::clone(&values), timestamps.is_some());
         let node = self.graph.add_stream(&name, source, pattern, timestamps, make);
         KStream::new(&self.graph, name, node, Some(keys), Some(values))

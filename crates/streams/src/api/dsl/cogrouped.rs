@@ -76,7 +76,7 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
             let fold: Arc<dyn Fold<K, V, A>> = Arc::new(FunctionAggregator { start: move || start(), add });
             match target {
                 Target::Plain(table) => aggregate::stream_aggregate(Arc::clone(table), fold),
-                Target::Windows(windows, table) => windows.operator(Arc::clone(table), fold),
+                Target::Windows(windows, table) => windows.operator(Arc::clone(table), fold, None),
                 Target::Sessions(windows, table, merge) => {
                     session::sessions(*windows, Arc::clone(table), fold, Arc::clone(merge))
                 }

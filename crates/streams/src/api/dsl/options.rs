@@ -87,27 +87,30 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
         keep: fn(StreamRecord<K, V>) -> Decoded,
     ) -> Self {
         let (keys, values) = (Arc::clone(&self.keys), Arc::clone(&self.values));
-        self.timestamps = Some(Arc::new(move |topic: &str, record: &InputRecord, time: i64| {
-            let joined = (!record.headers.is_empty() && (keys.has_schema_id() || values.has_schema_id()))
-                .then(|| {
-                    record.clone().with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id())
-                });
-            let record = joined.as_ref().unwrap_or(record);
-            let read = || -> Result<(i64, Decoded), Failure> {
-                let key = record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
-                let value = record.value.as_ref().map(|value| decode(&values, topic, value)).transpose()?;
-                let (timestamp, headers) = (record.timestamp, record.headers.clone());
-                let typed = Record { key, value, timestamp, headers };
-                Ok((call(|| extract(&typed, time))?, keep(typed)))
-            };
-            match read() {
-                // The source may be able to read it later, and would give it a wrong time.
-                Err(failure) if failure.stops_task() => {
-                    Err(failure.into_error("timestamps", &format!("{topic} at offset {}", record.offset)))
+        self.timestamps =
+            Some(Arc::new(move |at: &client::TopicPartition, record: &InputRecord, time: i64| {
+                let topic = &*at.topic;
+                let joined = (!record.headers.is_empty() && (keys.has_schema_id() || values.has_schema_id()))
+                    .then(|| {
+                        record.clone().with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id())
+                    });
+                let record = joined.as_ref().unwrap_or(record);
+                let read = || -> Result<(i64, Decoded), Failure> {
+                    let key = record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
+                    let value =
+                        record.value.as_ref().map(|value| decode(&values, topic, value)).transpose()?;
+                    let (timestamp, headers) = (record.timestamp, record.headers.clone());
+                    let typed = Record { key, value, timestamp, headers };
+                    Ok((call(|| extract(&typed, time))?, keep(typed)))
+                };
+                match read() {
+                    // The source may be able to read it later, and would give it a wrong time.
+                    Err(failure) if failure.stops_task() => {
+                        Err(failure.into_error("timestamps", &format!("{topic} at offset {}", record.offset)))
+                    }
+                    read => Ok(read.unwrap_or((record.timestamp, None))),
                 }
-                read => Ok(read.unwrap_or((record.timestamp, None))),
-            }
-        }));
+            }));
         self
     }
 }

@@ -13,7 +13,7 @@ use crate::{
         sliding::sliding,
         windowed::{self, Emit, WindowedTable},
     },
-    processing::{engine::NodeFactory, topology::graph::Graph},
+    processing::{aggregate_cache::Combine, engine::NodeFactory, topology::graph::Graph},
     state::store::StoreKind,
 };
 use std::{fmt, sync::Arc};
@@ -66,9 +66,10 @@ impl FixedWindows {
         self,
         table: Arc<WindowedTable<K, A>>,
         fold: Arc<dyn Fold<K, V, A>>,
+        combine: Option<Combine<A>>,
     ) -> NodeFactory {
         match self {
-            Self::Time(windows) => windowed::time_windowed(windows, table, fold),
+            Self::Time(windows) => windowed::time_windowed(windows, table, fold, combine),
             Self::Sliding(windows) => sliding(windows, table, fold),
         }
     }
@@ -180,7 +181,7 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
 
     /// Counts the records of each key and window.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<Windowed<K>, i64> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), materialized.or_values(I64))
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), None, materialized.or_values(I64))
     }
 
     /// Combines the values of each key and window into one of the same type.
@@ -190,7 +191,7 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         mut materialized: Materialized<K, V>,
     ) -> KTable<Windowed<K>, V> {
         materialized.values.get_or_insert_with(|| Arc::clone(&self.grouped.values));
-        self.fold("KSTREAM-REDUCE-", Arc::new(Reducer(reduce)), materialized)
+        self.fold("KSTREAM-REDUCE-", Arc::new(Reducer(reduce)), None, materialized)
     }
 
     /// Combines the values of each key and window into an aggregate that begins with `start`.
@@ -200,7 +201,7 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         add: impl Fn(&K, &V, A) -> A + Send + Sync + 'static,
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(FunctionAggregator { start, add }), materialized)
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(FunctionAggregator { start, add }), None, materialized)
     }
 
     /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate. See
@@ -211,13 +212,34 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         add: impl Fn(&K, &V, &mut A) + Send + Sync + 'static,
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(InPlaceAggregator { start, add }), materialized)
+        self.fold("KSTREAM-AGGREGATE-", Arc::new(InPlaceAggregator { start, add }), None, materialized)
+    }
+
+    /// As [`aggregate_in_place`](Self::aggregate_in_place), but faster for hopping windows whose aggregates
+    /// [stay decoded](crate::serde::Serde::size_in_memory). Consecutive records with the same key and windows are aggregated only once.
+    ///
+    /// `combine` adds the aggregate of such records to that of a window. It must give what adding them one by one gives. If it
+    /// panics, the task stops.
+    pub fn aggregate_in_slices<A: Datum>(
+        &self,
+        start: impl Fn() -> A + Send + Sync + 'static,
+        add: impl Fn(&K, &V, &mut A) + Send + Sync + 'static,
+        combine: impl Fn(&mut A, &A) + Send + Sync + 'static,
+        materialized: Materialized<K, A>,
+    ) -> KTable<Windowed<K>, A> {
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(InPlaceAggregator { start, add }),
+            Some(Arc::new(combine)),
+            materialized,
+        )
     }
 
     fn fold<A: Datum>(
         &self,
         prefix: &str,
         fold: Arc<dyn Fold<K, V, A>>,
+        combine: Option<Combine<A>>,
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
         let graph = self.grouped.graph();
@@ -227,7 +249,7 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         }
         let table = self.windows.table(graph, &materialized, self.emit);
         let (fold, stores) = materialized.spilling(fold, vec![table.spec.clone()]);
-        let make = self.windows.operator(Arc::clone(&table), fold);
+        let make = self.windows.operator(Arc::clone(&table), fold, combine);
         let node = graph.processor(&name, &[parent], make, stores);
         graph.set_grace(node, self.windows.grace());
         let keys = window_keys(materialized.keys, table.size);
@@ -287,6 +309,24 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
         self.fold(
             "KSTREAM-AGGREGATE-",
             Arc::new(FunctionAggregator { start, add }),
+            merging(merge),
+            materialized,
+        )
+    }
+
+    /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate. See [`GroupedStream::aggregate_in_place`].
+    ///
+    /// Merging `start` with an aggregate must give that aggregate, because `merge` may be left out for a session that only grows.
+    pub fn aggregate_in_place<A: Datum>(
+        &self,
+        start: impl Fn() -> A + Send + Sync + 'static,
+        add: impl Fn(&K, &V, &mut A) + Send + Sync + 'static,
+        merge: impl Fn(&K, A, A) -> A + Send + Sync + 'static,
+        materialized: Materialized<K, A>,
+    ) -> KTable<Windowed<K>, A> {
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(InPlaceAggregator { start, add }),
             merging(merge),
             materialized,
         )

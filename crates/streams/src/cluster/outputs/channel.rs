@@ -67,8 +67,21 @@ impl Channel {
         self.begin().await?;
         let headers: Vec<Vec<Header<'_>>> = records.iter().map(headers).collect();
         let mut ready = Vec::with_capacity(records.len());
+        let mut last_topic: Option<(&str, usize)> = None;
         for (record, headers) in records.iter().zip(&headers) {
-            ready.push(to_send(record, headers, self.partition(record).await?));
+            let partition = match &record.partition {
+                Partitioning::ByKey => None,
+                Partitioning::To(partition) => Some(*partition),
+                Partitioning::As(key) => {
+                    let count = match last_topic {
+                        Some((topic, count)) if *topic == *record.topic => count,
+                        _ => self.partition_count(&record.topic).await?,
+                    };
+                    last_topic = Some((&*record.topic, count));
+                    i32::try_from(partition_for_key(key, count)).ok()
+                }
+            };
+            ready.push(to_send(record, headers, partition));
         }
         let mut left = &ready[..];
         while let Some((next, others)) = left[self.try_send_all(left)?..].split_first() {
@@ -119,11 +132,14 @@ impl Channel {
             Partitioning::ByKey => Ok(None),
             Partitioning::To(partition) => Ok(Some(*partition)),
             Partitioning::As(key) => {
-                let topic = self.cluster.topic(&record.topic, OnUnknownTopic::Create).await?;
-                let partition = partition_for_key(key, topic.partitions.len().max(1));
+                let partition = partition_for_key(key, self.partition_count(&record.topic).await?);
                 Ok(i32::try_from(partition).ok())
             }
         }
+    }
+
+    async fn partition_count(&self, topic: &str) -> Result<usize, client::Error> {
+        Ok(self.cluster.topic(topic, OnUnknownTopic::Create).await?.partitions.len().max(1))
     }
 
     /// Opens a transaction, unless one is open or none are used.
@@ -204,7 +220,11 @@ pub(crate) fn lapsed() -> client::Error {
     client::Error::Awaited { what: "a heartbeat that the group's coordinator accepts".to_owned() }
 }
 
+#[inline]
 pub(crate) fn headers(record: &OutputRecord) -> Vec<Header<'_>> {
+    if record.headers.is_empty() {
+        return Vec::new();
+    }
     let headers = record.headers.iter();
     headers.map(|(name, value)| Header { key: name.as_bytes(), value: value.as_deref() }).collect()
 }

@@ -1,9 +1,12 @@
 //! How an operator forwards its results: in batches whose type only the two ends know.
 
 use super::Engine;
-use crate::model::{
-    error::Failure,
-    record::{Datum, Headers, InputRecord, Origin, Record, RecordOrigin},
+use crate::{
+    model::{
+        error::Failure,
+        record::{Datum, Headers, InputRecord, Origin, Record, RecordOrigin},
+    },
+    state::store::FlushedEntry,
 };
 use bytes::Bytes;
 use std::{any::Any, sync::Arc};
@@ -126,6 +129,22 @@ impl<'a, M: Message> Context<'a, M> {
         let record = InputRecord { offset, timestamp: message.timestamp(), key: Some(key), value, headers };
         let origin = RecordOrigin { partition: partition.clone(), offset, record: Some(Arc::new(record)) };
         self.forward_from(Some(origin), message)
+    }
+
+    /// Makes each entry of a cache the current record, and processes it.
+    #[inline(never)]
+    pub(super) fn each_flushed(
+        &mut self,
+        entries: Vec<FlushedEntry>,
+        process: &mut dyn FnMut(&mut Self, FlushedEntry) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        for (index, entry) in entries.into_iter().enumerate() {
+            self.engine.enter(index, entry.timestamp, &entry.headers)?;
+            if let Err(failure) = process(self, entry) {
+                self.engine.failed(self.node, failure)?;
+            }
+        }
+        Ok(())
     }
 
     /// How many operators are behind this one.

@@ -24,6 +24,8 @@ pub(crate) struct CurrentRecord {
     /// Origin and size of what is processed while there is no `partition`.
     pub(super) carried: Origin,
     carried_size: usize,
+    /// The same by index, while a batch of cache entries is processed.
+    pub(super) carried_batch: Vec<(Origin, usize)>,
     /// The position of the latest input record, for the deferred results that it has made due.
     pub(super) latest: Origin,
 }
@@ -70,6 +72,13 @@ impl CurrentRecord {
         (self.carried, self.carried_size) = (origin, size);
     }
 
+    #[inline]
+    fn carried(&self) -> (&Origin, usize) {
+        self.carried_batch
+            .get(self.index)
+            .map_or((&self.carried, self.carried_size), |(origin, size)| (origin, *size))
+    }
+
     /// The input record, for its source.
     #[inline]
     pub(crate) fn input(&self) -> &InputRecord {
@@ -84,8 +93,8 @@ impl CurrentRecord {
 
     /// Takes the decoded form of the input record, if it was kept.
     #[inline]
-    pub(crate) fn take_decoded<T: 'static>(&mut self) -> Option<T> {
-        Some(*self.decoded.get_mut(self.index)?.take()?.downcast().ok()?)
+    pub(crate) fn take_decoded(&mut self) -> Decoded {
+        self.decoded.get_mut(self.index)?.take()
     }
 
     /// Partition and offset of the input record.
@@ -93,13 +102,13 @@ impl CurrentRecord {
     pub(crate) fn position(&self) -> Option<(&TopicPartition, i64)> {
         match &self.partition {
             Some(partition) => Some((partition, self.input.get(self.index)?.offset)),
-            None => self.carried.as_ref().map(|origin| (&origin.partition, origin.offset)),
+            None => self.carried().0.as_ref().map(|origin| (&origin.partition, origin.offset)),
         }
     }
 
     #[inline]
     pub(super) fn origin(&mut self, policy: &ErrorPolicy) -> Origin {
-        let Some(partition) = &self.partition else { return self.carried.clone() };
+        let Some(partition) = &self.partition else { return self.carried().0.clone() };
         let input = self.input.get(self.index)?;
         if policy.reads_records() && self.copied.as_ref().is_none_or(|(at, _)| *at != self.index) {
             self.copied = Some((self.index, copy_of(input)));
@@ -111,7 +120,7 @@ impl CurrentRecord {
     /// The size of the input record or cache entry.
     pub(super) fn size(&self) -> usize {
         let input = self.partition.as_ref().and_then(|_| self.input.get(self.index));
-        input.map_or(self.carried_size, InputRecord::size)
+        input.map_or(self.carried().1, InputRecord::size)
     }
 
     /// Returns as much of the input record as was kept for this policy.
@@ -119,7 +128,7 @@ impl CurrentRecord {
         if self.partition.is_some() {
             return self.input.get(self.index).cloned();
         }
-        let RecordOrigin { offset, record, .. } = self.carried.as_ref()?;
+        let RecordOrigin { offset, record, .. } = self.carried().0.as_ref()?;
         let empty = InputRecord { offset: *offset, timestamp: self.timestamp, ..InputRecord::default() };
         record.as_deref().cloned().or((!policy.reads_records()).then_some(empty))
     }

@@ -82,6 +82,8 @@ pub(crate) enum Release {
 pub(crate) enum Callback {
     WriteBack,
     Flushed(FlushedEntry),
+    /// Calls `flushed` for each entry.
+    FlushedBatch(Vec<FlushedEntry>),
     EmitDeferred,
     CloseWindows,
     Punctuate(Timer, i64),
@@ -115,11 +117,15 @@ impl<O: Operator> Node for O {
     }
 
     fn call(&mut self, engine: &mut Engine, callback: Callback) -> Result<bool, Failure> {
-        let mut context = Context::new(engine, 1);
+        let expected = if let Callback::FlushedBatch(entries) = &callback { entries.len() } else { 1 };
+        let mut context = Context::new(engine, expected);
         let result = match callback {
             // No single record is to blame, so the policy is not asked.
             Callback::WriteBack => return self.write_back(context.engine).and(Ok(false)),
             Callback::Flushed(entry) => self.flushed(&mut context, entry).and(Ok(false)),
+            Callback::FlushedBatch(entries) => context
+                .each_flushed(entries, &mut |context, entry| self.flushed(context, entry))
+                .and(Ok(false)),
             Callback::EmitDeferred => self.emit_deferred(&mut context).and(Ok(false)),
             Callback::CloseWindows => self.close_windows(&mut context).and(Ok(false)),
             Callback::Punctuate(timer, time) => self.punctuate(&mut context, timer, time).and(Ok(false)),

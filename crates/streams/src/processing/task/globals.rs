@@ -78,7 +78,7 @@ impl GlobalTables {
         let mut updated = 0;
         for table in self.tables.iter_mut().filter(|table| table.source.topic == at.topic) {
             updated += 1;
-            let outcome = table.update(&self.globals, record);
+            let outcome = table.update(&self.globals, at, record);
             let (position, timestamp) = (Some((at, record.offset)), record.timestamp);
             let subject = Subject { node: &table.source.store, position, record: Some(record), timestamp };
             match outcome {
@@ -98,9 +98,14 @@ impl GlobalTables {
 
 impl GlobalTable {
     /// Returns the reason if the record is dropped.
-    fn update(&mut self, globals: &Globals, record: &InputRecord) -> Result<Option<DropReason>, Failure> {
+    fn update(
+        &mut self,
+        globals: &Globals,
+        at: &TopicPartition,
+        record: &InputRecord,
+    ) -> Result<Option<DropReason>, Failure> {
         let GlobalSource { topic, timestamps, check, .. } = &self.source;
-        let extracted = timestamps.as_ref().map(|extract| extract(topic, record, self.time)).transpose()?;
+        let extracted = timestamps.as_ref().map(|extract| extract(at, record, self.time)).transpose()?;
         let timestamp = extracted.as_ref().map_or(record.timestamp, |(time, _)| *time);
         match timestamp {
             ..0 if extracted.is_some() => return Ok(Some(DropReason::NegativeTimestamp)),

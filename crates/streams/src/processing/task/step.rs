@@ -22,6 +22,8 @@ use std::{
 /// size while they are fast.
 const MAX_BATCH: usize = 64;
 const FAST_BATCH: Duration = Duration::from_millis(1);
+/// Larger entries of a cache go on one by one.
+const MAX_BATCHED_ENTRY_BYTES: usize = 4096;
 
 /// What a step has come to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,6 +100,8 @@ pub(super) struct Flush {
     has_sent: bool,
     /// The operator that is sending on what it has held until the commit.
     releasing: Option<usize>,
+    /// Whether the owner limits the results of steps, so that entries go on one by one.
+    has_large_results: bool,
 }
 
 impl Task {
@@ -133,6 +137,7 @@ impl Task {
     ) -> Result<Progress, Error> {
         self.begin(wall_time)?;
         (self.flush.next_store, self.flush.releasing) = (0, None);
+        self.flush.has_large_results = limit.result_bytes.is_some();
         let progress = self.run_timers().and_then(|()| self.process(limit)).map_err(fatal)?;
         outputs.append(&mut self.engine.outputs);
         self.engine.packs.close(outputs);
@@ -211,7 +216,7 @@ impl Task {
         let (mut measured, mut result_bytes) = (0, 0);
         let mut began = limit.deadline.map(|_| Instant::now());
         loop {
-            if !self.send_next()? {
+            if !self.send_next(1)? {
                 let until = self.engine.clocks.punctuations.next_wall_time();
                 if self.inputs.is_empty() && self.flush.entries.is_empty() {
                     return Ok(Progress::NeedsInput { until });
@@ -264,8 +269,11 @@ impl Task {
     }
 
     fn send_held(&mut self, deadline: Option<Instant>) -> Result<Progress, Failure> {
+        let max_batch = if self.one_by_one || self.flush.has_large_results { 1 } else { MAX_BATCH };
+        let (mut batch, mut began) = (1, None);
         loop {
-            if !self.send_next()? {
+            if !self.send_next(batch)? {
+                batch = 1;
                 if self.engine.stages.delayed() > 0 {
                     return Ok(Progress::AwaitsCalls { until: None });
                 }
@@ -280,21 +288,30 @@ impl Task {
                 || self.flush.releasing.is_some()
                 || (self.watermarks.is_closing() && !self.engine.outputs.is_empty())
                 || self.engine.stages.delayed() > 0;
-            if has_work && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                return Ok(Progress::Again);
+            if has_work && let Some(deadline) = deadline {
+                let now = Instant::now();
+                if now >= deadline {
+                    return Ok(Progress::Again);
+                }
+                let was_fast = began.replace(now).is_some_and(|began| now - began < FAST_BATCH);
+                batch = if was_fast { (batch * 2).min(max_batch) } else { 1 };
             }
         }
     }
 
-    /// Hands on one result of a call, one entry of a cache or one held record. Returns whether it could.
-    fn send_next(&mut self) -> Result<bool, Failure> {
+    /// Hands on one result of a call, up to `batch` entries of a cache, or one held record. Returns whether it could.
+    fn send_next(&mut self, batch: usize) -> Result<bool, Failure> {
         if self.engine.resume()? {
             return Ok(true);
         }
         if !self.engine.stages.has_room(0) {
             return Ok(false);
         }
-        if let Some(entry) = self.flush.entries.pop_front() {
+        let is_small = |entry: &&FlushedEntry| entry.size() <= MAX_BATCHED_ENTRY_BYTES;
+        let count = self.flush.entries.iter().take(batch).take_while(is_small).count();
+        if count > 1 {
+            self.engine.send_flushed(self.flush.owner, self.flush.entries.drain(..count).collect())?;
+        } else if let Some(entry) = self.flush.entries.pop_front() {
             self.engine.call(self.flush.owner, Callback::Flushed(entry))?;
             if self.flush.entries.is_empty() {
                 self.engine.held.flushing = None;

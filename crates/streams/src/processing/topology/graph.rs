@@ -55,6 +55,8 @@ struct GraphNode {
 pub(crate) struct StreamSource {
     pub(crate) topics: Vec<String>,
     pub(crate) types: (TypeId, TypeId),
+    /// The name of a source that runs steps. No other stream can share it.
+    pub(crate) exclusive: Option<String>,
 }
 
 /// The graph of a builder, shared by all streams and tables that came from it.

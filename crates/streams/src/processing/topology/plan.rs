@@ -9,6 +9,7 @@ use crate::{
     processing::engine::{Concurrency, NodeFactory, NodeTraits},
     state::store::StoreSpec,
 };
+use client::TopicPartition;
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
@@ -141,7 +142,7 @@ pub(crate) enum SinkTopic {
 /// How a source finds the time of a record: from its topic, the record and the largest time of its partition so far.
 /// A negative time skips the record. Only an outage is an error.
 pub(crate) type Timestamps =
-    Option<Arc<dyn Fn(&str, &InputRecord, i64) -> Result<(i64, Decoded), Error> + Send + Sync>>;
+    Option<Arc<dyn Fn(&TopicPartition, &InputRecord, i64) -> Result<(i64, Decoded), Error> + Send + Sync>>;
 
 /// Collects the operators in the order in which the graph is written out.
 #[derive(Default)]

@@ -30,6 +30,13 @@ pub(crate) struct FlushedEntry {
     pub(crate) origin: Origin,
 }
 
+impl FlushedEntry {
+    /// The bytes of its key and its new value.
+    pub(crate) fn size(&self) -> usize {
+        self.key.len() + self.new.as_ref().map_or(0, Bytes::len)
+    }
+}
+
 impl Stores {
     /// The cached stores with their owners, in the order in which they are flushed.
     pub(crate) fn cached(&self) -> Vec<(StoreId, Option<usize>)> {

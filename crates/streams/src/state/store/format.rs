@@ -19,7 +19,24 @@ pub(crate) struct ValueAndTimestamp<V> {
 /// A key with the bytes that its store has for it.
 pub(crate) struct EncodedKey<'a, K> {
     pub(crate) key: &'a K,
-    pub(crate) bytes: Bytes,
+    pub(crate) bytes: KeyBytes<'a>,
+}
+
+pub(crate) enum KeyBytes<'a> {
+    Owned(Bytes),
+    Borrowed(&'a [u8]),
+}
+
+impl std::ops::Deref for KeyBytes<'_> {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Owned(bytes) => bytes,
+            Self::Borrowed(bytes) => bytes,
+        }
+    }
 }
 
 /// How a store writes its keys and values.
@@ -54,7 +71,32 @@ impl<K: 'static, V: 'static> Format<K, V> {
 
     /// Encodes a key, for all that a record needs it for.
     pub(crate) fn keyed<'a>(&self, key: &'a K) -> Result<EncodedKey<'a, K>, Failure> {
-        Ok(EncodedKey { key, bytes: self.key(key)? })
+        Ok(EncodedKey { key, bytes: KeyBytes::Owned(self.key(key)?) })
+    }
+
+    /// The same without an allocation, if the serde can write into a buffer.
+    #[inline]
+    pub(crate) fn keyed_in<'a>(
+        &self,
+        key: &'a K,
+        buffer: &'a mut Vec<u8>,
+    ) -> Result<EncodedKey<'a, K>, Failure> {
+        buffer.clear();
+        if guard(ErrorKind::Serialize, || self.keys.try_append(key, buffer))? {
+            Ok(EncodedKey { key, bytes: KeyBytes::Borrowed(buffer) })
+        } else {
+            self.keyed(key)
+        }
+    }
+
+    /// Returns what is in the buffer, followed by the bytes of a value.
+    pub(crate) fn value_behind(&self, buffer: &mut Vec<u8>, value: &V) -> Result<Bytes, Failure> {
+        let start = buffer.len();
+        if guard(ErrorKind::Serialize, || self.values.try_append(value, buffer))? {
+            return Ok(Bytes::copy_from_slice(buffer));
+        }
+        let value = self.value(value)?;
+        Ok(if start == 0 { value } else { [&buffer[..start], &value[..]].concat().into() })
     }
 
     pub(crate) fn stamped(&self, value: ValueAndTimestamp<&V>) -> Result<Bytes, Failure> {

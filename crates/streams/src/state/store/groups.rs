@@ -6,10 +6,10 @@
 //!
 //! Not here: the backend. The caller reads it, and tells the group what was found.
 
-use super::{Cause, KeyRange};
+use super::{Cause, CompactKey, KeyMap, KeyRange};
 use bytes::Bytes;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     ops::RangeInclusive,
     sync::{
         Arc,
@@ -89,7 +89,7 @@ pub(super) struct UnsentChange {
 
 /// An entry with a change that was not sent on yet.
 pub(super) struct UnsentEntry {
-    pub(super) key: Bytes,
+    pub(super) key: CompactKey,
     pub(super) suffix: Suffix,
     pub(super) new: Option<Bytes>,
     pub(super) unsent: UnsentChange,
@@ -203,7 +203,7 @@ impl Group {
 /// The entries of a windowed store that are in memory.
 #[derive(Debug)]
 pub(super) struct Groups {
-    segments: BTreeMap<u64, HashMap<Bytes, Group>>,
+    segments: BTreeMap<u64, KeyMap<Group>>,
     changed: usize,
     changed_bytes: usize,
     unsent: usize,
@@ -229,13 +229,13 @@ impl Groups {
     /// Calls `visit` with segment, key, suffix and value of each change of these keys, in no order.
     pub(super) fn changes(&self, keys: &KeyRange, mut visit: impl FnMut(u64, &[u8], Suffix, Option<&Bytes>)) {
         for (segment, groups) in &self.segments {
-            let mut visit_group = |(key, group): (&Bytes, &Group)| {
+            let mut visit_group = |(key, group): (&CompactKey, &Group)| {
                 for entry in group.entries.iter().filter(|entry| entry.is_changed) {
                     visit(*segment, key, entry.suffix, entry.value.as_ref());
                 }
             };
             match keys.only_key() {
-                Some(key) => groups.get_key_value(key).into_iter().for_each(&mut visit_group),
+                Some(key) => groups.get_key_value(&key[..]).into_iter().for_each(&mut visit_group),
                 None => groups.iter().filter(|(key, _)| keys.contains(key)).for_each(&mut visit_group),
             }
         }
@@ -261,11 +261,7 @@ impl Groups {
 
     fn group(&mut self, segment: u64, key: &[u8]) -> &mut Group {
         let groups = self.segments.entry(segment).or_default();
-        // An entry of the map would need a copy of the key each time.
-        if !groups.contains_key(key) {
-            groups.insert(Bytes::copy_from_slice(key), Group::default());
-        }
-        groups.get_mut(key).expect("the group was made above")
+        groups.entry(key.into()).or_default()
     }
 
     /// Takes over an entry that was read from the backend.
@@ -292,11 +288,11 @@ impl Groups {
     ) {
         let revision = self.next_revision;
         self.next_revision += 1;
-        // Unlike `group`, this hashes a known key only once.
+        // Unlike `group`, this does not copy a known key.
         let groups = self.segments.entry(segment).or_default();
         let group = match groups.get_mut(key) {
             Some(group) => group,
-            None => groups.entry(Bytes::copy_from_slice(key)).or_default(),
+            None => groups.entry(key.into()).or_default(),
         };
         let has_all = group.has_all(suffix.0);
         let at = group.find(suffix).unwrap_or_else(|at| {
@@ -421,7 +417,7 @@ impl Groups {
                 }
             }
         }
-        sending.sort_unstable_by_key(|sending| sending.unsent.revision);
+        sending.sort_by_cached_key(|sending| sending.unsent.revision);
         sending
     }
 
@@ -437,7 +433,8 @@ impl Groups {
         (self.changed, self.changed_bytes, self.unsent) = (0, 0, 0);
         let room = &mut self.room;
         self.segments.retain(|segment, groups| {
-            let mut sorted: Vec<(&Bytes, &mut Group)> = groups.iter_mut().collect();
+            let mut sorted: Vec<(&[u8], &mut Group)> =
+                groups.iter_mut().map(|(key, group)| (&**key, group)).collect();
             sorted.sort_unstable_by_key(|(key, _)| *key);
             for (key, group) in sorted {
                 group.take_changes(|suffix, value| write(*segment, key, suffix, value));

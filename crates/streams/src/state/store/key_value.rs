@@ -49,7 +49,7 @@ impl Stores {
     pub(crate) fn put(
         &mut self,
         id: StoreId,
-        key: &Bytes,
+        key: &[u8],
         value: Option<Bytes>,
         cause: Cause,
     ) -> Result<(), Error> {

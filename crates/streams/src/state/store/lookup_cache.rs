@@ -2,12 +2,10 @@
 //!
 //! A row that is looked up often is decoded once.
 
-use super::{Format, StoreId, Stores, ValueAndTimestamp, groups::ReadCacheBudget};
+use super::{Format, KeyMap, StoreId, Stores, ValueAndTimestamp, groups::ReadCacheBudget};
 use crate::model::{error::Failure, record::Datum, serde::Serde, sync::lock};
-use bytes::Bytes;
 use std::{
     any::Any,
-    collections::HashMap,
     sync::{Mutex, PoisonError},
 };
 
@@ -18,13 +16,14 @@ const ENTRY_SIZE: usize = 150;
 pub(super) struct LookupCache(Mutex<Lookups>);
 
 struct Lookups {
-    values: HashMap<Bytes, Box<dyn Any + Send>>,
+    values: KeyMap<Box<dyn Any + Send>>,
+    key_buffer: Vec<u8>,
     room: ReadCacheBudget,
 }
 
 impl LookupCache {
     pub(super) fn new(room: ReadCacheBudget) -> Self {
-        Self(Mutex::new(Lookups { values: HashMap::new(), room }))
+        Self(Mutex::new(Lookups { values: KeyMap::default(), key_buffer: Vec::new(), room }))
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
@@ -36,7 +35,7 @@ impl LookupCache {
 
     pub(super) fn clear(&self) {
         let mut lookups = lock(&self.0);
-        lookups.values = HashMap::new();
+        lookups.values = KeyMap::default();
         lookups.room.give_back();
     }
 
@@ -44,7 +43,7 @@ impl LookupCache {
     fn insert(&self, key: &[u8], value: Box<dyn Any + Send>, size: usize) {
         let has_room = lock(&self.0).room.take(ENTRY_SIZE + key.len() + size);
         if has_room {
-            lock(&self.0).values.insert(Bytes::copy_from_slice(key), value);
+            lock(&self.0).values.insert(key.into(), value);
         } else {
             self.clear();
         }
@@ -56,19 +55,26 @@ impl Stores {
     pub(crate) fn look_up<K: 'static, V: Datum>(
         &self,
         id: StoreId,
-        key: &[u8],
+        key: &K,
         format: &Format<K, V>,
     ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         let cache = &self.stores[id.0].lookups;
-        let read = || self.get(id, key)?.map(|bytes| format.read_stamped(&bytes)).transpose();
-        let Some(size_of) = format.values.size_in_memory() else { return read() };
-        let known = lock(&cache.0).values.get(key).and_then(|known| known.downcast_ref().cloned());
-        if known.is_some() {
-            return Ok(known);
-        }
-        let found = read()?;
+        let read = |key: &[u8]| self.get(id, key)?.map(|bytes| format.read_stamped(&bytes)).transpose();
+        let Some(size_of) = format.values.size_in_memory() else { return read(&format.key(key)?) };
+        let key = {
+            let mut lookups = lock(&cache.0);
+            let Lookups { values, key_buffer, .. } = &mut *lookups;
+            let key = format.keyed_in(key, key_buffer)?.bytes;
+            if let Some(known) =
+                values.get(&*key).and_then(|known| known.downcast_ref::<ValueAndTimestamp<V>>())
+            {
+                return Ok(Some(known.clone()));
+            }
+            super::CompactKey::from(&*key)
+        };
+        let found = read(&key)?;
         if let Some(found) = &found {
-            cache.insert(key, Box::new(found.clone()), size_of(&found.value));
+            cache.insert(&key, Box::new(found.clone()), size_of(&found.value));
         }
         Ok(found)
     }

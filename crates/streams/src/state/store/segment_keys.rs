@@ -5,9 +5,10 @@
 //! it has begun itself, while there is memory for them.
 
 use super::groups::ReadCacheBudget;
+use foldhash::quality::RandomState;
 use std::{
     collections::{BTreeMap, HashSet},
-    hash::{BuildHasher as _, BuildHasherDefault, Hasher, RandomState},
+    hash::{BuildHasher as _, BuildHasherDefault, Hasher},
 };
 
 /// What a hash takes in a table that is half full.
