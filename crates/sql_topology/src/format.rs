@@ -50,7 +50,7 @@ pub struct Codec {
     /// For records of Avro and Protobuf.
     fields: Option<Arc<Fields>>,
     /// Reads Debezium's change events, if the columns are in those.
-    events: Option<Arc<Codec>>,
+    events: Option<Arc<debezium::Events>>,
 }
 
 impl Codec {
@@ -177,12 +177,11 @@ impl Codec {
 
     /// As [`read`](Self::read), with so many NULLs behind the columns.
     pub(crate) fn read_row(&self, bytes: &[u8], extra: usize) -> Result<Option<Arc<[Value]>>, RowError> {
-        if let (Format::Kafka, [column], 0) = (self.format, &self.columns[..], extra) {
-            return Ok(Some([from_kafka(bytes, &column.kind)?].into()));
-        }
         let mut row: Arc<[Value]> = (0..self.columns.len() + extra).map(|_| Value::Null).collect();
         let slots = Arc::get_mut(&mut row).expect("the row is new");
-        if !self.read_quickly(bytes, slots) {
+        if let (Format::Kafka, [column]) = (self.format, &self.columns[..]) {
+            read_kafka(bytes, &column.kind, &mut slots[0])?;
+        } else if !self.read_quickly(bytes, slots) {
             let Some(values) = self.read_slowly(bytes)? else { return Ok(None) };
             slots.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
         }
@@ -191,10 +190,10 @@ impl Codec {
 
     /// As [`read`](Self::read), into a row that exists. Returns whether the record has columns.
     pub(crate) fn read_into(&self, bytes: Option<&[u8]>, row: &mut [Value]) -> Result<bool, RowError> {
-        row.fill_with(|| Value::Null);
+        row.iter_mut().for_each(|value| value.set_with(|| Value::Null));
         let Some(bytes) = bytes else { return Ok(false) };
         if let (Format::Kafka, [column]) = (self.format, &self.columns[..]) {
-            row[0] = from_kafka(bytes, &column.kind)?;
+            read_kafka(bytes, &column.kind, &mut row[0])?;
         } else if !self.read_quickly(bytes, row) {
             let Some(values) = self.read_slowly(bytes)? else { return Ok(false) };
             row.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
@@ -208,7 +207,18 @@ impl Codec {
         delimited::read_shorter(text, &self.columns, self.delimiter, end)
     }
 
-    fn read_quickly(&self, bytes: &[u8], row: &mut [Value]) -> bool {
+    /// The number of columns.
+    pub(crate) fn width(&self) -> usize {
+        self.columns.len()
+    }
+
+    /// Whether [`read_quickly`](Self::read_quickly) takes the usual records of this format.
+    pub(crate) fn can_read_quickly(&self) -> bool {
+        self.objects.is_some() || self.fields.is_some()
+    }
+
+    /// Fills a row of NULLs. Returns `false` if it gives up.
+    pub(crate) fn read_quickly(&self, bytes: &[u8], row: &mut [Value]) -> bool {
         if let (Some(fields), Some(registered)) = (&self.fields, &self.registered) {
             return fields.read(registered, bytes, &self.columns, row);
         }
@@ -223,7 +233,7 @@ impl Codec {
 
     fn read_slowly(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, RowError> {
         if let Some(events) = &self.events {
-            return debezium::read(events, bytes);
+            return events.read(bytes);
         }
         let text = || std::str::from_utf8(bytes).map_err(|_| RowError::from("this is not UTF-8"));
         match (&self.registered, self.format) {
@@ -269,6 +279,20 @@ impl Codec {
             Json::Object(fields) => fields_from_json(fields, &self.columns).map(Some),
             other => Err(format!("{other} is not an object").into()),
         }
+    }
+
+    /// Appends what [`write`](Self::write) returns, for the most frequent formats and values. Returns `false` if it gives up.
+    #[inline]
+    pub(crate) fn try_append(&self, values: &[Value], buffer: &mut Vec<u8>) -> bool {
+        match (self.format, values, &self.objects) {
+            _ if self.registered.is_some() => return false,
+            (Format::Kafka, [Value::Int32(number)], _) => buffer.extend(number.to_be_bytes()),
+            (Format::Kafka, [Value::Int64(number)], _) => buffer.extend(number.to_be_bytes()),
+            (Format::Kafka, [Value::String(text)], _) => buffer.extend_from_slice(text.as_utf8()),
+            (Format::Json, _, Some(objects)) => return objects.try_append(values, buffer),
+            _ => return false,
+        }
+        true
     }
 
     /// Serializes the columns of a key or value. `None` stands for a null key or value.
@@ -317,22 +341,14 @@ fn time_of_day(milliseconds: i32) -> Result<Value, RowError> {
     Err("Time values must use number of milliseconds greater than 0 and less than 86400000.".into())
 }
 
-fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> Result<Vec<Value>, RowError> {
-    fields_with(fields, columns, from_json)
-}
-
 /// Fields by name; if there is none, by name in any case.
-fn fields_with(
-    fields: &[(Cow<'_, str>, Json<'_>)],
-    columns: &[Field],
-    read: fn(&Json<'_>, &SqlType) -> Result<Value, RowError>,
-) -> Result<Vec<Value>, RowError> {
+fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> Result<Vec<Value>, RowError> {
     let column = |column: &Field| {
         let exact = fields.iter().rev().find(|(name, _)| *name == column.name);
         let found =
             exact.or_else(|| fields.iter().rev().find(|(name, _)| name.eq_ignore_ascii_case(&column.name)));
         found.map_or(Ok(Value::Null), |(_, json)| {
-            read(json, &column.kind).map_err(|error| RowError::from(format!("{}: {error}", column.name)))
+            from_json(json, &column.kind).map_err(|error| RowError::from(format!("{}: {error}", column.name)))
         })
     };
     columns.iter().map(column).collect()
@@ -469,6 +485,17 @@ fn exact(decimal: &Decimal, precision: u32, scale: u32) -> Result<Value, RowErro
         .into());
     }
     Ok(fitted.into())
+}
+
+/// As [`from_kafka`], into a row.
+#[inline]
+fn read_kafka(bytes: &[u8], kind: &SqlType, slot: &mut Value) -> Result<(), RowError> {
+    match (kind, <[u8; 8]>::try_from(bytes)) {
+        (SqlType::Bigint, Ok(bytes)) => slot.set_with(|| Value::Int64(i64::from_be_bytes(bytes))),
+        (SqlType::String, _) if slot.set_text(bytes) => {}
+        _ => *slot = from_kafka(bytes, kind)?,
+    }
+    Ok(())
 }
 
 fn from_kafka(bytes: &[u8], kind: &SqlType) -> Result<Value, RowError> {

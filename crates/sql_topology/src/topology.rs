@@ -14,9 +14,11 @@ mod join;
 mod layout;
 mod operators;
 mod placement;
+mod plain_aggregates;
 mod projection;
 mod rows;
 mod scan;
+mod source;
 mod states;
 mod stored;
 mod survey;
@@ -42,16 +44,17 @@ use crate::{
     eval::Scope,
     format::Codec,
     functions::Functions,
-    plan::{EarlierRows, SinkStep, SourceStep, Step, TransientPlan},
+    plan::{EarlierRows, SinkStep, Step, TransientPlan},
     text::{Error, Expression, Field},
 };
-use edges::{EdgeKeys, EdgeValues, Key, KeySerde, Reader, RowSink, Writer};
+use edges::{EdgeKeys, Key, KeySerde, RowSink, Writer};
 use evaluator::Evaluator;
 use layout::StatePlan;
 use rows::{Explode, Filter, Row, Select};
 use schema::data::Value;
+use source::{OpenSource, RowSource};
 use std::{collections::BTreeMap, sync::Arc};
-use streams::{Consumed, KStream, KTable, Produced, StreamsBuilder, Topology, Windowed, serde::Raw};
+use streams::{KStream, KTable, Produced, StreamsBuilder, Topology, Windowed, serde::Raw};
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -75,7 +78,7 @@ pub fn laid_out(
     let (Step::StreamSink(sink) | Step::TableSink(sink)) = plan else {
         return Err(Error::new("a plan must end with a sink"));
     };
-    let mut topology_builder = TopologyBuilder::new(functions, host, StatePlan::new(plan, layout));
+    let mut topology_builder = TopologyBuilder::new(functions, host, plan, layout);
     topology_builder.state.inventory.table = topology_builder.sink(sink)?;
     topology_builder.prune_columns(plan);
     let topology = topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))?;
@@ -109,8 +112,7 @@ pub fn keyed_transient(
     layout: Layout,
     take: RowCallback,
 ) -> Result<Topology> {
-    let mut topology_builder =
-        TopologyBuilder::new(functions, host, StatePlan::new(&plan.physical_plan, layout));
+    let mut topology_builder = TopologyBuilder::new(functions, host, &plan.physical_plan, layout);
     let relation = topology_builder.build(&plan.physical_plan)?;
     let sink = RowSink { key_parts: plan.key_parts.clone(), is_table: plan.is_table, take };
     records(relation.flow).try_map_records(move |record, _| {
@@ -143,8 +145,11 @@ struct TopologyBuilder<'a> {
     names: BTreeMap<String, usize>,
     /// The rows of each topic that is read. Subqueries can read one twice.
     topics: BTreeMap<String, KStream<Key, Row>>,
-    /// Their readers.
-    readers: BTreeMap<String, Arc<Reader>>,
+    /// Their sources.
+    sources: BTreeMap<String, Arc<RowSource>>,
+    /// The topic of each source in the plan.
+    planned_topics: Vec<String>,
+    open_source: Option<OpenSource>,
     /// Whether windows send one result, when they close.
     only_final: bool,
     /// Whether the next aggregate must have a row without any input.
@@ -159,16 +164,18 @@ struct TopologyBuilder<'a> {
 }
 
 impl<'a> TopologyBuilder<'a> {
-    fn new(functions: &'a Functions, host: Arc<Host>, state: StatePlan) -> Self {
+    fn new(functions: &'a Functions, host: Arc<Host>, plan: &Step, layout: Layout) -> Self {
         let (builder, names, topics) = (StreamsBuilder::new(), BTreeMap::new(), BTreeMap::new());
-        let readers = BTreeMap::new();
+        let state = StatePlan::new(plan, layout);
         Self {
             builder,
             functions,
             host,
             names,
             topics,
-            readers,
+            sources: BTreeMap::new(),
+            planned_topics: plan.topics().into_iter().map(str::to_owned).collect(),
+            open_source: None,
             only_final: false,
             is_total: false,
             keeps_versions: false,
@@ -182,8 +189,8 @@ impl<'a> TopologyBuilder<'a> {
     fn prune_columns(&self, plan: &Step) {
         for (topic, used) in usage::used_columns(plan, &|step, source| self.converts_keys(step, source)) {
             let is_repartitioned = self.state.inventory.repartitioned.iter().any(|known| known == topic);
-            if let Some(reader) = self.readers.get(topic).filter(|_| !is_repartitioned) {
-                reader.read_only(&used);
+            if let Some(source) = self.sources.get(topic).filter(|_| !is_repartitioned) {
+                source.reader.read_only(&used);
             }
         }
     }
@@ -217,8 +224,8 @@ impl<'a> TopologyBuilder<'a> {
             }
             Step::TableSource(source) | Step::TableSourceV1(source) => self.table_source(step, source),
             Step::StreamFilter(it) | Step::TableFilter(it) => match step.earlier_rows() {
-                Some((it, earlier)) => self.filter(&it.source, &it.filter_expression, Some(earlier)),
-                None => self.filter(&it.source, &it.filter_expression, None),
+                Some((it, earlier)) => self.filter(step, &it.source, &it.filter_expression, Some(earlier)),
+                None => self.filter(step, &it.source, &it.filter_expression, None),
             },
             Step::StreamSelect(it) | Step::TableSelect(it) => {
                 self.is_total = step.is_total() && self.state.layout.is_pull_query;
@@ -230,6 +237,13 @@ impl<'a> TopologyBuilder<'a> {
                     field.name.clone_from(name);
                 }
                 let columns = select.columns.clone();
+                if let Some(open) =
+                    self.take_open(&it.source).filter(|open| open.select.get().is_none() && select.can_take())
+                {
+                    open.select.get_or_init(|| select);
+                    self.keep_open(step, Some(open));
+                    return Ok(Relation { columns, ..relation });
+                }
                 let evaluator =
                     Evaluator::new(&self.host, it.select_expressions.iter().map(|it| &it.expression));
                 let is_exploded = it
@@ -288,37 +302,9 @@ impl<'a> TopologyBuilder<'a> {
         }
     }
 
-    /// Reads a topic. Rows get what expressions can see besides the value.
-    fn source(&mut self, step: &SourceStep) -> Result<Relation> {
-        let schema = &step.source_schema;
-        self.state.header_columns.extend(schema.headers().map(|column| column.name.clone()));
-        let key = schema.key_fields();
-        let keys = EdgeKeys(KeySerde::of_source(step, &self.host)?);
-        let reader = Arc::new(Reader::new(step, &key, self.host.topic(&step.topic_name, false))?);
-        let timestamps = Arc::clone(&reader);
-        // A record without a time fails in the next step, which says why. It must not move the stream time.
-        let consumed = Consumed::with(keys, EdgeValues(Arc::clone(&reader)))
-            .decoded_timestamps(move |record, latest| timestamps.time(record).unwrap_or(latest.max(0)));
-        let count = self.state.layout.counts.read.of(&step.topic_name);
-        let stream = self.topics.entry(step.topic_name.clone()).or_insert_with(|| {
-            self.readers.insert(step.topic_name.clone(), Arc::clone(&reader));
-            self.builder.stream(&step.topic_name, consumed).try_map_records(move |record, context| {
-                let origin = context.origin.map_or((0, 0), |(at, offset)| (at.partition, offset));
-                let record = reader.row(record, origin)?;
-                count.add(context.wall_time);
-                Ok(record)
-            })
-        });
-        Ok(Relation {
-            flow: Flow::Stream(stream.clone()),
-            key,
-            columns: schema.processing(step.window_info.is_some()).fields(),
-            window: step.window_info,
-        })
-    }
-
     fn filter(
         &mut self,
+        step: &Step,
         source: &Step,
         condition: &Expression,
         earlier: Option<EarlierRows<'_>>,
@@ -327,6 +313,11 @@ impl<'a> TopologyBuilder<'a> {
         let scope = Scope::new(&relation.columns, self.functions);
         let filter = Filter::new(condition, &scope)?;
         let evaluator = Evaluator::new(&self.host, [condition]);
+        if let Some(open) = self.take_open(source).filter(|open| open.can_filter(condition)) {
+            open.filter.get_or_init(|| (filter, evaluator));
+            self.keep_open(step, Some(open));
+            return Ok(relation);
+        }
         let keeps = move |row: &Row| evaluator.run(|scratch| filter.keeps(row, scratch));
         let is_replaced = earlier.is_some();
         let earlier = match earlier {

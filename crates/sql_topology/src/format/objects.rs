@@ -19,6 +19,7 @@ pub(super) struct Objects {
     /// `None` if the names need the rules of the tree.
     reader: Option<RowReader>,
     writer: RowWriter,
+    has_only_scalars: bool,
 }
 
 impl Objects {
@@ -30,12 +31,23 @@ impl Objects {
                 .filter(|index| !wanted(&columns[*index]))
                 .for_each(|index| reader.ignore(index));
         }
-        Self { reader, writer: RowWriter::new(columns.iter().map(|column| &*column.name), &Dialect::SQL) }
+        let is_nested =
+            |column: &Field| matches!(column.kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));
+        Self {
+            reader,
+            has_only_scalars: !columns.iter().any(is_nested),
+            writer: RowWriter::new(columns.iter().map(|column| &*column.name), &Dialect::SQL),
+        }
     }
 
     /// Fills a row of NULLs. Returns `false` if it gives up.
     pub(super) fn read(&self, bytes: &[u8], row: &mut [Value]) -> bool {
         self.reader.as_ref().is_some_and(|reader| reader.read(bytes, &Dialect::SQL, row))
+    }
+
+    /// Returns `false` if it gives up.
+    pub(super) fn try_append(&self, row: &[Value], buffer: &mut Vec<u8>) -> bool {
+        self.has_only_scalars && self.writer.append_scalars(row, buffer)
     }
 
     pub(super) fn write(&self, row: &[Value], columns: &[Field]) -> Result<Vec<u8>, RowError> {

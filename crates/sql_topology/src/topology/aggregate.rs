@@ -4,7 +4,8 @@ use super::{
     edges::Key,
     evaluator::Evaluator,
     layout::{AggregateOptions, SESSION_SUFFIX, WINDOW_SUFFIX},
-    rows::Row,
+    plain_aggregates::{PlainCall, assign},
+    rows::{Row, column_index},
     states::StoredColumn,
 };
 use crate::{
@@ -43,6 +44,8 @@ struct Aggregators {
     /// Those of them that are in the result, by their place in the state.
     shown: Vec<usize>,
     aggregators: Vec<(Aggregation, Vec<Program>)>,
+    /// The same calls, if they are all plain.
+    plain: Option<Vec<PlainCall>>,
     /// Grows with each row, also from one run of the query to the next.
     sequence: AtomicI64,
     /// Whether the sequence keeps up with the clock, because states that different servers have numbered are merged.
@@ -69,7 +72,7 @@ impl Aggregators {
     ) {
         let (carried, states) = Arc::make_mut(state).split_at_mut(self.carried.len());
         for (value, index) in carried.iter_mut().zip(&self.carried) {
-            *value = row[*index].clone();
+            assign(value, &row[*index]);
         }
         self.evaluator.run(|scratch| {
             for ((aggregation, programs), state) in self.aggregators.iter().zip(states) {
@@ -92,8 +95,35 @@ impl Aggregators {
         });
     }
 
-    /// The lists of a group share one budget. A value that does not fit is left out, and logged.
     fn add(&self, row: &Row, state: &mut Row) {
+        let Some(calls) = &self.plain else { return self.add_within_budget(row, state) };
+        let (carried, states) = Arc::make_mut(state).split_at_mut(self.carried.len());
+        for (value, index) in carried.iter_mut().zip(&self.carried) {
+            assign(value, &row[*index]);
+        }
+        for ((call, (function, _)), state) in calls.iter().zip(&self.aggregators).zip(states) {
+            call.add(function, state, row).unwrap_or_else(|error| self.log(error));
+        }
+    }
+
+    /// Adds the state of later rows, if all calls are plain.
+    fn combine(&self, state: &mut Row, later: &Row) {
+        let (carried, states) = Arc::make_mut(state).split_at_mut(self.carried.len());
+        carried.iter_mut().zip(later.iter()).for_each(|(value, later)| assign(value, later));
+        let calls = self.plain.iter().flatten().zip(&self.aggregators);
+        for ((call, (function, _)), (state, later)) in calls.zip(states.iter_mut().zip(self.states(later))) {
+            call.combine(function, state, later).unwrap_or_else(|error| self.log(error));
+        }
+    }
+
+    #[cold]
+    fn log(&self, error: RowError) {
+        self.evaluator.run(|scratch| logged(Err(error), scratch));
+    }
+
+    /// The lists of a group share one budget. A value that does not fit is left out, and logged.
+    #[inline(never)]
+    fn add_within_budget(&self, row: &Row, state: &mut Row) {
         if self.follows_clock {
             self.sequence.fetch_max(sequence_now(&self.evaluator.host), Ordering::Relaxed);
         }
@@ -116,7 +146,7 @@ impl Aggregators {
             aggregation.add(state, arguments, sequence)
         });
         if is_full || bytes.get() > budget_bytes() {
-            self.evaluator.run(|scratch| logged(Err(OVER_BUDGET.into()), scratch));
+            self.log(OVER_BUDGET.into());
         }
     }
 
@@ -142,7 +172,8 @@ impl Aggregators {
     /// The columns of the result: the key, other columns of the group, what the functions give, and the bounds of the window.
     fn finish(&self, key: &Key, state: &Row, window: Option<Window>) -> Row {
         self.evaluator.run(|scratch| {
-            let mut columns = key.columns.to_vec();
+            let mut columns = Vec::with_capacity(key.columns.len() + state.len() + WINDOW_BOUNDS.len());
+            columns.extend_from_slice(&key.columns);
             columns.extend(self.shown.iter().map(|index| state[*index].clone()));
             for ((aggregation, _), state) in self.aggregators.iter().zip(self.states(state)) {
                 columns.push(logged(aggregation.finish(state), scratch).unwrap_or_default());
@@ -193,6 +224,8 @@ pub(super) fn logged(result: std::result::Result<Value, RowError>, scratch: &mut
 
 /// Finds the group of a row.
 struct GroupBy {
+    /// The column that is the whole key, if there is one.
+    column: Option<usize>,
     programs: Vec<Program>,
     /// Whether the parts are joined into one string, as ksqlDB did before 6.2.
     is_concatenated: bool,
@@ -220,11 +253,15 @@ impl GroupBy {
         } else {
             expressions.iter().zip(&programs).enumerate().map(field).collect()
         };
-        Ok((Self { programs, is_concatenated, evaluator: Evaluator::new(host, expressions) }, key))
+        let column = if let [only] = expressions { column_index(only, scope) } else { None };
+        Ok((Self { column, programs, is_concatenated, evaluator: Evaluator::new(host, expressions) }, key))
     }
 
     /// Returns `None` if a part of the key is NULL: such rows belong to no group.
     fn key(&self, row: &Row) -> Option<Key> {
+        if let Some(index) = self.column {
+            return (!row[index].is_null()).then(|| Key { columns: row[index..=index].into(), window: None });
+        }
         let what = "Error computing the group of a row";
         let mut columns: Row = self.evaluator.run(|scratch| {
             self.programs.iter().map(|program| program.evaluate(row, scratch, &what)).collect()
@@ -308,6 +345,7 @@ impl TopologyBuilder<'_> {
         let packs_groups = std::mem::take(&mut self.packs_groups);
         let name = self.operator_name(&it.source, "GroupBy");
         let relation = self.build(source)?;
+        let open = self.take_open(source);
         let scope = Scope::new(&relation.columns, self.functions);
         let (group_by, key) = match expressions {
             Some(expressions) => {
@@ -345,6 +383,8 @@ impl TopologyBuilder<'_> {
             Arc::clone(&aggregators),
             Arc::clone(&aggregators),
         );
+        let is_plain = aggregators.plain.is_some();
+        let is_associative = is_plain && aggregators.plain.iter().flatten().all(|call| call.is_associative);
         let start = move || start.start();
         let add = move |_: &Key, row: &Row, state: &mut Row| add.add(row, state);
         let finish = move |key: &Key, state: &Row, window| aggregators.finish(key, state, window);
@@ -369,9 +409,13 @@ impl TopologyBuilder<'_> {
         let stream: KStream<Key, Row> = match group_by {
             Some(group_by) => stream.flat_map_records(move |record: StreamRecord<Key, Row>| {
                 let key = record.value.as_ref().and_then(|row| group_by.logged_key(row));
-                key.map(|key| record.with_key(Some(key))).into_iter().collect()
+                key.map_or_else(Vec::new, |key| vec![record.with_key(Some(key))])
             }),
             // This drops null values, which would open windows without rows.
+            None if let Some(open) = &open => {
+                open.drops_tombstones.get_or_init(|| ());
+                stream
+            }
             None => stream.filter(|_, _| true),
         };
         let stream = if packs_groups { self.routed_groups(step, &stream) } else { stream };
@@ -394,6 +438,11 @@ impl TopologyBuilder<'_> {
             WindowShape::Tumbling { size } => {
                 fixed(Hopping::of(duration(size), duration(size))).aggregate_in_place(start, add, store)
             }
+            WindowShape::Hopping { size, advance } if is_associative => {
+                let combine = move |state: &mut Row, later: &Row| merge.combine(state, later);
+                fixed(Hopping::of(duration(size), duration(advance)))
+                    .aggregate_in_slices(start, add, combine, store)
+            }
             WindowShape::Hopping { size, advance } => {
                 fixed(Hopping::of(duration(size), duration(advance))).aggregate_in_place(start, add, store)
             }
@@ -403,7 +452,11 @@ impl TopologyBuilder<'_> {
                 let stream = groups.windowed_by(if reopens { sessions } else { sessions.never_reopen() });
                 let stream = if self.only_final { stream.emit_on_close() } else { stream };
                 let merge = move |_: &Key, left: Row, right: Row| merge.merge(&left, &right);
-                stream.aggregate(start, by_value(add), merge, store)
+                if is_plain {
+                    stream.aggregate_in_place(start, add, merge, store)
+                } else {
+                    stream.aggregate(start, by_value(add), merge, store)
+                }
             }
         };
         columns.extend(
@@ -486,8 +539,9 @@ impl TopologyBuilder<'_> {
         let follows_clock = window.is_some_and(|window| matches!(window.shape, WindowShape::Session { .. }))
             && step.aggregation_functions.iter().any(is_ordered);
         let evaluator = Evaluator::new(&self.host, arguments);
+        let plain = step.aggregation_functions.iter().map(|call| PlainCall::new(call, scope)).collect();
         Ok((
-            Arc::new(Aggregators { carried, shown, aggregators, sequence, follows_clock, evaluator }),
+            Arc::new(Aggregators { carried, shown, aggregators, plain, sequence, follows_clock, evaluator }),
             columns,
         ))
     }

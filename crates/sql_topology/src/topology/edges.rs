@@ -44,6 +44,8 @@ fn has_key(columns: &[Value]) -> bool {
 pub(super) trait KeyCodec: Send + Sync + 'static {
     fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError>;
     fn read_key(&self, bytes: &[u8]) -> Result<Option<Row>, SerdeError>;
+    /// See [`Serde::try_append`].
+    fn try_append_key(&self, columns: &[Value], buffer: &mut Vec<u8>) -> bool;
 
     fn has_schema_id(&self) -> bool {
         false
@@ -51,6 +53,10 @@ pub(super) trait KeyCodec: Send + Sync + 'static {
 }
 
 impl KeyCodec for Codec {
+    fn try_append_key(&self, columns: &[Value], buffer: &mut Vec<u8>) -> bool {
+        self.try_append(columns, buffer)
+    }
+
     fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError> {
         Ok(self.write(Some(columns))?.unwrap_or_default())
     }
@@ -62,6 +68,11 @@ impl KeyCodec for Codec {
     fn has_schema_id(&self) -> bool {
         Codec::has_schema_id(self)
     }
+}
+
+pub(super) fn source_key_codec(step: &SourceStep, host: &Host) -> Result<Codec, Error> {
+    let (key, formats) = (step.source_schema.key_fields(), &step.formats);
+    Codec::for_topic(&formats.key_format, &formats.key_features, key, host.topic(&step.topic_name, true))
 }
 
 /// Keys as bytes: the columns, and behind them the window as Kafka Streams writes it.
@@ -78,10 +89,7 @@ impl KeySerde {
 
     /// For the topic of a source.
     pub(super) fn of_source(step: &SourceStep, host: &Host) -> Result<Self, Error> {
-        let (key, formats) = (step.source_schema.key_fields(), &step.formats);
-        let topic = host.topic(&step.topic_name, true);
-        let codec = Codec::for_topic(&formats.key_format, &formats.key_features, key.clone(), topic)?;
-        Ok(Self::new(codec, &key, step.window_info))
+        Ok(Self::new(source_key_codec(step, host)?, &step.source_schema.key_fields(), step.window_info))
     }
 
     /// For the stores and internal topics of earlier releases and of transient queries.
@@ -92,11 +100,9 @@ impl KeySerde {
     fn suffix(&self) -> usize {
         self.window.map_or(0, WindowInfo::key_bytes)
     }
-}
 
-impl Serde<Key> for KeySerde {
-    fn serialize(&self, _: &str, key: &Key) -> Result<Bytes, SerdeError> {
-        let mut bytes = self.codec.write_key(&key.columns)?;
+    #[inline]
+    fn append_window(&self, key: &Key, bytes: &mut Vec<u8>) {
         if let Some(window) = &key.window {
             if self.suffix() == 16 {
                 bytes.extend(window.end.to_be_bytes());
@@ -105,7 +111,20 @@ impl Serde<Key> for KeySerde {
                 bytes.extend(window.start.to_be_bytes());
             }
         }
+    }
+}
+
+impl Serde<Key> for KeySerde {
+    fn serialize(&self, _: &str, key: &Key) -> Result<Bytes, SerdeError> {
+        let mut bytes = self.codec.write_key(&key.columns)?;
+        self.append_window(key, &mut bytes);
         Ok(bytes.into())
+    }
+
+    fn try_append(&self, key: &Key, buffer: &mut Vec<u8>) -> bool {
+        let is_appended = self.codec.try_append_key(&key.columns, buffer);
+        self.append_window(key, buffer);
+        is_appended
     }
 
     fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Key, SerdeError> {
@@ -133,6 +152,10 @@ impl Serde<Key> for KeySerde {
 pub(super) struct EdgeKeys(pub KeySerde);
 
 impl Serde<Key> for EdgeKeys {
+    fn try_append(&self, key: &Key, buffer: &mut Vec<u8>) -> bool {
+        self.0.try_append(key, buffer)
+    }
+
     fn serialize(&self, topic: &str, key: &Key) -> Result<Bytes, SerdeError> {
         let unwritable = |error: SerdeError| RecordError::Unwritable(Target::Key, error.to_string().into());
         Ok(self.0.serialize(topic, key).map_err(unwritable)?)
@@ -184,6 +207,10 @@ impl RowSerde {
 }
 
 impl Serde<Row> for RowSerde {
+    fn try_append(&self, row: &Row, buffer: &mut Vec<u8>) -> bool {
+        self.0.try_append(row, buffer)
+    }
+
     fn serialize(&self, _: &str, row: &Row) -> Result<Bytes, SerdeError> {
         Ok(self.0.write(Some(row))?.unwrap_or_default().into())
     }
@@ -241,6 +268,42 @@ impl Reader {
 
     pub(super) fn decode(&self, bytes: &[u8]) -> DecodedValue {
         self.pruned.get().unwrap_or(&self.codec).read_row(bytes, self.extra)
+    }
+
+    /// The number of columns of a complete row.
+    pub(super) fn width(&self) -> usize {
+        self.codec.width() + self.extra
+    }
+
+    /// Fills a row of NULLs as [`row`](Self::row) would, and returns its time. It gives up on all but the usual records.
+    #[inline]
+    pub(super) fn read_quickly(
+        &self,
+        input: &InputRecord,
+        partition: i32,
+        keys: &Codec,
+        row: &mut [Value],
+    ) -> Option<i64> {
+        let has_id_in_header =
+            !input.headers.is_empty() && input.headers.iter().any(|(name, _)| name.ends_with("_schema_id"));
+        let codec = self.pruned.get().unwrap_or(&self.codec);
+        if self.is_windowed || !self.headers.is_empty() || has_id_in_header || !codec.can_read_quickly() {
+            return None;
+        }
+        let (value, [row_time, row_partition, row_offset, key @ ..]) = row.split_at_mut(codec.width()) else {
+            return None;
+        };
+        let bytes = input.value.as_deref()?;
+        row_partition.set_with(|| Value::Int32(partition));
+        row_offset.set_with(|| Value::Int64(input.offset));
+        keys.read_into(input.key.as_deref(), key).ok()?;
+        codec.read_quickly(bytes, value).then_some(())?;
+        let time = match &self.timestamp {
+            Some(timestamp) => timestamp.read(key, value).ok()?,
+            None => input.timestamp,
+        };
+        row_time.set_with(|| Value::Int64(time));
+        Some(time)
     }
 
     /// The time of a record. `None` if it has none, so that [`row`](Self::row) fails.

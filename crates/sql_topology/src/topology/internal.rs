@@ -118,6 +118,16 @@ impl InternalCodec {
         Ok(is_exact.then_some(bytes))
     }
 
+    /// Appends ksqlDB's bytes, if they need neither a conversion nor a registry.
+    #[inline]
+    fn try_append_as_ksqldb(&self, row: &[Value], buffer: &mut Vec<u8>) -> bool {
+        let start = buffer.len();
+        !self.converts
+            && self.ksqldb.as_ref().is_some_and(|codec| codec.try_append(row, buffer))
+            && !buffer[start..].starts_with(EXACT_PREFIX)
+            && !buffer[start..].starts_with(RELEASED_PREFIX)
+    }
+
     fn write_exactly(&self, row: &[Value]) -> Result<Vec<u8>, SerdeError> {
         Ok(self.exact.write(Some(&[Value::Struct(row.into())]))?.unwrap_or_default())
     }
@@ -175,6 +185,10 @@ impl InternalCodec {
 }
 
 impl Serde<Row> for InternalCodec {
+    fn try_append(&self, row: &Row, buffer: &mut Vec<u8>) -> bool {
+        self.try_append_as_ksqldb(row, buffer)
+    }
+
     fn serialize(&self, topic: &str, row: &Row) -> Result<Bytes, SerdeError> {
         if !self.is_refused.load(Relaxed) {
             match self.write_as_ksqldb(row) {
@@ -227,6 +241,10 @@ impl InternalKeys {
 }
 
 impl KeyCodec for InternalKeys {
+    fn try_append_key(&self, columns: &[Value], buffer: &mut Vec<u8>) -> bool {
+        self.codec.try_append_as_ksqldb(columns, buffer)
+    }
+
     fn write_key(&self, columns: &[Value]) -> Result<Vec<u8>, SerdeError> {
         let Some(mut bytes) = self.codec.write_as_ksqldb(columns)? else {
             return self.codec.write_exactly(columns);

@@ -201,7 +201,11 @@ impl TopologyBuilder<'_> {
                     }
                     _ => left.left_join(&right, joined, move |_, left, right| join.join(Some(left), right)),
                 };
-                Flow::Stream(stream.map_values(move |key, row| joiner.with_key(key, row)))
+                if joiner.key.is_none() {
+                    Flow::Stream(stream)
+                } else {
+                    Flow::Stream(stream.map_values(move |key, row| joiner.with_key(key, row)))
+                }
             }
             left => {
                 let left = table(left)?;

@@ -104,6 +104,23 @@ impl PartitionCheck {
         self.source_keys.deserialize(&self.topic, key).map_or(Ok(()), |key| self.check(&key, partition))
     }
 
+    /// Whether a key is where Java's partitioner puts it. It notes nothing.
+    #[inline]
+    pub(super) fn is_well_placed(&self, key: &Key, partition: i32, buffer: &mut Vec<u8>) -> bool {
+        buffer.clear();
+        if self.group_keys.try_append(key, buffer) {
+            return partition_of(buffer, self.partitions) == partition;
+        }
+        self.group_keys
+            .serialize("", key)
+            .is_ok_and(|bytes| partition_of(&bytes, self.partitions) == partition)
+    }
+
+    /// Checks the key of a record that is processed now.
+    pub(super) fn require(&self, key: &Key, partition: i32) -> std::result::Result<(), MisplacedKey> {
+        self.check(key, partition).map_err(MisplacedKey)
+    }
+
     fn check(&self, key: &Key, partition: i32) -> std::result::Result<(), String> {
         let Self { topic, group_keys, .. } = self;
         let bytes = group_keys.serialize("", key).map_err(|error| error.to_string())?;
@@ -151,8 +168,11 @@ impl TopologyBuilder<'_> {
         source: &SourceStep,
         relation: Relation,
     ) -> Result<Relation> {
+        let is_stream = matches!(step, Step::StreamSource(_));
+        let open = self.unshared_source(&source.topic_name).filter(|_| is_stream);
         let partitions = self.state.layout.partitions.get(&source.topic_name).copied();
         let Some((group, partitions)) = self.state.survey.group_of(step).zip(partitions) else {
+            self.keep_open(step, open);
             return Ok(relation);
         };
         let name = self.name(step, "ByKey");
@@ -196,7 +216,10 @@ impl TopologyBuilder<'_> {
             (true, false, true) => Some(Rule::Agree(self.seen_keys(group))),
             (true, false, false) => None,
         };
-        let Some(rule) = rule else { return Ok(Relation { flow: Flow::Stream(records), ..relation }) };
+        let Some(rule) = rule else {
+            self.keep_open(step, open);
+            return Ok(Relation { flow: Flow::Stream(records), ..relation });
+        };
         let is_table = matches!(step, Step::TableSource(_) | Step::TableSourceV1(_));
         let is_looked_up =
             is_table && self.state.survey.groups[group].has_lookup && matches!(rule, Rule::Repartition);
@@ -212,9 +235,14 @@ impl TopologyBuilder<'_> {
             has_misplaced_key: AtomicBool::new(false),
         });
         self.state.inventory.checks.push(Arc::clone(&check));
+        if let Some(open) = open.filter(|_| !matches!(check.rule, Rule::Agree(_))) {
+            open.check.get_or_init(|| check);
+            self.keep_open(step, Some(open));
+            return Ok(Relation { flow: Flow::Stream(records), ..relation });
+        }
         let checked = records.try_map_records(move |record, context| {
             if let (Some(key), Some((at, _))) = (&record.key, context.origin) {
-                check.check(key, at.partition).map_err(MisplacedKey)?;
+                check.require(key, at.partition)?;
             }
             Ok(record)
         });

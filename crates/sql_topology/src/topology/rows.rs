@@ -65,6 +65,18 @@ impl Filter {
         self.condition.evaluate(row, scratch, &self.what) == Value::Boolean(true)
     }
 
+    /// As [`keeps`](Self::keeps), but returns `None` instead of logging an error.
+    #[inline]
+    pub(super) fn try_keep(&self, row: &[Value], scratch: &mut Scratch) -> Option<bool> {
+        let is_kept =
+            self.condition.run(row, scratch).as_ref().ok().map(|value| matches!(value, Value::Boolean(true)));
+        if scratch.log.is_empty() {
+            return is_kept;
+        }
+        scratch.log.clear();
+        None
+    }
+
     /// Whether a row meets the condition, or that cannot be told. Nothing is logged.
     pub(super) fn may_keep(&self, row: &[Value], scratch: &mut Scratch) -> bool {
         let is_kept = self.keeps(row, scratch);
@@ -72,10 +84,24 @@ impl Filter {
     }
 }
 
+/// Returns the index of the column that an expression is.
+pub(super) fn column_index(expression: &Expression, scope: &Scope<'_>) -> Option<usize> {
+    let Expression::Column { name, .. } = expression else { return None };
+    scope.columns.iter().position(|column| column.name == *name)
+}
+
+/// A column that needs no computation.
+#[derive(Clone, Copy, PartialEq)]
+enum Pick {
+    Column(usize),
+    /// `COUNT(*)` counts such a constant.
+    Integer(i32),
+}
+
 pub(super) struct Select {
     programs: Vec<(Program, String)>,
-    /// Where the columns are in the input, if none is computed.
-    indexes: Option<Vec<usize>>,
+    /// The columns, if none is computed.
+    picks: Option<Vec<Pick>>,
     /// Whether these are the first columns of the input, in their order.
     keeps_order: bool,
     pub columns: Vec<Field>,
@@ -90,23 +116,46 @@ impl Select {
             let expression = expression.without_definitions();
             programs.push((program, format!("Error computing expression {expression} for column {name}")));
         }
-        let index = |selected: &SelectExpression| match &selected.expression {
-            Expression::Column { name, .. } => scope.columns.iter().position(|column| column.name == *name),
-            _ => None,
+        let pick = |selected: &SelectExpression| match &selected.expression {
+            Expression::Integer(number) => Some(Pick::Integer(*number)),
+            other => column_index(other, scope).map(Pick::Column),
         };
-        let indexes: Option<Vec<usize>> = selected.iter().map(index).collect();
+        let picks: Option<Vec<Pick>> = selected.iter().map(pick).collect();
         let keeps_order =
-            indexes.as_ref().is_some_and(|indexes| indexes.iter().copied().eq(0..indexes.len()));
-        Ok(Self { programs, indexes, keeps_order, columns })
+            picks.as_ref().is_some_and(|picks| picks.iter().copied().eq((0..picks.len()).map(Pick::Column)));
+        Ok(Self { programs, picks, keeps_order, columns })
     }
 
     /// Returns the result if no column is computed.
     pub(super) fn pick(&self, row: &Row) -> Option<Row> {
-        let indexes = self.indexes.as_ref()?;
-        if self.keeps_order && indexes.len() == row.len() {
+        let picks = self.picks.as_ref()?;
+        if self.keeps_order && picks.len() == row.len() {
             return Some(Arc::clone(row));
         }
-        Some(indexes.iter().map(|index| row[*index].clone()).collect())
+        let value = |pick: &Pick| match *pick {
+            Pick::Column(index) => row[index].clone(),
+            Pick::Integer(number) => Value::Int32(number),
+        };
+        Some(picks.iter().map(value).collect())
+    }
+
+    /// Whether no column is computed, and none is used twice.
+    pub(super) fn can_take(&self) -> bool {
+        self.picks.as_ref().is_some_and(|picks| (0..picks.len()).all(|at| !picks[..at].contains(&picks[at])))
+    }
+
+    /// As [`pick`](Self::pick), but moves the values out of the input. It needs [`can_take`](Self::can_take).
+    #[inline]
+    pub(super) fn take(&self, input: &mut [Value]) -> Option<Row> {
+        let picks = self.picks.as_ref()?;
+        let mut row: Row = picks.iter().map(|_| Value::Null).collect();
+        for (slot, pick) in Arc::get_mut(&mut row)?.iter_mut().zip(picks) {
+            match *pick {
+                Pick::Column(index) => slot.set_with(|| std::mem::take(&mut input[index])),
+                Pick::Integer(number) => slot.set_with(|| Value::Int32(number)),
+            }
+        }
+        Some(row)
     }
 
     pub(super) fn run(&self, row: &[Value], scratch: &mut Scratch) -> Row {

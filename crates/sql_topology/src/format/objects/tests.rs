@@ -16,6 +16,8 @@ const COLUMNS: &[&str] = &[
     "A ARRAY<BIGINT>, B MAP<STRING, DOUBLE>, C STRUCT<A STRING, B ARRAY<STRUCT<C INTEGER>>>, D MAP<INTEGER, STRING>",
     "A STRUCT<A INTEGER, `a` STRING>, BB ARRAY<ARRAY<STRING>>",
     "A INTEGER, `a` STRING",
+    "A BIGINT, B INTEGER",
+    "A STRING, B TIMESTAMP",
     "ABCDE BIGINT, `A_1@[é` STRING, A_NAME_OF_SEVERAL_WORDS TIMESTAMP",
 ];
 const NUMBERS: &[&str] = &["0", "-0", "7", "-12", "86399999"];
@@ -155,6 +157,8 @@ fn generated_records_give_the_rows_and_errors_of_the_tree() {
             let Ok(Some(row)) = expected else { continue };
             let (mut tree, kind) = (String::new(), SqlType::Struct(fields.as_slice().into()));
             json::write(&mut tree, &Value::Struct(row.as_slice().into()), &kind, Dates::Numbers).unwrap();
+            let mut appended = Vec::new();
+            assert!(!codec.try_append(&row, &mut appended) || appended == tree.as_bytes(), "{text}");
             assert_eq!(codec.write(Some(&row)).unwrap(), Some(tree.into_bytes()), "{text}");
         }
     }
