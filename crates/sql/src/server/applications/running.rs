@@ -28,7 +28,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use streams::{Application, Handle, Subtopology};
+use streams::{Application, Handle, Status, Subtopology};
 use tokio::{sync::watch, task::JoinHandle};
 
 const FUTURE_LIMIT: &str = "mainstem.timestamp.after.max.ms";
@@ -38,6 +38,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// failure is put down to that.
 const CHANGEOVER_TIME: Duration = Duration::from_secs(10);
 const CHANGEOVER_BACKOFF: Duration = Duration::from_millis(500);
+
+/// A query that a record has stopped will meet that record again. It keeps its error until it has run for so long.
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 /// The state that a query should reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +81,8 @@ pub(super) struct RunningQuery {
     pub observer: Arc<Observer>,
     rights: Arc<OwnerRights>,
     phase: Mutex<Phase>,
+    /// Whether a record or the state has stopped the query, and it has not recovered since.
+    has_failed: AtomicBool,
 }
 
 /// Lets the threads of an application wait for the schema registry until it is dropped.
@@ -109,7 +114,15 @@ impl RunningQuery {
         let needed = of_running(&plan.physical_plan, &ownership);
         let rights =
             Arc::new(OwnerRights::new(shared.owners.clone(), ownership.owner.map(str::to_owned), needed));
-        Self { shared, plan, settings, observer, rights, phase: Mutex::new(Phase::Starting) }
+        Self {
+            shared,
+            plan,
+            settings,
+            observer,
+            rights,
+            phase: Mutex::new(Phase::Starting),
+            has_failed: false.into(),
+        }
     }
 
     pub(super) fn phase(&self) -> Phase {
@@ -207,7 +220,9 @@ impl RunningQuery {
             RegistryWait::new(is_wanted, move |reason| shared.report(&id, reason))
         };
         let (application, instance) = self.start(&wait, takeover).await?;
-        self.shared.report(&self.plan.query_id, None);
+        if !self.has_failed.load(Ordering::Relaxed) {
+            self.shared.report(&self.plan.query_id, None);
+        }
         let handle = instance.handle.clone();
         self.set_phase(Phase::Started(Arc::new(instance)));
         let end = async {
@@ -222,11 +237,30 @@ impl RunningQuery {
         let end = async {
             tokio::select! {
                 () = end => {}
+                () = self.report_recovery(&handle) => {}
                 () = self.rights.until_lost() => {}
                 () = takeover.until_outdated(admin) => {}
             }
         };
-        application.run_until(end).await.map_err(|error| explain(&error))
+        let outcome = application.run_until(end).await;
+        let has_failed = matches!(outcome, Err(streams::Error::Record { .. } | streams::Error::State(_)));
+        self.has_failed.fetch_or(has_failed, Ordering::Relaxed);
+        outcome.map_err(|error| explain(&error))
+    }
+
+    /// Takes the error of the last attempt back once the tasks have run for a while. It never returns.
+    async fn report_recovery(&self, handle: &Handle) {
+        let mut since = Instant::now();
+        while self.has_failed.load(Ordering::Relaxed) {
+            tokio::time::sleep(RECOVERY_TIME / 20).await;
+            if handle.status() != Status::Running {
+                since = Instant::now();
+            } else if since.elapsed() >= RECOVERY_TIME {
+                self.has_failed.store(false, Ordering::Relaxed);
+                self.shared.report(&self.plan.query_id, None);
+            }
+        }
+        std::future::pending::<()>().await;
     }
 
     async fn create_dead_letter_topic(&self, name: &str) -> Result<(), ClusterError> {

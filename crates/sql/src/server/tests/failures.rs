@@ -172,6 +172,21 @@ fn a_result_that_cannot_be_written_stops_its_query_unless_a_setting_skips_it() {
 }
 
 #[test]
+fn a_query_that_fails_again_is_not_running_in_between() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("STREAM s", "n INT", 1));
+    node.write("s", [(None, 1, "a".to_owned(), "?".to_owned())]);
+    node.must("SET 'ksql.fail.on.deserialization.error'='true'; CREATE STREAM o AS SELECT * FROM s;");
+    node.await_state("ERROR");
+    testkit::eventually("the second failure", || {
+        let query = &node.execute("SHOW QUERIES;").unwrap()[0]["queries"][0];
+        assert_eq!(query["state"], "ERROR");
+        (query["recordErrors"]["unreadable"].as_u64() > Some(1)).then_some(())
+    });
+}
+
+#[test]
 fn a_server_without_its_command_reader_is_unhealthy() {
     let broker = quick_broker();
     let node = Node::start(&broker);
