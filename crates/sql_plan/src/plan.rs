@@ -19,7 +19,7 @@ mod upgrade;
 pub use build::{Planner, Settings};
 pub use ddl::{AddedColumns, CreateSourceCommand, DdlCommand, TypeText};
 pub use history::EarlierRows;
-pub use operators::{FixedWindows, Operator, OperatorKind, SortColumn, StreamJoin};
+pub use operators::{FixedWindows, Operator, OperatorKind, RankLimit, SortColumn, StreamJoin};
 pub use query::{key_name, window_info};
 pub(crate) use sorting::SORT_COLUMN_PREFIX;
 pub use sorting::Sorting;

@@ -9,7 +9,6 @@ use client::{
     Admin,
     admin::{DescribeConfigsOptions, Resource},
 };
-use config::policy::Notice;
 use serde_json::Value;
 
 /// The field of a server's status that says which plans it can run. Earlier releases lack it.
@@ -61,21 +60,18 @@ impl Server {
     }
 }
 
-/// Warns of a retention in the session that a new Top-N does not obey.
-pub(super) fn retention_notice(write: &Write) -> Option<Notice> {
-    const RETENTION: &str = "mainstem.sql.state.retention.ms";
-    write.command.streams_properties.get(RETENTION).filter(|value| *value != "-1")?;
+/// Warns that a retention, which may have been set for another query, deletes rows of a result.
+pub(super) fn retention_risk(write: &Write) -> Option<String> {
     let mut operators = write.query()?.physical_plan.steps().into_iter().filter_map(|step| step.operator());
-    let is_ranking = operators.any(|(it, _)| {
-        it.window.is_none() && matches!(it.kind, OperatorKind::TopN(_) | OperatorKind::LastRow)
-    });
-    is_ranking
-        .then(|| Notice::new(RETENTION, "a Top-N, and a table of last rows, keep each partition for ever"))
+    let retention = operators.find_map(|(it, _)| it.retention_ms.filter(|_| it.is_table))?;
+    Some(format!(
+        "ROW_NUMBER deletes the results of a partition that gets no row for {retention} ms. To keep them, create the query with mainstem.sql.state.retention.ms=-1."
+    ))
 }
 
 /// Warns of what events with Debezium's default settings do not say.
 pub(super) fn envelope_risk(write: &Write) -> Option<String> {
-    const RISK: &str = "Change events that do not fit the columns are skipped and logged. Give a table in PostgreSQL REPLICA IDENTITY FULL. In JSON without schemas, a DECIMAL must have the scale of its source column, and some times and decimals are ambiguous unless the connector has time.precision.mode=connect and decimal.handling.mode=string.";
+    const RISK: &str = "Change events that do not fit the columns are skipped and logged. Give a table in PostgreSQL REPLICA IDENTITY FULL. In JSON without schemas and in PROTOBUF, declare the units of times and the scales of decimals with ENCODINGS.";
     write.created()?.formats.value_format.is_debezium().then(|| RISK.to_owned())
 }
 
@@ -109,6 +105,25 @@ mod tests {
         assert_eq!(earlier_release(&statuses), None);
         statuses["old"]["hostAlive"] = true.into();
         assert_eq!(earlier_release(&statuses).as_deref(), Some("old"));
+    }
+
+    #[test]
+    fn a_retention_that_deletes_results_is_a_warning() {
+        let (mut engine, topics) =
+            (Engine::default(), [("a".to_owned(), TopicInfo { partitions: 1, replicas: 1 })].into());
+        let top = "AS SELECT x, ROW_NUMBER() OVER (ORDER BY x) AS n FROM a QUALIFY n < 3";
+        let statements = format!(
+            "CREATE STREAM a (x INT) WITH (kafka_topic='a', format='JSON'); CREATE TABLE b {top};
+             SET 'mainstem.sql.state.retention.ms'='5'; CREATE TABLE c {top};"
+        );
+        let (mut session, mut warnings) = (Session::default(), Vec::new());
+        for parsed in parse(&statements).unwrap() {
+            if let Outcome::Write(write) = engine.prepare(&parsed, &mut session, &topics, 0).unwrap() {
+                warnings.push(retention_risk(&write).is_some());
+                engine.apply_next(&write);
+            }
+        }
+        assert_eq!(warnings, [false, false, true]);
     }
 
     #[test]

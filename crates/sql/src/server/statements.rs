@@ -230,7 +230,7 @@ impl Server {
                     let mut warnings = with_clause_notices(&parsed.statement, &write);
                     let mut risks = Box::pin(self.compaction_risks(&write)).await;
                     risks.extend(super::new_features::envelope_risk(&write));
-                    warnings.extend(super::new_features::retention_notice(&write));
+                    risks.extend(super::new_features::retention_risk(&write));
                     if write.query().is_some() {
                         warnings.extend(self.review_session(session)?);
                         warnings.extend(Box::pin(self.limit_query(&mut write)).await?);

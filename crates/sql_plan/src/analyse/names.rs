@@ -67,6 +67,8 @@ pub(crate) struct QueryOptions {
     pub is_view: bool,
     /// The largest values of its columns that the query around it keeps.
     pub limits: Vec<(String, i64)>,
+    /// The names that the query around it reads. `None` for all columns.
+    pub read: Option<Vec<String>>,
 }
 
 /// A column of the result.

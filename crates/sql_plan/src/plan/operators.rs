@@ -49,6 +49,8 @@ pub enum OperatorKind {
     WindowResults,
     /// Keeps so many rows of each partition, and appends their rank.
     TopN(usize),
+    /// As `TopN`, but rows with equal sort keys share a rank.
+    Rank(RankLimit),
     /// Keeps the latest row of each partition, with the rank 1.
     LastRow,
     /// Passes the earliest row of each partition, with the rank 1.
@@ -61,6 +63,19 @@ pub enum OperatorKind {
     StreamJoin(StreamJoin),
     /// Joins each row with the version that a table had at its time.
     TemporalJoin(JoinType),
+}
+
+/// `RANK` or `DENSE_RANK` with a limit.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RankLimit {
+    /// The last rank that is kept.
+    pub max_rank: usize,
+    /// True for `DENSE_RANK`.
+    pub is_dense: bool,
+    /// The key columns of a table that are not in the partition. They follow it in the key of a result.
+    pub row_key: Vec<usize>,
 }
 
 /// One sort key.
@@ -156,7 +171,9 @@ impl Operator {
 
     /// Whether it needs watermarks.
     pub fn has_clock(&self) -> bool {
-        self.waits() || matches!(&self.kind, OperatorKind::StreamJoin(join) if join.reach_ms != [None; 2])
+        self.waits()
+            || self.retention_ms.is_some()
+            || matches!(&self.kind, OperatorKind::StreamJoin(join) if join.reach_ms != [None; 2])
     }
 
     /// Whether its rows keep their keys and partitions.

@@ -24,7 +24,10 @@ use crate::{
     eval::Scope,
     functions::Functions,
     plan::{FilterStep, KeyPart, Planner, SourceStep, Step, StepProperties, sorting::unsorted},
-    text::{Emit, Error, Expression, Field, Location, Query, SelectItem, SourceKind, SqlType, quoted},
+    text::{
+        Emit, Error, Expression, Field, Location, QUALIFY_COLUMN, Query, SelectItem, SourceKind, SqlType,
+        quoted,
+    },
 };
 use group::grouped;
 use join::joined;
@@ -215,6 +218,7 @@ fn clauses(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&st
             quoted(&reserved.name.to_uppercase())
         )));
     }
+    drop_unread(&mut selected, query, &key, names);
     stage = windows::with_windows(stage, &mut selected, query, names)?;
     if query.group_by.is_some() && query.has_over() {
         return Err(Error::new("A query with GROUP BY and OVER cannot select *. Name its columns."));
@@ -238,6 +242,20 @@ fn clauses(planner: &Planner<'_>, query: &Query, names: &Names, sink: Option<&st
         return Err(Error::new("HAVING clause requires a GROUP BY clause."));
     }
     projected(stage, "Project", &selected, &key, names, sink, functions)
+}
+
+/// Takes those columns out of a `*` that only QUALIFY has needed, and those that an operator would store for nobody.
+fn drop_unread(selected: &mut Vec<SelectedColumn>, query: &Query, key: &Key, names: &Names) {
+    selected.retain(|column| column.named || !column.name.starts_with(QUALIFY_COLUMN));
+    let has_operator = query.has_over() || windows::table_function(query).is_some();
+    let Some(read) = names.options.read.as_ref().filter(|_| has_operator) else { return };
+    let own = options::column_names(query);
+    selected.retain(|column| {
+        let Expression::Column { name, .. } = &column.expression else { return true };
+        own.contains(name)
+            || read.contains(&column.name)
+            || key.columns.iter().any(|viable| viable.contains(&column.expression))
+    });
 }
 
 /// The names of the bounds of the query's own window, if it has one.

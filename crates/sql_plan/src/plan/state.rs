@@ -11,7 +11,7 @@ impl Step {
         match operator.kind {
             OperatorKind::Windows(_) => "window table function",
             OperatorKind::WindowResults => "window results",
-            OperatorKind::TopN(_) => "Top-N",
+            OperatorKind::TopN(_) | OperatorKind::Rank(_) => "Top-N",
             OperatorKind::LastRow | OperatorKind::FirstRow => "deduplication",
             OperatorKind::Over(_) => "OVER",
             OperatorKind::Aggregate if operator.reads_table => "sorted aggregate",
@@ -69,12 +69,15 @@ fn of_operator(operator: &Operator, calls: &[Expression]) -> Option<String> {
             "1 row for each group and window, kept for ever; EMIT FINAL keeps none".to_owned()
         }
         OperatorKind::Windows(_) | OperatorKind::WindowResults => return None,
-        OperatorKind::TopN(_) if operator.reads_table => "1 row for each row of the table".to_owned(),
+        OperatorKind::TopN(_) | OperatorKind::Rank(_) if operator.reads_table => {
+            "1 row for each row of the table".to_owned()
+        }
+        OperatorKind::Rank(_) => "all rows, kept until their window closes".to_owned(),
         OperatorKind::TopN(limit) if operator.window.is_some() => {
             format!("the top {limit} of each partition, kept until its window closes")
         }
-        OperatorKind::TopN(limit) => format!("the top {limit} of each partition, kept for ever"),
-        OperatorKind::LastRow => "1 row for each partition, kept for ever".to_owned(),
+        OperatorKind::TopN(limit) => format!("the top {limit} of each partition, {retention}"),
+        OperatorKind::LastRow => format!("1 row for each partition, {retention}"),
         OperatorKind::FirstRow => format!("1 key for each partition, {retention}"),
         OperatorKind::Over(_) => {
             format!("the totals and the bounded frames of each partition{values}, {retention}")

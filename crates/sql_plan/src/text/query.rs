@@ -36,7 +36,7 @@ impl Parser<'_> {
         let partition_by = if self.take_all(&["PARTITION", "BY"]) { Some(self.keys()?) } else { None };
         let having = if self.take("HAVING") { Some(self.expression()?) } else { None };
         let (emit, limit) = (None, None);
-        self.with_named_windows(Query {
+        self.with_window_clauses(Query {
             select,
             from,
             joins,

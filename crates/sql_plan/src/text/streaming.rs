@@ -83,8 +83,8 @@ impl Parser<'_> {
         self.peek().is("WINDOW") && self.peek_at(2).is("AS")
     }
 
-    /// Reads `WINDOW name AS (...), ...` if it follows, and puts the windows in the place of their names.
-    pub(super) fn with_named_windows(&mut self, mut query: Query) -> Result<Query> {
+    /// Reads `WINDOW name AS (...), ...` and QUALIFY if they follow.
+    pub(super) fn with_window_clauses(&mut self, mut query: Query) -> Result<Query> {
         let mut windows = Vec::new();
         if self.at_named_windows() {
             self.advance();
@@ -94,10 +94,27 @@ impl Parser<'_> {
                 Ok((name, parser.over_window()?))
             })?;
         }
+        if !self.peek().is("QUALIFY") {
+            return self.with_named_windows(query, &windows);
+        }
+        self.advance();
+        self.relations += 1;
+        // As a selected value, the condition gets its windows and its checks.
+        query.select.push(SelectItem::Expression { value: self.expression()?, alias: None, at: query.at });
+        query = self.with_named_windows(query, &windows)?;
+        match (query.has_over(), query.select.pop()) {
+            (true, Some(SelectItem::Expression { value, .. })) => {
+                Ok(super::qualify::qualified(query, &value))
+            }
+            _ => Err(self.refusal("QUALIFY needs a function with OVER. Use WHERE or HAVING.")),
+        }
+    }
+
+    /// Puts windows in the place of their names.
+    fn with_named_windows(&self, mut query: Query, windows: &[(String, OverWindow)]) -> Result<Query> {
         if query.clause_values().iter().any(|value| value.any(&Over::is)) {
-            return Err(self.refusal(
-                "OVER can only stand in SELECT. Select it in a subquery, and use its alias around that.",
-            ));
+            return Err(self
+                .refusal("OVER can only stand in SELECT and QUALIFY. Write the condition behind QUALIFY."));
         }
         if !query.has_over() {
             return Ok(query);

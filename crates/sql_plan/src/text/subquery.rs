@@ -173,7 +173,10 @@ impl Parser<'_> {
             ("UNION", "ALL"),
             ("FOR", "SYSTEM_TIME"),
         ];
-        starts.iter().any(|(first, second)| word.is(first) && (next.is(second) || next.kind == Kind::End))
+        self.at_qualify()
+            || starts
+                .iter()
+                .any(|(first, second)| word.is(first) && (next.is(second) || next.kind == Kind::End))
     }
 }
 

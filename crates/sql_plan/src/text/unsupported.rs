@@ -80,12 +80,6 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
     ),
     ("EXCEPT", Place::Error, "EXCEPT", SUBTRACT),
     ("INTERSECT", Place::Error, "INTERSECT", "JOIN the two queries on their columns."),
-    (
-        "QUALIFY",
-        Place::Error,
-        "QUALIFY",
-        "Select the window function in a subquery, and put WHERE around it.",
-    ),
     ("USING (", Place::Error, "JOIN ... USING", ON),
     ("GROUPING SETS", Place::Error, "GROUPING SETS", ONE_BY_ONE),
     ("OFFSET", Place::Error, "OFFSET", PAGE),

@@ -11,6 +11,7 @@ mod horizon;
 mod layout_check;
 mod over;
 mod queue;
+mod rank;
 mod routing;
 mod stream_join;
 mod temporal_join;
@@ -34,6 +35,7 @@ use crate::{
 use encoding::key_of;
 use first_row::FirstRow;
 use horizon::Horizon;
+use rank::Rank;
 use schema::data::Value;
 use std::{sync::Arc, time::Duration};
 use stream_join::{Join, JoinDefinition};
@@ -102,17 +104,21 @@ impl TopologyBuilder<'_> {
         self.packs_groups = routing::can_pack_groups(step.inputs()[0]);
         let Relation { flow, key, mut columns, .. } = self.build(step.inputs()[0])?;
         let (scope, shared) = (Scope::new(&columns, self.functions), Arc::clone(&plan));
+        let host = Arc::clone(&self.host);
         let (make, kinds): (Make, _) = match plan.kind {
             OperatorKind::Aggregate => self.aggregate_operator(&plan, expressions, &scope)?,
             OperatorKind::Over(ref frames) => self.over_operator(&plan, (expressions, frames), &scope)?,
             OperatorKind::TopN(limit) => {
-                (Box::new(move || Box::new(TopN::new(&shared, limit))), vec![SqlType::Bigint])
+                (Box::new(move || Box::new(TopN::new(&shared, limit, &host))), vec![SqlType::Bigint])
             }
             OperatorKind::LastRow => {
-                (Box::new(move || Box::new(TopN::new(&shared, 1))), vec![SqlType::Bigint])
+                (Box::new(move || Box::new(TopN::new(&shared, 1, &host))), vec![SqlType::Bigint])
+            }
+            OperatorKind::Rank(ref limit) => {
+                let limit = limit.clone();
+                (Box::new(move || Box::new(Rank::new(&shared, limit.clone()))), vec![SqlType::Bigint])
             }
             OperatorKind::FirstRow => {
-                let host = Arc::clone(&self.host);
                 (Box::new(move || Box::new(FirstRow::new(&shared, &host))), vec![SqlType::Bigint])
             }
             _ => return Err(Error::new(format!("a step of kind {} is not allowed here", step.label()))),

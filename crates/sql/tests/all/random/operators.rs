@@ -5,7 +5,7 @@ use super::{
 };
 
 /// The number of kinds of statement.
-pub(super) const KINDS: usize = 12;
+pub(super) const KINDS: usize = 14;
 
 /// Returns a stream without its closing records.
 fn stream(name: &str) -> String {
@@ -24,6 +24,8 @@ fn window_function(random: &mut Random) -> String {
         "FIRST_VALUE(x)",
         "LAST_VALUE(g)",
         "ROW_NUMBER()",
+        "RANK()",
+        "DENSE_RANK()",
     ];
     let frames = [
         "",
@@ -72,6 +74,7 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
     };
     let (ours, theirs) = windows(random, "a");
     let (windowed, outer) = (format!("{{{ours}|{theirs}}}"), random.pick(&["", "LEFT"]));
+    let rank = random.pick(&["RANK()", "DENSE_RANK()"]);
     // Without keys, the result is a stream.
     let (keys, text) = match kind {
         0 => (
@@ -158,6 +161,18 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
                     ranked(&counts, "till", &format!("c DESC, {key}"))
                 ),
             )
+        }
+        11 => {
+            let groups = "(SELECT k, f, SUM(x) AS x FROM a WHERE k IS NOT NULL AND f IS NOT NULL AND x IS NOT NULL GROUP BY k, f)";
+            let from = random.pick(&["u", groups]).replace("FROM a", &format!("FROM {a}"));
+            let all = format!(
+                "SELECT f AS k0, k AS k1, x AS v0, {rank} OVER (PARTITION BY f ORDER BY x / 3 NULLS LAST) AS v1 FROM {from} WHERE f IS NOT NULL"
+            );
+            (2, format!("{{{all} QUALIFY|SELECT * FROM ({all}) WHERE}} v1 <= {limit}"))
+        }
+        12 => {
+            let rows = ranked(&windowed, "till", "g NULLS LAST").replace("ROW_NUMBER()", rank);
+            (0, format!("SELECT k AS k0, till AS v0, n AS v1 FROM {rows} WHERE n <= 2"))
         }
         _ => {
             let counts = format!(

@@ -6,7 +6,7 @@ use super::{
 use crate::{
     analyse::{QueryOptions, conjuncts},
     plan::{Settings, Step},
-    text::{Comparison, Emit, Error, Expression, Query},
+    text::{Comparison, Emit, Error, Expression, Query, SelectItem},
 };
 
 const GRACE_PERIOD: &str = "mainstem.sql.grace.period.ms";
@@ -48,14 +48,33 @@ impl QueryOptions {
                 || super::windows::table_function(query).is_some(),
             wants_table: self.wants_table && !is_combined,
             limits: query.filter.iter().flat_map(conjuncts).filter_map(limit).collect(),
+            read: self.read_of_subqueries(query),
             ..*self
         }
+    }
+
+    fn read_of_subqueries(&self, query: &Query) -> Option<Vec<String>> {
+        let mut read = column_names(query);
+        if query.select.iter().any(|item| matches!(item, SelectItem::All { .. })) {
+            // Behind a join, the columns have other names.
+            read.extend(self.read.clone().filter(|_| query.joins.is_empty())?);
+        }
+        Some(read)
     }
 
     /// Returns the grace period for the rows of a step. No row waits twice.
     pub(super) fn grace_behind(&self, input: &Step) -> i64 {
         self.grace_ms.filter(|_| !has_waited(input)).unwrap_or(0)
     }
+}
+
+/// Returns the columns that a query names.
+pub(super) fn column_names(query: &Query) -> Vec<String> {
+    let mut names = Vec::new();
+    for value in query.selected_values().chain(query.clause_values()) {
+        names.extend(value.column_names().map(str::to_owned));
+    }
+    names
 }
 
 /// Returns an expression, and the largest integer for which a condition on it holds.

@@ -10,15 +10,16 @@ use crate::{
     analyse::{Names, SelectedColumn, aggregation, is_aggregate},
     eval::{Scope, widened},
     functions::Functions,
-    plan::{Operator, OperatorKind, SortColumn},
+    plan::{Operator, OperatorKind, RankLimit, SortColumn},
     text::{
-        Call, Error, Expression, Field, Frame, Over, OverWindow, Query, Relation, SelectItem, SortKey,
-        SourceKind, SqlType,
+        Call, Error, Expression, Field, Frame, Over, Query, Relation, SelectItem, SortKey, SourceKind,
+        SqlType,
     },
 };
 
 /// A row that enters at the top changes so many results.
 const MAX_TOP_N: i64 = 10_000;
+const RANKINGS: [&str; 3] = ["ROW_NUMBER", "RANK", "DENSE_RANK"];
 
 /// Computes the window functions of the selected columns, with one operator for those that sort alike.
 pub(super) fn with_window_functions(
@@ -30,8 +31,9 @@ pub(super) fn with_window_functions(
 ) -> Result<Stage> {
     for number in 1.. {
         let limit_of = |column: &SelectedColumn| {
-            let over = Over::of(&column.expression)
-                .filter(|it| it.function.name == "ROW_NUMBER" && it.function.arguments.is_empty())?;
+            let over = Over::of(&column.expression).filter(|it| {
+                RANKINGS.contains(&it.function.name.as_str()) && it.function.arguments.is_empty()
+            })?;
             let limits =
                 names.options.limits.iter().filter(|(name, _)| *name == column.name).map(|(_, limit)| *limit);
             let is_ranking = || {
@@ -39,6 +41,9 @@ pub(super) fn with_window_functions(
                     it.descending || !is_event_time(&names.internal(&it.value), &stage.step)
                 })
             };
+            if over.function.name != "ROW_NUMBER" && stage.kind == SourceKind::Stream && !is_ranking() {
+                return None;
+            }
             // The queries that read a view will give the limit.
             let limit = limits.min().or((names.options.is_view && is_ranking()).then_some(2))?;
             Some((column.expression.clone(), limit))
@@ -76,21 +81,32 @@ pub(super) fn with_window_functions(
         let mut input = OperatorInput::new(stage, &context, &|name| read.contains(&name), functions);
         let (mut operator, expressions, kinds) = match limit {
             Some(limit) => {
-                (ranked(&mut input, &calls[0].window, limit, key, names)?, Vec::new(), vec![SqlType::Bigint])
+                (ranked(&mut input, &calls[0], limit, key, names)?, Vec::new(), vec![SqlType::Bigint])
             }
             None => running(&mut input, &calls, functions)?,
         };
         operator.grace_ms = if operator.waits() { names.options.grace_behind(&input.stage.step) } else { 0 };
-        if matches!(operator.kind, OperatorKind::FirstRow | OperatorKind::Over(_)) {
+        if !operator.reads_table && operator.window.is_none() {
             operator.retention_ms = names.options.retention_ms;
         }
         if operator.is_table {
-            let rank =
-                (limit > Some(1) || window.partition_by.is_empty()).then(|| Expression::column(&outputs[0]));
-            *key = Key {
-                origin: KeyOrigin::PartitionBy,
-                columns: window.partition_by.into_iter().chain(rank).map(|it| vec![it]).collect(),
-            };
+            let mut columns: Vec<Vec<Expression>> =
+                window.partition_by.iter().map(|it| vec![it.clone()]).collect();
+            if let OperatorKind::Rank(ranking) = &mut operator.kind {
+                for viable in
+                    key.columns.iter().filter(|it| !it.iter().any(|it| window.partition_by.contains(it)))
+                {
+                    let column = input.key(&names.internal(&viable[0])).map_err(|_| {
+                        Error::new("RANK and DENSE_RANK need the key of their table.")
+                            .advise("Select all key columns in the subquery.")
+                    })?;
+                    ranking.row_key.push(column);
+                    columns.push(viable.clone());
+                }
+            } else if limit > Some(1) || columns.is_empty() {
+                columns.push(vec![Expression::column(&outputs[0])]);
+            }
+            *key = Key { origin: KeyOrigin::PartitionBy, columns };
         }
         let outputs = outputs.into_iter().zip(kinds).map(|(name, kind)| Field { name, kind }).collect();
         stage = input.finish()?.operated(&context, operator, expressions, outputs);
@@ -110,26 +126,43 @@ fn sort_columns(input: &mut OperatorInput<'_>, keys: &[SortKey]) -> Result<Vec<S
         .collect()
 }
 
-/// Plans ROW_NUMBER with a limit.
+/// Plans ROW_NUMBER, RANK or DENSE_RANK with a limit.
 fn ranked(
     input: &mut OperatorInput<'_>,
-    window: &OverWindow,
+    Over { function: Call { name, .. }, window }: &Over,
     limit: i64,
     key: &Key,
     names: &Names,
 ) -> Result<Operator> {
     let Some(count) = usize::try_from(limit).ok().filter(|_| (1..=MAX_TOP_N).contains(&limit)) else {
         return Err(Error::new(format!(
-            "The limit of ROW_NUMBER must be from 1 to {MAX_TOP_N}, and not {limit}."
+            "The limit of {name} must be from 1 to {MAX_TOP_N}, and not {limit}."
         )));
     };
     let Some((first, others)) = window.order_by.split_first() else {
-        return Err(Error::new("ROW_NUMBER needs ORDER BY in its OVER clause."));
+        return Err(Error::new(format!("{name} needs ORDER BY in its OVER clause.")));
     };
     if super::times::is_processing_time(&first.value) {
         return needs_event_time("Deduplication", &first.value);
     }
     let mut operator = input.operator(OperatorKind::TopN(count), &window.partition_by)?;
+    if name != "ROW_NUMBER" {
+        if !operator.reads_table && (operator.window.is_none() || names.options.wants_table) {
+            return Err(Error::new(format!("{name} cannot make a table of a stream, because rows of equal rank would have the same key."))
+.advise("Use ROW_NUMBER. Or rank a table, such as the result of GROUP BY, or the rows of a window in CREATE STREAM."));
+        }
+        let kind = OperatorKind::Rank(RankLimit {
+            max_rank: count,
+            is_dense: name == "DENSE_RANK",
+            row_key: Vec::new(),
+        });
+        return Ok(Operator {
+            kind,
+            order: sort_columns(input, &window.order_by)?,
+            is_table: operator.reads_table,
+            ..operator
+        });
+    }
     let is_deduplication = count == 1
         && !operator.reads_table
         && operator.window.is_none()
@@ -189,9 +222,14 @@ fn running(
         {
             others
         }
-        _ if function.name == "ROW_NUMBER" => {
-            return Err(Error::new("ROW_NUMBER needs a limit, unless it counts the rows of a stream in the order of time.")
-                .advise("Write SELECT * FROM (SELECT ..., ROW_NUMBER() OVER (...) AS position FROM ...) WHERE position <= 10."));
+        _ if RANKINGS.contains(&function.name.as_str()) => {
+            let name = &function.name;
+            return Err(Error::new(format!(
+                "{name} needs a limit, unless it counts the rows of a stream in the order of time."
+            ))
+            .advise(&format!(
+                "Write SELECT ..., {name}() OVER (...) AS place FROM ... QUALIFY place <= 10."
+            )));
         }
         _ if !is_stream => {
             return Err(Error::new(format!("{what} needs a stream, and its input is a table."))
@@ -220,6 +258,12 @@ fn window_function(over: &Over, columns: &[Field], functions: &Functions) -> Res
         ("ROW_NUMBER", []) => {
             (call.name, frame) = ("COUNT".to_owned(), Frame { is_range: false, preceding: None });
             None
+        }
+        ("RANK" | "DENSE_RANK", []) => {
+            // The operator takes the type of the result from the first argument.
+            call.arguments
+                .push(Expression::Cast { value: Box::new(Expression::Null), kind: SqlType::Bigint });
+            return Ok((call, Frame { is_range: true, preceding: None }, SqlType::Bigint));
         }
         ("FIRST_VALUE" | "LAST_VALUE", [value]) => {
             return Ok((call, frame, kind_of(value, columns, functions)?));
@@ -250,7 +294,7 @@ fn window_function(over: &Over, columns: &[Field], functions: &Functions) -> Res
         ),
         (name, _) if functions.is_aggregate(name) => None,
         _ => Some(format!(
-            "{} cannot be used with OVER. Use ROW_NUMBER(), LAG, FIRST_VALUE, LAST_VALUE or an aggregate function.",
+            "{} cannot be used with OVER. Use ROW_NUMBER(), RANK(), DENSE_RANK(), LAG, FIRST_VALUE, LAST_VALUE or an aggregate function.",
             Expression::Call(call.clone())
         )),
     };

@@ -6,7 +6,7 @@ use crate::{
     eval::Scope,
     functions::Functions,
     plan::{KeyPart, SORT_COLUMN_PREFIX, SelectExpression, SelectStep, Step, StepProperties},
-    text::{ColumnRole, Error, Expression, Field, SourceKind, SqlType, quoted},
+    text::{ColumnRole, Error, Expression, Field, QUALIFY_COLUMN, SourceKind, SqlType, quoted},
 };
 use base::ColdSort;
 
@@ -232,6 +232,10 @@ pub(super) fn missing_key(
             quoted(sink)
         );
         return Error::new(message).advise(hint);
+    }
+    if missing.iter().map(name).any(|name| name.starts_with(QUALIFY_COLUMN)) {
+        return Error::new(format!("The key of {} has a column that only QUALIFY names.", quoted(sink)))
+.advise("Select the columns of PARTITION BY, and the rank with an alias: ROW_NUMBER() OVER (...) AS place.");
     }
     if key.origin == KeyOrigin::ForeignKey {
         let columns = if missing.len() == 1 { "column" } else { "columns" };

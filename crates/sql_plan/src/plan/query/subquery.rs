@@ -36,6 +36,9 @@ pub(super) fn planned(
     if depth > MAX_DEPTH {
         return Err(Error::new(format!("Subqueries can be nested at most {MAX_DEPTH} deep.")));
     }
+    // The columns of a union are matched by position.
+    let options =
+        &QueryOptions { read: options.read.clone().filter(|_| queries.len() == 1), ..options.clone() };
     let mut branches =
         queries.iter().map(|query| rows(planner, query, depth, options)).collect::<Result<Vec<_>>>()?;
     if branches.len() == 1 { Ok(branches.remove(0)) } else { united(branches) }

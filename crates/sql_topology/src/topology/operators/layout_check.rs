@@ -29,6 +29,8 @@ pub(super) fn checked(make: Make, plan: &Operator, columns: &[Field], expression
     );
     parts.extend(expressions.iter().map(|it| it.without_definitions().to_string()));
     parts.extend(serde_json::to_string(&plan.kind));
+    // Entries that were stored without a retention would never expire.
+    parts.extend(plan.retention_ms.map(|_| "retention".to_owned()));
     let layout = Bytes::from(parts.join(", "));
     Box::new(move || Box::new(LayoutCheck { operator: make(), layout: layout.clone(), is_stored: None }))
 }

@@ -34,6 +34,8 @@ enum WindowFunction {
     Lag(usize),
     FirstValue(usize),
     LastValue(usize),
+    Rank,
+    DenseRank,
     Aggregate(Box<Function>),
 }
 
@@ -73,6 +75,8 @@ impl TopologyBuilder<'_> {
             let call = super::call_of(call)?;
             let function: fn(usize) -> WindowFunction = match call.name.as_str() {
                 "LAG" => WindowFunction::Lag,
+                "RANK" => |_| WindowFunction::Rank,
+                "DENSE_RANK" => |_| WindowFunction::DenseRank,
                 "FIRST_VALUE" => WindowFunction::FirstValue,
                 "LAST_VALUE" => WindowFunction::LastValue,
                 _ => {
@@ -205,6 +209,11 @@ impl WindowFunction {
                 if added.start == 0 || state.start > old_start {
                     state.accumulator.state = argument(state.start, *index)?;
                 }
+                return Ok(state.accumulator.state.clone());
+            }
+            Self::Rank => return Ok(Value::Int64(added.start + 1)),
+            Self::DenseRank => {
+                state.accumulator.state = Value::Int64(state.accumulator.state.as_i64().unwrap_or(0) + 1);
                 return Ok(state.accumulator.state.clone());
             }
             Self::Aggregate(function) => function,

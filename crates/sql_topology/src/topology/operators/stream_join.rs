@@ -225,9 +225,8 @@ impl Join {
         (side, prefix): (usize, &[u8]),
         block: Block,
     ) -> Outcome {
-        let key =
-            [&[SIDES[side]], &prefix[1..], &sortable(block.first_time), &self.expiry.next_number(context)?]
-                .concat();
+        let number = self.expiry.next_number(context)?;
+        let key = [&SIDES[side..=side], &prefix[1..], &sortable(block.first_time), &number].concat();
         if let Some(reach) = self.definition.join.reach_ms[side] {
             self.expiry.push(context, block.last_time + reach, &key);
             if block.bytes[0] == UNMATCHED {

@@ -1,17 +1,21 @@
 //! Top-N, and the deduplication that keeps the last row.
 //!
 //! Of a stream, only the top rows are stored, under their rank. Of a table, all rows are stored under their sort keys, so that a
-//! deletion promotes the next. Each commit sends the ranks that have changed.
+//! deletion promotes the next. Each commit sends the ranks that have changed. With a retention, a partition also has the time of
+//! its last row, under its own key.
 use super::{
     Context, Input, Outcome, closed_until,
-    encoding::{Decoder, behind, key_of, write_bytes, write_number, write_order, write_row, write_sorted},
+    encoding::{
+        Decoder, behind, from_sortable, key_of, sortable, write_bytes, write_number, write_order, write_row,
+        write_sorted,
+    },
     groups::{GROUP, Groups},
     queue::Queue,
-    window_end,
+    retention_clock, window_end,
 };
 use crate::{
     plan::{Operator, OperatorKind},
-    topology::{edges::Key, rows::Row},
+    topology::{Host, edges::Key, rows::Row},
 };
 use bytes::Bytes;
 use schema::data::Value;
@@ -24,6 +28,9 @@ pub(super) struct TopN {
     groups: Groups<Ranking>,
     /// The groups of windows, by their ends.
     windows: Queue,
+    /// Has each partition once, at or before the time of its last row.
+    expiry: Queue,
+    host: Arc<Host>,
 }
 
 /// Each entry has the sort keys of a row of a stream, and the row.
@@ -44,6 +51,15 @@ fn rank_key(group: &[u8], index: usize) -> Bytes {
     let mut key = group.to_vec();
     write_number(&mut key, index as i64);
     key.into()
+}
+
+fn last_time(context: &Context<'_, '_>, group: &[u8]) -> Outcome<Option<i64>> {
+    context.get(group)?.map(|time| from_sortable(&time)).transpose()
+}
+
+/// Returns the latest time that the retention has passed.
+fn expired_until(context: &mut Context<'_, '_>, plan: &Operator, host: &Host) -> Option<i64> {
+    plan.retention_ms.map(|retention| retention_clock(context.watermark(), host) - 1 - retention)
 }
 
 fn stored_top(
@@ -72,14 +88,30 @@ fn stored_top(
 }
 
 impl TopN {
-    pub(super) fn new(plan: &Arc<Operator>, limit: usize) -> Self {
-        Self { plan: Arc::clone(plan), limit, groups: Groups::new(), windows: Queue::new(b'w') }
+    pub(super) fn new(plan: &Arc<Operator>, limit: usize, host: &Arc<Host>) -> Self {
+        Self {
+            plan: Arc::clone(plan),
+            limit,
+            groups: Groups::new(),
+            windows: Queue::new(b'w'),
+            expiry: Queue::new(b'e'),
+            host: Arc::clone(host),
+        }
     }
 
     fn write_groups(&mut self, context: &mut Context<'_, '_>) -> Outcome {
         for (group, Ranking { sent, mut current, timestamp }) in self.groups.take() {
             if self.plan.reads_table {
                 current = stored_top(context, &self.plan, &group, self.limit)?;
+            }
+            if self.plan.retention_ms.is_some() && !current.is_empty() {
+                let last = last_time(context, &group)?;
+                if last.is_none() {
+                    self.expiry.push(context, timestamp, &group);
+                }
+                if last < Some(timestamp) {
+                    context.put(&group, Some(sortable(timestamp).to_vec().into()))?;
+                }
             }
             for (index, entry) in
                 current.iter().enumerate().filter(|(index, entry)| sent.get(*index) != Some(entry))
@@ -93,6 +125,24 @@ impl TopN {
             }
             for (index, entry) in sent.iter().enumerate().skip(current.len()) {
                 context.forward(self.result(entry, index, timestamp)?.with_value(None))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the partitions whose last row is not after a time, also from the result.
+    fn expire(&mut self, context: &mut Context<'_, '_>, until: i64) -> Outcome {
+        let now = context.watermark();
+        for (_, group) in self.expiry.take_expired(context, until)? {
+            self.write_groups(context)?;
+            if let Some(last) = last_time(context, &group)?.filter(|last| *last > until) {
+                self.expiry.push(context, last, &group);
+                continue;
+            }
+            context.put(&group, None)?;
+            for (index, entry) in stored_top(context, &self.plan, &group, self.limit)?.iter().enumerate() {
+                context.put(&rank_key(&group, index), None)?;
+                context.forward(self.result(entry, index, now)?.with_value(None))?;
             }
         }
         Ok(())
@@ -114,8 +164,11 @@ impl TopN {
 
 /// Returns the key columns of a result whose rank has this index.
 pub(super) fn key_columns(plan: &Operator, rank: usize) -> impl Iterator<Item = usize> {
-    let has_rank = matches!(plan.kind, OperatorKind::TopN(2..)) || plan.partition.is_empty();
-    plan.partition.iter().copied().chain(has_rank.then_some(rank))
+    let (row_key, has_rank) = match &plan.kind {
+        OperatorKind::Rank(ranking) => (&ranking.row_key[..], false),
+        kind => (&[][..], matches!(kind, OperatorKind::TopN(2..)) || plan.partition.is_empty()),
+    };
+    plan.partition.iter().chain(row_key).copied().chain(has_rank.then_some(rank))
 }
 
 impl EventTimeOperator<Key, Input, Row> for TopN {
@@ -132,6 +185,11 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                 let sent = stored_top(context, plan, &bytes, limit)?;
                 Ok(Ranking { current: sent.clone(), sent, timestamp: 0 })
             })?;
+            if ranking.current.is_empty()
+                && Some(record.timestamp) <= expired_until(context, plan, &self.host)
+            {
+                return context.drop_late();
+            }
             if let Some(end) = end.filter(|_| ranking.current.is_empty()) {
                 self.windows.push(context, end, &bytes);
             }
@@ -167,12 +225,19 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
                 context.put(&rank_key(&group, index), None)?;
                 context.forward(self.result(entry, index, end)?)?;
             }
+            if context.should_pause(self.limit) {
+                break;
+            }
+        }
+        if let Some(until) = expired_until(context, &self.plan, &self.host) {
+            self.expire(context, until)?;
         }
         self.windows.first_time(context)
     }
 
     fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
         self.write_groups(context)?;
+        self.expiry.flush(context)?;
         self.windows.flush(context)
     }
 }
