@@ -2,11 +2,13 @@
 //!
 //! The [`Catalogue`] holds streams, tables, named types and running queries. It changes only by [`Catalogue::apply`],
 //! which applies a [`DdlCommand`] as the command topic has it.
+mod encodings;
 mod formats;
 mod properties;
 mod schema;
 mod views;
 
+pub use self::encodings::ColumnEncoding;
 pub use self::formats::{EARLIER_ENCODING, ENVELOPE, Feature, Format, FormatInfo, Formats, READER_SCHEMA_ID};
 pub(crate) use self::formats::{has_map, map_key};
 pub(crate) use self::properties::feature;

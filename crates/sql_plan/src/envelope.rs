@@ -60,6 +60,11 @@ impl<'a> Envelope<'a> {
         plain(member(&self.0, "payload"), member(&self.0, "schema"), target)
     }
 
+    /// Whether the schema is not null.
+    pub fn has_schema(&self) -> bool {
+        !matches!(member(&self.0, "schema"), Json::Null)
+    }
+
     /// Returns the type of the payload, with the names of its schema. `None` if the schema is null.
     pub fn sql_type(&self) -> Option<SqlType> {
         sql_type(member(&self.0, "schema"))

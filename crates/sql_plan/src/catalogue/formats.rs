@@ -155,7 +155,7 @@ pub struct FormatInfo {
     pub properties: BTreeMap<String, String>,
 }
 
-/// The format property of a table whose values are Debezium's change events.
+/// The format property of a table whose values are Debezium's change events. It is `debezium`, and a blank and ENCODINGS may follow.
 pub const ENVELOPE: &str = "envelope";
 
 impl FormatInfo {

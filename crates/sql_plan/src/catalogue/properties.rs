@@ -65,7 +65,7 @@ const COMMON_PROPERTIES: [&str; 21] = [
     "WRAP_SINGLE_VALUE",
 ];
 /// Those that describe a topic which somebody else writes.
-const SOURCE_PROPERTIES: [&str; 3] = ["ENVELOPE", "WINDOW_SIZE", "WINDOW_TYPE"];
+const SOURCE_PROPERTIES: [&str; 4] = ["ENCODINGS", "ENVELOPE", "WINDOW_SIZE", "WINDOW_TYPE"];
 
 /// The properties of CREATE STREAM and CREATE TABLE, with a query or without.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -257,7 +257,16 @@ impl<'a> Reader<'a> {
                 ))
                 .advise("It can be 'DEBEZIUM', in JSON, JSON_SR, AVRO or PROTOBUF."));
             }
-            info.properties.insert(super::ENVELOPE.to_owned(), "debezium".to_owned());
+            let envelope =
+                self.text("ENCODINGS").map_or("debezium".to_owned(), |list| format!("debezium {list}"));
+            info.properties.insert(super::ENVELOPE.to_owned(), envelope);
+        }
+        if part == "VALUE"
+            && self.value("ENCODINGS").is_some()
+            && !(info.is_debezium() && matches!(info.format, Format::Json | Format::Protobuf))
+        {
+            return Err(Error::new("ENCODINGS needs ENVELOPE='DEBEZIUM', and the format JSON or PROTOBUF.")
+                .advise("In AVRO and JSON_SR, the schema tells the units and scales."));
         }
         if let Some(delimiter) = self.delimiter(part)? {
             info.properties.insert("delimiter".to_owned(), delimiter);

@@ -241,6 +241,7 @@ impl Planner<'_> {
                 return Err(Error::new("ENVELOPE needs CREATE TABLE, without WRAP_SINGLE_VALUE.")
                     .advise("A stream can declare the fields op, before and after as its columns."));
             }
+            formats.check_encodings(&schema)?;
             (formats.key_features, formats.value_features) = (Vec::new(), Vec::new());
         }
         let is_source = create.read_only || formats.value_format.is_debezium();

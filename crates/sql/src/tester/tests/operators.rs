@@ -160,6 +160,57 @@ fn a_deletion_promotes_the_next_row() {
 }
 
 #[test]
+fn rows_with_equal_sort_keys_share_a_rank() {
+    let top = |rank: &str| {
+        format!("CREATE TABLE o AS SELECT k, {rank}() OVER (ORDER BY x DESC) AS n FROM t QUALIFY n <= 2")
+    };
+    let inputs = "t1=5@1 t2=9@2 t3=9@3 t4=5@4 t2=@5";
+    check(&top("RANK"), inputs, "1=1 2=1 1=2 3=1 1= 1=2 4=2 2=");
+    check(&top("DENSE_RANK"), inputs, "1=1 2=1 1=2 3=1 4=2 2=");
+    check(
+        "CREATE STREAM o AS SELECT k, RANK() OVER w AS r, DENSE_RANK() OVER w AS d FROM a WINDOW w AS (ORDER BY ts)",
+        "a1=0@1 a2=0@1 a3=0@2 a4=0@3",
+        "1=1,1 2=1,1 3=3,2",
+    );
+    check(
+        "CREATE STREAM o AS SELECT k, x FROM TUMBLE(TABLE a, DESCRIPTOR(ts), INTERVAL '1' SECOND)
+         QUALIFY RANK() OVER (PARTITION BY window_end ORDER BY x DESC) = 1",
+        "a1=7@1 a2=3@2 a3=7@3 a4=9@1000",
+        "1=7 3=7",
+    );
+    check_refusal(&top("RANK").replace("FROM t", "FROM a"), "the same key");
+}
+
+#[test]
+fn qualify_filters_the_results_of_window_functions() {
+    let last =
+        "CREATE TABLE o AS SELECT * FROM a QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY ROWTIME DESC)";
+    check(&format!("{last} = 1"), "a1=1@20 a1=2@15 a1=3@21", "1=1,20 1=3,21");
+    check_refusal(&format!("{last} <= 2"), "only QUALIFY names");
+    check(
+        "CREATE STREAM o AS SELECT k, ts FROM a WINDOW w AS (ORDER BY ts) QUALIFY a.x > LAG(x) OVER w",
+        "a1=5@1 a2=4@2 a3=6@3",
+        "3=3",
+    );
+    check(
+        "CREATE TABLE o AS SELECT k, SUM(x) AS s FROM a GROUP BY k QUALIFY RANK() OVER (ORDER BY SUM(x) DESC) = 1",
+        "a1=5@1 a2=3@2 a2=3@3",
+        "1=5 2=6 1=",
+    );
+    check("CREATE STREAM o AS SELECT qualify.k, x qualify FROM a qualify EMIT CHANGES", "a1=2@1", "1=2");
+    check_refusal("SELECT x FROM a QUALIFY x > 1", "needs a function with OVER");
+}
+
+#[test]
+fn a_retention_deletes_the_ranks_of_an_idle_partition() {
+    check(
+        &format!("{RETENTION} CREATE TABLE o AS {}", FIRST.replace("BY ts", "BY x")),
+        "a1=1@1 a2=2@2 a2=9@90 a3=3@150 a1=0@10 a1=7@151",
+        "1=1 2=2 3=3 1= 1=7",
+    );
+}
+
+#[test]
 fn a_row_never_meets_a_later_version() {
     let join = |table: &str| {
         format!(
@@ -313,30 +364,75 @@ fn change_events_are_a_table() {
 }
 
 #[test]
-fn change_events_without_schemas_have_debeziums_encodings() {
+fn change_events_without_schemas_need_their_encodings() {
     let placeholder_numbers = format!("{:?}", b"__debezium_unavailable_value");
-    for (kind, value, expected) in [
-        ("TIMESTAMP", "1577934245000999", "1=1577934245000"),
-        ("TIMESTAMP", "1577934245000", "1=1577934245000"),
-        ("ARRAY<TIMESTAMP>", "[-1577934245000001]", "1=[-1577934245001]"),
-        ("TIMESTAMP", "9223372036825200000", ""),
-        ("TIME", "11045000000", "1=11045000"),
-        ("DECIMAL(6, 2)", r#""BNI=""#, "1=12.34"),
-        ("DECIMAL(6, 2)", r#""/w==""#, "1=-0.01"),
-        ("DECIMAL(6, 0)", r#""1234""#, "1=1234"),
-        ("DECIMAL(6, 1)", r#"{"scale":1,"value":"GQ=="}"#, "1=2.5"),
-        ("STRING", r#""__debezium_unavailable_value""#, ""),
-        ("ARRAY<STRING>", r#"["__debezium_unavailable_value"]"#, ""),
-        ("ARRAY<INT>", placeholder_numbers.as_str(), ""),
+    for (kind, encoding, value, expected) in [
+        ("TIMESTAMP", "micros", "1577934245000999", Ok("1577934245000")),
+        ("TIMESTAMP", "micros", "1577934245000", Ok("1577934245")),
+        ("TIMESTAMP", "millis", "1577934245000", Ok("1577934245000")),
+        ("TIMESTAMP", "", "1577934245000", Err("X=micros")),
+        ("TIMESTAMP", "", r#""1970-01-01T00:00:01.000007Z""#, Ok("1000")),
+        ("ARRAY<TIMESTAMP>", "micros", "[-1577934245000001]", Ok("[-1577934245001]")),
+        ("TIMESTAMP", "micros", "9223372036825200000", Err("year 10000")),
+        ("TIME", "nanos", "5000000", Ok("5")),
+        ("TIME", "", "5000000", Err("X=micros")),
+        ("DECIMAL(6, 3)", "base64(2)", r#""BNI=""#, Ok("12.340")),
+        ("DECIMAL(6, 2)", "base64(2)", r#""/w==""#, Ok("-0.01")),
+        ("DECIMAL(9, 0)", "base64(0)", r#""1234""#, Ok("-2658824")),
+        ("DECIMAL(6, 0)", "string", r#""1234""#, Ok("1234")),
+        ("DECIMAL(6, 0)", "", r#""1234""#, Err("X=base64")),
+        ("DOUBLE", "", r#""1234""#, Err("X=base64")),
+        ("DECIMAL(6, 1)", "", r#"{"scale":1,"value":"GQ=="}"#, Ok("2.5")),
+        ("STRING", "", r#""__debezium_unavailable_value""#, Err("REPLICA IDENTITY")),
+        ("STRING", "", r#"["__debezium_unavailable_value"]"#, Err("REPLICA IDENTITY")),
+        ("ARRAY<STRING>", "", r#"["__debezium_unavailable_value"]"#, Err("REPLICA IDENTITY")),
+        ("ARRAY<STRING>", "", r#"["b68a35a7-17ad-35b3-af2a-ae46edb4545a"]"#, Err("REPLICA IDENTITY")),
+        ("MAP<STRING, STRING>", "", r#"{"a":"__debezium_unavailable_value"}"#, Err("REPLICA IDENTITY")),
+        ("ARRAY<INT>", "", placeholder_numbers.as_str(), Err("REPLICA IDENTITY")),
     ] {
         let mut bench = bench();
+        let property =
+            if encoding.is_empty() { String::new() } else { format!(", encodings='x={encoding}'") };
         bench.must(&format!(
-            "CREATE TABLE d (id INT PRIMARY KEY, x {kind}) WITH (kafka_topic='a', format='JSON', envelope='debezium');
+            "CREATE TABLE d (id INT PRIMARY KEY, x {kind}) WITH (kafka_topic='a', format='JSON', envelope='debezium'{property});
              CREATE TABLE o WITH (format='JSON') AS SELECT * FROM d;"
         ));
         send(&mut bench, "a", r#"{"id":1}"#, Some(format!(r#"{{"op":"u","after":{{"x":{value}}}}}"#)), 1);
-        assert_eq!(results(&bench), expected, "{value}");
-        assert_eq!(bench.log().len(), usize::from(expected.is_empty()), "{value}");
+        assert_eq!(results(&bench), expected.map(|it| format!("1={it}")).unwrap_or_default(), "{value}");
+        assert_eq!(bench.log().len(), usize::from(expected.is_err()), "{value}");
+        assert!(bench.log().concat().contains(expected.err().unwrap_or_default()), "{:?}", bench.log());
+    }
+}
+
+#[test]
+fn a_time_in_protobuf_needs_its_unit() {
+    for (property, expected) in [("", ""), (", encodings='x=micros'", "1=5")] {
+        let mut bench = bench();
+        bench.must(&format!(
+            "CREATE STREAM e (id INT KEY, op STRING, after STRUCT<x BIGINT>) WITH (kafka_topic='e', format='PROTOBUF');
+             CREATE TABLE d (id INT PRIMARY KEY, x TIMESTAMP) WITH (kafka_topic='e', format='PROTOBUF', envelope='debezium'{property});
+             CREATE TABLE o WITH (format='JSON') AS SELECT * FROM d;
+             INSERT INTO e VALUES (1, 'c', STRUCT(x := CAST(5000 AS BIGINT)));"
+        ));
+        assert_eq!(results(&bench), expected);
+        assert_eq!(bench.log().concat().contains("X=micros"), expected.is_empty());
+    }
+}
+
+#[test]
+fn wrong_encodings_are_refused() {
+    for (key, properties, reason) in [
+        ("INT", "encodings='x=micros'", "needs ENVELOPE"),
+        ("INT", "envelope='debezium', encodings='y=micros'", "no value column"),
+        ("INT", "envelope='debezium', encodings='x=base64(2)'", "does not fit"),
+        ("TIMESTAMP", "envelope='debezium'", "may not tell its unit"),
+    ] {
+        check_refusal(
+            &format!(
+                "CREATE TABLE d (id {key} PRIMARY KEY, x TIME) WITH (kafka_topic='a', format='JSON', {properties})"
+            ),
+            reason,
+        );
     }
 }
 
