@@ -29,10 +29,10 @@ mod table;
 mod table_set;
 mod task;
 
+pub(crate) use connect_api::placeholder::is_placeholder;
 use connect_api::plugin::ConnectorPlugin;
 pub(crate) use database::{Operation, now};
 pub(crate) use events::{context_headers, times};
-pub(crate) use connect_api::placeholder::is_placeholder;
 pub(crate) use field::{named, parse_iso_timestamp, structure};
 use flavor::Flavor;
 pub(crate) use flavor::common_source_fields;

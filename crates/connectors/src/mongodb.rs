@@ -11,6 +11,8 @@ mod capture;
 mod client;
 mod connector;
 mod debezium;
+#[doc(hidden)]
+pub mod fuzz;
 mod inference;
 mod report;
 mod settings;

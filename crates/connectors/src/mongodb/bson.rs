@@ -128,6 +128,10 @@ impl Document {
         self.find(path)?.as_document()
     }
 
+    pub(super) fn timestamp(&self, path: &str) -> Option<u64> {
+        if let Bson::Timestamp(time) = self.find(path)? { Some(*time) } else { None }
+    }
+
     pub(super) fn is_true(&self, path: &str) -> bool {
         matches!(self.find(path), Some(Bson::Boolean(true)))
     }

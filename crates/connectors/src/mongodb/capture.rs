@@ -71,5 +71,10 @@ pub(super) trait Format: Send + Sync {
         out: &mut Vec<Record>,
     ) -> Result<Effect>;
 
+    fn begin_copy(&mut self, _signal: &str) {}
+
+    /// Gets the last record of a copy before it is sent.
+    fn end_copy(&self, _last: &mut Record) {}
+
     fn heartbeat(&self, token: &Document) -> Record;
 }

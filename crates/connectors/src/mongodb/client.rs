@@ -1,14 +1,18 @@
-//! A client with one connection, to the primary of a replica set or to a router.
+//! A client with one connection, to a member of a replica set or to a router.
 //!
-//! It repeats nothing. After an outage it drops the connection, and the next request searches for the primary again.
+//! It repeats nothing. After an outage it drops the connection, and the next request selects a server again.
 
+mod compression;
 mod connection;
 mod cursor;
 mod login;
+mod oplog;
+mod preference;
 mod seed_list;
 mod uri;
 
 use super::bson::{Bson, Document};
+use compression::Compressor;
 use connect_api::{
     Error, Result,
     connector::Step,
@@ -17,6 +21,8 @@ use connect_api::{
 use connection::Connection;
 pub(super) use cursor::Cursor;
 use futures_util::{StreamExt, stream::FuturesUnordered};
+pub(super) use oplog::OplogEntry;
+use preference::{Mode, ReadPreference};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -80,6 +86,11 @@ impl Request<'_> {
         Self::new("admin", Document::of(command, 1))
     }
 
+    pub(super) fn find_one(namespace: &Namespace, filter: Document) -> Self {
+        let command = Document::of("find", namespace.collection.as_str()).with("filter", filter);
+        Self::new(&namespace.database, command.with("limit", 1).with("singleBatch", true))
+    }
+
     pub(super) fn with(mut self, name: &str, value: impl Into<Bson>) -> Self {
         self.command.set(name, value.into());
         self
@@ -93,7 +104,8 @@ pub(super) struct Client {
     pub(super) uri: Uri,
     tls: Option<Tls>,
     may_discover: bool,
-    /// The members that the last primary named. They count beside the hosts of the connection string.
+    preference: ReadPreference,
+    /// The members that the last server named. They count beside the hosts of the connection string.
     members: Vec<String>,
     connection: Option<Connection>,
     /// When a request timed out last, and after how long.
@@ -128,11 +140,18 @@ impl Client {
             uri,
             tls: has_tls.then_some(tls),
             may_discover,
+            preference: ReadPreference::default(),
             members: Vec::new(),
             connection: None,
             last_timeout: None,
             last_contact: None,
         })
+    }
+
+    /// Obeys the read preference of the connection string.
+    pub(super) fn for_reading(mut self) -> Self {
+        self.preference = self.uri.read_preference.clone();
+        self
     }
 
     /// Fails for an outage. Any other error is in the response; see [`check`].
@@ -142,6 +161,8 @@ impl Client {
             let mut connection = self.take_connection().await?;
             if connection.hello.is_true("secondary") {
                 request = request.with("$readPreference", Document::of("mode", "primaryPreferred"));
+            } else if self.preference.mode != Mode::Primary && request.command.get("aggregate").is_some() {
+                request = request.with("$readPreference", self.preference.document());
             }
             let longer = self
                 .last_timeout
@@ -184,11 +205,25 @@ impl Client {
         }
     }
 
+    /// Fails as in an outage if the server does not fit any more. A cursor outlives an election, also on a member that is cut off.
+    pub(super) async fn check_server(&mut self) -> Result<()> {
+        let hello = self.run(Request::admin("isMaster")).await?;
+        let Err(reason) = self.rank(&hello) else { return Ok(()) };
+        self.connection = None;
+        Err(Error::retriable(format!("MongoDB at {} {reason}", hello.text("me").unwrap_or("its address"))))
+    }
+
     /// Whether the server is part of a replica set or a sharded cluster.
     pub(super) async fn is_replicated(&mut self) -> Result<bool> {
-        let connection = self.take_connection().await?;
-        let hello = &self.connection.insert(connection).hello;
-        Ok(hello.get("setName").is_some() || hello.text("msg") == Some("isdbgrid"))
+        Ok(self.hello().await?.get("setName").is_some() || self.is_router().await?)
+    }
+
+    pub(super) async fn is_router(&mut self) -> Result<bool> {
+        Ok(self.hello().await?.text("msg") == Some("isdbgrid"))
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        self.connection.is_some()
     }
 
     pub(super) async fn has_retryable_writes(&mut self) -> Result<bool> {
@@ -205,6 +240,11 @@ impl Client {
         concern.with("wtimeout", self.uri.timeout("wtimeoutms").map_or(0, |limit| limit.as_millis() as i64))
     }
 
+    async fn hello(&mut self) -> Result<&Document> {
+        let connection = self.take_connection().await?;
+        Ok(&self.connection.insert(connection).hello)
+    }
+
     async fn take_connection(&mut self) -> Result<Connection> {
         match self.connection.take() {
             Some(connection) => Ok(connection),
@@ -217,24 +257,27 @@ impl Client {
         if uri.is_srv {
             seed_list::resolve(&mut uri, &seed_list::name_servers()).await?;
         }
-        let mut connection = self.find_primary(&uri).await?;
+        let mut connection = self.select_server(&uri).await?;
         if connection.hello.int("maxWireVersion") < Some(MIN_WIRE_VERSION) {
             return Err(Error::new(format!("MongoDB at {} is older than version 4.2", connection.address)));
         }
         let login = timeout(REQUEST_TIMEOUT, login::log_in(&mut connection, &uri)).await;
         login.map_err(|_| Error::retriable("MongoDB does not respond to the login"))??;
+        connection.compressor =
+            connection.hello.items("compression").iter().find_map(|name| Compressor::parse(name.as_str()?));
         self.members = self.members_in(&connection.hello);
         Ok(connection)
     }
 
     /// Asks all hosts at once, so that a silent one delays nothing.
-    async fn find_primary(&self, uri: &Uri) -> Result<Connection> {
+    async fn select_server(&self, uri: &Uri) -> Result<Connection> {
         let config = self.tls.as_ref().map(Tls::client_config).transpose();
         let config = config.map_err(|error| Error::new("the files for TLS cannot be used").because(error))?;
         let tls = config.map(|config| TlsConnector::from(Arc::new(config)));
         let mut candidates: Vec<String> = uri.hosts.iter().map(|host| uri::with_port(host)).collect();
         candidates.extend_from_slice(&self.members);
         let (mut known, mut reasons, mut handshakes) = (Vec::new(), Vec::new(), FuturesUnordered::new());
+        let mut best = None::<(usize, Connection)>;
         loop {
             for address in candidates.drain(..) {
                 if known.len() < MAX_HOSTS && !known.contains(&address) {
@@ -243,25 +286,38 @@ impl Client {
                 }
             }
             match handshakes.next().await {
-                Some(Ok(connection)) if uri.is_direct() || connection.hello.is_true("ismaster") => {
-                    return Ok(connection);
-                }
                 Some(Ok(connection)) => {
                     candidates = self.members_in(&connection.hello);
-                    reasons.push(format!("{} is not the primary", connection.address));
+                    match self.rank(&connection.hello) {
+                        Ok(0) => return Ok(connection),
+                        Ok(rank) => best = best.filter(|best| best.0 <= rank).or(Some((rank, connection))),
+                        Err(reason) => reasons.push(format!("{} {reason}", connection.address)),
+                    }
                 }
                 Some(Err(reason)) => reasons.push(reason),
-                None => {
-                    return Err(Error::retriable(format!("MongoDB is not available: {}", reasons.join("; "))));
-                }
+                None => break,
             }
         }
+        best.map(|(_, connection)| connection)
+            .ok_or_else(|| Error::retriable(format!("MongoDB is not available: {}", reasons.join("; "))))
+    }
+
+    fn rank(&self, hello: &Document) -> Result<usize, &'static str> {
+        if !hello.is_true("ismaster") && hello.get("primary").is_none() {
+            return Err(if hello.get("setName").is_some() {
+                "knows no primary"
+            } else {
+                "is in no replica set yet; run rs.initiate()"
+            });
+        }
+        if self.uri.is_direct() { Ok(0) } else { self.preference.rank(hello) }
     }
 
     fn members_in(&self, hello: &Document) -> Vec<String> {
         hello
             .items("hosts")
             .iter()
+            .chain(hello.items("passives"))
             .filter(|_| self.may_discover)
             .filter_map(Bson::as_str)
             .map(str::to_owned)
@@ -277,6 +333,9 @@ async fn handshake(address: String, uri: &Uri, tls: Option<&TlsConnector>) -> Re
     let mut request = Request::admin("isMaster").with("client", client);
     if !uri.user.is_empty() {
         request = request.with("saslSupportedMechs", format!("{}.{}", login::source(uri), uri.user));
+    }
+    if let Some(names) = uri.option("compressors") {
+        request = request.with("compression", Bson::Array(names.split(',').map(Bson::from).collect()));
     }
     let greet = async {
         let mut connection = Connection::open(&address, tls).await?;

@@ -3,7 +3,10 @@
 mod definition;
 mod events;
 mod fields;
+mod iceberg;
+mod outbox;
 mod selection;
+mod structs;
 pub(super) mod transforms;
 
 use super::{

@@ -38,13 +38,8 @@ pub(super) fn connection(default_uri: &str) -> ConfigDef {
 
 pub(super) fn review_uri(settings: &Settings, key: &str) -> Vec<Verdict> {
     let uri = settings.get(key).and_then(|text| Uri::parse(text).ok()).unwrap_or_default();
-    let notice = |name| {
-        Notice::new(
-            key,
-            format!("its option `{name}` is not used: a task has one uncompressed connection to the primary"),
-        )
-    };
-    uri.options_without_effect().into_iter().map(notice).map(Verdict::NoEffect).collect()
+    let notice = |name: String| Notice::new(key, format!("its option `{name}` is not used"));
+    uri.options_without_effect.into_iter().map(notice).map(Verdict::NoEffect).collect()
 }
 
 pub(super) fn client(config: &Config) -> Result<Client> {

@@ -8,6 +8,7 @@ mod changes;
 mod collections;
 mod definition;
 mod documents;
+mod history;
 mod ids;
 mod processors;
 mod projection;
@@ -17,32 +18,30 @@ mod tests;
 mod topic;
 mod write;
 
-use super::{
-    bson::Document,
-    client::{Client, Namespace},
-    report, settings,
-};
+use super::{bson::Document, client::Client, report, settings};
 use base::ColdSort;
 use batch::Batch;
 use client::TopicPartition;
-use collections::Collections;
 use connect_api::{
     Error, Result,
     config_def::{Config, tolerates_errors},
     connector::{SinkReply, SinkTask, Step},
-    loss::CommittedPosition,
+    loss::{AcceptedLosses, CommittedPosition, TopicIdentity},
     progress::Progress,
     record::SinkRecord,
 };
 pub(super) use definition::definition;
+use history::{Gap, History};
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::Instant,
 };
 use topic::Topic;
 
 const MAX_CACHED_TOPICS: usize = 1000;
+/// So many records at the beginning of a partition are compared with the documents that have their ids.
+const COMPARED_RECORDS: usize = 20;
 
 /// What remains to do for a `put`.
 #[derive(Default)]
@@ -62,9 +61,11 @@ pub(super) struct Task {
     transaction_number: i64,
     /// The requests so far that count for `rate.limiting.every.n`.
     limited_requests: usize,
-    collections: Collections,
-    /// A collection that each partition has written to lately.
-    targets: BTreeMap<TopicPartition, Arc<Namespace>>,
+    history: History,
+    topic_ids: BTreeMap<String, String>,
+    /// The partitions that have a commit, or have been written by this task.
+    begun: BTreeSet<TopicPartition>,
+    accepted: AcceptedLosses,
     progress: Progress,
 }
 
@@ -79,8 +80,10 @@ impl Task {
             session: Document::of("id", ids::binary_uuid()),
             transaction_number: 0,
             limited_requests: 0,
-            collections: Collections::new(),
-            targets: BTreeMap::new(),
+            history: History::new(),
+            topic_ids: BTreeMap::new(),
+            begun: BTreeSet::new(),
+            accepted: AcceptedLosses::default(),
             progress: Progress::default(),
         })
     }
@@ -131,9 +134,6 @@ impl Task {
             }
             batches.back_mut().expect("there is a batch").push(index, statement);
         }
-        if self.targets.get(&record.at) != Some(&namespace) {
-            self.targets.insert(record.at.clone(), namespace);
-        }
         Ok(())
     }
 
@@ -153,16 +153,50 @@ impl Task {
         Ok(())
     }
 
+    fn report_gap(&mut self, Gap { loss_id, reason }: Gap) -> Result<()> {
+        let message = format!("{reason}; reset the offsets to write its documents again");
+        match loss_id.filter(|_| self.config.boolean("mainstem.fail.on.restore")) {
+            Some(id) => self.accepted.check(&id, &message)?,
+            None => report::warn(&mut self.progress, message),
+        }
+        Ok(())
+    }
+
+    /// The ids of `KafkaMetaDataStrategy` come again in a topic that was created again, and in another cluster.
+    async fn check_ids(&mut self, records: &[SinkRecord]) -> Result<()> {
+        let runs: Vec<&[SinkRecord]> = records.chunk_by(|a, b| a.at == b.at).collect();
+        for run in runs {
+            let at = &run[0].at;
+            if self.begun.contains(at) {
+                continue;
+            }
+            for record in run.iter().take(COMPARED_RECORDS) {
+                let topic = self.topic(&record.record.topic)?;
+                if topic.has_offsets_as_ids()
+                    && let Ok((namespace, statements)) = topic.statements(record)
+                    && let Some((_, statement)) = statements.first()
+                    && collections::would_overwrite(&mut self.client, &namespace, statement).await?
+                {
+                    let topic_id = self.topic_ids.get(&*at.topic).map_or("", String::as_str);
+                    let message = format!(
+                        "`{namespace}` has another document for offset {} of {at}, as from an earlier topic or another \
+                         cluster; the sink would overwrite those documents",
+                        record.offset
+                    );
+                    self.accepted.check(&format!("ids of {} {topic_id}", at.topic), &message)?;
+                }
+            }
+            self.begun.insert(at.clone());
+        }
+        Ok(())
+    }
+
     async fn write(&mut self, records: &[SinkRecord]) -> Result<SinkReply> {
         self.plan(records)?;
-        while let Some(namespace) = self.collections.find_replaced(&mut self.client).await? {
-            report::warn(
-                &mut self.progress,
-                format!(
-                    "the collection `{namespace}` was dropped or replaced; reset the offsets to fill it again"
-                ),
-            );
+        while let Some(gap) = self.history.next_gap(&mut self.client).await? {
+            self.report_gap(gap)?;
         }
+        self.check_ids(records).await?;
         while let Some(batch) = self.pending.batches.front_mut() {
             let (topic, namespace) = (Arc::clone(&batch.topic), Arc::clone(&batch.namespace));
             collections::prepare(&mut self.client, &namespace, &topic.config).await?;
@@ -171,16 +205,22 @@ impl Task {
                 request =
                     request.with("lsid", self.session.clone()).with("txnNumber", self.transaction_number);
             }
+            let partitions: Vec<&TopicPartition> =
+                batch.records.iter().map(|index| &records[*index].at).collect();
+            if batch.deletes() {
+                partitions.iter().for_each(|at| self.history.forget_document(at));
+            }
             let response = self.client.send(request).await?;
-            let refused = batch.settle(response)?;
+            let refused = batch.settle(&response)?;
+            self.history.note_write(&namespace, &partitions, &response);
             self.transaction_number += 1;
             self.pending.batches.pop_front_if(|batch| batch.is_empty());
             for (index, error) in refused {
                 self.reject(&topic, (index, &records[index]), error)?;
             }
             self.limit_rate(&topic.config);
-            self.collections.watch(&mut self.client, &namespace).await?;
         }
+        self.history.watch(&mut self.client).await?;
         let mut reply = std::mem::take(&mut self.pending).reply;
         reply.rejected.cold_sort_by_key(|(index, _)| *index);
         reply.rejected.dedup_by_key(|(index, _)| *index);
@@ -198,6 +238,14 @@ impl Task {
 }
 
 impl SinkTask for Task {
+    fn accept_losses(&mut self, accepted: &AcceptedLosses) {
+        self.accepted = accepted.clone();
+    }
+
+    fn identify_topic(&mut self, topic: &str, identity: &TopicIdentity) {
+        self.topic_ids.insert(topic.to_owned(), identity.topic_id.clone().unwrap_or_default());
+    }
+
     fn progress(&self) -> Progress {
         let mut progress = self.progress.clone();
         progress.last_contact = self.client.last_contact;
@@ -209,14 +257,14 @@ impl SinkTask for Task {
     }
 
     fn restore(&mut self, at: &TopicPartition, committed: &CommittedPosition) {
-        if let Some(namespace) = committed.bookmark.as_deref().and_then(|text| self.collections.restore(text))
-        {
-            self.targets.insert(at.clone(), namespace.into());
+        if committed.offset > 0 {
+            self.begun.insert(at.clone());
         }
+        self.history.restore(at, committed.bookmark.as_deref().unwrap_or_default());
     }
 
     fn bookmark(&self, at: &TopicPartition) -> Option<String> {
-        self.collections.bookmark(self.targets.get(at)?)
+        self.history.bookmark(at)
     }
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
@@ -224,10 +272,14 @@ impl SinkTask for Task {
     }
 
     fn call_again_at(&self) -> Option<Instant> {
-        Some(self.collections.check_at)
+        Some(self.history.check_at)
     }
 
-    fn revoked<'a>(&'a mut self, _: &'a [TopicPartition]) -> Step<'a, Result<()>> {
+    fn revoked<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<()>> {
+        for at in partitions {
+            self.begun.remove(at);
+            self.history.forget(at);
+        }
         self.pending = Pending::default();
         Box::pin(async { Ok(()) })
     }

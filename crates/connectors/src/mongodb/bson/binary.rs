@@ -9,12 +9,17 @@ const OLD_BINARY: u8 = 2;
 
 impl Document {
     pub(in crate::mongodb) fn decode(bytes: &[u8]) -> Result<Self> {
-        Reader { rest: bytes, is_response: false }.whole()
+        Reader { rest: bytes, mode: Mode::Exact }.whole()
+    }
+
+    /// Replaces invalid UTF-8 by U+FFFD, as Java's driver does. MongoDB stores such texts.
+    pub(in crate::mongodb) fn decode_lossy(bytes: &[u8]) -> Result<Self> {
+        Reader { rest: bytes, mode: Mode::Lossy }.whole()
     }
 
     /// Leaves the documents of a cursor's batch as [`Bson::Binary`], so that only one of them at a time is a tree in memory.
     pub(in crate::mongodb) fn decode_response(bytes: &[u8]) -> Result<Self> {
-        Reader { rest: bytes, is_response: true }.whole()
+        Reader { rest: bytes, mode: Mode::Response }.whole()
     }
 
     pub(in crate::mongodb) fn encode(&self) -> Result<Vec<u8>> {
@@ -24,9 +29,17 @@ impl Document {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Exact,
+    Lossy,
+    /// Also lossy, because an error's message can end within a character.
+    Response,
+}
+
 struct Reader<'a> {
     rest: &'a [u8],
-    is_response: bool,
+    mode: Mode,
 }
 
 impl<'a> Reader<'a> {
@@ -57,31 +70,37 @@ impl<'a> Reader<'a> {
         self.take(i32::from_le_bytes(*self.rest.first_chunk()?).try_into().ok()?)
     }
 
-    fn terminated(&mut self, length: usize) -> Option<&'a str> {
-        std::str::from_utf8(self.take(length)?.strip_suffix(b"\0")?).ok()
+    fn terminated(&mut self, length: usize) -> Option<Text> {
+        let bytes = self.take(length)?.strip_suffix(b"\0")?;
+        match std::str::from_utf8(bytes) {
+            Ok(text) => Some(text.into()),
+            Err(_) => (self.mode != Mode::Exact).then(|| String::from_utf8_lossy(bytes).into_owned().into()),
+        }
     }
 
-    fn name(&mut self) -> Option<&'a str> {
+    fn name(&mut self) -> Option<Text> {
         self.terminated(self.rest.iter().position(|byte| *byte == 0)? + 1)
     }
 
     fn string(&mut self) -> Option<Text> {
         let length = self.length()?;
-        self.terminated(length).map(Text::from)
+        self.terminated(length)
     }
 
     fn elements(&mut self, depth: usize) -> Option<Self> {
         let rest = self.framed()?.get(4..)?.strip_suffix(b"\0")?;
-        (depth <= MAX_DEPTH).then_some(Self { rest, is_response: self.is_response })
+        (depth <= MAX_DEPTH).then_some(Self { rest, mode: self.mode })
     }
 
     fn document(&mut self, depth: usize) -> Option<Document> {
         let (mut elements, mut fields) = (self.elements(depth)?, Vec::new());
         while let Some([tag]) = elements.fixed::<1>() {
             let name = elements.name()?;
-            let is_batch = self.is_response && depth == 1 && matches!(name, "firstBatch" | "nextBatch");
+            let is_batch = self.mode == Mode::Response
+                && depth == 1
+                && matches!(name.as_str(), "firstBatch" | "nextBatch");
             let value = if is_batch { elements.array(depth, true) } else { elements.value(tag, depth + 1) };
-            fields.push((name.into(), value?));
+            fields.push((name, value?));
         }
         Some(Document(fields))
     }
@@ -115,7 +134,7 @@ impl<'a> Reader<'a> {
             8 => Bson::Boolean(self.take(1)?[0] != 0),
             9 => Bson::Date(i64::from_le_bytes(self.fixed()?)),
             10 => Bson::Null,
-            11 => Bson::Regex(Box::new([self.name()?.into(), self.name()?.into()])),
+            11 => Bson::Regex(Box::new([self.name()?, self.name()?])),
             12 => Bson::DbPointer(Box::new((self.string()?, self.fixed()?))),
             13 => Bson::Code(self.string()?),
             14 => Bson::Symbol(self.string()?),

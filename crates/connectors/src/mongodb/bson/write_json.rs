@@ -3,6 +3,7 @@
 use super::{Bson, Document, decimal};
 use crate::hex::to_hex;
 use base64::{Engine, prelude::BASE64_STANDARD};
+use java::double_to_string as double;
 use regex::Regex;
 use std::{
     fmt::{self, Write},
@@ -141,9 +142,32 @@ impl JsonStyle {
     }
 }
 
-fn double(number: f64) -> String {
-    let text = java::double_to_string(number);
-    if number.abs() >= 1e7 { text.replace('E', "E+") } else { text }
+/// Gives each field and item of a compact text its own line.
+pub(in crate::mongodb) fn indent(json: &str) -> String {
+    let (mut out, mut depth, mut previous) = (String::new(), 0_usize, ' ');
+    let mut characters = json.chars();
+    while let Some(character) = characters.next() {
+        let closes = matches!(character, '}' | ']');
+        depth -= usize::from(closes);
+        if closes != matches!(previous, '{' | '[' | ',') {
+            out.push('\n');
+            out.extend(std::iter::repeat_n("  ", depth));
+        }
+        out.push(character);
+        depth += usize::from(matches!(character, '{' | '['));
+        previous = character;
+        while character == '"'
+            && let Some(inner) = characters.next()
+        {
+            out.push(inner);
+            match inner {
+                '"' => break,
+                '\\' => out.extend(characters.next()),
+                _ => {}
+            }
+        }
+    }
+    out
 }
 
 fn iso_date(millis: i64) -> String {

@@ -14,6 +14,7 @@ use serde_json::Value as Json;
 const GENERATION: &str = "mainstem_generation";
 const REPLICA_SET: &str = "mainstem_replica_set";
 const LAST_EVENT: &str = "mainstem_last_event";
+const OPLOG_ENTRY: &str = "mainstem_oplog_entry";
 const SIGNAL: &str = "mainstem_signal";
 
 #[derive(Clone, Default, PartialEq)]
@@ -28,6 +29,8 @@ pub(in crate::mongodb) struct Position {
     pub(super) replica_set: Option<String>,
     /// The cluster time of the last event. A restored server lacks that event.
     pub(super) last_event: Option<u64>,
+    /// The time of an entry of the oplog behind the last copy. It shows a restore also if there has been no event.
+    pub(super) oplog_entry: Option<u64>,
 }
 
 impl Position {
@@ -78,6 +81,7 @@ impl OffsetFormat {
             copy: text(SIGNAL).or(is_copying.then_some("")).map(str::to_owned),
             generation: String::new(),
             replica_set: text(REPLICA_SET).map(str::to_owned),
+            oplog_entry: text(OPLOG_ENTRY).and_then(|time| time.parse().ok()),
             last_event: text(LAST_EVENT).and_then(|time| time.parse().ok()),
         };
         if position.token.is_none() && position.start_time.is_none() {
@@ -110,7 +114,9 @@ impl OffsetFormat {
         }
         fields.push((GENERATION, position.generation.as_str().into()));
         fields.extend(position.replica_set.as_deref().map(|id| (REPLICA_SET, Json::from(id))));
-        fields.extend(position.last_event.map(|time| (LAST_EVENT, Json::from(time.to_string()))));
+        for (key, time) in [(LAST_EVENT, position.last_event), (OPLOG_ENTRY, position.oplog_entry)] {
+            fields.extend(time.map(|time| (key, Json::from(time.to_string()))));
+        }
         Some(document(fields))
     }
 }

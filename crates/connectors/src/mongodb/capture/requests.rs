@@ -8,12 +8,13 @@ use crate::{
     hex::to_hex,
     mongodb::{
         bson::{Bson, Document},
-        client::{Client, Cursor, Namespace, Request, describe},
+        client::{Client, Cursor, Namespace, OplogEntry, Request, describe},
     },
 };
 use connect_api::{Error, Result};
 
 const SYSTEM_DATABASES: [&str; 3] = ["admin", "config", "local"];
+const INVALID_OPTIONS: i64 = 72;
 const INVALID_RESUME_TOKEN: i64 = 260;
 const CHANGE_STREAM_FATAL: i64 = 280;
 const HISTORY_LOST: i64 = 286;
@@ -62,6 +63,8 @@ pub(super) async fn replica_set_id(client: &mut Client) -> Result<Option<String>
 /// Returns the server's reason if the stream cannot go on from its position.
 pub(super) fn gap_in(response: &Document) -> Option<String> {
     match response.int("code")? {
+        // The pipeline must keep `_id`. Once it does, the stream goes on without a gap.
+        CHANGE_STREAM_FATAL if describe(response).contains("modified by the pipeline") => None,
         INVALID_RESUME_TOKEN | CHANGE_STREAM_FATAL | HISTORY_LOST => Some(describe(response)),
         OBJECT_TOO_LARGE => Some(
             "an event has more than 16 MB, and the pipeline does not end in $changeStreamSplitLargeEvent"
@@ -83,11 +86,24 @@ pub(super) async fn other_history(
             return Ok(Some(format!("the offset is from the replica set {stored}, and this is {found}")));
         }
     }
-    let Some(time) = position.last_event else { return Ok(None) };
-    let reason = "the oplog lacks the last event that was read, so this is a restored or another deployment";
-    Ok(lacks_event(client, plan, time).await?.then(|| reason.to_owned()))
+    let entry = match position.oplog_entry {
+        Some(time) => client.oplog_entry(time.max(position.last_event.unwrap_or(0))).await?,
+        None => OplogEntry::Unknown,
+    };
+    let is_missing = match (entry, position.last_event) {
+        (OplogEntry::Unknown, Some(time)) => lacks_event(client, plan, time).await?,
+        _ => matches!(entry, OplogEntry::Missing { .. }),
+    };
+    if is_missing {
+        return Ok(Some(
+            "the oplog lacks an entry that it had, so this is a restored or another deployment".to_owned(),
+        ));
+    }
+    position.oplog_entry = client.committed_oplog_entry().await?;
+    Ok(None)
 }
 
+/// Asks a change stream, which needs no right to read the oplog.
 async fn lacks_event(client: &mut Client, plan: &Plan, time: u64) -> Result<bool> {
     const ATTEMPTS: usize = 15;
     const NO_IMAGE: i64 = 47;
@@ -100,7 +116,7 @@ async fn lacks_event(client: &mut Client, plan: &Plan, time: u64) -> Result<bool
             return Ok(false);
         }
         let cursor = Cursor::new(response)?;
-        let first = cursor.batch.front().map(|bytes| Document::decode(bytes)).transpose()?;
+        let first = cursor.first()?;
         if first.is_some() || cursor.resume_token.as_ref().and_then(time_of) > Some(time) {
             client.send(cursor.kill()).await?;
             return Ok(first.and_then(|event| time_of(event.document("_id")?)) != Some(time));
@@ -124,8 +140,12 @@ pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Resul
         let command =
             Document::of("listCollections", 1).with("nameOnly", true).with("authorizedCollections", true);
         let listed = client.list(Request::new(&database, command)).await?;
-        let names =
-            listed.iter().filter_map(|it| it.text("name")).filter(|name| !name.starts_with("system."));
+        // A view has no changes, so its copy would go stale.
+        let names = listed
+            .iter()
+            .filter(|it| it.text("type") != Some("view"))
+            .filter_map(|it| it.text("name"))
+            .filter(|name| !name.starts_with("system."));
         found.extend(names.map(|name| Namespace::new(&database, name)));
     }
     Ok(found)
@@ -135,17 +155,21 @@ pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Resul
 pub(super) async fn copy(
     client: &mut Client,
     plan: &Plan,
-    from: &Namespace,
-    pipeline: &[Bson],
+    position: &Position,
+    (from, pipeline): &(Namespace, Vec<Bson>),
 ) -> Result<Document> {
     let mut concern = Document::of("level", "majority");
-    if let Some(time) = client.run(Request::admin("ping")).await?.remove("operationTime") {
-        concern.set("afterClusterTime", time);
+    let applied = client.run(Request::admin("ping")).await?.timestamp("operationTime");
+    let before_stream = position.token.as_ref().and_then(time_of).map(|time| time.saturating_sub(1));
+    if let Some(time) = applied.max(before_stream) {
+        concern.set("afterClusterTime", Bson::Timestamp(time));
     }
     let command = Document::of("aggregate", from.collection.as_str())
-        .with("pipeline", pipeline.to_vec())
+        .with("pipeline", pipeline.clone())
         .with("cursor", Document::default())
         .with("allowDiskUse", plan.allows_disk_use)
         .with("readConcern", concern);
-    client.send(Request::new(&from.database, command)).await
+    let response = client.send(Request::new(&from.database, command)).await?;
+    let is_behind = applied < before_stream && response.int("code") == Some(INVALID_OPTIONS);
+    if is_behind { Err(Error::retriable(describe(&response))) } else { Ok(response) }
 }

@@ -32,6 +32,7 @@ use std::{
 use tokio::time::sleep;
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+const SERVER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 enum Phase {
     /// There is no position yet.
@@ -58,16 +59,19 @@ pub(in crate::mongodb) struct Task {
     reported: Position,
     /// A bad record that waits until those before it are returned.
     failure: Option<Error>,
+    /// The newest record of a copy. It waits until it is known whether it is the last, whose offset ends the copy.
+    last_copied: Option<Record>,
     accepted: AcceptedLosses,
     progress: Progress,
     last_heartbeat: Instant,
+    last_server_check: Instant,
     is_preview: bool,
 }
 
 impl Task {
     pub(in crate::mongodb) fn new(client: Client, plan: Plan, format: Box<dyn Format>) -> Self {
         Self {
-            client,
+            client: client.for_reading(),
             plan,
             format,
             phase: Phase::Fresh,
@@ -75,9 +79,11 @@ impl Task {
             position: Position::default(),
             reported: Position::default(),
             failure: None,
+            last_copied: None,
             accepted: AcceptedLosses::default(),
             progress: Progress::default(),
             last_heartbeat: Instant::now(),
+            last_server_check: Instant::now(),
             is_preview: false,
         }
     }
@@ -112,6 +118,10 @@ impl Task {
                 }
                 if matches!(phase, Phase::Streaming(_)) {
                     request = request.with("maxTimeMS", requests::AWAIT_MS);
+                    if self.last_server_check.elapsed() >= SERVER_CHECK_INTERVAL {
+                        self.last_server_check = Instant::now();
+                        self.client.check_server().await?;
+                    }
                 }
                 self.client.send(request).await?
             }
@@ -119,11 +129,14 @@ impl Task {
                 if finished.is_some() {
                     remaining.pop_front();
                 }
-                let Some((from, pipeline)) = remaining.front() else {
+                let Some(next) = remaining.front() else {
+                    if let Some(last) = &mut self.last_copied {
+                        self.format.end_copy(last);
+                    }
                     (self.position.copy, self.phase) = (None, Phase::Resuming);
                     return Ok(());
                 };
-                requests::copy(&mut self.client, &self.plan, from, pipeline).await?
+                requests::copy(&mut self.client, &self.plan, &self.position, next).await?
             }
             // A drop or a rename closes the cursor of a stream. The next step opens it behind that event.
             (Phase::AwaitingFirstCommit | Phase::Finished | Phase::Streaming(_), _) => {
@@ -158,6 +171,7 @@ impl Task {
         if let Some(signal) = &self.position.copy {
             let mut all = requests::collections(&mut self.client, &self.plan.scope).await?;
             all.cold_sort();
+            self.format.begin_copy(signal);
             let chosen = all
                 .into_iter()
                 .filter_map(|from| self.format.copy_pipeline(&from, signal).map(|stages| (from, stages)));
@@ -176,8 +190,7 @@ impl Task {
         {
             return self.report_gap(&reason);
         }
-        let newest =
-            if let Some(Bson::Timestamp(time)) = response.get("operationTime") { Some(*time) } else { None };
+        let newest = response.timestamp("operationTime");
         let reached = self.cursor.insert(Cursor::new(response)?).resume_token.as_ref().and_then(time_of);
         self.progress.lag_time = newest
             .zip(reached)
@@ -204,13 +217,14 @@ impl Task {
 
     /// Converts documents of the cursor's batch.
     fn drain(&mut self, room: usize) -> Result<Vec<SourceRecord>> {
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let (mut records, mut bytes) = (Vec::from_iter(self.last_copied.take()), 0);
+        let limit = records.len() + self.plan.max_poll_records;
         while bytes <= room
-            && records.len() < self.plan.max_poll_records
+            && records.len() < limit
             && let Some(encoded) = self.cursor.as_mut().and_then(|cursor| cursor.batch.pop_front())
         {
             bytes += encoded.len();
-            let document = Document::decode(&encoded).map_err(Error::unrelated_to_record)?;
+            let document = self.decode(&encoded).map_err(Error::unrelated_to_record)?;
             let Some(mut document) = self.assemble(document) else { continue };
             let copied = if let Phase::Copying(remaining) = &self.phase {
                 remaining.front().map(|it| &it.0)
@@ -239,8 +253,22 @@ impl Task {
                 }
             }
         }
+        self.last_copied = records.pop_if(|_| matches!(self.phase, Phase::Copying(_)));
         self.end_batch(&mut records);
         Ok(self.with_position(records))
+    }
+
+    fn decode(&mut self, encoded: &[u8]) -> Result<Document> {
+        Document::decode(encoded).or_else(|_| {
+            let document = Document::decode_lossy(encoded)?;
+            let id = document.find("documentKey._id").or(document.get("_id")).unwrap_or(&Bson::Null);
+            let id = JsonStyle::RELAXED.value(id);
+            report::warn(
+                &mut self.progress,
+                format!("the document {id:.100} has invalid UTF-8, which is replaced by U+FFFD"),
+            );
+            Ok(document)
+        })
     }
 
     /// Joins the fragments of `$changeStreamSplitLargeEvent`. Returns `None` before the last.

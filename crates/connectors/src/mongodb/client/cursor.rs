@@ -32,6 +32,10 @@ impl Cursor {
         })
     }
 
+    pub(in crate::mongodb) fn first(&self) -> Result<Option<Document>> {
+        self.batch.front().map(|bytes| Document::decode_lossy(bytes)).transpose()
+    }
+
     pub(in crate::mongodb) fn is_open(&self) -> bool {
         self.id != 0
     }

@@ -1,5 +1,6 @@
 //! Pure: connection strings. Each option is obeyed, named as having no effect, or refused.
 
+use super::{compression::Compressor, preference::ReadPreference};
 use connect_api::{Error, Result};
 use percent_encoding::percent_decode_str;
 use std::{collections::BTreeMap, time::Duration};
@@ -7,9 +8,8 @@ use std::{collections::BTreeMap, time::Duration};
 const TEXTS: &str = "appname authsource replicaset srvservicename tlscafile tlscertificatekeyfile tlscertificatekeyfilepassword";
 const FLAGS: &str = "directconnection journal retrywrites tls tlsallowinvalidhostnames";
 const MILLISECONDS: &str = "connecttimeoutms sockettimeoutms wtimeoutms";
-const WITHOUT_EFFECT: &str = "compressors heartbeatfrequencyms localthresholdms maxconnecting maxidletimems maxlifetimems maxpoolsize \
-    maxstalenessseconds minpoolsize readconcernlevel readpreference readpreferencetags retryreads servermonitoringmode \
-    serverselectiontimeoutms srvmaxhosts timeoutms uuidrepresentation waitqueuemultiple waitqueuetimeoutms zlibcompressionlevel";
+const READ_PREFERENCE: &str = "maxstalenessseconds readpreference readpreferencetags";
+const REFUSED: &str = "authmechanismproperties proxyhost proxypassword proxyport proxyusername tlscrlfile";
 
 #[derive(Clone, Default)]
 pub(in crate::mongodb) struct Uri {
@@ -19,6 +19,9 @@ pub(in crate::mongodb) struct Uri {
     pub(in crate::mongodb) user: String,
     pub(in crate::mongodb) password: String,
     pub(super) database: String,
+    pub(super) read_preference: ReadPreference,
+    /// They tune pools or belong to other drivers. Java's driver also accepts options that it does not know.
+    pub(in crate::mongodb) options_without_effect: Vec<String>,
     /// By their names in lower case.
     options: BTreeMap<String, String>,
 }
@@ -39,9 +42,11 @@ impl Uri {
             user: decode(user),
             password: decode(password),
             database: decode(database),
-            options: BTreeMap::new(),
+            ..Self::default()
         };
-        if database.contains('@') || uri.hosts.iter().any(|host| split_address(&with_port(host)).is_none()) {
+        let has_cut_password =
+            database.contains('@') || query.split('=').next().is_some_and(|name| name.contains('@'));
+        if has_cut_password || uri.hosts.iter().any(|host| split_address(&with_port(host)).is_none()) {
             return Err(Error::new(
                 "the connection string has an invalid host or port; percent-encode its password",
             ));
@@ -60,17 +65,28 @@ impl Uri {
         let lowercase = name.to_ascii_lowercase();
         let key = match lowercase.as_str() {
             "ssl" => "tls",
+            "wtimeout" => "wtimeoutms",
             "sslinvalidhostnameallowed" | "tlsinsecure" => "tlsallowinvalidhostnames",
             other => other,
         };
         let is_valid = match key {
             "w" => value != "0",
             "authmechanism" => has("DEFAULT SCRAM-SHA-1 SCRAM-SHA-256 MONGODB-X509 PLAIN", value),
-            "loadbalanced" | "tlsallowinvalidcertificates" => value == "false",
+            "loadbalanced" => value == "false",
+            "compressors" => value
+                .split_terminator(',')
+                .all(|name| has("none disabled", name) || Compressor::parse(name).is_some()),
+            _ if has(READ_PREFERENCE, key) => self.read_preference.set(key, value).is_some(),
             _ if has(FLAGS, key) => has("true false", &value.to_ascii_lowercase()),
             _ if has(MILLISECONDS, key) => value.parse::<u32>().is_ok(),
-            _ if has(TEXTS, key) || has(WITHOUT_EFFECT, key) => true,
-            _ => return Err(Error::new(format!("the option `{name}` is not supported; remove it"))),
+            _ if has(TEXTS, key) => true,
+            _ if has(REFUSED, key) => {
+                return Err(Error::new(format!("the option `{name}` is not supported; remove it")));
+            }
+            _ => {
+                self.options_without_effect.push(name.to_owned());
+                true
+            }
         };
         if !is_valid {
             return Err(Error::new(format!(
@@ -91,10 +107,6 @@ impl Uri {
 
     pub(super) fn timeout(&self, name: &str) -> Option<Duration> {
         self.option(name)?.parse::<u64>().ok().filter(|millis| *millis > 0).map(Duration::from_millis)
-    }
-
-    pub(in crate::mongodb) fn options_without_effect(&self) -> Vec<&str> {
-        self.options.keys().map(String::as_str).filter(|name| has(WITHOUT_EFFECT, name)).collect()
     }
 
     /// As in Java's driver, one host without `replicaSet` means that server, whatever its role.

@@ -58,6 +58,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             "",
             "Fields to remove, as `DATABASE.COLLECTION.PATH`. The first two can have `*`.",
         ),
+        list("field.blacklist", "", "Its old name."),
         list("field.renames", "", "Fields to rename, as `DATABASE.COLLECTION.PATH:NAME`."),
         list("skipped.operations", "t", "Operations without events: `c`, `u` or `d`."),
         optional("cursor.pipeline", "Aggregation stages for the change stream."),
@@ -155,7 +156,6 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
         .without_effect(["field.name.adjustment.mode"], "documents are JSON texts; set it for the transformation")
         .without_effect(["provide.transaction.metadata", "topic.transaction"], "`source.lsid` and `source.txnNumber` name an event's transaction")
         .without_effect(["incremental.snapshot.*"], "changes wait while a signal's snapshot is read")
-        .refuse(["field.blacklist"], "its name is now `field.exclude.list`")
         .refuse_unless("signal.enabled.channels", &["source"], "signals come only from `signal.data.collection`")
         .refuse_unless("topic.naming.strategy", &["io.debezium.schema.DefaultTopicNamingStrategy"], NO_CLASSES)
         .refuse_unless("mongodb.authentication.class", &["io.debezium.connector.mongodb.connection.DefaultMongoDbAuthProvider"], NO_CLASSES);

@@ -12,7 +12,7 @@ use crate::{
     },
     mongodb::{
         bson::{
-            Bson, Document,
+            Bson, Document, read_json,
             write_json::{Dialect, JsonStyle},
         },
         capture::{Effect, Format},
@@ -75,6 +75,8 @@ pub(super) struct Events {
     document_style: JsonStyle,
     update_style: JsonStyle,
     skipped: Vec<String>,
+    /// Whether the last snapshot is that of a signal for an incremental one.
+    is_incremental: bool,
     envelope: Schema,
     /// `None` for one that is not captured.
     collections: BTreeMap<Namespace, Option<Arc<Collection>>>,
@@ -101,6 +103,7 @@ impl Events {
             document_style,
             update_style: if mode == "legacy" { JsonStyle::RELAXED } else { document_style },
             skipped: config.list("skipped.operations").to_vec(),
+            is_incremental: false,
             envelope: envelope(),
             collections: BTreeMap::new(),
         })
@@ -160,8 +163,7 @@ impl Events {
     }
 
     fn source(&self, namespace: &Namespace, event: &Document, is_snapshot: bool) -> Value {
-        let time =
-            if let Some(Bson::Timestamp(time)) = event.get("clusterTime") { Some(*time) } else { None };
+        let time = event.timestamp("clusterTime");
         let wall_time =
             if let Some(Bson::Date(millis)) = event.get("wallTime") { Some(*millis) } else { None };
         let millis = wall_time.or(time.map(|time| (time >> 32) as i64 * 1000));
@@ -171,7 +173,7 @@ impl Events {
             "mongodb".into(),
             self.prefix.as_str().into(),
             millis,
-            is_snapshot.then_some("true").into(),
+            is_snapshot.then_some(if self.is_incremental { "incremental" } else { "true" }).into(),
             namespace.database.as_str().into(),
             Value::Null,
             micros,
@@ -239,6 +241,22 @@ impl Format for Events {
             out.extend(tombstone);
         }
         Ok(effect)
+    }
+
+    fn begin_copy(&mut self, signal: &str) {
+        self.is_incremental = read_json::document(signal)
+            .is_ok_and(|data| data.text("type").is_none_or(|kind| !kind.eq_ignore_ascii_case("blocking")));
+    }
+
+    fn end_copy(&self, last: &mut Record) {
+        const SOURCE: usize = 3;
+        const SNAPSHOT: usize = 4;
+        if !self.is_incremental
+            && let Value::Struct(event) = &mut last.value.value
+            && let Value::Struct(source) = &mut event[SOURCE]
+        {
+            source[SNAPSHOT] = "last".into();
+        }
     }
 
     fn heartbeat(&self, _: &Document) -> Record {

@@ -17,7 +17,9 @@ pub(super) struct FieldRule {
 impl FieldRule {
     pub(super) fn all(config: &Config) -> Result<Vec<Self>> {
         let mut rules = Vec::new();
-        for (key, renames) in [("field.exclude.list", false), ("field.renames", true)] {
+        for (key, renames) in
+            [("field.exclude.list", false), ("field.blacklist", false), ("field.renames", true)]
+        {
             for text in config.list(key) {
                 let (field, new_name) = text
                     .split_once(':')

@@ -2,35 +2,34 @@
 //!
 //! It parses the JSON texts, and leaves added fields and flattening to the transformations that do that for rows.
 
-use super::definition::ADJUSTMENTS;
+use super::{definition::ADJUSTMENTS, iceberg, outbox, structs::Structs};
 use crate::{
-    cdc::{adjustment, names::Adjustment},
-    hex::to_hex,
+    cdc::adjustment,
     mongodb::{
-        bson::{Bson, Document, decimal, read_json, write_json::JsonStyle},
-        inference::{LastSchema, Naming},
-        to_connect,
+        bson::{Bson, Document, read_json},
+        inference::LastSchema,
     },
 };
 use connect_api::{
     Result,
     config_def::{
-        Config, ConfigDef, Policy,
+        Config, ConfigDef,
         keys::{choice, flag, text},
     },
     connector::Transformation,
     plugin::Plugin,
     record::Record,
 };
-use schema::data::{Data, Schema, Value};
-use std::{mem, sync::Arc};
+use schema::data::Data;
 
 const MODE: &str = "delete.tombstone.handling.mode";
 
-/// Returns Debezium's transformations for MongoDB. They are built on `ExtractNewRecordState` and `Flatten` among the `known` ones.
+/// Returns Debezium's transformations for MongoDB. They are built on `ExtractNewRecordState`, `Flatten` and `EventRouter` among the `known` ones.
 pub fn transformations(known: &[Plugin<dyn Transformation>]) -> Vec<Plugin<dyn Transformation>> {
     let find = |name: &str| known.iter().find(|plugin| plugin.class.ends_with(name)).cloned();
-    let (Some(extract), Some(flatten)) = (find(".ExtractNewRecordState"), find(".Flatten$Value")) else {
+    let (Some(extract), Some(flatten), Some(router)) =
+        (find(".ExtractNewRecordState"), find(".Flatten$Value"), find(".EventRouter"))
+    else {
         return Vec::new();
     };
     let keys = vec![
@@ -47,17 +46,17 @@ pub fn transformations(known: &[Plugin<dyn Transformation>]) -> Vec<Plugin<dyn T
             false,
             "Whether a rewritten delete has `_id`.",
         ),
+        flag("sanitize.field.names", false, "The old form of `field.name.adjustment.mode=avro`."),
     ];
-    let policy = Policy::new().refuse_unless(
-        "sanitize.field.names",
-        &["false"],
-        "set field.name.adjustment.mode=avro",
-    );
-    let definition = keys.into_iter().fold(extract.definition.clone(), ConfigDef::define).with_policy(policy);
+    let definition = keys.into_iter().fold(extract.definition.clone(), ConfigDef::define);
     let create = move |config: &Config| -> Result<Box<dyn Transformation>> {
         Ok(Box::new(NewDocumentState::new(config, &extract, &flatten)?))
     };
-    vec![Plugin::new("io.debezium.connector.mongodb.transforms.ExtractNewDocumentState", definition, create)]
+    vec![
+        Plugin::new("io.debezium.connector.mongodb.transforms.ExtractNewDocumentState", definition, create),
+        outbox::plugin(router),
+        iceberg::plugin(),
+    ]
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,10 +72,8 @@ struct NewDocumentState {
     /// With its delimiter.
     flatten: Option<(Box<dyn Transformation>, String)>,
     delete: Delete,
-    names: Adjustment,
-    has_arrays: bool,
+    structs: Structs,
     last_key: LastSchema,
-    last_event: LastSchema,
 }
 
 impl NewDocumentState {
@@ -106,10 +103,16 @@ impl NewDocumentState {
                 }
                 _ => Delete::Rewrite,
             },
-            names: adjustment(&config.lowercase("field.name.adjustment.mode")),
-            has_arrays: config.lowercase("array.encoding") == "array",
+            structs: Structs {
+                names: if config.boolean("sanitize.field.names") {
+                    adjustment("avro")
+                } else {
+                    adjustment(&config.lowercase("field.name.adjustment.mode"))
+                },
+                has_arrays: config.lowercase("array.encoding") == "array",
+                last_event: LastSchema::default(),
+            },
             last_key: LastSchema::default(),
-            last_event: LastSchema::default(),
         })
     }
 
@@ -131,61 +134,6 @@ impl NewDocumentState {
         }
         Ok(document)
     }
-
-    fn convert(&self, name: &str, mut document: Document) -> Result<(Schema, Value)> {
-        self.simplify_fields(&mut document);
-        let schema = Naming::Debezium.structure(&self.names.schema_name(name), &[&document])?;
-        let value = to_connect::structure(&document, &schema, JsonStyle::RELAXED)?;
-        Ok((schema, value))
-    }
-
-    fn simplify_fields(&self, document: &mut Document) {
-        document.0.retain(|(_, value)| !matches!(value, Bson::Undefined));
-        for (name, value) in &mut document.0 {
-            if self.names != Adjustment::None {
-                *name = self.names.field_name(name).into();
-            }
-            self.simplify(value);
-        }
-    }
-
-    /// Replaces the types that Kafka Connect lacks.
-    fn simplify(&self, value: &mut Bson) {
-        match value {
-            Bson::ObjectId(id) => *value = to_hex(&id[..]).into(),
-            Bson::Decimal(bits) => *value = decimal::to_text(*bits).into(),
-            Bson::Code(text) | Bson::Symbol(text) => *value = Bson::String(mem::take(text)),
-            Bson::Regex(parts) => {
-                *value = Document::of("regex", &*parts[0]).with("options", &*parts[1]).into()
-            }
-            Bson::Document(document) => self.simplify_fields(document),
-            Bson::Array(items) => {
-                items.iter_mut().for_each(|item| self.simplify(item));
-                if !self.has_arrays {
-                    let fields = mem::take(items)
-                        .into_iter()
-                        .enumerate()
-                        .map(|(index, item)| (format!("_{index}").into(), item));
-                    *value = Document(fields.collect()).into();
-                }
-            }
-            _ => {}
-        }
-    }
-
-    /// Returns the event with a struct as its field `after`.
-    fn with_after(&mut self, event: &Data, document: Document) -> Result<Data> {
-        let name = event.schema.as_ref().and_then(|schema| schema.name()).unwrap_or(".Envelope");
-        let (schema, after) = self.convert(name.trim_end_matches(".Envelope"), document)?;
-        let (mut builder, mut values) = (Schema::structure().field("after", schema), vec![after]);
-        for (name, field) in event.view().fields() {
-            if let Some(schema) = field.schema.filter(|_| name.as_str() != "after") {
-                builder = builder.field(name.clone(), Arc::clone(schema));
-                values.push(field.value.clone());
-            }
-        }
-        Ok(Data::new(self.last_event.share(builder.build()?.with_name(name)), Value::Struct(values.into())))
-    }
 }
 
 impl Transformation for NewDocumentState {
@@ -206,13 +154,13 @@ impl Transformation for NewDocumentState {
             return Ok(None);
         }
         let id = read_json::value(id)?;
-        let (schema, key) = self.convert("", Document::of("id", id.clone()))?;
+        let (schema, key) = self.structs.convert("", Document::of("id", id.clone()))?;
         record.key = Data::new(self.last_key.share(schema), key);
         if is_tombstone {
             return self.extract.apply(record);
         }
         let document = self.document(&record.value, id, is_delete)?;
-        record.value = self.with_after(&record.value, document)?;
+        record.value = self.structs.with_after(&record.value, document, None)?;
         match (self.extract.apply(record)?, &mut self.flatten) {
             (Some(record), _) if is_delete && self.delete == Delete::Tombstone => {
                 Ok(Some(Record { value: Data::null(), ..record }))

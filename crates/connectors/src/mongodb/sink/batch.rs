@@ -3,7 +3,7 @@
 use super::{topic::Topic, write::Command};
 use crate::mongodb::{
     bson::{Bson, Document},
-    client::{Namespace, Request, check, describe},
+    client::{Namespace, Request, describe},
 };
 use connect_api::{Error, Result};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub(super) struct Batch {
     command: Command,
     statements: Vec<Vec<u8>>,
     /// The index of each statement's record.
-    records: Vec<usize>,
+    pub(super) records: Vec<usize>,
     bytes: usize,
 }
 
@@ -53,6 +53,10 @@ impl Batch {
         self.records.is_empty()
     }
 
+    pub(super) fn deletes(&self) -> bool {
+        self.command.0 == "delete"
+    }
+
     pub(super) fn request(&self) -> Request<'_> {
         let command = Document::of(self.command.0, self.namespace.collection.as_str())
             .with("ordered", self.is_ordered());
@@ -62,16 +66,16 @@ impl Batch {
     }
 
     /// Returns the records that the server has refused, and keeps the statements that it has not tried.
-    pub(super) fn settle(&mut self, response: Document) -> Result<Vec<(usize, Error)>> {
+    pub(super) fn settle(&mut self, response: &Document) -> Result<Vec<(usize, Error)>> {
         if response.int("code") == Some(INVALID_NAMESPACE) && self.topic.has_namespace_fields() {
             return Ok(self
                 .records
                 .drain(..)
-                .map(|record| (record, Error::new(describe(&response))))
+                .map(|record| (record, Error::new(describe(response))))
                 .collect());
         }
-        let response = check(response)?;
-        if let Some(error) = response.document("writeConcernError") {
+        let failure = (response.int("ok") != Some(1)).then_some(response);
+        if let Some(error) = failure.or(response.document("writeConcernError")) {
             return Err(Error::new(describe(error)));
         }
         let (mut refused, mut tried) = (Vec::new(), self.records.len());

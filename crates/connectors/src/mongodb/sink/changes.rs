@@ -9,11 +9,10 @@ use crate::mongodb::{
     bson::{Bson, Document, read_json},
     settings::class,
 };
-use connect_api::{Error, Result, config_def::Config};
+use connect_api::{Error, Result, config_def::Config, placeholder::is_placeholder};
+use schema::data::{Data, Value};
 
 pub(super) type Handler = fn(Document, &mut Documents<'_>) -> Result<Vec<Write>>;
-
-const UNAVAILABLE: &[u8] = connect_api::placeholder::PLACEHOLDER.as_bytes();
 
 const CLASSES: &[(&str, Handler)] = &[
     ("mongodb.ChangeStreamHandler", change_stream),
@@ -22,6 +21,7 @@ const CLASSES: &[(&str, Handler)] = &[
     ("debezium.rdbms.RdbmsHandler", debezium_row),
     ("debezium.rdbms.mysql.MysqlHandler", debezium_row),
     ("debezium.rdbms.postgres.PostgresHandler", debezium_row),
+    ("qlik.rdbms.RdbmsHandler", qlik_row),
 ];
 
 pub(super) fn handler(config: &Config) -> Result<Option<Handler>> {
@@ -143,14 +143,59 @@ fn debezium_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Ve
     document.0.retain(|(name, _)| key.get(name).is_none());
     // PostgreSQL leaves out a large value that has not changed. The stored one must stay.
     let columns = document.0.len();
-    document.0.retain(|(_, value)| match value {
-        Bson::String(text) => is_new || text.as_utf8() != UNAVAILABLE,
-        Bson::Binary(_, bytes) => is_new || **bytes != *UNAVAILABLE,
-        _ => true,
+    let row = documents.source.record.value.get("after");
+    document.0.retain(|(name, value)| {
+        is_new
+            || !row
+                .and_then(|row| row.get(name))
+                .map_or_else(|| is_placeholder(Data::schemaless(plain_value(value)).view()), is_placeholder)
     });
     Ok(vec![if document.0.len() == columns {
         Write::Replace { filter, document }
     } else {
         Write::Update { filter, operators: Document::of("$set", document), upsert: true }
+    }])
+}
+
+/// Converts a column of an event that has come as a JSON text, as far as it can be a placeholder.
+fn plain_value(value: &Bson) -> Value {
+    match value {
+        Bson::String(text) => Value::String(text.clone()),
+        Bson::Binary(_, bytes) => bytes.to_vec().into(),
+        Bson::Boolean(truth) => Value::Boolean(*truth),
+        Bson::Array(items) => Value::Array(items.iter().map(plain_value).collect()),
+        Bson::Document(map) => Value::Map(
+            map.0.iter().map(|(key, item)| (Value::String(key.clone()), plain_value(item))).collect(),
+        ),
+        other => other.as_i64().into(),
+    }
+}
+
+/// Qlik Replicate can leave out each of the wrappers `message`, `headers` and `data`.
+fn qlik_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Write>> {
+    let mut message = event.take_document("message").unwrap_or(event);
+    let operation =
+        ["headers.operation", "operation", "headers_operation"].iter().find_map(|path| message.text(path));
+    let operation = operation.unwrap_or_default().to_ascii_lowercase();
+    let before = part(&mut message, "beforeData")?;
+    let data = part(&mut message, "data")?;
+    let mut row = data.or_else(|| before.clone().filter(|_| operation == "delete")).unwrap_or(message);
+    let key = documents.take(Side::Key)?;
+    let by_key = (!key.0.is_empty()).then(|| Document::of("_id", key));
+    Ok(vec![match operation.as_str() {
+        "insert" | "refresh" | "read" => Write::Replace {
+            filter: by_key.unwrap_or_else(|| Document::of("_id", object_id())),
+            document: row,
+        },
+        "update" => {
+            row.0.retain(|column| before.as_ref().is_none_or(|before| !before.0.contains(column)));
+            let filter = by_key.or(before).ok_or_else(|| missing("beforeData"))?;
+            if row.0.is_empty() {
+                return Ok(Vec::new());
+            }
+            Write::Update { filter, operators: Document::of("$set", row), upsert: true }
+        }
+        "delete" => Write::Delete(by_key.unwrap_or(row)),
+        _ => return Err(missing("operation")),
     }])
 }

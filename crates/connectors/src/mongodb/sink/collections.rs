@@ -1,4 +1,4 @@
-//! The collections that a sink writes to. It creates time series, and notices a collection that was dropped or replaced.
+//! What a sink asks about its collections, and the creation of time series.
 
 use crate::{
     hex::to_hex,
@@ -8,77 +8,54 @@ use crate::{
     },
 };
 use connect_api::{Error, Result, config_def::Config};
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-const MAX_WATCHED: usize = 100;
 const NAMESPACE_EXISTS: i64 = 48;
 
-pub(super) struct Collections {
-    /// The UUID of each. It is empty if the collection has none, or the user may not see it.
-    ids: BTreeMap<Namespace, String>,
-    pub(super) check_at: Instant,
-}
-
-impl Collections {
-    pub(super) fn new() -> Self {
-        Self { ids: BTreeMap::new(), check_at: Instant::now() }
-    }
-
-    pub(super) fn bookmark(&self, namespace: &Namespace) -> Option<String> {
-        Some(format!("{} {namespace}", self.ids.get(namespace)?))
-    }
-
-    pub(super) fn restore(&mut self, bookmark: &str) -> Option<Namespace> {
-        let (id, name) = bookmark.split_once(' ')?;
-        self.ids.entry(Namespace::parse(name)).or_insert_with(|| id.to_owned());
-        Some(Namespace::parse(name))
-    }
-
-    pub(super) async fn watch(&mut self, client: &mut Client, namespace: &Namespace) -> Result<()> {
-        if self.ids.len() < MAX_WATCHED && !self.ids.contains_key(namespace) {
-            let id = id_of(client, namespace).await?;
-            self.ids.insert(namespace.clone(), id);
-        }
-        Ok(())
-    }
-
-    /// Returns a collection that is not the one to which earlier records went, if the check is due.
-    pub(super) async fn find_replaced(&mut self, client: &mut Client) -> Result<Option<Namespace>> {
-        if Instant::now() < self.check_at {
-            return Ok(None);
-        }
-        client.run(Request::admin("ping")).await?;
-        for (namespace, known) in &mut self.ids {
-            let found = id_of(client, namespace).await?;
-            if found != *known && !std::mem::replace(known, found).is_empty() {
-                return Ok(Some(namespace.clone()));
-            }
-        }
-        self.check_at = Instant::now() + CHECK_INTERVAL;
-        Ok(None)
-    }
-}
-
+/// Returns `None` if the user may not list collections, and an empty document if there is no such collection.
 async fn describe(client: &mut Client, namespace: &Namespace) -> Result<Option<Document>> {
     let command = Document::of("listCollections", 1)
         .with("filter", Document::of("name", namespace.collection.as_str()));
-    let cursor = Cursor::new(client.send(Request::new(&namespace.database, command)).await?).ok();
-    cursor.and_then(|cursor| cursor.batch.front().map(|bytes| Document::decode(bytes))).transpose()
+    let Ok(cursor) = Cursor::new(client.send(Request::new(&namespace.database, command)).await?) else {
+        return Ok(None);
+    };
+    Ok(Some(cursor.first()?.unwrap_or_default()))
 }
 
-async fn id_of(client: &mut Client, namespace: &Namespace) -> Result<String> {
-    let description = describe(client, namespace).await?.unwrap_or_default();
-    Ok(if let Some(Bson::Binary(_, id)) = description.find("info.uuid") { to_hex(id) } else { String::new() })
+/// Returns the UUID of a collection, which is empty if there is no such collection. `None` is unknown.
+pub(super) async fn id_of(client: &mut Client, namespace: &Namespace) -> Result<Option<String>> {
+    Ok(describe(client, namespace).await?.and_then(|description| match description.find("info.uuid") {
+        Some(Bson::Binary(_, id)) => Some(to_hex(id)),
+        _ => description.0.is_empty().then(String::new),
+    }))
+}
+
+/// Returns whether an encoded update would change a field of a document that exists.
+pub(super) async fn would_overwrite(
+    client: &mut Client,
+    namespace: &Namespace,
+    statement: &[u8],
+) -> Result<bool> {
+    let mut statement = Document::decode(statement)?;
+    let (Some(filter), Some(mut update)) = (statement.take_document("q"), statement.take_document("u"))
+    else {
+        return Ok(false);
+    };
+    let Ok(cursor) = Cursor::new(client.send(Request::find_one(namespace, filter)).await?) else {
+        return Ok(false);
+    };
+    let Some(stored) = cursor.first()? else { return Ok(false) };
+    let mut fields = update.take_document("$set").unwrap_or(update);
+    fields.remove("_modifiedTS");
+    let old = Document(
+        fields.0.iter().filter_map(|(name, _)| Some((name.clone(), stored.find(name)?.clone()))).collect(),
+    );
+    Ok(old.encode()? != fields.encode()?)
 }
 
 /// Creates the collection if it must be a time series. A write would create a plain one.
 pub(super) async fn prepare(client: &mut Client, namespace: &Namespace, config: &Config) -> Result<()> {
     let Some(time_field) = config.non_empty_string("timeseries.timefield") else { return Ok(()) };
-    match describe(client, namespace).await? {
+    match describe(client, namespace).await?.filter(|found| !found.0.is_empty()) {
         Some(found) if found.text("type") == Some("timeseries") => return Ok(()),
         Some(_) => {
             return Err(Error::new(format!(

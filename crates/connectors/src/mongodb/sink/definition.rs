@@ -19,7 +19,15 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             "dates are read in English",
         )
         .refuse(["field.value.transformer"], NO_CLASSES);
-    settings::connection("mongodb://localhost:27017").define_group("Writes", topic_keys()).with_policy(policy)
+    let restore = flag(
+        "mainstem.fail.on.restore",
+        true,
+        "Whether a dropped collection or a restored server is a loss. Otherwise it is a warning.",
+    );
+    settings::connection("mongodb://localhost:27017")
+        .define_group("Losses", vec![restore])
+        .define_group("Writes", topic_keys())
+        .with_policy(policy)
 }
 
 /// The settings that `topic.override.TOPIC.` can replace.

@@ -68,6 +68,10 @@ impl IdStrategy {
         matches!(self.origin, Origin::Partial(_))
     }
 
+    pub(super) fn is_from_offset(&self) -> bool {
+        self.origin == Origin::Coordinates
+    }
+
     pub(super) fn is_from_key(&self) -> bool {
         matches!(
             self.origin,

@@ -1,5 +1,8 @@
 use super::*;
-use crate::mongodb::bson::{read_json, write_json::JsonStyle};
+use crate::mongodb::{
+    bson::{read_json, write_json::JsonStyle},
+    client::Namespace,
+};
 use connect_api::record::Record;
 use schema::data::Data;
 
@@ -55,7 +58,7 @@ fn only_the_refused_record_of_a_batch_is_skipped() {
     let response = |code: i32| {
         read_json::document(&format!("{{ok: 1, writeErrors: [{{index: 1, code: {code}}}]}}")).unwrap()
     };
-    assert!(batch.settle(response(13)).is_err(), "a missing privilege is not the record's fault");
-    assert_eq!(batch.settle(response(11000)).unwrap()[0].0, 6);
+    assert!(batch.settle(&response(13)).is_err(), "a missing privilege is not the record's fault");
+    assert_eq!(batch.settle(&response(11000)).unwrap()[0].0, 6);
     assert_eq!(batch.request().sequence.unwrap().1.len(), 1);
 }

@@ -92,6 +92,10 @@ impl Topic {
         self.namespace_fields.iter().any(Option::is_some)
     }
 
+    pub(super) fn has_offsets_as_ids(&self) -> bool {
+        self.handler.is_none() && self.ids.is_from_offset()
+    }
+
     pub(super) fn statements(&self, record: &SinkRecord) -> Result<Statements> {
         let mut documents = Documents::new(record);
         let namespace = self.namespace(&mut documents)?;

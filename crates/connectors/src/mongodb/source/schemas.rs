@@ -40,7 +40,6 @@ pub(super) fn default_value() -> Schema {
         text("documentKey"),
         record("updateDescription", update),
         text("clusterTime"),
-        ("wallTime", Schema::int64().optional()),
         ("txnNumber", Schema::int64().optional()),
         record("lsid", vec![required("id"), required("uid")]),
     ];
