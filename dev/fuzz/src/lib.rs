@@ -22,6 +22,7 @@ mod statements;
 pub use batches::{builder, produce, record_batch, record_reader};
 pub use codecs::{gzip, lz4, snappy, zstd};
 pub use connectors::cdc::fuzz::{binlog, column_text, pgoutput};
+pub use connectors::mongodb::fuzz::bson;
 pub use file_formats::{file_avro, file_csv, file_json, file_orc};
 pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
@@ -47,6 +48,11 @@ pub const TARGETS: &[Target] = &[
     Target { name: "avro_record", run: avro_record, seeds: schemas::avro_records },
     Target { name: "avro_schema", run: avro_schema, seeds: schemas::avro_schemas },
     Target { name: "binlog", run: binlog, seeds: capture::binlog_seeds },
+    Target {
+        name: "bson",
+        run: bson,
+        seeds: || connectors::mongodb::fuzz::seeds(include_str!("../../../interop/mongodb/types.json")),
+    },
     Target { name: "builder", run: builder, seeds: seeds::none },
     Target { name: "column_text", run: column_text, seeds: capture::column_text_seeds },
     Target { name: "every_record", run: every_record, seeds: seeds::records },
