@@ -13,6 +13,7 @@ mod extract;
 mod flatten;
 mod headers;
 mod hoist;
+mod iceberg;
 mod insert;
 mod mask;
 mod metadata;
@@ -58,6 +59,7 @@ pub fn all() -> Vec<Plugin<dyn Transformation>> {
     both(pair("TimestampConverter", &convert_timestamp::definition(), convert_timestamp::Convert::new));
     all.extend(debezium::all());
     all.extend(confluent::all());
+    all.extend(iceberg::all());
     all
 }
 

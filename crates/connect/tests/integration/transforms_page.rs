@@ -96,12 +96,11 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ("Filter", "Drops every record. Use it with a predicate."),
     (
         "Filter by content",
-        "`io.confluent.connect.transforms.Filter$Value` and `$Key` keep or drop the records in which a JSONPath finds something other than null. \
+        "`io.confluent.connect.transforms.Filter$Value` and `$Key` keep or drop the records in which a JSONPath finds something. \
          A path has `.name`, `['name']`, `[0]`, `*`, one `..`, and conditions in `[?( )]`. Those have `&&`, `||`, `!`, `==`, `!=`, `===`, `!==`, `<`, `<=`, `>`, `>=`, \
          `=~ /regex/i`, `in`, `nin`, `subsetof`, `all`, `anyof`, `noneof`, `contains`, `size`, `empty` and `.length()`. `@.name` alone asks whether a field exists. \
          Dates count as days since 1970, and times as milliseconds.\n\n\
-         Results are compared with Jayway's JsonPath, not with Confluent's jar. That library takes a missing field in a comparison for an unequal value; \
-         here `missing.or.null.behavior` decides, as Confluent documents it.",
+         Results are compared with Jayway's JsonPath, not with Confluent's jar. As there, a missing field inside a condition is unequal to everything, and `missing.or.null.behavior` does not apply to it.",
     ),
     (
         "MessageTimestampRouter",
@@ -139,6 +138,26 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     (
         "UnwrapFromEnvelope",
         "`io.debezium.transforms.UnwrapFromEnvelope` is the first version of `ExtractNewRecordState`.",
+    ),
+    (
+        "DebeziumTransform",
+        "`org.apache.iceberg.connect.transforms.DebeziumTransform` replaces a change event by its row, for the [Iceberg sink](../connect/iceberg.md). It adds `_cdc` with `op` (`I`, `U`, `D`, or `T` for a truncate), `ts`, `offset`, `source`, `target` and `key`.",
+    ),
+    (
+        "DmsTransform",
+        "`org.apache.iceberg.connect.transforms.DmsTransform` does that for AWS's Database Migration Service, with `op`, `ts` and `source`. It drops control records.",
+    ),
+    (
+        "CopyValue",
+        "`org.apache.iceberg.connect.transforms.CopyValue` adds a copy of a field of the value, under another name.",
+    ),
+    (
+        "KafkaMetadataTransform",
+        "`org.apache.iceberg.connect.transforms.KafkaMetadataTransform` adds the record's topic, partition, offset and timestamp.",
+    ),
+    (
+        "JsonToMapTransform",
+        "`org.apache.iceberg.connect.transforms.JsonToMapTransform` parses a string with a JSON object. Nested objects become maps of strings, and fractions doubles.",
     ),
 ];
 
