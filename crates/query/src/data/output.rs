@@ -84,7 +84,16 @@ fn float(number: f64, kind: Type) -> String {
         return number.to_string().replace("inf", "Infinity");
     }
     let is_single = kind == Type::Float4;
-    let scientific = if is_single { format!("{:e}", number as f32) } else { format!("{number:e}") };
+    let number = if is_single { f64::from(number as f32) } else { number };
+    let mut scientific = if is_single { format!("{:e}", number as f32) } else { format!("{number:e}") };
+    let mut places = 0;
+    while places < 17 && number.abs() >= 1e7 && is_halfway(&scientific, is_single) {
+        places += 1;
+        let longer = format!("{number:.places$e}");
+        if read_float(&longer, is_single) == Some(number) {
+            scientific = longer;
+        }
+    }
     let (mantissa, exponent) = scientific.split_once('e').expect("the format has an exponent");
     let exponent: i32 = exponent.parse().expect("an exponent is an integer");
     let places = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len());
@@ -95,13 +104,29 @@ fn float(number: f64, kind: Type) -> String {
     } else {
         format!("{number:.places$e}")
     };
-    let is_same = if is_single { even.parse() == Ok(number as f32) } else { even.parse() == Ok(number) };
+    let is_same = read_float(&even, is_single) == Some(number);
     match even.split_once('e') {
         Some((digits, _)) => format!("{}e{exponent:+03}", if is_same { digits } else { mantissa }),
         None if is_same => even,
         None if is_single => (number as f32).to_string(),
         None => number.to_string(),
     }
+}
+
+fn read_float(text: &str, is_single: bool) -> Option<f64> {
+    if is_single { text.parse::<f32>().ok().map(f64::from) } else { text.parse().ok() }
+}
+
+/// Whether a text is an integer exactly between two floats. PostgreSQL writes more digits then.
+fn is_halfway(scientific: &str, is_single: bool) -> bool {
+    let significant_bits = || {
+        let (mantissa, exponent) = scientific.split_once('e')?;
+        let digits = mantissa.replace(['-', '.'], "");
+        let zeros = exponent.parse::<u32>().ok()?.checked_sub(digits.len() as u32 - 1)?;
+        let integer = digits.parse::<u128>().ok()?.checked_mul(5_u128.checked_pow(zeros)?)?;
+        Some(integer.checked_ilog2()? + 1 - integer.trailing_zeros())
+    };
+    significant_bits() == Some(1 + if is_single { f32::MANTISSA_DIGITS } else { f64::MANTISSA_DIGITS })
 }
 
 pub(crate) fn encode_hex(bytes: &[u8]) -> String {
