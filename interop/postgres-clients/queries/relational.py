@@ -184,10 +184,10 @@ class Generator:
         return self.aggregate(kind, scope, over)
 
     def select(self, kinds: list[str], outer: Scope) -> str:
-        text, scope = self.joins(outer)
+        tables, scope = self.joins(outer)
         conditions = [self.equality(scope, outer)] if outer and self.chance(0.5) else []
         conditions += [self.expression("flag", scope + outer)] if self.chance(0.5) else []
-        text += " WHERE " + " AND ".join(conditions) if conditions else ""
+        where, text = " AND ".join(conditions), ""
         if self.chance(0.3):
             keys = self.random.sample(scope, self.random.randint(0, min(2, len(scope))))
             grouping = self.pick("@;@;@;ROLLUP (@);CUBE (@);GROUPING SETS (@, ())") if keys else "()"
@@ -195,7 +195,11 @@ class Generator:
             scope = keys + [(self.aggregate(kind, scope), kind) for kind in kinds]
             text += " HAVING " + self.expression("flag", scope, 1) if self.chance(0.3) else ""
         targets = (self.window(kind, scope, index == 0) if self.chance(0.12) else self.expression(kind, scope + outer) for index, kind in enumerate(kinds))
-        return f"SELECT {self.pick(';;;;DISTINCT ')}{', '.join(targets)} FROM {text}"
+        start = f"SELECT {self.pick(';;;;DISTINCT ')}{', '.join(targets)}"
+        if where and " OVER " in start and re.match(" GROUP BY (ROLLUP|CUBE|GROUPING)", text):
+            # After `WHERE a = b`, PostgreSQL 15 sorts a window by either key, even if a grouping set has made one of them NULL.
+            where = f"({where}) IS TRUE"
+        return f"{start} FROM {tables}{where and ' WHERE ' + where}{text}"
 
     def body(self, kinds: list[str], outer: Scope) -> str:
         text = self.select(kinds, outer)
