@@ -129,13 +129,13 @@ impl RowBuffer {
 
 /// Numbers distinct keys in the order of their arrival.
 pub(super) struct KeyTable {
-    numbers: HashMap<Box<[Value]>, usize>,
+    numbers: HashMap<Box<[Value]>, usize, foldhash::fast::RandomState>,
     memory: Reservation,
 }
 
 impl KeyTable {
     pub(super) fn new(memory: Reservation) -> Self {
-        Self { numbers: HashMap::new(), memory }
+        Self { numbers: HashMap::default(), memory }
     }
 
     pub(super) fn get(&self, key: &[Value]) -> Option<usize> {
