@@ -5,6 +5,7 @@ mod comparison;
 mod expression;
 mod from;
 mod grouping;
+mod json_records;
 mod overload;
 mod query;
 mod records;
@@ -136,6 +137,10 @@ impl Binder<'_> {
     }
 
     fn count_expressions(&mut self, count: usize) -> Result<()> {
+        const EXPRESSIONS_BETWEEN_CHECKS: usize = 1024;
+        if self.expression_count % EXPRESSIONS_BETWEEN_CHECKS + count >= EXPRESSIONS_BETWEEN_CHECKS {
+            self.catalog.check_planning()?;
+        }
         self.expression_count += count;
         if self.expression_count > MAX_EXPRESSIONS {
             fail!(STATEMENT_TOO_COMPLEX, "the statement has more than {MAX_EXPRESSIONS} expressions");

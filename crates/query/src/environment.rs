@@ -18,6 +18,11 @@ pub trait Catalog {
     fn streaming_functions(&self) -> &Functions {
         Functions::built_in()
     }
+
+    /// Fails if the query was canceled or has timed out. It is called from time to time while a long query is planned.
+    fn check_planning(&self) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// Serves a running query. Its methods may block.

@@ -7,6 +7,7 @@ mod array;
 mod date_part;
 mod json;
 mod json_edit;
+pub(crate) mod json_records;
 mod logarithm;
 mod math;
 mod number_format;
@@ -179,7 +180,14 @@ impl Function {
     pub(crate) fn is_volatile(&self) -> bool {
         matches!(
             self.name.as_str(),
-            "random" | "gen_random_uuid" | "uuid" | "set_config" | "pg_sleep" | "pg_cancel_backend"
+            "random"
+                | "gen_random_uuid"
+                | "uuid"
+                | "set_config"
+                | "pg_sleep"
+                | "pg_cancel_backend"
+                | "pg_terminate_backend"
+                | "clock_timestamp"
         )
     }
 

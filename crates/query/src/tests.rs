@@ -16,6 +16,7 @@ use std::{
 struct Numbers {
     scans: Mutex<Vec<String>>,
     checks: AtomicUsize,
+    is_canceled: bool,
 }
 
 impl Catalog for Numbers {
@@ -24,6 +25,10 @@ impl Catalog for Numbers {
         Ok((name == "t").then(|| {
             Arc::new(Table { oid: 1, schema: "public".into(), name: name.into(), columns, key: Vec::new() })
         }))
+    }
+
+    fn check_planning(&self) -> Result<()> {
+        if self.is_canceled { Err(Error::new(SqlState::QUERY_CANCELED, "canceled")) } else { Ok(()) }
     }
 
     fn functions(&self, _: &str) -> Vec<&'static str> {
@@ -350,6 +355,15 @@ fn long_lists_of_characters_and_keys_take_bounded_time() {
     for test in ["?| array_agg('x'::text)", "?& array_agg(a::text)"] {
         check(&format!("select jsonb_agg(a::text) {test} from t"), "57014");
     }
+}
+
+#[test]
+fn planning_notices_a_cancel_request() {
+    let (sql, numbers) = (
+        format!("select {}true", "false or ".repeat(2000)),
+        Numbers { is_canceled: true, ..Numbers::default() },
+    );
+    assert_eq!(prepare(&sql, &[], &numbers, &options()).unwrap_err().code(), SqlState::QUERY_CANCELED);
 }
 
 #[test]

@@ -51,3 +51,10 @@ SELECT to_json(u), to_json(ROW(u.*, 1)), count(*) FROM events e LEFT JOIN users 
 WITH RECURSIVE t(n, path) AS (SELECT 1, ARRAY[ROW(1, 1)] UNION ALL SELECT (n + 1) % 3, path || ROW(n, 0) FROM t WHERE ROW(n, 0) <> ALL (path)) TABLE t
 SELECT '\101'::"char", '\000'::"char", 1000000000000000.25::float8, 1048576.25::float4, '-0'::float8, '2024-01-01 HKT'::timestamptz
 SELECT u.id, e.id FROM users u LEFT JOIN events e ON e.n = u.id AND e.flag WHERE u.id IN (1, 4) AND (u.id, 1) IN ((1, 1), (4, 1))
+SELECT (date '2024-01-01', interval '1 month') OVERLAPS (date '2024-01-31', date '2024-03-01'), NOT (time '1:00', time '2:00') OVERLAPS (time '2:00', time '3:00')
+WITH t(v) AS (VALUES (time '1:00'), ('2:00'), ('3:00'), (NULL)) SELECT *, (a.v, b.v) OVERLAPS (c.v, d.v) FROM t a, t b, t c, t d
+SELECT * FROM jsonb_to_recordset('[{"a":1,"b":"x","c":[1,null],"d":{"e":2},"f":1.255},{"a":"2","b":[1],"c":"{3}","d":"s"},{"d":null}]') AS t(a int, b text, c int[], d json, f numeric(4, 2))
+SELECT * FROM json_to_record('{"A":true,"t":"2024-01-01 10:00","d":{"e" : 2},"j":[1 ,2],"s":"ab  "}') AS ("A" bool, a bool, t timestamp with time zone, d json, j jsonb, s varchar(3))
+SELECT id, r.*, r FROM events, jsonb_to_record(doc) r(a int, ab text) WHERE doc IS NOT NULL
+SELECT id, sum(a) FROM events LEFT JOIN json_to_recordset(CASE WHEN flag THEN json_build_array(coalesce(doc, '{}')) END) r(a int8) ON true GROUP BY 1
+SELECT 1e23::float8, 1.92666667205e18::float8, (n * 1e7)::float4, (-n * 1e19)::float8, (33554000 + n)::float4, (2e16 + n)::float8 FROM generate_series(1, 2000) n

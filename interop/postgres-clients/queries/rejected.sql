@@ -40,3 +40,9 @@ SELECT ARRAY[]
 SELECT id FROM users UNION SELECT word FROM users
 VALUES (1), (1, 2)
 WITH RECURSIVE t AS (SELECT * FROM t UNION SELECT 1) SELECT 1
+SELECT to_timestamp('19971', 'YYYYMMDD')
+SELECT * FROM jsonb_to_recordset('[]')
+SELECT * FROM jsonb_to_recordset('[1]') t(a int)
+SELECT * FROM jsonb_to_record('{"a":1.5}') t(a int)
+SELECT * FROM jsonb_to_record('{"a":"long"}') t(a varchar(2))
+SELECT * FROM json_to_record('{"a":{}}') t(a int[])

@@ -23,7 +23,7 @@ impl<'a> Binder<'a> {
             name => name,
         };
         let is_sorted = call.is_distinct || !call.order.is_empty();
-        let is_plain = !is_sorted && !call.has_star && call.filter.is_none() && call.window.is_none();
+        let is_plain = call.is_plain();
         if is_plain && let Some(expr) = self.construct(name, nodes)? {
             return Ok(expr);
         }
@@ -105,6 +105,9 @@ impl<'a> Binder<'a> {
                 functions::streaming::find(self.catalog.streaming_functions(), name, &arguments)
         {
             overloads.push(Arc::new(function));
+        }
+        if overloads.is_empty() && functions::json_records::objects(name).is_some() {
+            fail!(SYNTAX_ERROR, "{name} needs a column definition list: FROM {name}(...) AS t(name type)");
         }
         self.resolve(name, &overloads, arguments)
     }

@@ -41,6 +41,11 @@ impl<'a> Binder<'a> {
         let Relation { plan, mut columns } = match &item.source {
             Source::Table(path) => self.table(path, &mut variable),
             Source::Subquery { query, .. } => self.query(query),
+            Source::Functions { calls, .. }
+                if let Some(alias) = item.alias.as_ref().filter(|it| !it.types.is_empty()) =>
+            {
+                self.json_records(&calls[0], alias)
+            }
             Source::Functions { calls, has_ordinality } => {
                 variable.name =
                     item.alias.as_ref().map_or(column_name(&calls[0]), |alias| &alias.name).to_owned();
@@ -89,11 +94,7 @@ impl<'a> Binder<'a> {
         let calls = self.function_calls(nodes)?;
         let (mut written, mut values) = (Vec::new(), Vec::new());
         for call in &calls {
-            forbid_aggregates(call, "functions in FROM")?;
-            forbid_windows(call, "functions in FROM")?;
-            call.operands
-                .iter()
-                .try_for_each(|argument| forbid_rows(argument, "the arguments of functions in FROM"))?;
+            check_in_from(call)?;
             let Op::Call(function) = &call.op else {
                 fail!(FEATURE_NOT_SUPPORTED, "this expression is not supported in FROM")
             };
@@ -223,4 +224,10 @@ impl<'a> Binder<'a> {
             scope,
         ))
     }
+}
+
+pub(super) fn check_in_from(call: &Expr) -> Result<()> {
+    forbid_aggregates(call, "functions in FROM")?;
+    forbid_windows(call, "functions in FROM")?;
+    call.operands.iter().try_for_each(|argument| forbid_rows(argument, "the arguments of functions in FROM"))
 }

@@ -1,6 +1,6 @@
 //! Time zones.
 use super::calendar::{CYCLE_DAYS, DAY, HOUR, MINUTE, SECOND};
-use crate::{Result, error::error};
+use crate::{Interval, Result, Value, error::error};
 use jiff::{
     Timestamp,
     tz::{AmbiguousOffset, Offset, TimeZone},
@@ -53,6 +53,22 @@ impl Zone {
             Ok(hours) if hours.is_finite() => Self::fixed((hours * HOUR as f64) as i64),
             _ => Self::named(name),
         }
+    }
+
+    /// Returns the rows of `pg_timezone_names` at an instant: name, abbreviation, offset, and whether it is daylight saving time.
+    pub fn list(instant: i64) -> Vec<[Value; 4]> {
+        let row = |name: &str| -> Option<[Value; 4]> {
+            let zone = TimeZone::get(name).ok()?;
+            let info = zone.to_offset_info(in_range(instant));
+            let offset = Interval::from_micros(i64::from(info.offset().seconds()) * SECOND);
+            Some([
+                name.into(),
+                info.abbreviation().into(),
+                Value::Interval(offset),
+                info.dst().is_dst().into(),
+            ])
+        };
+        jiff::tz::db().available().filter_map(|name| row(name.as_str())).collect()
     }
 
     /// Reads the zone of a literal or of `AT TIME ZONE`, which may be an abbreviation.

@@ -46,7 +46,7 @@ pub(super) const FUNCTIONS: Entries = &[
     ("?&(jsonb, text[]) bool", Strict(|c| Ok((!any_key(c, false)?).into()))),
 ];
 
-fn type_name(document: &Value) -> &'static str {
+pub(super) fn type_name(document: &Value) -> &'static str {
     match document.as_bytes().trim_ascii().first() {
         None => document.as_json().type_name(),
         Some(b'{') => "object",
@@ -58,7 +58,7 @@ fn type_name(document: &Value) -> &'static str {
     }
 }
 
-fn as_text(document: Value) -> Result<Value> {
+pub(super) fn as_text(document: Value) -> Result<Value> {
     Ok(match (type_name(&document), document) {
         ("null", _) => Value::Null,
         (_, Value::Jsonb(Json::String(text))) => Value::text(&text),
@@ -80,7 +80,7 @@ pub(super) fn as_items(json: &Json) -> &[Json] {
     if let Json::Array(items) = json { items } else { std::slice::from_ref(json) }
 }
 
-fn member(document: &Value, key: &Value) -> Result<Value> {
+pub(super) fn member(document: &Value, key: &Value) -> Result<Value> {
     Ok(match (document, key, type_name(document)) {
         (_, Value::Int(_), "object") => None,
         (Value::Jsonb(json), Value::Text(key), _) => json.get(key).cloned().map(Value::Jsonb),
@@ -126,7 +126,7 @@ fn pair(key: &str, value: Value) -> Result<Value> {
 }
 
 /// Returns an array with a row for each member of an object or an array.
-fn each(call: &Call<'_>, wanted: &str, row: fn(&str, Value) -> Result<Value>) -> Result<Value> {
+pub(super) fn each(call: &Call<'_>, wanted: &str, row: fn(&str, Value) -> Result<Value>) -> Result<Value> {
     if type_name(&call[0]) != wanted {
         fail!(
             INVALID_PARAMETER_VALUE,

@@ -1,5 +1,8 @@
 //! The arithmetic of dates, times and intervals, and their constructors.
-use super::{Body::Strict, Call, Entries};
+use super::{
+    Body::{CalledOnNull, Strict},
+    Call, Entries,
+};
 use crate::{
     Interval, Result, Type, Value, Zone,
     data::{
@@ -10,10 +13,7 @@ use crate::{
 };
 
 pub(super) const FUNCTIONS: Entries = &[
-    (
-        "now current_timestamp transaction_timestamp statement_timestamp() timestamptz",
-        Strict(|c| now(c, c.expr.kind)),
-    ),
+    ("now current_timestamp transaction_timestamp() timestamptz", Strict(|c| now(c, c.expr.kind))),
     ("current_date() date; localtimestamp() timestamp; localtime() time", Strict(|c| now(c, c.expr.kind))),
     ("+(date, int4) date", Strict(|c| add_days(&c[0], c.int(1)))),
     ("+(int4, date) date", Strict(|c| add_days(&c[1], c.int(0)))),
@@ -34,6 +34,11 @@ pub(super) const FUNCTIONS: Entries = &[
     ("*(interval, float8) interval", Strict(|c| multiply(&c[0], c.float(1)))),
     ("*(float8, interval) interval", Strict(|c| multiply(&c[1], c.float(0)))),
     ("/(interval, float8) interval", Strict(|c| divide(&c[0], c.float(1)))),
+    (
+        "overlaps(T, T, T, T) bool; overlaps(T, interval, T, interval) bool; overlaps(T, T, T, interval) bool; \
+         overlaps(T, interval, T, T) bool for time timestamp timestamptz",
+        CalledOnNull(overlaps),
+    ),
     ("age(T, T?) interval for timestamp timestamptz", Strict(age)),
     ("justify_hours(interval) interval", Strict(|c| interval(carry(c[0].as_interval().parts(), 1, DAY)))),
     ("justify_days(interval) interval", Strict(|c| interval(carry(c[0].as_interval().parts(), 0, 30)))),
@@ -118,6 +123,24 @@ pub(super) fn divide(interval: &Value, divisor: f64) -> Result<Value> {
         return Err(numeric::division_by_zero());
     }
     interval.as_interval().scaled(&|part| part / divisor).map(Value::Interval)
+}
+
+/// A period has its start but not its end, unless the two are equal.
+fn overlaps(call: &Call<'_>) -> Result<Value> {
+    // NULL sorts last, so a period with one known time starts at it.
+    let period = |index: usize| -> Result<_> {
+        let (start, end) = match (&call[index], &call[index + 1]) {
+            (Value::Null, Value::Interval(_)) => (Value::Null, Value::Null),
+            (start, Value::Interval(length)) => (start.clone(), add(call, index, *length)?),
+            (start, end) => (start.clone(), end.clone()),
+        };
+        Ok(if start <= end { (start, end) } else { (end, start) })
+    };
+    let (left, right) = (period(0)?, period(2)?);
+    let (first, second) = if left <= right { (left, right) } else { (right, left) };
+    let starts_inside = first.0 < second.0 && second.0 < first.1;
+    let is_known = !first.1.is_null() && (starts_inside || !second.1.is_null());
+    Ok(is_known.then_some(starts_inside || first.0 == second.0).into())
 }
 
 /// Subtracts field by field. A borrowed month has the length of the earlier date's month.

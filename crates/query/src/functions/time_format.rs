@@ -213,6 +213,7 @@ fn read(call: &Call<'_>) -> Result<Value> {
     let items = items(call.text(1))?;
     for (index, item) in items.iter().enumerate() {
         if !reader.rest.is_empty() {
+            reader.check_width(item, items.get(index + 1))?;
             reader.item(item, items.get(index + 1).is_some_and(|next| !next.keyword.is_empty()))?;
         }
     }
@@ -232,6 +233,18 @@ fn read(call: &Call<'_>) -> Result<Value> {
 }
 
 impl Reader<'_> {
+    /// A number directly before another one needs all its digits.
+    fn check_width(&self, item: &Item<'_>, next: Option<&Item<'_>>) -> Result<()> {
+        let width = |item: &Item<'_>| match item.keyword {
+            "YYYY" => 4,
+            "YY" | "MM" | "DD" | "HH24" | "HH12" | "HH" | "MI" | "SS" => 2,
+            _ => 0,
+        };
+        let is_fixed = item.is_padded && item.suffix.is_empty() && next.is_some_and(|next| width(next) > 0);
+        let digits = self.rest.trim_start().bytes().take(4).take_while(u8::is_ascii_digit).count();
+        if is_fixed && digits < width(item) { Err(self.mismatch()) } else { Ok(()) }
+    }
+
     /// A number directly before another keyword has a fixed width.
     fn item(&mut self, item: &Item<'_>, is_fixed: bool) -> Result<()> {
         self.rest = if item.keyword.is_empty() { self.rest } else { self.rest.trim_start() };

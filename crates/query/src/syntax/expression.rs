@@ -186,10 +186,18 @@ impl Parser<'_> {
         if is_negated { self.node(Form::Not, vec![test], at) } else { Ok(test) }
     }
 
-    /// Reads `LIKE`, `SIMILAR TO`, `BETWEEN` or `IN`.
+    /// Reads `LIKE`, `SIMILAR TO`, `BETWEEN`, `IN` or `OVERLAPS`.
     fn predicate(&mut self, left: Node) -> Result<Node> {
         let at = self.at();
-        self.refuse(&["overlaps"])?;
+        if self.eat("overlaps") {
+            let periods = [left, self.expression_above(Precedence::Pattern)?];
+            if let Some(other) =
+                periods.iter().find(|it| !matches!(it.form, Form::Row) || it.operands.len() != 2)
+            {
+                fail!(SYNTAX_ERROR @ other.at, "each side of OVERLAPS must be a row of two values");
+            }
+            return self.call_of("overlaps", periods.into_iter().flat_map(|it| it.operands).collect(), at);
+        }
         if let Some(operator) =
             self.choose(&[("like", "~~"), ("ilike", "~~*"), ("not like", "!~~"), ("not ilike", "!~~*")])
         {

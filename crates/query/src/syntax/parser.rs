@@ -136,7 +136,8 @@ impl<'a> Parser<'a> {
 
     /// Reads names with dots between them, up to a `.*`.
     pub(super) fn path(&mut self) -> Result<Vec<String>> {
-        let is_function = matches!((self.peek(0), self.peek(1)), ("left" | "right" | "current_schema", "("));
+        let is_function =
+            matches!((self.peek(0), self.peek(1)), ("left" | "right" | "overlaps" | "current_schema", "("));
         let mut path = vec![if is_function { self.advance() } else { self.name()? }];
         while path.len() < 4 && self.peek(1) != "*" && self.eat(".") {
             path.push(self.label()?);

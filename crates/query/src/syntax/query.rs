@@ -315,26 +315,34 @@ impl Parser<'_> {
             }
         };
         if self.eat("as") || self.is_at_name() {
-            alias = Some(self.alias()?);
+            alias = Some(match &source {
+                Source::Functions { calls, has_ordinality: false }
+                    if let [Node { form: Form::Call(call), .. }] = calls.as_slice() =>
+                {
+                    self.function_alias(&call.name)?
+                }
+                _ => self.alias()?,
+            });
         }
         self.refuse(&["tablesample"])?;
         Ok(FromItem { source, alias, at })
     }
 
     fn alias(&mut self) -> Result<Alias> {
-        let at = self.at();
-        let name = if self.peek(0) == "(" && self.kind(2) == Some(super::TokenKind::Word) {
-            String::new()
-        } else {
-            self.name()?
-        };
-        if self.peek(0) == "(" && self.kind(2) == Some(super::TokenKind::Word) {
-            fail!(FEATURE_NOT_SUPPORTED @ at, "column definition lists are not supported");
+        let (at, name) = (self.at(), self.name()?);
+        let columns = if self.peek(0) == "(" { self.list_in_parentheses(Self::name)? } else { Vec::new() };
+        Ok(Alias { name, columns, types: Vec::new(), at })
+    }
+
+    /// The columns of a function can have types, and then the name is optional.
+    fn function_alias(&mut self, function: &str) -> Result<Alias> {
+        let (at, has_name) = (self.at(), self.peek(0) != "(");
+        if has_name && (self.peek(1) != "(" || matches!(self.peek(3), "," | ")")) {
+            return self.alias();
         }
-        Ok(Alias {
-            name,
-            columns: if self.peek(0) == "(" { self.list_in_parentheses(Self::name)? } else { Vec::new() },
-            at,
-        })
+        let name = if has_name { self.name()? } else { function.to_owned() };
+        let definitions = self.list_in_parentheses(|parser| Ok((parser.name()?, parser.type_name()?)))?;
+        let (columns, types) = definitions.into_iter().unzip();
+        Ok(Alias { name, columns, types, at })
     }
 }

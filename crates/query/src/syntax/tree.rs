@@ -78,6 +78,17 @@ pub(crate) struct Call {
     pub window: Option<Window>,
 }
 
+impl Call {
+    /// Whether it has none of the clauses of aggregates and window functions.
+    pub(crate) fn is_plain(&self) -> bool {
+        !self.is_distinct
+            && self.order.is_empty()
+            && !self.has_star
+            && self.filter.is_none()
+            && self.window.is_none()
+    }
+}
+
 pub(crate) struct SortKey {
     pub node: Node,
     pub direction: Direction,
@@ -192,6 +203,8 @@ pub(crate) struct FromItem {
 pub(crate) struct Alias {
     pub name: String,
     pub columns: Vec<String>,
+    /// The type and the modifier of each column, in a column definition list.
+    pub types: Vec<(Type, i32)>,
     pub at: usize,
 }
 
