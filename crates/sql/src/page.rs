@@ -30,11 +30,24 @@ pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
 async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     server.ready().await?;
-    let mut dry_run = server.dry_run(request.session()).await?;
     // At an editor, the last semicolon may be missing.
     let complete = format!("{}\n;", request.ksql);
-    dry_run.declarations = server.declarations(&text::split(&complete).statements, &dry_run.session).await?;
-    let checked = server.compute(move || check::check(&request.ksql, dry_run)).await?;
+    // Only a dry run finds the topics behind the names. If the caller lacks a right on one, the next run passes over it.
+    let mut denied = Vec::new();
+    let checked = loop {
+        let (mut dry_run, script) = (server.dry_run(request.session()).await?, request.ksql.clone());
+        dry_run.declarations =
+            server.declarations(&text::split(&complete).statements, &dry_run.session).await?;
+        dry_run.denied.clone_from(&denied);
+        let (checked, mut assumed) =
+            server.compute(move || (check::check(&script, &mut dry_run), dry_run.assumed)).await?;
+        assumed.retain(|right| !denied.contains(right));
+        let missing = server.missing_rights(assumed).await?;
+        if missing.is_empty() {
+            break checked;
+        }
+        denied.extend(missing);
+    };
     Ok(Json(json!({ "statements": check_adhoc_queries(&server, checked).await })))
 }
 

@@ -62,7 +62,7 @@ pub(super) struct Problem {
 }
 
 /// Validates statements up to the first certain mistake. Each is tried with all before it.
-pub(super) fn check(text: &str, mut dry_run: DryRun) -> Vec<CheckResult> {
+pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
     let script = text::split(text);
     // At an editor, the last semicolon may be missing. It must not become a part of a comment.
     let last = script.unfinished.map(|piece| {
@@ -73,7 +73,7 @@ pub(super) fn check(text: &str, mut dry_run: DryRun) -> Vec<CheckResult> {
     let (mut checked, mut start, mut adhoc_queries) = (Vec::new(), 0, 0);
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
-        match judge(&statement, &mut dry_run) {
+        match judge(&statement, dry_run) {
             Ok(parsed) => checked.push(described(statement, &parsed.statement)),
             Err(error) => {
                 let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);

@@ -21,8 +21,11 @@ async fn server() -> Server {
 
 async fn checked(text: &str) -> Vec<check::CheckResult> {
     let server = server().await;
-    super::check_adhoc_queries(&server, check::check(text, server.dry_run(Session::default()).await.unwrap()))
-        .await
+    super::check_adhoc_queries(
+        &server,
+        check::check(text, &mut server.dry_run(Session::default()).await.unwrap()),
+    )
+    .await
 }
 
 #[tokio::test]

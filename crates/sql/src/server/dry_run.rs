@@ -27,13 +27,27 @@ pub(crate) struct DryRun {
     pub(super) granted: Option<BTreeSet<web::Right>>,
     /// The ids of the schemas that the caller is known to be allowed to see.
     pub(super) visible_schemas: Vec<i32>,
-    /// Whether a statement was passed over for another schema, so that those after it cannot be judged.
+    /// The rights that statements were tried without. An editor may show their errors only if the caller has them.
+    pub(crate) assumed: Vec<web::Right>,
+    /// The rights that the caller is known to lack.
+    pub(crate) denied: Vec<web::Right>,
+    /// Whether a statement was passed over for a schema or a right, so that those after it cannot be judged.
     is_incomplete: bool,
     /// The first statement whose query wants to count each record once.
     pub(super) exactly_once: Option<String>,
 }
 
 impl Server {
+    /// Returns those of the rights that the caller lacks.
+    pub(crate) async fn missing_rights(
+        &self,
+        mut rights: Vec<web::Right>,
+    ) -> Result<Vec<web::Right>, Failure> {
+        let mut granted = self.1.has(&rights).await?.into_iter();
+        rights.retain(|_| granted.next() != Some(true));
+        Ok(rights)
+    }
+
     pub(crate) async fn dry_run(&self, session: Session) -> Result<DryRun, Failure> {
         let topics = self.0.parts.cluster.topics().await?;
         Ok(DryRun {
@@ -46,6 +60,8 @@ impl Server {
             principal: self.1.principal(),
             granted: (!self.1.is_unrestricted()).then(BTreeSet::new),
             visible_schemas: Vec::new(),
+            assumed: Vec::new(),
+            denied: Vec::new(),
             is_incomplete: false,
             exactly_once: None,
         })
@@ -69,7 +85,17 @@ impl DryRun {
 
     /// Tries a statement with all before it. Returns whether it changes something for all.
     pub(crate) fn run(&mut self, parsed: &ParsedStatement) -> Result<bool, StatementError> {
-        // An editor checks no rights, and an error would show it the columns.
+        // An editor passes over what its user may not run, because an error would show the columns.
+        if let Some(granted) = &self.granted
+            && parsed.statement.as_function_text().is_none()
+        {
+            for right in rights::before_preparing(&self.engine, &parsed.statement) {
+                self.is_incomplete |= self.denied.contains(&right);
+                if !granted.contains(&right) && !self.assumed.contains(&right) {
+                    self.assumed.push(right);
+                }
+            }
+        }
         self.is_incomplete |= self.unchecked_schema(&parsed.statement).is_some();
         if self.is_incomplete && !matches!(parsed.statement, Statement::Define { .. }) {
             return Ok(false);

@@ -17,20 +17,41 @@ use web::{
     Right,
 };
 
-/// Returns what a statement needs before the engine prepares it, which computes values and asks the schema registry.
+/// Returns what a statement needs before the engine prepares it. That computes values and asks the schema registry, and its errors
+/// name columns.
 pub(super) fn before_preparing(engine: &Engine, statement: &Statement) -> Vec<Right> {
+    let changed = |name: &str| Vec::from_iter(on_source(engine, Operation::Write, name));
     match statement {
         _ if statement.as_function_text().is_some() => vec![Alter.on_cluster()],
-        // The errors of planning name columns.
         _ if let Some(ViewStatement::Create { query, .. }) = statement.as_view() => {
             before_selecting(engine, &query)
         }
-        Statement::InsertValues(insert) => {
-            Vec::from_iter(on_source(engine, Operation::Write, &insert.target))
+        Statement::Query(query) => before_selecting(engine, query),
+        Statement::InsertValues(insert) => changed(&insert.target),
+        Statement::InsertInto { target, query, .. } => {
+            [before_selecting(engine, query), changed(target)].concat()
         }
-        Statement::CreateSource(create) if engine.registry().is_some() => {
+        Statement::AlterSource { name, .. } => changed(name),
+        Statement::CreateAs(create)
+            if create.if_not_exists && engine.catalogue().source(&create.name).is_some() =>
+        {
+            Vec::new()
+        }
+        Statement::CreateAs(create) if create.or_replace => {
+            [before_selecting(engine, &create.query), changed(&create.name)].concat()
+        }
+        Statement::CreateAs(create) => before_selecting(engine, &create.query),
+        Statement::CreateSource(create) => {
             let topic = SourceProperties::read(&create.properties, false).ok().and_then(|it| it.topic);
-            Vec::from_iter(topic.map(|topic| Read.on_topic(topic)))
+            let inferred = topic.filter(|_| engine.registry().is_some()).map(|topic| Read.on_topic(topic));
+            let replaced = on_source(engine, Operation::Write, &create.name)
+                .filter(|_| create.or_replace && !create.if_not_exists);
+            inferred.into_iter().chain(replaced).collect()
+        }
+        Statement::Explain(explained) => {
+            let mut rights = before_preparing(engine, explained);
+            rights.iter_mut().for_each(|right| right.operation = Describe);
+            rights
         }
         _ => Vec::new(),
     }

@@ -136,6 +136,7 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         let (status, text) = run("reader", statement).await;
         assert!(status == 403 && text.contains(missing), "{statement} {status} {text}");
     }
+    Box::pin(check_hidden_columns(fixture, server)).await;
     // In quotes, a name means the topic. Who may not read it learns nothing about it.
     let (_, hidden) = run("reader", "SELECT * FROM `wages`;").await;
     assert!(hidden.contains("Source `wages` does not exist"), "{hidden}");
@@ -189,6 +190,36 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     assert!(words.to_uppercase().contains("SHOP") && !words.to_uppercase().contains("WAGES"), "{words}");
     Box::pin(owners::check(fixture, server)).await;
     server
+}
+
+/// The error of a mistaken statement names the columns only to those who may run it.
+async fn check_hidden_columns(fixture: &Fixture, server: SocketAddr) {
+    let post = async |caller: &str, call: &str, statement: &str| {
+        fixture.send(server, caller, call, &json!({ "ksql": statement })).await
+    };
+    for statement in [
+        "CREATE STREAM own_guess AS SELECT idd FROM wages;",
+        "CREATE VIEW guess AS SELECT idd FROM wages;",
+        "INSERT INTO wages SELECT id, n, n AS m FROM shop;",
+        "EXPLAIN SELECT idd FROM wages EMIT CHANGES;",
+        "ALTER STREAM wages ADD COLUMN id INT;",
+        "CREATE OR REPLACE STREAM wages (x INT) WITH (KAFKA_TOPIC='wages', FORMAT='JSON');",
+        "SELECT idd FROM wages EMIT CHANGES;",
+    ] {
+        let call = if statement.starts_with("SELECT") { "POST /query" } else { "POST /ksql" };
+        for (caller, expected) in [("admin", 400), ("reader", 403)] {
+            let (status, text) = post(caller, call, statement).await;
+            assert_eq!(status, expected, "{statement} {text}");
+            let (status, text) = post(caller, "POST /console/check", statement).await;
+            assert!(status == 200 && text.contains("problem") == (caller == "admin"), "{caller} {text}");
+        }
+    }
+    assert!(
+        post("reader", "POST /console/check", "SELECT idd FROM shop EMIT CHANGES;")
+            .await
+            .1
+            .contains("problem")
+    );
 }
 
 /// A push query is closed by its user or by an administrator, and by nobody else.
