@@ -166,6 +166,8 @@ settings! {
     Session "mainstem.sql.fail.on.late.record": Type::Boolean, "false", "Whether a query stops at a record whose window has closed.";
     Session "mainstem.sql.grace.period.ms": Type::Integer(0, 1 << 52), "",
         "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
+    Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
+        "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",
         "Whether only its owner, and users with Alter on its topic, may change or end a query, stream or table.";
     File "mainstem.sql.protect.schemas": Type::Boolean, "false",

@@ -56,7 +56,15 @@ impl Server {
         (session, caller): (&Session, &Caller),
     ) -> Result<TableRead, Failure> {
         let view = async |purpose| {
-            self.0.views.read(source, purpose, keys).await.map(TableRead::View).map_err(Failure::internal)
+            let staleness = Duration::from_millis(
+                engine.number(session, "mainstem.sql.pull.max.staleness.ms").unwrap_or(0),
+            );
+            self.0
+                .views
+                .read(source, (purpose, staleness), keys)
+                .await
+                .map(TableRead::View)
+                .map_err(Failure::internal)
         };
         let began = Instant::now();
         let limit = Duration::from_millis(

@@ -3,6 +3,7 @@
 //! These are plain tables, tables with windows, results of joins, and tables whose query has ended. The first pull query
 //! reads the table's topic into the server's state, and each later one only what has come since. So a query sees all that
 //! was written before it, on every server. Queries that wait at the same time share one look at the topic.
+//! A query that accepts stale rows needs none if the last one was recent enough.
 //!
 //! A view can also stand in for a store that is out of reach. It then goes when nobody has needed it for a while.
 mod follower;
@@ -46,6 +47,9 @@ pub(super) enum Purpose {
 
 type Request = oneshot::Sender<Result<Snapshot, String>>;
 
+/// A view with all that its topic had at a time. It is `None` while the view catches up, which can build it anew.
+type LatestSnapshot = Arc<Mutex<Option<(Instant, Snapshot)>>>;
+
 #[derive(Debug)]
 pub(super) struct Views {
     cluster: Arc<dyn Cluster>,
@@ -61,6 +65,7 @@ struct View {
     keys: SourceReader,
     observer: Arc<Observer>,
     requests: mpsc::UnboundedSender<Request>,
+    latest: LatestSnapshot,
     task: AbortHandle,
 }
 
@@ -85,10 +90,10 @@ impl Views {
     pub(super) async fn read(
         &self,
         source: &Arc<Source>,
-        purpose: Purpose,
+        (purpose, max_staleness): (Purpose, Duration),
         keys: &KeyFilter,
     ) -> Result<ViewRead, String> {
-        let (view, snapshot) = self.catch_up(source, purpose).await?;
+        let (view, snapshot) = self.catch_up(source, purpose, max_staleness).await?;
         Ok(ViewRead::new(snapshot, &keys.spans(&|key| view.keys.key_bytes(key)), source))
     }
 
@@ -98,7 +103,7 @@ impl Views {
         source: &Arc<Source>,
         keys: &[Bytes],
     ) -> Result<Vec<(i32, Bytes)>, String> {
-        let (view, snapshot) = self.catch_up(source, Purpose::OnlyCopy).await?;
+        let (view, snapshot) = self.catch_up(source, Purpose::OnlyCopy, Duration::ZERO).await?;
         let places = || -> Result<_, streams::BoxError> {
             let (backend, mut places) = (snapshot.state.backend(), Vec::new());
             for key in keys {
@@ -121,9 +126,19 @@ impl Views {
         &self,
         source: &Arc<Source>,
         purpose: Purpose,
+        max_staleness: Duration,
     ) -> Result<(Arc<View>, Snapshot), String> {
         loop {
             let view = self.view(source, purpose)?;
+            let recent = view
+                .latest
+                .lock()
+                .as_ref()
+                .filter(|(at, _)| at.elapsed() < max_staleness)
+                .map(|(_, it)| it.clone());
+            if let Some(snapshot) = recent {
+                return Ok((view, snapshot));
+            }
             let (request, response) = oneshot::channel();
             let _ = view.requests.send(request);
             // Without a response, the view has ended meanwhile.
@@ -195,15 +210,22 @@ impl Views {
         };
         let keys = SourceReader::new(source, &self.host).map_err(|error| error.to_string())?;
         let (requests, received) = mpsc::unbounded_channel();
-        let task = tokio::spawn(follow(table, purpose, received)).abort_handle();
-        let view = Arc::new(View { source: Arc::clone(source), namespace, keys, observer, requests, task });
+        let latest = LatestSnapshot::default();
+        let task = tokio::spawn(follow(table, purpose, received, Arc::clone(&latest))).abort_handle();
+        let view =
+            Arc::new(View { source: Arc::clone(source), namespace, keys, observer, requests, latest, task });
         views.insert(key, Arc::clone(&view));
         Ok(view)
     }
 }
 
 /// Catches up whenever queries wait, and now and then without them.
-async fn follow(table: follower::Table, purpose: Purpose, mut requests: mpsc::UnboundedReceiver<Request>) {
+async fn follow(
+    table: follower::Table,
+    purpose: Purpose,
+    mut requests: mpsc::UnboundedReceiver<Request>,
+    latest: LatestSnapshot,
+) {
     let (mut follower, mut last_used) = (None, Instant::now());
     loop {
         let mut waiting = Vec::new();
@@ -215,7 +237,10 @@ async fn follow(table: follower::Table, purpose: Purpose, mut requests: mpsc::Un
             }
             Err(_) => {}
         }
+        let began = Instant::now();
+        *latest.lock() = None;
         let snapshot = Box::pin(Follower::catch_up(&mut follower, &table)).await;
+        *latest.lock() = snapshot.clone().ok().map(|snapshot| (began, snapshot));
         for request in waiting {
             let _ = request.send(snapshot.clone());
         }
