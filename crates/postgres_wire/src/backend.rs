@@ -1,4 +1,5 @@
 //! What a connection needs of its server. All methods may block.
+use crate::SessionState;
 use query::{Column, Error, Options, Result, Scan, ScanRequest, Table, Value};
 use sql_plan::functions::Functions;
 use std::{fmt, sync::Arc, time::Duration};
@@ -13,6 +14,9 @@ pub trait Backend {
 
     /// Checks a user. The first call has no password, and returns `None` to ask for one.
     fn log_in(&mut self, user: &str, password: Option<&str>) -> Result<Option<Login>>;
+
+    /// Takes the session of that login, for [`Database::sessions`].
+    fn register(&mut self, _session: &Arc<SessionState>) {}
 
     /// Cancels the running statement of the connection with this key, if there is one.
     fn cancel(&mut self, key: CancelKey);
@@ -63,6 +67,16 @@ pub trait Database: Send + Sync {
         (Functions::built_in(), 0)
     }
 
+    /// Returns the sessions of this server that the user may see.
+    fn sessions(&self) -> Result<Vec<Arc<SessionState>>> {
+        Ok(Vec::new())
+    }
+
+    /// Interrupts a session, if the user may. Returns whether one has this process id.
+    fn signal(&self, _process_id: i32, _signal: Signal) -> Result<bool> {
+        Ok(false)
+    }
+
     /// Returns the time, the seed and the memory limit.
     fn options(&self) -> Options;
 
@@ -80,6 +94,15 @@ pub trait Database: Send + Sync {
 
     /// Waits, unless the query must end.
     fn sleep(&self, time: Duration) -> Result<()>;
+}
+
+/// How one session interrupts another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// Ends its running statement.
+    Cancel,
+    /// Ends its connection.
+    Terminate,
 }
 
 /// A table in the catalog.

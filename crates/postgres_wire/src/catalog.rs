@@ -5,8 +5,11 @@ mod objects;
 mod pg_catalog;
 mod relations;
 mod rows;
+mod sessions;
 
-use crate::{Database, Relation, command::Tokens, settings::Settings};
+pub use sessions::SessionState;
+
+use crate::{Database, Relation, command::Tokens};
 use parking_lot::Mutex;
 use query::{
     Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, Statement, Table, Type, Value,
@@ -15,8 +18,12 @@ use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
 use sql_plan::functions::Functions;
 use std::{
+    collections::BTreeMap,
     fmt,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
 };
 
 /// The name of the database, unless the client chooses another.
@@ -40,37 +47,18 @@ pub fn table_oid(name: &str, attempt: u32) -> u32 {
     FIRST + hash.wrapping_add(attempt) % (1 << 28) * 4
 }
 
-/// What functions can see of a session.
-pub(crate) struct SessionState {
-    user: String,
-    database: String,
-    process_id: i32,
-    pub settings: Mutex<Settings>,
-}
-
-impl SessionState {
-    pub(crate) fn new(user: &str, database: &str, process_id: i32) -> Self {
-        Self {
-            user: user.to_owned(),
-            database: database.to_owned(),
-            process_id,
-            settings: Mutex::new(Settings::new(user)),
-        }
-    }
-
-    pub(crate) fn settings(&self) -> Settings {
-        self.settings.lock().clone()
-    }
-}
-
 /// Prepares queries, and executes one.
 pub struct Context {
     pub(crate) database: Arc<dyn Database>,
     session: Arc<SessionState>,
     now_micros: i64,
     relations: OnceLock<Result<Vec<Relation>>>,
+    /// The position of each public relation, by OID.
+    positions: OnceLock<BTreeMap<u32, usize>>,
     /// The rows of the system relations that were read, by OID.
     rows: Mutex<Vec<(u32, SharedRows)>>,
+    /// The memory that the query holds beside those rows.
+    query_bytes: AtomicUsize,
 }
 
 impl fmt::Debug for Context {
@@ -80,10 +68,10 @@ impl fmt::Debug for Context {
 }
 
 impl Context {
-    /// Returns the context of a query that has no connection, and so the default settings.
-    pub fn new(database: Arc<dyn Database>, user: &str) -> Arc<Self> {
+    /// Returns the context of a query that has no connection.
+    pub fn new(database: Arc<dyn Database>, session: Arc<SessionState>) -> Arc<Self> {
         let now_micros = database.options().now_micros;
-        Self::of_session(database, Arc::new(SessionState::new(user, DATABASE, 0)), now_micros)
+        Self::of_session(database, session, now_micros)
     }
 
     pub(crate) fn of_session(
@@ -91,7 +79,15 @@ impl Context {
         session: Arc<SessionState>,
         now_micros: i64,
     ) -> Arc<Self> {
-        Arc::new(Self { database, session, now_micros, relations: OnceLock::new(), rows: Mutex::default() })
+        Arc::new(Self {
+            database,
+            session,
+            now_micros,
+            relations: OnceLock::new(),
+            positions: OnceLock::new(),
+            rows: Mutex::default(),
+            query_bytes: AtomicUsize::new(0),
+        })
     }
 
     /// Plans a query.
@@ -131,6 +127,20 @@ impl Context {
         self.relations.get_or_init(|| self.database.relations()).as_deref().map_err(Clone::clone)
     }
 
+    /// Returns the public relation that has this OID, or whose index or primary key would have it.
+    fn public_relation(&self, oid: u32) -> Result<Option<&Relation>> {
+        let all = self.public_relations()?;
+        let positions = self.positions.get_or_init(|| {
+            let mut positions = BTreeMap::new();
+            positions.extend(all.iter().map(|it| it.table.oid).zip(0..));
+            positions
+        });
+        Ok(positions
+            .range(oid.saturating_sub(CONSTRAINT)..=oid)
+            .next_back()
+            .map(|(_, position)| &all[*position]))
+    }
+
     fn all_relations(&self) -> Result<impl Iterator<Item = &Relation>> {
         Ok(self.public_relations()?.iter().chain(system_relations()))
     }
@@ -159,7 +169,7 @@ impl Context {
         fill(&table.name, self, &mut builder)?;
         let rows = builder.finish();
         self.rows.lock().push((table.oid, Arc::clone(&rows)));
-        Ok(rows)
+        self.reserve_memory(self.query_bytes.load(Relaxed)).map(|()| rows)
     }
 }
 
@@ -185,6 +195,10 @@ impl Catalog for Context {
 
     fn streaming_functions(&self) -> &Functions {
         self.database.functions().0
+    }
+
+    fn check_planning(&self) -> Result<()> {
+        self.database.check_interrupt()
     }
 
     fn functions(&self, name: &str) -> Vec<&'static str> {
@@ -213,6 +227,13 @@ impl Environment for Context {
     }
 
     fn reserve_memory(&self, bytes: usize) -> Result<()> {
-        self.database.reserve_memory(bytes)
+        let catalog: usize = self
+            .rows
+            .lock()
+            .iter()
+            .map(|(_, rows)| rows.first().map_or(0, |row| rows.len() * size_of_val(&row[..])))
+            .sum();
+        self.query_bytes.store(bytes, Relaxed);
+        self.database.reserve_memory(bytes + catalog)
     }
 }

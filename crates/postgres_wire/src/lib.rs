@@ -23,8 +23,10 @@ mod message;
 mod names;
 mod settings;
 
-pub use backend::{Backend, CancelKey, Database, Description, Event, Login, Relation, Rows, Subscription};
-pub use catalog::{Context, DATABASE, PUBLIC, table_oid};
+pub use backend::{
+    Backend, CancelKey, Database, Description, Event, Login, Relation, Rows, Signal, Subscription,
+};
+pub use catalog::{Context, DATABASE, PUBLIC, SessionState, table_oid};
 pub use command::is_query;
 pub use connection::{Connection, Next};
 pub use error::codes;

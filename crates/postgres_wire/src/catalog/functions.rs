@@ -1,7 +1,11 @@
 //! The functions that tell about the session and the catalog.
 use super::{CONSTRAINT, Context, INDEX, ROLE_OID};
-use crate::{error::unsupported, settings::Settings};
-use query::{Result, Type, Value, quote_identifier};
+use crate::{
+    Signal,
+    error::{missing, unsupported},
+    settings::Settings,
+};
+use query::{Error, Result, SqlState, Type, Value, quote_identifier};
 use std::time::Duration;
 
 /// The signatures, with `;` between them.
@@ -18,6 +22,7 @@ const COMPUTED: &str = "
     has_table_privilege(any, text) bool; has_table_privilege(any, any, text) bool;
     pg_has_role(any, text) bool; pg_has_role(any, any, text) bool; pg_get_userbyid(oid) name;
     pg_advisory_unlock_all() void; pg_backend_pid() int4; pg_sleep(float8) void;
+    pg_cancel_backend(int4) bool; pg_terminate_backend(int4) bool; clock_timestamp() timestamptz; statement_timestamp() timestamptz;
     pg_is_in_recovery() bool; pg_is_other_temp_schema(oid) bool; pg_my_temp_schema() oid;
     pg_collation_is_visible(oid) bool; pg_function_is_visible(oid) bool; pg_operator_is_visible(oid) bool;
     pg_statistics_obj_is_visible(oid) bool; pg_table_is_visible(oid) bool; pg_type_is_visible(oid) bool;
@@ -85,6 +90,12 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
         ("getdatabaseencoding", _) | ("pg_encoding_to_char", [Value::Int(6)]) => "UTF8".into(),
         ("pg_encoding_to_char" | "pg_advisory_unlock_all" | "pg_tablespace_location", _) => "".into(),
         ("pg_backend_pid", _) => Value::Int(session.process_id.into()),
+        ("pg_cancel_backend", [id]) => context.database.signal(id.as_int() as i32, Signal::Cancel)?.into(),
+        ("pg_terminate_backend", [id]) => {
+            context.database.signal(id.as_int() as i32, Signal::Terminate)?.into()
+        }
+        ("clock_timestamp", _) => Value::Timestamp(context.database.options().now_micros),
+        ("statement_timestamp", _) => session.query_start(),
         ("pg_sleep", [Value::Float(seconds)]) => {
             context.database.sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))?;
             "".into()
@@ -112,7 +123,8 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
         ("obj_description" | "pg_get_constraintdef" | "pg_get_indexdef", [object, options @ ..]) => {
             describe(context, name, oid(object)?, options)?.into()
         }
-        _ => Value::Null,
+        _ if ALWAYS_NULL.contains(&format!(" {name}(")) => Value::Null,
+        _ => return Err(unsupported(&format!("the function {name}"))),
     })
 }
 
@@ -127,25 +139,23 @@ fn keyword_row(word: &str) -> Value {
 
 /// Returns the comment of a table, or the definition of its key or index.
 fn describe(context: &Context, function: &str, oid: u32, options: &[Value]) -> Result<Option<String>> {
-    let found = context
-        .public_relations()?
-        .iter()
-        .find(|it| (it.table.oid..=it.table.oid + CONSTRAINT).contains(&oid));
-    Ok(found.and_then(|relation| match (function, oid - relation.table.oid, options) {
-        ("obj_description", 0, _) => Some(relation.comment.clone()),
-        _ if !relation.has_key() => None,
-        ("pg_get_constraintdef", CONSTRAINT, _) => Some(format!("PRIMARY KEY ({})", relation.key_list())),
-        ("pg_get_indexdef", INDEX, [Value::Int(number @ 1..), _]) => Some(
-            relation
-                .key_columns()
-                .nth(*number as usize - 1)
-                .map(|it| quote_identifier(&it.name))
-                .unwrap_or_default(),
-        ),
-        ("pg_get_indexdef", INDEX, _) => {
-            Some(relation.index_definition(!matches!(options, [_, Value::Bool(true)])))
+    Ok(context.public_relation(oid)?.and_then(|relation| {
+        match (function, oid - relation.table.oid, options) {
+            ("obj_description", 0, _) => Some(relation.comment.clone()),
+            _ if !relation.has_key() => None,
+            ("pg_get_constraintdef", CONSTRAINT, _) => Some(format!("PRIMARY KEY ({})", relation.key_list())),
+            ("pg_get_indexdef", INDEX, [Value::Int(number @ 1..), _]) => Some(
+                relation
+                    .key_columns()
+                    .nth(*number as usize - 1)
+                    .map(|it| quote_identifier(&it.name))
+                    .unwrap_or_default(),
+            ),
+            ("pg_get_indexdef", INDEX, _) => {
+                Some(relation.index_definition(!matches!(options, [_, Value::Bool(true)])))
+            }
+            _ => None,
         }
-        _ => None,
     }))
 }
 
@@ -155,7 +165,9 @@ fn is_own_role(context: &Context, role: &Value) -> bool {
 
 /// `subjects` are an optional user, the object, and for a column its name.
 fn has_privilege(context: &Context, function: &str, subjects: &[Value], privileges: &str) -> Result<Value> {
-    let subjects = &subjects[..subjects.len() - usize::from(function == "has_column_privilege")];
+    let (subjects, column) =
+        subjects.split_at(subjects.len() - usize::from(function == "has_column_privilege"));
+    check_privileges(function, privileges)?;
     let object = match subjects {
         [user, object] if is_own_role(context, user) => object,
         [object] => object,
@@ -168,9 +180,37 @@ fn has_privilege(context: &Context, function: &str, subjects: &[Value], privileg
         "has_schema_privilege" => context.oid(Type::RegNamespace, object).map(|_| asks_for("usage"))?.into(),
         _ => {
             let relation = context.class(context.oid(Type::RegClass, object)?)?;
+            match (relation.map(|it| &it.table.columns), column) {
+                (Some(all), [Value::Int(number)]) if !(1..=all.len() as i64).contains(number) => {
+                    return Ok(Value::Null);
+                }
+                (Some(all), [Value::Text(name)]) if all.iter().all(|it| it.name != name.as_str()) => {
+                    return Err(missing(SqlState::UNDEFINED_COLUMN, "column", name.as_str()));
+                }
+                _ => {}
+            }
             relation
                 .map(|it| (it.may_select && asks_for("select")) || (it.may_insert && asks_for("insert")))
                 .into()
         }
     })
+}
+
+fn check_privileges(function: &str, privileges: &str) -> Result<()> {
+    let known = match function {
+        "has_database_privilege" => "create connect temporary temp",
+        "has_function_privilege" => "execute",
+        "has_schema_privilege" => "create usage",
+        "has_table_privilege" => "select insert update references delete truncate trigger rule",
+        _ => "select insert update references",
+    };
+    for privilege in privileges.to_ascii_lowercase().split(',').map(str::trim) {
+        if !known.split(' ').any(|it| it == privilege.trim_end_matches(" with grant option")) {
+            return Err(Error::new(
+                SqlState::INVALID_PARAMETER_VALUE,
+                format!("unrecognized privilege type: \"{privilege}\""),
+            ));
+        }
+    }
+    Ok(())
 }

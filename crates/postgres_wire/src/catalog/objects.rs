@@ -1,5 +1,5 @@
 //! Translates between the names and the OIDs of objects, for `regclass` and similar types.
-use super::{Context, INDEX, NAMESPACES, PUBLIC, ROLE_OID};
+use super::{Context, INDEX, NAMESPACES, PUBLIC, ROLE_OID, system_relations};
 use crate::{
     Relation,
     command::Tokens,
@@ -122,7 +122,9 @@ impl Context {
     /// Returns the relation that has this OID, or whose index has it.
     pub(super) fn class(&self, oid: u32) -> Result<Option<&Relation>> {
         Ok(self
-            .all_relations()?
+            .public_relation(oid)?
+            .into_iter()
+            .chain(system_relations())
             .find(|it| it.table.oid == oid || (it.table.oid + INDEX == oid && it.has_key())))
     }
 

@@ -5,7 +5,7 @@ use super::{
     rows::{Cell, RowBuilder},
 };
 use crate::Relation;
-use query::{Column, Result, Type, Value};
+use query::{Column, Result, Type, Value, Zone};
 
 pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> Result<()> {
     let session = &context.session;
@@ -42,13 +42,13 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
             session.settings().all().for_each(|(name, value)| rows.add(&[&name, &value]));
         }
         "pg_stat_activity" => {
-            rows.columns("datid=16384 datname pid usesysid=10 usename application_name state=active");
-            rows.add(&[
-                &session.database,
-                &session.process_id,
-                &session.user,
-                &session.settings().get("application_name"),
-            ]);
+            context.database.sessions()?.iter().for_each(|it| it.add_activity(session, rows))
+        }
+        "pg_timezone_names" => {
+            rows.columns("name abbrev utc_offset is_dst");
+            for [name, abbreviation, offset, is_dst] in &Zone::list(context.now_micros) {
+                rows.add(&[name, abbreviation, offset, is_dst]);
+            }
         }
         "pg_tablespace" => rows.columns("oid=1663 spcname=pg_default spcowner=10").add(&[]),
         "pg_type" => add_types(rows),

@@ -12,6 +12,7 @@ use crate::{
     message::{Formats, RowEncoder},
 };
 use query::{Cursor, Environment, Error, Result, Value};
+use sql_plan::text::without_literals;
 use std::{rc::Rc, sync::Arc, time::Duration};
 
 const MAX_PORTALS: usize = 100;
@@ -137,6 +138,13 @@ impl Session {
     /// Takes the source out of a portal, and starts its statement if that has not run yet.
     pub(super) fn open(&mut self, portal: &mut Portal, link: &mut Link<'_>) -> Result<Source> {
         let (statement, settings) = (&*portal.statement, self.state.settings());
+        match statement.plan {
+            // A connector's settings can have passwords.
+            Plan::Engine { .. } => {
+                self.state.start_query(&without_literals(&statement.text), link.backend.now_micros())
+            }
+            _ => self.state.start_query(&statement.text, link.backend.now_micros()),
+        }
         let parameters = match portal.source.take() {
             Source::Parameters(parameters) => parameters,
             // The user may have lost a right since the last rows.

@@ -112,6 +112,11 @@ impl Session {
             self.end_transaction();
         }
         self.report_settings(link);
+        self.state.set_state(match self.transaction.status {
+            Status::Idle => "idle",
+            Status::InBlock => "idle in transaction",
+            Status::Failed => "idle in transaction (aborted)",
+        });
         link.output.message(b'Z', &[self.transaction.status as u8]);
     }
 

@@ -106,8 +106,9 @@ impl Startup {
         link.output.message(b'R', &AUTHENTICATION_OK.to_be_bytes());
         let CancelKey { process_id, secret } = login.key;
         let database = if self.database.is_empty() { DATABASE } else { &self.database };
-        let mut session =
-            Session::start(SessionState::new(&login.user, database, process_id), self.settings, link)?;
+        let state = SessionState::new(&login.user, database, process_id, link.backend.now_micros());
+        let mut session = Session::start(state, self.settings, link)?;
+        link.backend.register(&session.state);
         link.output.message(b'K', [process_id, secret].map(i32::to_be_bytes).as_flattened());
         session.sync(link);
         Ok(Phase::Open(Box::new(session)))

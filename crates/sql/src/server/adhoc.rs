@@ -8,13 +8,15 @@ mod execution;
 mod fallback;
 mod pushdown;
 mod scan;
+mod sessions;
 mod tables;
 mod topic_read;
 mod view_scan;
 
-pub(super) use control::{Control, RightsWatch, error_of, stopping};
+pub(super) use control::{Control, RightsWatch, error_of};
 pub(super) use execution::Execution;
 pub use fallback::is_adhoc_query;
+pub(super) use sessions::SessionEntry;
 pub(super) use tables::columns_of;
 
 use super::{BoxFuture, Failure, Rows, Server, ordered::FAILS_ON_GAP, select::InlineSlot};
@@ -44,6 +46,7 @@ pub(super) struct AdHocQueries {
     turns: Arc<Semaphore>,
     http_threads: Arc<Semaphore>,
     tables: tables::TableCache,
+    pub sessions: sessions::Sessions,
     pub counters: Counters,
 }
 
@@ -71,6 +74,7 @@ impl AdHocQueries {
             turns: Arc::new(Semaphore::new(threads)),
             http_threads: Arc::new(Semaphore::new(fallback::MAX_THREADS)),
             tables: Default::default(),
+            sessions: Default::default(),
             counters: Counters::default(),
         }
     }

@@ -24,7 +24,7 @@ const PORT: &str = "PostgreSQL";
 const WRITE_TIMEOUT: Duration = Duration::from_secs(300);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Server {
     /// Serves PostgreSQL's protocol until `stop` is ready, and then ends all its connections.

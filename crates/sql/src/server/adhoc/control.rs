@@ -31,7 +31,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 pub(in crate::server) struct Control {
     pub runtime: Handle,
     pub is_canceled: AtomicBool,
-    pub is_stopping: AtomicBool,
+    stop_reason: OnceLock<&'static str>,
     has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     timers: Mutex<Timers>,
     turns: Arc<Semaphore>,
@@ -71,10 +71,10 @@ impl Control {
         server: &Server,
         has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     ) -> Arc<Self> {
-        let (is_canceled, is_stopping, turn, skipped) = Default::default();
+        let (is_canceled, stop_reason, turn, skipped) = Default::default();
         let (runtime, timers, turns) =
             (Handle::current(), Mutex::new(Timers::start(None)), Arc::clone(&server.0.adhoc.turns));
-        Arc::new(Self { runtime, is_canceled, is_stopping, has_client_left, timers, turns, turn, skipped })
+        Arc::new(Self { runtime, is_canceled, stop_reason, has_client_left, timers, turns, turn, skipped })
     }
 
     /// Starts the thread.
@@ -96,13 +96,20 @@ impl Control {
         *self.timers.lock() = Timers::start(timeout);
     }
 
+    /// Fails this statement and all later ones. Returns whether it is the first call.
+    pub(in crate::server) fn stop(&self, reason: &'static str) -> bool {
+        self.stop_reason.set(reason).is_ok()
+    }
+
+    pub(in crate::server) fn check_not_stopped(&self) -> Result<()> {
+        self.stop_reason.get().map_or(Ok(()), |reason| Err(Error::new(codes::ADMIN_SHUTDOWN, reason)))
+    }
+
     /// Fails if the statement must end. Otherwise returns how long it has run.
     pub(in crate::server) fn check(&self) -> Result<Duration> {
         let canceled =
             |cause| Err(Error::new(SqlState::QUERY_CANCELED, format!("canceling statement due to {cause}")));
-        if self.is_stopping.load(Relaxed) {
-            return Err(stopping());
-        }
+        self.check_not_stopped()?;
         if self.is_canceled.swap(false, Relaxed) {
             return canceled("user request");
         }
@@ -172,10 +179,6 @@ impl Control {
         };
         Some(Error::new(codes::WARNING, message))
     }
-}
-
-pub(in crate::server) fn stopping() -> Error {
-    Error::new(codes::ADMIN_SHUTDOWN, "the server is stopping")
 }
 
 /// Checks again and again that a caller still has the rights that were required, until it is dropped.

@@ -1,6 +1,6 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 use super::{
-    Control, MAX_READ, MEMORY, RightsWatch, TIMEOUT, error_of,
+    Control, MAX_READ, MEMORY, RightsWatch, SessionEntry, TIMEOUT, error_of,
     scan::RecordScan,
     tables::{Origin, SourceTable, SourceTables},
     topic_read::TopicEnds,
@@ -14,7 +14,7 @@ use crate::{
     topology::random_seed,
 };
 use parking_lot::Mutex;
-use postgres_wire::{Database, Relation, codes};
+use postgres_wire::{Database, Relation, SessionState, Signal, codes};
 use query::{Error, Options, Result, Scan, ScanRequest, SqlState, Table, Zone};
 use std::{
     collections::BTreeMap,
@@ -34,6 +34,8 @@ pub(in crate::server) struct Execution {
     pub(super) engine: Arc<Engine>,
     pub(super) session: Arc<Session>,
     pub(super) control: Arc<Control>,
+    /// The entry of a query that came over HTTP.
+    pub(super) http_session: Option<Arc<SessionEntry>>,
     /// The tables that were looked up, so that a name means the same until the end.
     resolved: Mutex<SourceTables>,
     admission: OnceLock<Admission>,
@@ -67,6 +69,7 @@ impl Execution {
             server,
             session,
             control,
+            http_session: None,
             resolved,
             admission,
             read_bytes,
@@ -212,6 +215,21 @@ impl Database for Execution {
 
     fn functions(&self) -> (&Functions, i64) {
         (self.engine.functions(), self.engine.next_offset())
+    }
+
+    fn sessions(&self) -> Result<Vec<Arc<SessionState>>> {
+        self.wait(pin!(self.server.visible_sessions()))
+    }
+
+    fn signal(&self, process_id: i32, signal: Signal) -> Result<bool> {
+        // A console that is read-only lets every SELECT through.
+        if self.http_session.is_some() {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "only the PostgreSQL port can end a session",
+            ));
+        }
+        self.wait(pin!(self.server.signal_session(process_id, signal)))
     }
 
     fn options(&self) -> Options {

@@ -1,5 +1,5 @@
 //! Runs a pull query that the engine refuses as an ad-hoc query, for HTTP clients that ask for that.
-use super::{Control, Execution};
+use super::{Control, Execution, SessionEntry};
 use crate::{
     catalogue::Schema,
     engine::{Engine, Session},
@@ -9,9 +9,9 @@ use crate::{
         select::{LARGE_ROW_BYTES, memory_of_row},
     },
     text::{self, ColumnRole},
-    topology::ResultRow,
+    topology::{ResultRow, random_seed},
 };
-use postgres_wire::{Context, DATABASE, codes, is_query};
+use postgres_wire::{Context, DATABASE, SessionState, codes, is_query};
 use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
 use serde_json::json;
 use std::sync::Arc;
@@ -147,8 +147,22 @@ impl HttpQuery {
         if let Purpose::Check(engine) = purpose {
             execution.engine = engine;
         }
-        let context =
-            Context::new(Arc::new(execution), self.server.user_name().as_deref().unwrap_or(DATABASE));
+        let (user, now_micros) = (self.server.user_name(), self.server.now().saturating_mul(1000));
+        let process_id = (random_seed() >> 33) as i32;
+        let state = Arc::new(SessionState::new(
+            user.as_deref().unwrap_or(DATABASE),
+            DATABASE,
+            process_id,
+            now_micros,
+        ));
+        state.start_query(text, now_micros);
+        execution.http_session = Some(self.server.0.adhoc.sessions.add(SessionEntry {
+            state: Arc::clone(&state),
+            principal: self.server.1.principal(),
+            control: Arc::clone(&self.control),
+            socket: None,
+        }));
+        let context = Context::new(Arc::new(execution), state);
         let statement = context.prepare(text, &[])?;
         if !statement.parameters().is_empty() {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "only the PostgreSQL port has parameters"));

@@ -93,7 +93,7 @@ impl RecordScan {
             control.end_turn();
             waited < REGISTRY_TIMEOUT
                 && !control.is_canceled.load(Relaxed)
-                && !control.is_stopping.load(Relaxed)
+                && control.check_not_stopped().is_ok()
         };
         let registry_wait = RegistryWait::new(may_wait, drop);
         let registry = execution.server.0.parts.host.registry.as_ref().map(|it| registry_wait.around(it));

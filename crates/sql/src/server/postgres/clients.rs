@@ -46,7 +46,7 @@ enum Phase {
 
 impl Client {
     fn stop(&self, how: Shutdown) {
-        self.control.is_stopping.store(true, Relaxed);
+        self.control.stop("the server is stopping");
         self.socket.shut_down(how);
     }
 

@@ -4,10 +4,12 @@ use crate::{
     engine::Session,
     server::{
         Server,
-        adhoc::{Control, Execution, TIMEOUT, error_of, stopping},
+        adhoc::{Control, Execution, SessionEntry, TIMEOUT, error_of},
     },
 };
-use postgres_wire::{Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, codes};
+use postgres_wire::{
+    Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState, codes,
+};
 use query::{Error, Result, SqlState};
 use std::{
     io::{self, ErrorKind},
@@ -28,6 +30,8 @@ pub(super) struct ServerBackend {
     session: Arc<Session>,
     notices: Vec<Error>,
     registration: Registration,
+    principal: Option<String>,
+    entry: Option<Arc<SessionEntry>>,
 }
 
 impl ServerBackend {
@@ -38,7 +42,17 @@ impl ServerBackend {
         registration: Registration,
     ) -> Self {
         let (credentials, session, notices) = Default::default();
-        Self { server, transport, control, credentials, session, notices, registration }
+        Self {
+            server,
+            transport,
+            control,
+            credentials,
+            session,
+            notices,
+            registration,
+            principal: None,
+            entry: None,
+        }
     }
 
     pub(super) fn serve(mut self) {
@@ -46,10 +60,11 @@ impl ServerBackend {
         let outcome = self.exchange(&mut connection);
         if let Err(error) = outcome {
             tracing::debug!("a PostgreSQL connection has ended: {error}");
-            if self.control.is_stopping.load(Relaxed) {
-                connection.abort(&stopping(), &mut self);
+            if let Err(reason) = self.control.check_not_stopped() {
+                connection.abort(&reason, &mut self);
             }
         }
+        drop(self.entry.take());
         self.transport.close();
     }
 
@@ -137,11 +152,21 @@ impl Backend for ServerBackend {
             return Err(Error::new(codes::INVALID_AUTHORIZATION, "a user name cannot have a colon"));
         }
         self.control.wait(server.require(Vec::new()))?.map_err(|failure| error_of(&server, &failure))?;
-        self.registration.admit(server.1.principal())?;
+        self.principal = server.1.principal();
+        self.registration.admit(self.principal.clone())?;
         Ok(Some(Login {
             user: server.user_name().unwrap_or_else(|| user.to_owned()),
             key: self.registration.key,
         }))
+    }
+
+    fn register(&mut self, session: &Arc<SessionState>) {
+        self.entry = Some(self.server.0.adhoc.sessions.add(SessionEntry {
+            state: Arc::clone(session),
+            principal: self.principal.clone(),
+            control: Arc::clone(&self.control),
+            socket: Some(Arc::clone(self.transport.socket())),
+        }));
     }
 
     fn cancel(&mut self, key: CancelKey) {

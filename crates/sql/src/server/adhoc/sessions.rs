@@ -1,0 +1,73 @@
+//! The sessions of the PostgreSQL port and the ad-hoc queries over HTTP, so that a user can list and end them.
+//!
+//! Those of another user need Alter on the cluster, as closing another user's push query does.
+use super::Control;
+use crate::server::{BoxFuture, Failure, Server, postgres::SHUTDOWN_TIMEOUT};
+use parking_lot::Mutex;
+use postgres_wire::{SessionState, Signal};
+use std::{
+    net::Shutdown,
+    sync::{Arc, Weak, atomic::Ordering::Relaxed},
+};
+use web::{BlockingSocket, Operation};
+
+/// A session, which is listed until this is dropped.
+pub(in crate::server) struct SessionEntry {
+    pub state: Arc<SessionState>,
+    pub principal: Option<String>,
+    pub control: Arc<Control>,
+    /// `None` for a query over HTTP.
+    pub socket: Option<Arc<BlockingSocket>>,
+}
+
+#[derive(Default)]
+pub(in crate::server) struct Sessions(Mutex<Vec<Weak<SessionEntry>>>);
+
+impl Sessions {
+    pub(in crate::server) fn add(&self, entry: SessionEntry) -> Arc<SessionEntry> {
+        let (entry, mut all) = (Arc::new(entry), self.0.lock());
+        all.retain(|it| it.strong_count() > 0);
+        all.push(Arc::downgrade(&entry));
+        entry
+    }
+
+    fn all(&self) -> Vec<Arc<SessionEntry>> {
+        self.0.lock().iter().filter_map(Weak::upgrade).collect()
+    }
+}
+
+impl Server {
+    pub(super) async fn visible_sessions(&self) -> Result<Vec<Arc<SessionState>>, Failure> {
+        let (sees_all, own) = (self.is_administrator().await?, self.1.principal());
+        let all = self.0.adhoc.sessions.all();
+        Ok(all.iter().filter(|it| sees_all || it.principal == own).map(|it| Arc::clone(&it.state)).collect())
+    }
+
+    /// Returns whether there is such a session.
+    pub(super) async fn signal_session(&self, process_id: i32, signal: Signal) -> Result<bool, Failure> {
+        let found = self.0.adhoc.sessions.all().into_iter().find(|it| it.state.process_id == process_id);
+        let Some(session) = found else { return Ok(false) };
+        if session.principal != self.1.principal() {
+            self.require(vec![Operation::Alter.on_cluster()]).await?;
+            let owner = session.principal.as_deref().unwrap_or_default();
+            self.1.audit_step(true, || format!("{signal:?} the session {process_id} of {owner}"));
+        }
+        match signal {
+            Signal::Cancel => session.control.is_canceled.store(true, Relaxed),
+            Signal::Terminate => {
+                let is_first = session.control.stop("terminating connection due to administrator command");
+                if is_first && let Some(socket) = &session.socket {
+                    // The thread tells its client why, unless that reads nothing.
+                    socket.shut_down(Shutdown::Read);
+                    let socket = Arc::downgrade(socket);
+                    let close: BoxFuture<'static, ()> = Box::pin(async move {
+                        tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
+                        socket.upgrade().inspect(|socket| socket.shut_down(Shutdown::Both));
+                    });
+                    tokio::spawn(close);
+                }
+            }
+        }
+        Ok(true)
+    }
+}
