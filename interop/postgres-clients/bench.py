@@ -1,4 +1,4 @@
-"""Measures lookups by key beside PostgreSQL, an aggregate beside DuckDB, and the time to the first rows."""
+"""Measures lookups by key beside PostgreSQL, an aggregate beside DuckDB, the time to the first rows, and what scans cost others."""
 
 import argparse
 import json
@@ -13,13 +13,19 @@ import duckdb
 from servers import POSTGRES, Dev, Server, folder, run, start_postgres, until
 
 KEYS = 10_000
+LOOKUPS = [
+    ("totals", "the table of a query", ""),
+    ("plain", "a table over a topic", ""),
+    ("plain", "a table over a topic, at most 100 ms old", "-c mainstem.sql.pull.max.staleness.ms=100"),
+]
+HEAVY_CLIENTS = 8
 AGGREGATE = "SELECT country, count(*), sum(price) FROM {} WHERE price > 20 GROUP BY country ORDER BY country"
 
 
-def lookups(server: Server, table: str, clients: int, seconds: int) -> float:
+def lookups(server: Server, table: str, clients: int, seconds: int, options: str = "") -> float:
     script = folder() / "lookup.sql"
     script.write_text(f"\\set key random(0, {KEYS - 1})\nSELECT * FROM {table} WHERE id = :key;\n")
-    report = run(POSTGRES / "pgbench", "-n", "-M", "prepared", "-c", clients, "-T", seconds, "-f", script, server.url)
+    report = run(POSTGRES / "pgbench", "-n", "-M", "prepared", "-c", clients, "-T", seconds, "-f", script, server.url, env=os.environ | {"PGOPTIONS": options})
     return float(re.search(r"tps = ([\d.]+)", report)[1])
 
 
@@ -33,8 +39,8 @@ def measure_lookups(dev: Dev, seconds: int) -> None:
     until(lambda: dev.query("SELECT count(*) FROM totals JOIN plain USING (id)") == [(KEYS,)])
     for clients in [1, 8]:
         theirs = lookups(postgres, "totals", clients, seconds)
-        for table, kind in [("totals", "the table of a query"), ("plain", "a table over a topic")]:
-            ours = lookups(dev, table, clients, seconds)
+        for table, kind, options in LOOKUPS:
+            ours = lookups(dev, table, clients, seconds, options)
             print(f"lookups in {kind}, {clients} clients: {ours:,.0f}/s; PostgreSQL {theirs:,.0f}/s; ratio {ours / theirs:.2f}")
 
 
@@ -76,6 +82,39 @@ def measure_scans(dev: Dev, records: int) -> None:
             print(f"GROUP BY over {kind}: {ours:,.0f} records per CPU second; DuckDB {theirs:,.0f}; ratio {ours / theirs:.2f}")
 
 
+def latencies(work: Callable[[], object], seconds: float) -> str:
+    times, end = [], time.perf_counter() + seconds
+    while (before := time.perf_counter()) < end or len(times) < 10:
+        assert work()
+        times.append(1000 * (time.perf_counter() - before))
+        time.sleep(0.005)
+    return f"{statistics.median(times):.1f} ms, 99th percentile {statistics.quantiles(times, n=100, method='inclusive')[-1]:.1f} ms"
+
+
+def measure_neighbours(dev: Dev, records: int, seconds: int) -> None:
+    """Measures health checks and persistent queries, alone and beside scans."""
+    connection = dev.connect()
+    connection.execute("CREATE STREAM pings (n INT) WITH (KAFKA_TOPIC='pings', FORMAT='JSON', PARTITIONS=1); CREATE STREAM pongs AS SELECT * FROM pings")
+    connection.execute("DECLARE pongs CURSOR WITH HOLD FOR SELECT * FROM pongs EMIT CHANGES")
+
+    def ping() -> object:
+        return connection.execute("INSERT INTO pings VALUES (1); FETCH pongs")
+
+    ping()
+    for clients in [0, HEAVY_CLIENTS]:
+        heavy = [dev.connect() for _ in range(clients)]
+        for client in heavy:
+            client.pgconn.send_query(";".join([AGGREGATE.format("orders")] * 1000).encode())
+        print(f"beside {clients} scans: health check {latencies(dev.is_healthy, seconds / 2)}")
+        print(f"beside {clients} scans: a record through a persistent query {latencies(ping, seconds / 2)}")
+        before, last = time.perf_counter(), f"last{clients}"
+        connection.execute(f"CREATE STREAM {last} AS SELECT id FROM orders WHERE id % 10000 = 9999")
+        connection.execute(f"SET auto.offset.reset = earliest; SELECT * FROM {last} EMIT CHANGES LIMIT {records // 10000}")
+        print(f"beside {clients} scans: a persistent query starts and catches up in {time.perf_counter() - before:.2f} s")
+        for client in heavy:
+            client.close()
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--records", type=int, default=1_000_000)
@@ -83,6 +122,7 @@ def main() -> None:
     options, dev = parser.parse_args(), Dev()
     measure_scans(dev, options.records)
     measure_lookups(dev, options.seconds)
+    measure_neighbours(dev, options.records, options.seconds)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -98,6 +99,11 @@ def is_listening(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
+def metric(url: str, name: str) -> float:
+    with urllib.request.urlopen(url + "/metrics") as response:
+        return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(name))
+
+
 @dataclass
 class Server:
     port: int
@@ -134,9 +140,15 @@ class Dev(Server):
     def create(self, kind: str, name: str, columns: str, partitions: int = 3, more: str = "") -> None:
         self.query(f"CREATE {kind} {name} ({columns}) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS={partitions}{more})")
 
+    def is_healthy(self) -> bool:
+        try:
+            with urllib.request.urlopen(self.addresses["sql"] + "/healthcheck") as response:
+                return json.load(response)["isHealthy"]
+        except urllib.error.HTTPError:
+            return False
+
     def metric(self, name: str) -> float:
-        with urllib.request.urlopen(self.addresses["sql"] + "/metrics") as response:
-            return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(name))
+        return metric(self.addresses["sql"], name)
 
 
 def start_postgres() -> Server:

@@ -35,6 +35,9 @@ CATALOG_QUERIES = [
        WHERE relnamespace = 'public'::regnamespace ORDER BY relname""",
     """SELECT oid, typname, typlen, typcategory, typelem, typarray, typsend, typinput = 'array_in'::regproc FROM pg_type
        WHERE oid IN (SELECT atttypid FROM pg_attribute WHERE attrelid = 'kinds'::regclass AND attnum > 0) ORDER BY 1""",
+    "SELECT * FROM pg_timezone_names WHERE name IN ('UTC', 'Asia/Kolkata', 'Europe/Zurich', 'Australia/Sydney') ORDER BY 1",
+    """SELECT datname, usename, application_name, state, query, backend_type, query_start = statement_timestamp() FROM pg_stat_activity
+       WHERE pid = pg_backend_pid()""",
     "SELECT *, to_regclass('none'), to_regtype('hstore') FROM pg_indexes WHERE schemaname = current_schema",
 ]
 

@@ -78,7 +78,9 @@ SCRIPTS = [
     ["START TRANSACTION READ ONLY", "COMMIT AND CHAIN", "SHOW transaction_read_only", "INSERT INTO kinds (id) VALUES (9)", "ABORT"],
     ["BEGIN", "SET LOCAL TIME ZONE 'Asia/Kolkata'", ALL, "COMMIT", "SET application_name TO Shop", "DISCARD ALL", "SET LOCAL jit = on"],
     ["SET nothing = 1", "SHOW nothing", "SET server_version = 1", "SET timezone = 'Mars'", "SET search_path = ''", IDS, "RESET ALL", IDS],
-    ["SET statement_timeout = '0.5s'", "SHOW statement_timeout", "SELECT pg_sleep(100)", "SELECT set_config('application_name', 'a', false)"],
+    ["SET statement_timeout = '1.5min'", "SHOW statement_timeout", "SELECT set_config('application_name', 'a', false)"],
+    ["SET statement_timeout = '2s'", "SELECT pg_sleep(100)", "SELECT 1"],
+    [f"SELECT has_column_privilege('kinds', {it})" for it in ["'id', 'Select'", "'none', 'select'", "99::int2, 'select'", "'id', 'selec'"]],
     [f"DECLARE c CURSOR FOR {IDS}", f"DECLARE c CURSOR WITH HOLD FOR {IDS}", "FETCH c", "MOVE 1 IN c", "FETCH ALL c", "CLOSE c", "FETCH c"],
     ["BEGIN", f"DECLARE c BINARY NO SCROLL CURSOR FOR {IDS}", "FETCH c", parse("FETCH 3 c"), bind(), PORTAL, execute(2), execute(2)],
     *([f"COPY ({ALL}) TO STDOUT {options}"] for options in [

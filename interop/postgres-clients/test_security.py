@@ -67,6 +67,35 @@ class Security(Case):
         self.audited("User:ada", "wrong credentials")
         self.assertEqual(self.connect("ada").execute("SELECT current_user").fetchall(), [("ada",)])
 
+    def test_tls_can_begin_with_the_first_byte(self) -> None:
+        with self.server.connect(password="secret", sslmode="verify-full", sslrootcert=self.home / "ca.pem", sslnegotiation="direct") as direct:
+            self.assertEqual(direct.execute("SELECT current_user").fetchall(), [("ada",)])
+
+    def test_only_an_administrator_sees_and_ends_the_sessions_of_others(self) -> None:
+        admin, ada, second = map(self.connect, ["admin", "ada", "ada"])
+        users = "SELECT DISTINCT usename FROM pg_stat_activity ORDER BY 1"
+        self.assertEqual([it.execute(users).fetchall() for it in [admin, ada]], [[("ada",), ("admin",)], [("ada",)]])
+        second.execute("DEFINE word = 'secret'")
+        self.assertEqual(ada.execute(f"SELECT query FROM pg_stat_activity WHERE pid = {second.info.backend_pid}").fetchall(), [("DEFINE word = ?",)])
+        self.fails("42501", "Alter on the cluster", ada.execute, f"SELECT pg_terminate_backend({admin.info.backend_pid})")
+        for caller, ended in [(ada, second), (admin, ada)]:
+            self.assertEqual(caller.execute(f"SELECT pg_terminate_backend({ended.info.backend_pid})").fetchall(), [(True,)])
+            self.assertRaises(psycopg.OperationalError, ended.execute, "SELECT 1")
+        self.audited("User:admin", "Terminate the session", "User:ada")
+
+    def test_a_certificate_is_a_login(self) -> None:
+        home, server = self.home, Server(free_port())
+        settings = ["listeners=https://127.0.0.1:0", f"mainstem.postgres.listeners=127.0.0.1:{server.port}", "ksql.service.id=certified",
+                    f"state.dir={home}/certified", "mainstem.http.authentication=certificate", "ssl.client.authentication=REQUIRED",
+                    f"ssl.truststore.location={home}/ca.pem"]
+        start(MAINSTEM, "sql", "server", home / "sql", *(f"--override={it}" for it in settings), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        run("openssl", "req", "-CA", "ca.pem", "-CAkey", "key.pem", "-key", "key.pem", "-new", "-subj", "/CN=grace",
+            "-addext", "basicConstraints=CA:FALSE", "-out", "grace.pem", cwd=home)
+        until(lambda: is_listening(server.port))
+        with server.connect(user="admin", sslmode="verify-full", sslrootcert=home / "ca.pem", sslcert=home / "grace.pem", sslkey=home / "key.pem") as grace:
+            self.assertEqual(grace.execute("SELECT current_user").fetchall(), [("CN=grace",)])
+            self.fails("42501", "needs the right", grace.execute, "CREATE TYPE amount AS INT")
+
     def test_bytes_before_the_handshake_are_dropped(self) -> None:
         with socket.create_connection(("127.0.0.1", self.server.port), TIMEOUT) as plain:
             plain.sendall(message("", struct.pack("!hh", 1234, 5679)) + startup(2))

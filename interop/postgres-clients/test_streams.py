@@ -87,7 +87,7 @@ class Streams(Case):
         self.execute("CREATE VIEW doubled AS SELECT k, n * 2 AS m FROM clicks")
         self.assertEqual(self.rows("SELECT array_agg(m ORDER BY m) FROM doubled JOIN clicks ON m = n"), [([2, 4],)])
         self.assertEqual([row[0] for row in self.rows("DESCRIBE doubled")], ["K", "M"])
-        self.assertRegex(self.dev.psql("\\dv", "SHOW VIEWS", "\\d+ doubled"), "(?s)doubled . view.*DOUBLED.*View definition.*CLICKS")
+        self.assertRegex(self.dev.psql("\\dv", "SHOW VIEWS", "\\d+ doubled"), "(?s)doubled +. view.*DOUBLED.*View definition.*CLICKS")
         until(lambda: self.rows("SELECT extract(epoch FROM windowend), n FROM recent WHERE k = 'a' ORDER BY 1") == [(60, 3), (120, 4)])
 
     def test_a_stream_ends_where_it_did_at_the_start(self) -> None:
@@ -199,16 +199,51 @@ class Streams(Case):
         until(lambda: self.dev.metric("mainstem_sql_postgres_connections") == 1)
         self.assertEqual(self.rows("SELECT 1"), [(1,)])
 
+    def test_other_work_goes_on_beside_endless_queries_until_an_operator_ends_them(self) -> None:
+        self.dev.create("STREAM", "pulses", "k INT KEY, n INT", 1)
+        self.execute("CREATE TABLE pulse_counts AS SELECT k, COUNT(*) n FROM pulses GROUP BY k")
+        clients = [self.enterContext(self.dev.connect(application_name="heavy")) for _ in range(8)]
+        active = f"FROM pg_stat_activity WHERE state = 'active' AND query LIKE '{ENDLESS}%'"
+        with ThreadPoolExecutor(9) as threads:
+            prompt = threads.submit(run, MAINSTEM, "sql", "--url", self.dev.addresses["sql"], "-e", ENDLESS + ";")
+            results = [threads.submit(client.execute, ENDLESS) for client in clients]
+            until(lambda: self.rows(f"SELECT count(*) {active}") == [(9,)])
+            self.execute("INSERT INTO pulses VALUES (1, 1)")
+            until(lambda: self.rows("SELECT n FROM pulse_counts WHERE k = 1") == [(1,)])
+            until(self.dev.is_healthy)
+            self.assertEqual(self.rows(f"SELECT pg_cancel_backend(pid) {active} AND pid <> {clients[0].info.backend_pid}"), [(True,)] * 8)
+            self.assertRaisesRegex(AssertionError, "user request", prompt.result)
+            for result in results[1:]:
+                self.fails("57014", "user request", result.result)
+            self.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'heavy'")
+            self.assertRaisesRegex(psycopg.OperationalError, "administrator command", results[0].result)
+        until(lambda: not self.rows("SELECT 1 FROM pg_stat_activity WHERE application_name = 'heavy'"))
+        self.assertEqual(self.rows("SELECT pg_cancel_backend(-1)"), [(False,)])
+
+    def test_only_now_stands_still_in_a_transaction(self) -> None:
+        with self.connection.transaction():
+            until(lambda: self.rows("SELECT now() < statement_timestamp(), statement_timestamp() < clock_timestamp() FROM pg_sleep(0.01)") == [(True, True)])
+
+    def test_a_lookup_is_stale_only_if_that_is_allowed(self) -> None:
+        self.dev.create("TABLE", "prices", "k INT PRIMARY KEY, n INT", 1)
+        for staleness, written, read in [(0, 1, 1), (60_000, 2, 1), (0, 3, 3), (1, 4, 4)]:
+            self.execute(f"SET mainstem.sql.pull.max.staleness.ms = {staleness}; INSERT INTO prices VALUES (1, {written}); SELECT pg_sleep(0.002)")
+            self.assertEqual(self.rows("SELECT n FROM prices WHERE k = 1"), [(read,)])
+
     def test_limits_name_their_settings(self) -> None:
-        limits = ["memory.bytes=2000000", "max.read.bytes=1000", "timeout.ms=2000"]
-        small = Dev("mainstem.postgres.max.connections=2", *(f"mainstem.sql.adhoc.{it}" for it in limits))
+        small = Dev("mainstem.sql.adhoc.memory.bytes=2000000", "mainstem.sql.adhoc.max.read.bytes=1000")
         small.produce("wide", ['{"n":1}'] * 200)
-        connection = small.connect()
+        connection = self.enterContext(small.connect())
         self.fails("53200", "adhoc.memory.bytes", connection.execute, "SELECT repeat(n::text, 9999) FROM generate_series(1, 999) n ORDER BY 1")
         self.fails("53400", "adhoc.max.read.bytes", connection.execute, "SELECT count(*) FROM wide")
         connection.execute("CREATE STREAM ones (n INT) WITH (KAFKA_TOPIC='wide', VALUE_FORMAT='JSON')")
         connection.execute("CREATE VIEW twos AS SELECT n FROM ones WHERE n = 2")
         self.fails("53400", "adhoc.max.read.bytes", connection.execute, "SELECT count(*) FROM twos")
+
+    def test_limits_of_time_and_connections_name_their_settings(self) -> None:
+        small = Dev("mainstem.postgres.max.connections=2", "mainstem.sql.adhoc.timeout.ms=2000")
+        connection = small.connect()
+        connection.execute("SHOW STREAMS")
         with small.connect() as idle:
             idle.execute("DECLARE c CURSOR WITH HOLD FOR VALUES (1)")
             for _ in range(2):

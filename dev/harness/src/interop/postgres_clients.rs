@@ -68,6 +68,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         session.skip("pgx", "there is no Go");
     }
     check(session, "topics, pushdown, subscriptions and limits", "test_streams");
+    check(session, "two servers have the same rows and catalog", "test_servers");
     check(session, "TLS, logins, ACLs and the audit log", "test_security");
     Ok(())
 }
