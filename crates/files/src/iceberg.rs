@@ -11,6 +11,7 @@
 //! Not here: a control topic, equality deletes, and deletion vectors.
 
 mod batch;
+mod capture;
 mod catalog;
 mod compaction;
 mod creation;
@@ -24,6 +25,7 @@ mod scan;
 mod settings;
 mod sink;
 mod snapshot;
+mod source_columns;
 mod spec;
 mod storage;
 mod table;

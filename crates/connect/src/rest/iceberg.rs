@@ -131,7 +131,9 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
             let mut connector = shared.connector(&settings)?;
             connector.served_tables(only.as_deref()).await
         }));
-        let served = served.await;
+        let served = served
+            .await
+            .inspect_err(|error| tracing::warn!(%error, "cannot read a warehouse of Iceberg tables"));
         has_failed |= served.is_err();
         for table in served.unwrap_or_default() {
             let rights: Vec<_> = table.topics.iter().map(|topic| Operation::Read.on_topic(topic)).collect();

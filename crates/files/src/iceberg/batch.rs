@@ -45,6 +45,12 @@ impl Batch {
         Ok(())
     }
 
+    pub(super) fn clear(&mut self) {
+        self.uploaded.clear();
+        self.open.clear();
+        self.numbers.clear();
+    }
+
     pub(super) fn write(&mut self, partition: &Partition, row: &[Value]) -> Result<RowAddress> {
         let number = self.numbers.get(partition).copied().unwrap_or_else(|| self.open_file(partition));
         let file = &mut self.open[number - self.uploaded.len()];

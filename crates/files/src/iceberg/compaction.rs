@@ -92,8 +92,14 @@ impl Rewrite {
         for _ in 0..ATTEMPTS {
             let live = table.live_files()?;
             let paths = live.iter().map(|file| file.path.as_str()).collect_set();
-            let has_new_deletes =
-                live.iter().any(|file| file.content != Content::Data && !seen.contains(file.path.as_str()));
+            let has_new_deletes = live.iter().any(|file| match file.content {
+                Content::Data => false,
+                Content::PositionDeletes => {
+                    !seen.contains(file.path.as_str())
+                        && self.removed.iter().any(|it| it.partition == file.partition)
+                }
+                Content::EqualityDeletes => true,
+            });
             // The inputs are also gone when the last attempt has landed.
             if has_new_deletes
                 || table.metadata().version != 2
@@ -105,6 +111,7 @@ impl Rewrite {
                 id,
                 added: &self.added,
                 removed: &self.removed,
+                is_compaction: true,
                 properties: Settings::new(),
                 merges_manifests: true,
             };

@@ -28,6 +28,10 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
     let (mut id_names, mut field_ids) = (options.id_columns.clone(), Vec::new());
     if id_names.is_empty() && plan.has_upserts {
         id_names.extend(members(key).map(|(name, _)| name.to_string()));
+        // Debezium's key of a document has `_id` as `id`.
+        if id_names == ["id"] && key.get("id").map(|it| it.value) == row.get("_id").map(|it| it.value) {
+            id_names = vec!["_id".to_owned()];
+        }
     }
     for name in id_names {
         let column = columns.iter_mut().find(|column| column.name == name);
@@ -48,7 +52,7 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
         .map(|(index, term)| term.to_json(index, &schema))
         .collect::<Result<_>>()?;
     let mut properties = plan.creation_properties.clone();
-    properties.remove("format-version");
+    let version = properties.remove("format-version").and_then(|it| it.trim().parse().ok()).unwrap_or(2);
     for (key, value) in UPKEEP_PROPERTIES.into_iter().filter(|_| plan.has_upkeep) {
         properties.entry(key.to_owned()).or_insert_with(|| value.to_owned());
     }
@@ -56,6 +60,7 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
     schema["schema-id"] = 0.into();
     schema["identifier-field-ids"] = field_ids.into();
     Ok(Definition {
+        version,
         schema,
         last_column_id: evolution.last_id,
         spec: json!({ "spec-id": 0, "fields": fields }),

@@ -216,8 +216,11 @@ impl OpenFile {
         let Layout { content, message, properties, .. } = &*self.layout;
         let writer =
             SerializedFileWriter::new(Vec::new(), message.clone(), properties.clone()).map_err(unwritable)?;
-        let path =
-            table.new_path("data", if *content == Content::Data { "parquet" } else { "deletes.parquet" });
+        let path = table.new_path(
+            "data",
+            "",
+            if *content == Content::Data { ".parquet" } else { "-deletes.parquet" },
+        );
         let size = table.version.storage.write(&path, &mut Encoder::new(rows, writer))?;
         let (format, partition) = (PARQUET.to_owned(), self.partition.clone());
         Ok(ContentFile {
@@ -302,7 +305,7 @@ impl Shredder<'_> {
             (_, Value::String(text)) => self.cell(value, Cell::Bytes(text.as_utf8()), levels),
             (_, Value::Bytes(bytes)) => self.cell(value, Cell::Bytes(bytes), levels),
             (Type::Decimal { precision: ..=18, .. }, Value::Decimal(number)) => {
-                self.cell(value, Cell::Word(unscaled(number) as u64), levels)
+                self.cell(value, Cell::Word(unscaled(number) as u64), levels);
             }
             (Type::Decimal { precision, .. }, Value::Decimal(number)) => {
                 self.cell(

@@ -41,10 +41,10 @@ pub(super) fn delete_orphans(table: &Table, now_ms: i64) -> Result<()> {
     if !owns_files(table) {
         return Ok(());
     }
-    let (prefix, mut old) = (table.file_prefix(), Vec::new());
+    let (marker, mut old) = (table.file_marker(), Vec::new());
     for folder in ["data", "metadata"].map(|kind| table.folder(kind)) {
         table.version.storage.list(&folder, &mut |path, entry| {
-            if path.starts_with(&prefix) && entry.modified_ms < now_ms - ORPHAN_AGE_MS {
+            if path.contains(&marker) && entry.modified_ms < now_ms - ORPHAN_AGE_MS {
                 old.push(format!("{folder}/{path}"));
             }
         })?;

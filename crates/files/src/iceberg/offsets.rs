@@ -3,7 +3,7 @@
 //! A table has the offsets as properties, which outlive its snapshots. Their keys name the topic's id, so no offset applies to another
 //! topic of the same name. The consumer group has a copy in its bookmarks, which shows when a table has gone back.
 
-use super::spec::metadata::Metadata;
+use super::{rows::change::LogPosition, spec::metadata::Metadata};
 use crate::format::crc32;
 use base::CollectOrdered;
 use client::TopicPartition;
@@ -29,6 +29,7 @@ pub(super) struct Position {
     pub(super) sequence: i64,
     /// The truncation of the log that this position has passed.
     truncation: Option<i64>,
+    last_delete: LogPosition,
 }
 
 impl Position {
@@ -41,6 +42,7 @@ impl Position {
                 checksum: json["checksum"].as_u64().and_then(|it| it.try_into().ok()),
                 sequence: json["sequence"].as_i64()?,
                 truncation: json["truncation"].as_i64(),
+                last_delete: [0, 1].map(|index: usize| json["last-delete"][index].as_i64().unwrap_or(0)),
             })
         };
         let invalid = || {
@@ -52,8 +54,12 @@ impl Position {
     }
 
     pub(super) fn to_text(self, sequence: i64) -> String {
-        let Self { first, next, checksum, truncation, .. } = self;
-        json!({ "first": first, "next": next, "checksum": checksum, "sequence": sequence, "truncation": truncation }).to_string()
+        let Self { first, next, checksum, truncation, last_delete, .. } = self;
+        json!({
+            "first": first, "next": next, "checksum": checksum, "sequence": sequence,
+            "truncation": truncation, "last-delete": last_delete,
+        })
+        .to_string()
     }
 
     pub(super) fn fingerprint(self) -> Option<Fingerprint> {
@@ -74,6 +80,9 @@ pub(super) struct Cursor {
     pub(super) stored: Option<Position>,
     /// What the next commit stores.
     pub(super) pending: Option<Position>,
+    /// Whether the last record can have been a delete event.
+    pub(super) follows_delete: bool,
+    last_delete: LogPosition,
     truncation: Option<i64>,
 }
 
@@ -85,17 +94,33 @@ impl Cursor {
             .zip(truncation)
             .filter(|(stored, offset)| stored.next > *offset && stored.truncation != truncation);
         let pending = overtaken.map(|(stored, next)| Position { next, checksum: None, truncation, ..stored });
-        Ok(Self { key, stored, pending, truncation })
+        let last_delete = stored.map_or([0; 2], |it| it.last_delete);
+        Ok(Self { key, stored, pending, truncation, last_delete, follows_delete: last_delete != [0; 2] })
     }
 
     pub(super) fn has(&self, offset: i64) -> bool {
         self.pending.or(self.stored).is_some_and(|position| offset < position.next)
     }
 
+    pub(super) fn note_delete(&mut self, position: LogPosition) {
+        self.last_delete = [0, 1].map(|index| self.last_delete[index].max(position[index]));
+    }
+
+    /// Whether a change is older than a delete that the table has. A source repeats such events after a crash.
+    pub(super) fn is_repeated(&self, position: LogPosition) -> bool {
+        position[0] <= self.last_delete[0] && position[1] <= self.last_delete[1]
+    }
+
     pub(super) fn advance(&mut self, offset: i64, checksum: Option<u32>) {
         let first = self.pending.or(self.stored).map_or(offset, |position| position.first);
-        self.pending =
-            Some(Position { first, next: offset + 1, checksum, sequence: 0, truncation: self.truncation });
+        self.pending = Some(Position {
+            first,
+            next: offset + 1,
+            checksum,
+            sequence: 0,
+            truncation: self.truncation,
+            last_delete: self.last_delete,
+        });
     }
 }
 

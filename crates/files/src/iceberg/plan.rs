@@ -2,7 +2,7 @@
 
 use super::{
     catalog::{self, Catalog},
-    rows::{Rules, change::Change, lookup},
+    rows::{Rules, change::Event, lookup},
     spec::{metadata::MAIN, partition::Term},
 };
 use crate::{format::excerpt, settings::refusal};
@@ -60,6 +60,7 @@ impl Plan {
             rules: Rules {
                 ignores_case: config.boolean("iceberg.tables.schema-case-insensitive"),
                 forces_optional: config.boolean("iceberg.tables.schema-force-optional"),
+                rounds: config.boolean("iceberg.tables.rounding-enabled"),
                 // A null in a captured row is a null, whatever the default of its column.
                 replaces_null: config.boolean(REPLACE_NULL)
                     && (!has_upserts || config.settings().contains_key(REPLACE_NULL)),
@@ -82,6 +83,9 @@ impl Plan {
         };
         if plan.is_dynamic() != config.boolean("iceberg.tables.dynamic-enabled") {
             return Err(refusal(TABLES, "or iceberg.tables.dynamic-enabled must be set, and not both"));
+        }
+        if plan.has_upserts && plan.creation_properties.get("format-version").is_some_and(|it| it == "3") {
+            return Err(refusal("iceberg.tables.auto-create-props.format-version", "is 3; upserts need 2"));
         }
         plan.check_routes().map(|()| plan)
     }
@@ -121,20 +125,20 @@ impl Plan {
         self.has_upkeep && (self.is_first_task || self.is_dynamic())
     }
 
-    /// A tombstone has no field that could route it.
+    /// A tombstone has no field that could route it. With `_cdc.op`, it only repeats a delete.
     pub(super) fn applies_tombstones(&self) -> bool {
-        self.has_upserts && self.route_field.is_none()
+        self.has_upserts && self.route_field.is_none() && self.cdc_field.as_deref() != Some("_cdc.op")
     }
 
     pub(super) fn options(&self, table: &str) -> &TableOptions {
         self.options.get(table).unwrap_or(&self.options[""])
     }
 
-    pub(super) fn change_of<'a>(&self, record: &'a Record) -> Result<Change<'a>, String> {
+    pub(super) fn event_of<'a>(&self, record: &'a Record) -> Result<Event<'a>, String> {
         if self.has_upserts {
-            Change::of(record, self.cdc_field.as_deref())
+            Event::upsert(record, self.cdc_field.as_deref())
         } else {
-            Ok(Change::Write(record.value.view()))
+            Ok(Event::append(record))
         }
     }
 

@@ -14,16 +14,18 @@ pub(crate) struct Rules {
     pub(super) ignores_case: bool,
     pub(super) forces_optional: bool,
     pub(super) replaces_null: bool,
+    pub(super) rounds: bool,
 }
 
 impl Rules {
     /// Finds the column of a field. It is usually at the field's own index.
-    fn position(self, columns: &[Column], name: &Text, index: usize) -> Option<usize> {
+    pub(super) fn position(self, columns: &[Column], name: &Text, index: usize) -> Option<usize> {
         let is_same = |column: &Column| column.name.as_bytes() == name.as_utf8();
         if columns.get(index).is_some_and(is_same) {
             return Some(index);
         }
-        columns.iter().position(is_same).or_else(|| {
+        let is_alias = |column: &Column| column.aliases.iter().any(|alias| alias == name.as_str());
+        columns.iter().position(is_same).or_else(|| columns.iter().position(is_alias)).or_else(|| {
             let name = self.ignores_case.then(|| name.to_lowercase())?;
             columns.iter().position(|column| column.name.to_lowercase() == name)
         })

@@ -35,14 +35,18 @@ pub(super) fn rows(
         ParquetReader::open(input.clone(), Precision::Exact).map_err(|fault| unreadable(&input, fault))?;
     let ids: Vec<_> = columns.iter().map(|column| column.id).collect();
     let message = reader.select(&ids).map_err(|reason| invalid(&reason))?;
+    // A file that was imported from Hive lacks the columns that its partition has.
+    let is_stored = |id: i32| message.get_fields().iter().any(|field| field.get_basic_info().id() == id);
+    let spec = table.metadata().spec(file.partition.spec_id)?;
+    let constant = |at: usize| Some((at, spec.identity_value(ids[at], &file.partition)?));
+    let constants: Vec<_> = (0..ids.len()).filter(|at| !is_stored(ids[*at])).filter_map(constant).collect();
     let (mut deleted, mut position) = (deletes.get(&file.path).into_iter().flatten().peekable(), 0);
     read_all(&input, &mut reader, &mut |data| {
         if deleted.next_if(|next| **next == position).is_none() {
-            visit(
-                position,
-                project_struct(data.value, &message, columns)
-                    .ok_or_else(|| invalid("its types are not the table's"))?,
-            )?;
+            let mut row = project_struct(data.value, &message, columns)
+                .ok_or_else(|| invalid("its types are not the table's"))?;
+            constants.iter().for_each(|(at, value)| row[*at] = value.clone());
+            visit(position, row)?;
         }
         position += 1;
         Ok(())

@@ -59,6 +59,11 @@ fn table_keys() -> Vec<Key> {
             "Whether a null becomes the default of its field. With upserts, only if this is set.",
         ),
         flag(
+            "iceberg.tables.rounding-enabled",
+            false,
+            "Whether floats, decimals and times lose the digits that their column cannot hold, as in Apache's sink.",
+        ),
+        flag(
             "iceberg.tables.upsert-mode-enabled",
             false,
             "Whether a record replaces or deletes the row with its id. There is then one task.",
@@ -172,9 +177,9 @@ fn policy() -> Policy {
             ["iceberg.control.*", "iceberg.coordinator*", "iceberg.kafka.*", "iceberg.connect.group-id"],
             "each task commits by itself, without a control topic",
         )
-        .without_effect(["iceberg.catalog"], "a catalog needs no name")
+        .without_effect(["iceberg.catalog", "iceberg.catalog.name"], "a catalog needs no name")
         .without_effect(
-            ["iceberg.catalog.io-impl", "iceberg.catalog.client.factory"],
+            ["iceberg.catalog.io-impl", "iceberg.catalog.client.factory", "iceberg.hadoop.fs.s3a.impl"],
             "the scheme of a location chooses its client",
         )
         .without_effect(
@@ -185,13 +190,8 @@ fn policy() -> Policy {
         .refuse_unless("iceberg.tables.auto-create-props.write.format.default", &["parquet"], only_parquet)
         .refuse_unless(
             "iceberg.tables.auto-create-props.format-version",
-            &["2"],
-            "the sink creates tables of version 2; create others beforehand",
-        )
-        .refuse_unless(
-            "iceberg.catalog.s3.sse.*",
-            &["none"],
-            "set the default encryption of the bucket instead",
+            &["2", "3"],
+            "the sink writes the versions 2 and 3",
         )
         .refuse(["iceberg.catalog.s3.acl"], "give the bucket a policy instead")
         .refuse_unless(

@@ -4,7 +4,7 @@
 
 use super::{
     plan::Plan,
-    rows::change::Change,
+    rows::change::{Change, Event},
     writers::{Assignments, Writers},
 };
 use base::CollectOrdered;
@@ -32,7 +32,9 @@ pub(super) struct Sink {
     last_commit: Option<Instant>,
     /// Rejections that the worker does not know yet. They outlive a retriable error.
     rejected: BTreeMap<(TopicPartition, i64), String>,
+    /// Tombstones.
     dropped: u64,
+    has_deletes: bool,
 }
 
 /// Why a record was not simply taken.
@@ -52,6 +54,7 @@ impl Sink {
             last_commit: None,
             rejected: BTreeMap::new(),
             dropped: 0,
+            has_deletes: false,
         }
     }
 
@@ -133,20 +136,23 @@ impl Sink {
     }
 
     fn route(&mut self, plan: &Plan, record: &SinkRecord, checksum: Option<u32>) -> Result<Option<Obstacle>> {
-        if record.record.value.value.is_null() && !plan.applies_tombstones() {
+        let is_tombstone = record.record.value.value.is_null();
+        // A table without a primary key has tombstones without a key.
+        if is_tombstone && (!plan.applies_tombstones() || record.record.key.value.is_null()) {
             self.dropped += 1;
             return Ok(None);
         }
-        let (names, change) = match plan
+        let (names, event) = match plan
             .tables_of(&record.record)
-            .and_then(|names| Ok((names, plan.change_of(&record.record)?)))
+            .and_then(|names| Ok((names, plan.event_of(&record.record)?)))
         {
             Ok(routed) => routed,
             Err(reason) => return Ok(Some(Obstacle::Rejection(reason))),
         };
+        self.has_deletes |= matches!(event.change, Change::Delete(_));
         let mut rejection = None;
         for name in names.iter() {
-            match self.write(plan, name, (record, checksum), change)? {
+            match self.write(plan, name, (record, checksum), &event)? {
                 None => {}
                 Some(Obstacle::Rejection(reason)) => {
                     rejection = Some(Obstacle::Rejection(format!("cannot write to {name}: {reason}")));
@@ -162,12 +168,15 @@ impl Sink {
         plan: &Plan,
         name: &str,
         (record, checksum): (&SinkRecord, Option<u32>),
-        change: Change<'_>,
+        event: &Event<'_>,
     ) -> Result<Option<Obstacle>> {
         if !self.writers.open.contains_key(name) {
-            if let Some(reason) =
-                self.writers.prepare(name, (record.record.key.view(), change), plan, &mut self.assignments)?
-            {
+            if let Some(reason) = self.writers.prepare(
+                name,
+                (record.record.key.view(), event.change),
+                plan,
+                &mut self.assignments,
+            )? {
                 return Ok(Some(Obstacle::Rejection(reason)));
             }
             if self.needs_rewind() {
@@ -182,13 +191,11 @@ impl Sink {
             let compared = self.assignments[&record.at].compared.map(|it| it.offset);
             return Ok(last.filter(|last| Some(last.offset) > compared).map(Obstacle::Comparison));
         }
-        let rejection = writer.write(change, plan)?;
+        let rejection = writer.write(event, &record.at, plan)?;
         if rejection.is_none() {
-            writer
-                .cursors
-                .get_mut(&record.at)
-                .expect("each assignment has a cursor")
-                .advance(record.offset, checksum);
+            let cursor = writer.cursors.get_mut(&record.at).expect("each assignment has a cursor");
+            cursor.advance(record.offset, checksum);
+            cursor.follows_delete = event.source.is_some() && matches!(event.change, Change::Delete(_));
         }
         Ok(rejection.map(Obstacle::Rejection))
     }
@@ -271,6 +278,10 @@ impl Sink {
         progress.contact_interval = plan.commit_interval.max(MIN_IDLE_INTERVAL);
         progress.dropped_records = self.dropped;
         progress.warnings = self.writers.warnings();
+        if plan.has_upserts && self.dropped > 0 && !self.has_deletes {
+            let warning = "tombstones without a key or a route delete no rows; send deletes with iceberg.tables.cdc-field";
+            progress.warnings.insert(0, warning.to_owned());
+        }
         progress.warnings.truncate(MAX_WARNINGS);
         progress
     }

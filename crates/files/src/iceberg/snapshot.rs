@@ -21,8 +21,8 @@ pub(super) struct Draft<'a> {
     /// It stays the same for all attempts.
     pub(super) id: i64,
     pub(super) added: &'a [ContentFile],
-    /// Only a compaction removes files.
     pub(super) removed: &'a [Arc<ContentFile>],
+    pub(super) is_compaction: bool,
     pub(super) properties: Settings,
     pub(super) merges_manifests: bool,
 }
@@ -39,8 +39,11 @@ impl Draft<'_> {
     pub(super) fn propose(self, table: &mut Table) -> Result<()> {
         let stamp = Stamp { snapshot_id: self.id, sequence: next_sequence(table) };
         let mut manifests = self.write_manifests(table, stamp)?;
-        let (metadata, parent, list) =
-            (table.metadata(), table.head()?, table.new_path("metadata", "list.avro"));
+        let (metadata, parent, list) = (
+            table.metadata(),
+            table.head()?,
+            table.new_path("metadata", &format!("snap-{}-1-", self.id), ".avro"),
+        );
         let mut snapshot = json!({
             "snapshot-id": self.id,
             "sequence-number": stamp.sequence,
@@ -106,8 +109,12 @@ impl Draft<'_> {
                 .push(entry);
         }
         for entries in groups.values().flat_map(|group| group.chunks(MAX_MANIFEST_FILES)) {
-            let (manifest, bytes) =
-                Manifest::encode(table.new_path("metadata", "avro"), entries, table.metadata(), stamp)?;
+            let (manifest, bytes) = Manifest::encode(
+                table.new_path("metadata", "", "-m0.avro"),
+                entries,
+                table.metadata(),
+                stamp,
+            )?;
             table.version.storage.write(&manifest.path, &mut bytes.as_slice())?;
             manifests.push(manifest);
         }
@@ -121,14 +128,18 @@ impl Draft<'_> {
             ("data-files", "deleted", |file| i64::from(file.content == Content::Data)),
             ("records", "deleted", |file| i64::from(file.content == Content::Data) * file.rows),
             ("delete-files", "removed", |file| i64::from(file.content != Content::Data)),
-            ("position-deletes", "removed", |file| i64::from(file.content != Content::Data) * file.rows),
-            ("equality-deletes", "removed", |_| 0),
+            ("position-deletes", "removed", |file| {
+                i64::from(file.content == Content::PositionDeletes) * file.rows
+            }),
+            ("equality-deletes", "removed", |file| {
+                i64::from(file.content == Content::EqualityDeletes) * file.rows
+            }),
             ("files-size", "removed", |file| file.size),
         ];
         let operation = match self.removed {
             [] if self.added.iter().all(|file| file.content == Content::Data) => "append",
-            [] => "overwrite",
-            _ => "replace",
+            _ if self.is_compaction => "replace",
+            _ => "overwrite",
         };
         let mut summary = json!({ "operation": operation });
         for (name, decrease, count) in COUNTS {

@@ -2,11 +2,15 @@
 
 use crate::{
     format::{Fault, Input, Item, ReadFormat, Reader},
+    settings::refusal,
     store::{self, Access, Entry, Location, Store, azure, gcs, hdfs, s3},
 };
 use connect_api::{
     Error, Result,
-    config_def::{ConfigDef, Key, Settings},
+    config_def::{
+        Config, ConfigDef, Key, Settings,
+        keys::{choice, secret},
+    },
 };
 use schema::data::Data;
 use std::{
@@ -16,12 +20,15 @@ use std::{
 };
 
 /// Other names of the stores' settings. One that ends in a dot is followed by an account.
-pub(super) const ALIASES: [(&str, &str); 11] = [
+pub(super) const ALIASES: [(&str, &str); 14] = [
     ("iceberg.catalog.s3.region", s3::ICEBERG.region),
     ("iceberg.hadoop.fs.s3a.endpoint", s3::ICEBERG.endpoint),
     ("iceberg.hadoop.fs.s3a.access.key", s3::ICEBERG.keys[0]),
     ("iceberg.hadoop.fs.s3a.secret.key", s3::ICEBERG.keys[1]),
     ("iceberg.hadoop.fs.s3a.path.style.access", s3::ICEBERG.path_style),
+    ("iceberg.hadoop.fs.s3a.session.token", s3::ICEBERG.keys[2]),
+    ("iceberg.hadoop.fs.s3a.endpoint.region", s3::ICEBERG.region),
+    ("iceberg.hadoop.fs.s3a.aws.credentials.provider", s3::ICEBERG.provider),
     ("iceberg.hadoop-conf-dir", "hadoop.conf.dir"),
     ("iceberg.catalog.gcs.service.host", "gcs.endpoint"),
     ("iceberg.catalog.adls.auth.shared-key.account.name", "azblob.account.name"),
@@ -41,6 +48,14 @@ impl Storage {
     pub(super) fn keys() -> Vec<Key> {
         [
             s3::Settings::keys(&s3::ICEBERG),
+            vec![
+                choice(
+                    "iceberg.catalog.s3.sse.type",
+                    &["none", "s3", "kms", "dsse-kms"],
+                    "How S3 encrypts the files.",
+                ),
+                secret("iceberg.catalog.s3.sse.key", "The id of the key in KMS."),
+            ],
             gcs::Settings::keys(),
             azure::Settings::keys(),
             hdfs::Settings::keys(),
@@ -67,12 +82,13 @@ impl Storage {
         suggest("azblob.account.name", account.map(str::to_owned));
         suggest(s3::ICEBERG.region, bucket::process_environment("AWS_REGION"));
         let config = ConfigDef::of(Self::keys()).parse(&settings)?;
-        let access = Access {
+        let mut access = Access {
             hdfs: hdfs::Settings::new(&config)?,
             s3: s3::Settings::new(&config, &s3::ICEBERG)?,
             gcs: gcs::Settings::new(&config)?,
             azure: azure::Settings::new(&config)?,
         };
+        access.s3.encryption = encryption(&config)?;
         Ok(Self { access, root, stores: Mutex::default() })
     }
 
@@ -140,6 +156,20 @@ impl Storage {
         let mut reader = ReadFormat::Avro.open(input.clone()).map_err(|fault| unreadable(&input, fault))?;
         read_all(&input, &mut *reader, found)
     }
+}
+
+fn encryption(config: &Config) -> Result<Vec<(&'static str, String)>> {
+    let key = config.non_empty_secret("iceberg.catalog.s3.sse.key");
+    let name = match (config.lowercase("iceberg.catalog.s3.sse.type").as_str(), key) {
+        ("kms", _) => "aws:kms",
+        ("dsse-kms", _) => "aws:kms:dsse",
+        (_, Some(_)) => return Err(refusal("iceberg.catalog.s3.sse.key", "needs the type kms or dsse-kms")),
+        ("s3", None) => "AES256",
+        _ => return Ok(Vec::new()),
+    };
+    let mut options = vec![("aws_server_side_encryption", name.to_owned())];
+    options.extend(key.map(|key| ("aws_sse_kms_key_id", key.to_owned())));
+    Ok(options)
 }
 
 pub(super) fn read_all(

@@ -7,6 +7,7 @@ use super::{
         metadata::{Metadata, Snapshot, Update},
     },
 };
+use crate::format::crc32;
 use connect_api::{Error, Result};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -88,13 +89,16 @@ impl Table {
         )
     }
 
-    /// Returns how the names of the files begin that this sink writes for this table.
-    pub(super) fn file_prefix(&self) -> String {
-        format!("mainstem-{:.13}-", self.metadata().uuid)
+    /// Returns how the UUID begins in the name of each file that this sink writes for this table.
+    pub(super) fn file_marker(&self) -> String {
+        // Other writers use random UUIDs, which have the version 4.
+        format!("{:08x}-6d73-8", crc32(self.metadata().uuid.as_bytes()))
     }
 
-    pub(super) fn new_path(&self, kind: &str, extension: &str) -> String {
-        format!("{}/{}{:032x}.{extension}", self.folder(kind), self.file_prefix(), rand::random::<u128>())
+    /// Names a file as the Java library does, with a UUID in the middle. Some table buckets refuse other names.
+    pub(super) fn new_path(&self, kind: &str, prefix: &str, suffix: &str) -> String {
+        let (marker, random) = (self.file_marker(), uuid::Uuid::new_v4().to_string());
+        format!("{}/{prefix}{marker}{}{suffix}", self.folder(kind), &random[marker.len()..])
     }
 
     pub(super) fn read_list(&self, uri: &str) -> Result<Vec<Manifest>> {

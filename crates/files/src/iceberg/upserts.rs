@@ -4,7 +4,7 @@ use super::{
     batch::Batch,
     data_file::{Layout, upload_deletes},
     index::{self, Index, Key, RowAddress},
-    rows::convert::Row,
+    rows::{change::LogPosition, convert::Row},
     scan::{self, Deletes},
     spec::{
         bounds::detached,
@@ -23,6 +23,8 @@ use std::{
 
 /// The memory of a change, apart from the bytes of its key.
 const CHANGE_SIZE: usize = 112;
+/// A commit can come between the delete and the create of a changed key. So many of those deletes outlive it.
+const MAX_KEPT_KEY_CHANGES: usize = 100;
 
 /// The id columns in one schema.
 pub(super) struct Ids {
@@ -51,7 +53,55 @@ impl Ids {
     }
 }
 
+/// Where the last complete row of a key is.
+enum Earlier {
+    Batch(RowAddress),
+    Table(Key),
+    /// A row that a commit has deleted. Its file stays until the snapshot expires.
+    Deleted(Box<ContentFile>, i64),
+    Absent,
+}
+
+impl Earlier {
+    fn find<'a>(
+        &'a self,
+        new: &'a [ContentFile],
+        index: &'a Index,
+    ) -> Result<Option<(&'a ContentFile, i64)>> {
+        Ok(match self {
+            Self::Batch(row) => Some((&new[row.file], row.position)),
+            Self::Table(key) => index.find(key)?.pop(),
+            Self::Deleted(file, position) => Some((&**file, *position)),
+            Self::Absent => None,
+        })
+    }
+}
+
+/// An update that still lacks its unchanged values.
+struct PartialRow {
+    /// It has no values if this only leads to the earlier row.
+    row: Row,
+    earlier: Earlier,
+    /// Leads to the row under its old key.
+    key_change: Option<LogPosition>,
+    /// If such an update finds no row, its delete was applied before, and is going to be repeated too.
+    is_repeated: bool,
+}
+
+impl PartialRow {
+    fn inherit(&mut self, mut older: Self) {
+        if !older.row.values.is_empty() {
+            fill(&mut self.row, &mut older.row.values);
+            self.row.unchanged.retain(|index| older.row.unchanged.contains(index));
+        }
+        (self.earlier, self.key_change) = (older.earlier, older.key_change);
+        self.is_repeated &= older.is_repeated;
+    }
+}
+
 pub(super) struct Upserts {
+    /// Whether the next commit removes all earlier files.
+    pub(super) is_truncated: bool,
     pub(super) ids: Ids,
     pub(super) memory: usize,
     index: Index,
@@ -59,8 +109,10 @@ pub(super) struct Upserts {
     changes: BTreeMap<Key, Option<RowAddress>>,
     /// Rows of the batch that a later change has replaced.
     replaced: Vec<RowAddress>,
-    /// Updates that still lack their unchanged values. They are newer than `changes`.
-    partial: BTreeMap<Key, Row>,
+    /// They are newer than `changes`.
+    partial: BTreeMap<Key, PartialRow>,
+    /// The rows whose key has changed lately, as they were before.
+    moved: BTreeMap<LogPosition, PartialRow>,
 }
 
 impl Upserts {
@@ -72,7 +124,15 @@ impl Upserts {
             changes: BTreeMap::new(),
             replaced: Vec::new(),
             partial: BTreeMap::new(),
+            moved: BTreeMap::new(),
+            is_truncated: false,
         }
+    }
+
+    pub(super) fn follow(&mut self, schema: &Type) -> Result<()> {
+        self.moved.retain(|_, it| it.row.values.is_empty());
+        self.ids = Ids::new(schema, &self.ids.field_ids())?;
+        Ok(())
     }
 
     pub(super) fn set(&mut self, key: Key, row: Option<RowAddress>) {
@@ -81,15 +141,43 @@ impl Upserts {
         self.replaced.extend(self.changes.insert(key, row).flatten());
     }
 
-    /// Keeps an update with unchanged values, so that each file is read only once for all of them.
-    pub(super) fn defer(&mut self, key: Key, mut row: Row) {
-        if let Some(mut earlier) = self.partial.remove(&key) {
-            fill(&mut row, &mut earlier.values);
-            row.unchanged.retain(|index| earlier.unchanged.contains(index));
+    pub(super) fn delete(&mut self, key: Key, key_change: Option<LogPosition>) {
+        if let Some(position) = key_change {
+            let last = self.partial.remove(&key).unwrap_or_else(|| self.partial_row(&key, Row::default()));
+            self.memory += key.len() + 2 * size_of::<PartialRow>();
+            self.moved.insert(position, last);
         }
-        self.memory += key.len() + CHANGE_SIZE + row.values.iter().map(size).sum::<usize>();
-        let values = row.values.iter().map(detached).collect();
-        self.partial.insert(key, Row { values, unchanged: row.unchanged, unknown: Vec::new() });
+        self.set(key, None);
+    }
+
+    pub(super) fn truncate(&mut self) {
+        (self.memory, self.replaced, self.is_truncated) = (0, Vec::new(), true);
+        (self.changes, self.partial, self.moved) = Default::default();
+    }
+
+    /// Keeps an update with unchanged values, so that each file is read only once for all of them.
+    pub(super) fn defer(&mut self, key: Key, row: Row, key_change: Option<LogPosition>, is_repeated: bool) {
+        self.memory += 2 * (key.len() + size_of::<PartialRow>()) + row.values.iter().map(size).sum::<usize>();
+        let row = Row {
+            values: row.values.iter().map(detached).collect(),
+            unchanged: row.unchanged,
+            unknown: Vec::new(),
+        };
+        let is_repeated = is_repeated && key_change.is_none();
+        let mut partial = PartialRow { key_change, is_repeated, ..self.partial_row(&key, row) };
+        if let Some(older) = self.partial.remove(&key) {
+            partial.inherit(older);
+        }
+        self.partial.insert(key, partial);
+    }
+
+    fn partial_row(&self, key: &Key, row: Row) -> PartialRow {
+        let earlier = match self.changes.get(key) {
+            Some(Some(address)) => Earlier::Batch(*address),
+            None if !self.is_truncated => Earlier::Table(key.clone()),
+            _ => Earlier::Absent,
+        };
+        PartialRow { row, earlier, key_change: None, is_repeated: false }
     }
 
     /// Completes the deferred updates from the earlier rows of their keys, and adds them to the batch.
@@ -99,16 +187,34 @@ impl Upserts {
         batch: &mut Batch,
         accepted: &AcceptedLosses,
     ) -> Result<()> {
-        if self.partial.is_empty() {
-            return Ok(());
+        if !self.partial.is_empty() {
+            self.read_earlier_rows(table, batch)?;
         }
+        self.partial.retain(|_, it| !it.is_repeated || it.row.unchanged.is_empty());
+        if let Some(index) = self.partial.values().find_map(|it| it.row.unchanged.first()) {
+            let column = format!("{}.{}", table.name, batch.layout.schema.children()[*index].name);
+            let message = format!(
+                "an update leaves out the value of {column}, and the table has no earlier row with its id; set REPLICA IDENTITY FULL \
+                 in the database. If you accept the loss, such values become null"
+            );
+            accepted.check(&format!("unavailable values of {column}"), &message)?;
+        }
+        std::mem::take(&mut self.partial)
+            .into_iter()
+            .try_for_each(|(key, it)| self.write(key, &it.row, batch))
+    }
+
+    fn read_earlier_rows(&mut self, table: &mut Table, batch: &mut Batch) -> Result<()> {
         batch.upload(table)?;
         self.index.catch_up(table, &self.ids.columns)?;
         let mut wanted = BTreeMap::new();
-        for key in self.partial.keys() {
-            let earlier = match self.changes.get(key) {
-                Some(row) => row.map(|row| (&batch.uploaded[row.file], row.position)),
-                None => self.index.find(key)?.pop(),
+        for (key, partial) in &mut self.partial {
+            let earlier = loop {
+                let found = partial.earlier.find(&batch.uploaded, &self.index)?;
+                match partial.key_change.filter(|_| found.is_none()).and_then(|it| self.moved.remove(&it)) {
+                    Some(older) => partial.inherit(older),
+                    None => break found,
+                }
             };
             if let Some((file, position)) = earlier {
                 wanted
@@ -126,7 +232,7 @@ impl Upserts {
                 layout.schema.children(),
                 &Deletes::new(),
                 &mut |position, mut earlier| {
-                    let Some((key, mut row)) =
+                    let Some((key, PartialRow { mut row, .. })) =
                         keys.remove(&position).and_then(|key| self.partial.remove_entry(&key))
                     else {
                         return Ok(());
@@ -136,15 +242,7 @@ impl Upserts {
                 },
             )?;
         }
-        if let Some(index) = self.partial.values().find_map(|row| row.unchanged.first()) {
-            let column = format!("{}.{}", table.name, layout.schema.children()[*index].name);
-            let message = format!(
-                "an update leaves out the value of {column}, and the table has no earlier row with its id; set REPLICA IDENTITY FULL \
-                 in the database. If you accept the loss, such values become null"
-            );
-            accepted.check(&format!("unavailable values of {column}"), &message)?;
-        }
-        std::mem::take(&mut self.partial).into_iter().try_for_each(|(key, row)| self.write(key, &row, batch))
+        Ok(())
     }
 
     fn write(&mut self, key: Key, row: &Row, batch: &mut Batch) -> Result<()> {
@@ -162,7 +260,7 @@ impl Upserts {
     ) -> Result<Vec<ContentFile>> {
         self.index.catch_up(table, &self.ids.columns)?;
         let mut rows: Vec<_> = self.replaced.iter().map(|row| (&new[row.file], row.position)).collect();
-        for key in self.changes.keys() {
+        for key in self.changes.keys().filter(|_| !self.is_truncated) {
             rows.extend(self.index.find(key)?);
         }
         let mut partitions = HashMap::<&Partition, Deletes>::new();
@@ -182,7 +280,15 @@ impl Upserts {
     }
 
     pub(super) fn finish(&mut self, snapshot_id: i64, new: &[ContentFile]) -> Result<()> {
-        (self.memory, self.replaced) = (0, Vec::new());
+        (self.memory, self.replaced, self.is_truncated) = (0, Vec::new(), false);
+        while self.moved.len() > MAX_KEPT_KEY_CHANGES {
+            self.moved.pop_first();
+        }
+        for PartialRow { earlier, .. } in self.moved.values_mut() {
+            let found = earlier.find(new, &self.index)?;
+            *earlier = found
+                .map_or(Earlier::Absent, |(file, position)| Earlier::Deleted(file.clone().into(), position));
+        }
         self.index.apply(snapshot_id, new, &std::mem::take(&mut self.changes))
     }
 }

@@ -2,12 +2,13 @@
 
 use super::{
     batch::Batch,
+    capture::{self, CaptureChecks},
     data_file::Layout,
-    index::{self, Index},
+    index::{self, Index, Key},
     offsets::{Assignment, Cursor, Position},
     plan::Plan,
     rows::{
-        change::Change,
+        change::{Change, Event},
         convert::{self, Row},
         evolve::Evolution,
     },
@@ -42,6 +43,7 @@ pub(super) struct Writer {
     pub(super) upkeep: Upkeep,
     /// Some of the fields that were left out for lack of a column.
     pub(super) omitted: BTreeSet<String>,
+    checks: CaptureChecks,
     /// The id of the next snapshot.
     snapshot_id: i64,
     batch_start: Instant,
@@ -68,6 +70,7 @@ impl Writer {
                 .transpose()?,
             upkeep: Upkeep::default(),
             omitted: BTreeSet::new(),
+            checks: CaptureChecks::default(),
             snapshot_id: snapshot::new_id(),
             batch_start: Instant::now(),
             known_schema: None,
@@ -76,10 +79,22 @@ impl Writer {
     }
 
     /// After a retriable error or a rejection, nothing of the change was taken.
-    pub(super) fn write(&mut self, change: Change<'_>, plan: &Plan) -> Result<Rejection> {
-        let view = match change {
+    pub(super) fn write(&mut self, event: &Event<'_>, at: &TopicPartition, plan: &Plan) -> Result<Rejection> {
+        let mut has_stable_id = true;
+        if let Some(upserts) = &self.upserts {
+            self.checks.check_columns(event, &at.topic, &self.table, plan)?;
+            has_stable_id =
+                event.source.is_none() || capture::check_key(event, &upserts.ids, &self.table, plan)?;
+        }
+        let view = match event.change {
             Change::Write(view) => view,
-            Change::Delete(view) => return Ok(self.delete(view, plan).err()),
+            Change::Delete(view) => {
+                let rejection = self.key_of(view, plan).map(|key| self.delete(key, event, at)).err();
+                // The tombstone behind a delete event needs no id.
+                return Ok(rejection
+                    .filter(|_| !(event.record.value.value.is_null() && self.cursors[at].follows_delete)));
+            }
+            Change::Truncate => return self.truncate(event, at, plan).map(|()| None),
         };
         let mut row = Row::new(&self.batch.layout.schema, view, plan.rules, plan.has_upserts);
         let is_known = view
@@ -102,19 +117,50 @@ impl Writer {
         };
         let room = MAX_NAMED_FIELDS - self.omitted.len();
         self.omitted.extend(row.unknown.iter().take(room).map(|name| format!("{:.100}", name.as_str())));
+        if let Some(before) = event.before.filter(|_| !has_stable_id)
+            && let Some(old) = self.key_of(before, plan).ok().filter(|old| Some(old) != key.as_ref())
+        {
+            self.upserts().delete(old, None);
+        }
         match self.upserts.as_mut().zip(key) {
-            Some((upserts, key)) if !row.unchanged.is_empty() => upserts.defer(key, row),
+            Some((upserts, key)) if !row.unchanged.is_empty() => {
+                let is_repeated = event.position().is_some_and(|it| self.cursors[at].is_repeated(it));
+                upserts.defer(key, row, event.key_change(), is_repeated);
+            }
             Some((upserts, key)) => upserts.set(key, Some(self.batch.write(&partition, &row.values)?)),
             None => _ = self.batch.write(&partition, &row.values)?,
         }
         Ok(None)
     }
 
-    fn delete(&mut self, view: View<'_>, plan: &Plan) -> Result<(), String> {
-        let upserts = self.upserts.as_mut().expect("only upserts have deletes");
-        let key = index::key(convert::ids(&upserts.ids.columns, view, plan.rules)?.iter())?;
-        upserts.set(key, None);
+    fn upserts(&mut self) -> &mut Upserts {
+        self.upserts.as_mut().expect("only upserts have deletes")
+    }
+
+    fn key_of(&mut self, view: View<'_>, plan: &Plan) -> Result<Key, String> {
+        index::key(convert::ids(&self.upserts().ids.columns, view, plan.rules)?.iter())
+    }
+
+    fn delete(&mut self, key: Key, event: &Event<'_>, at: &TopicPartition) {
+        // When a delete is repeated, its key may belong to a newer row.
+        let key_change = event.key_change().filter(|it| !self.cursors[at].is_repeated(*it));
+        self.upserts().delete(key, key_change);
+        self.note_delete(event, at);
+    }
+
+    fn truncate(&mut self, event: &Event<'_>, at: &TopicPartition, plan: &Plan) -> Result<()> {
+        if capture::check_truncate(event, at, &self.cursors, (&self.table, plan))? {
+            self.batch.clear();
+            self.upserts().truncate();
+            self.note_delete(event, at);
+        }
         Ok(())
+    }
+
+    fn note_delete(&mut self, event: &Event<'_>, at: &TopicPartition) {
+        if let Some((cursor, position)) = self.cursors.get_mut(at).zip(event.position()) {
+            cursor.note_delete(position);
+        }
     }
 
     /// Changes the table's schema so that a row fits. A row that would not fit even then changes nothing.
@@ -160,9 +206,7 @@ impl Writer {
         if *schema != self.batch.layout.schema {
             self.omitted.clear();
             self.known_schema = None;
-        }
-        if let Some(upserts) = &mut self.upserts {
-            upserts.ids = Ids::new(schema, &upserts.ids.field_ids())?;
+            self.upserts.as_mut().map_or(Ok(()), |upserts| upserts.follow(schema))?;
         }
         self.batch.follow(&self.table, &plan.write_properties)
     }
@@ -214,22 +258,27 @@ impl Writer {
     fn propose(&mut self, plan: &Plan) -> Result<()> {
         self.complete_updates(plan)?;
         self.batch.upload(&self.table)?;
-        let mut added = self.batch.uploaded.clone();
+        let (mut added, mut removed) = (self.batch.uploaded.clone(), Vec::new());
         if let Some(upserts) = &mut self.upserts {
             check_version(&self.table)?;
             let layout = Layout::new(&self.table, Content::PositionDeletes, &plan.write_properties)?;
             added.extend(upserts.upload_deletes(&mut self.table, &layout, &self.batch.uploaded)?);
+            if upserts.is_truncated {
+                removed = self.table.live_files()?;
+            }
         }
         let sequence = snapshot::next_sequence(&self.table);
-        let properties = self
+        let mut properties = self
             .cursors
             .values()
             .filter_map(|cursor| Some((cursor.key.clone(), cursor.pending?.to_text(sequence))))
             .collect_map();
+        self.checks.add_properties(&self.table, &mut properties);
         let draft = Draft {
             id: self.snapshot_id,
             added: &added,
-            removed: &[],
+            removed: &removed,
+            is_compaction: false,
             properties,
             merges_manifests: plan.has_upkeep,
         };

@@ -10,7 +10,7 @@ use connect_api::{
     loss::Fingerprint,
     placeholder::PLACEHOLDER,
     plugin::Task,
-    record::{Record, SinkRecord},
+    record::{Header, Record, SinkRecord},
 };
 use schema::data::{Data, Value};
 use std::{collections::BTreeMap, fs, time::SystemTime};
@@ -193,6 +193,47 @@ async fn a_placeholder_keeps_the_earlier_value_or_is_a_loss() {
     assert!(lake.write(vec![row(3, 5, PLACEHOLDER)]).await.unwrap_err().loss_id().is_some());
 }
 
+/// Returns a change event of Debezium. `header` marks a half of a changed key.
+fn event(lsn: i64, operation: &str, (id, text): (i64, &str), header: Option<&str>) -> Record {
+    let row = record(id, &[("text", text.into())]);
+    let source =
+        Value::map([("connector", Value::from("postgresql")), ("ts_ms", lsn.into()), ("lsn", lsn.into())]);
+    let value =
+        Value::map([("op", operation.into()), ("source", source), ("after", row.value.value.clone())]);
+    let headers = Vec::from_iter(header.map(|name| Header { key: name.into(), value: Data::null() }));
+    Record { value: Data::schemaless(value), headers, ..row }
+}
+
+#[tokio::test]
+async fn a_large_value_follows_its_key_wherever_the_commits_are() {
+    let mut events = vec![event(1, "c", (1, "large"), None), event(2, "u", (1, PLACEHOLDER), None)];
+    for id in 1..3 {
+        events.push(event(id + 2, "d", (id, ""), Some("__debezium.newkey")));
+        events.push(tombstone(id));
+        events.push(event(id + 2, "c", (id + 1, PLACEHOLDER), Some("__debezium.oldkey")));
+    }
+    for size in 1..=events.len() {
+        let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
+        for batch in events.chunks(size) {
+            lake.write(batch.to_vec()).await.unwrap();
+        }
+        assert_eq!(rows(&lake.settings), [[Value::from(3_i64), "large".into()]], "{size}");
+    }
+}
+
+#[tokio::test]
+async fn a_repeated_update_of_a_deleted_row_is_no_loss() {
+    let (mut lake, update) =
+        (Lake::new(&[TABLE, UPSERTS]).await, |lsn| event(lsn, "u", (1, PLACEHOLDER), None));
+    lake.write(vec![event(1, "c", (1, "large"), None), update(2), event(3, "d", (1, ""), None)])
+        .await
+        .unwrap();
+    lake.task = start(&lake.settings).await;
+    lake.write(vec![update(2)]).await.unwrap();
+    assert!(rows(&lake.settings).is_empty());
+    assert!(lake.write(vec![update(4)]).await.unwrap_err().loss_id().is_some());
+}
+
 #[tokio::test]
 async fn a_bad_record_is_rejected_and_adds_no_column() {
     let mut lake = Lake::new(&[TABLE]).await;
@@ -269,7 +310,7 @@ async fn only_old_orphans_of_the_sink_are_deleted() {
 fn what_cannot_be_obeyed_is_refused_by_its_name() {
     for pair in [
         ("iceberg.catalog.type", "hive"),
-        ("iceberg.catalog.s3.sse.type", "kms"),
+        ("iceberg.catalog.s3.sse.type", "custom"),
         ("iceberg.tables", "../t"),
         ("iceberg.tables.dynamic-enabled", "true"),
         ("iceberg.tables.route-field", "kind"),

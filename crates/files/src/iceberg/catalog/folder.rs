@@ -96,7 +96,8 @@ impl FolderCatalog {
 
 impl Catalog for FolderCatalog {
     fn load(&self, name: &str) -> Result<Option<Version>> {
-        let hint = self.read(&(self.location(name) + HINT))?;
+        // Reading it fails while another task replaces it. An outage fails the listing too.
+        let hint = self.read(&(self.location(name) + HINT)).ok().flatten();
         let hint =
             hint.and_then(|bytes| str::from_utf8(&bytes).ok()?.trim().parse::<u32>().ok()).map(i64::from);
         let first = match hint {

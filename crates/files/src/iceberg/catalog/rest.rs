@@ -141,7 +141,7 @@ impl Catalog for RestCatalog {
         }
         let Definition { schema, spec, properties, .. } = definition;
         let mut request = json!({ "name": table, "schema": schema, "partition-spec": spec, "properties": properties, "stage-create": false });
-        request["properties"]["format-version"] = "2".into();
+        request["properties"]["format-version"] = definition.version.to_string().into();
         if let Some(root) = &self.root {
             request["location"] = format!("{}/{namespace}.db/{table}", root.trim_end_matches('/')).into();
         }
@@ -154,8 +154,14 @@ impl Catalog for RestCatalog {
     }
 
     fn commit(&self, name: &str, base: &Version, update: &Update) -> Result<bool> {
-        let reply = self.call(&self.paths(name)?[2], Some(&commit_request(&base.metadata, update)))?;
-        if matches!(reply.status, 404 | 409) {
+        let (mut request, (namespace, table)) = (commit_request(&base.metadata, update), split(name));
+        request["identifier"] = json!({ "namespace": Vec::from_iter(namespace.split('.')), "name": table });
+        let reply = self.call(&self.paths(name)?[2], Some(&request))?;
+        // No requirement covers the sequence number, which a commit to another branch takes.
+        let sequence = |version: &Version| version.metadata.counter("last-sequence-number");
+        let is_overtaken =
+            reply.status == 400 && self.load(name)?.is_some_and(|now| sequence(&now) != sequence(base));
+        if is_overtaken || matches!(reply.status, 404 | 409) {
             return Ok(false);
         }
         reply.into_body(&format!("commit to the table {name}")).map(|_| true)

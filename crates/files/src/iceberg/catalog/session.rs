@@ -15,6 +15,7 @@ use serde_json::Value as Json;
 use tokio::runtime::Handle;
 use transport::http::{Client, Method, Request, Url};
 
+const DELEGATION: &str = "X-Iceberg-Access-Delegation";
 const MAX_MESSAGE_LENGTH: usize = 500;
 
 pub(super) struct Session {
@@ -60,8 +61,10 @@ impl Session {
     fn call_once(&mut self, path: &str, body: Option<&Json>) -> Result<Reply> {
         let (method, text) =
             body.map_or((Method::GET, String::new()), |body| (Method::POST, body.to_string()));
-        let mut headers = vec![("X-Iceberg-Access-Delegation".to_owned(), "vended-credentials".to_owned())];
-        headers.extend(with_prefix(&self.properties, "header."));
+        let mut headers = Vec::from_iter(with_prefix(&self.properties, "header."));
+        if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case(DELEGATION)) {
+            headers.push((DELEGATION.to_owned(), "vended-credentials".to_owned()));
+        }
         let bearer = if self.signer.is_some() { "Original-Authorization" } else { "Authorization" };
         headers.extend(self.token()?.map(|token| (bearer.to_owned(), format!("Bearer {token}"))));
         if let Some(signer) = &self.signer {

@@ -8,6 +8,7 @@ use crate::{
 use connect_api::placeholder::is_placeholder;
 use schema::data::{Text, Value, View};
 
+#[derive(Default)]
 pub(crate) struct Row {
     pub(crate) values: Vec<Value>,
     /// The indexes of columns for which a change event has a placeholder. They keep their values.
@@ -29,6 +30,9 @@ impl Row {
 /// Returns the values of the id columns. They are fields of `view`, or `view` itself is the only one.
 pub(crate) fn ids(columns: &[Column], view: View<'_>, rules: Rules) -> Result<Vec<Value>, String> {
     let mut converter = Converter { rules, unchanged: Vec::new(), unknown: Vec::new() };
+    // Debezium's key of a document has `_id` as `id`.
+    let is_document_key = matches!(columns, [column] if column.name == "_id") && members(view).count() == 1;
+    let view = view.get("id").filter(|_| is_document_key).unwrap_or(view);
     let values = match columns {
         [column] if !is_object(view.value) => converter.value(column, view).map(|value| vec![value]),
         _ => converter.fields(columns, view, false),
@@ -62,7 +66,7 @@ impl Converter {
                 }
                 Some(at) => {
                     values[at] =
-                        self.value(&columns[at], field).map_err(|reason| format!(".{name}{reason}"))?
+                        self.value(&columns[at], field).map_err(|reason| format!(".{name}{reason}"))?;
                 }
                 None if field.value.is_null() => {}
                 None => self.unknown.push(name.clone()),
@@ -102,8 +106,16 @@ impl Converter {
                 }
                 Value::unique_map(converted.into())
             }
-            (kind, _) => scalar::convert(kind, view).ok_or_else(|| mismatch(view, &kind.name()))?,
+            (kind, _) => scalar::convert(kind, view).map_or_else(|| self.round(kind, view), Ok)?,
         })
+    }
+
+    fn round(&self, kind: &Type, view: View<'_>) -> Result<Value, String> {
+        match scalar::round(kind, view) {
+            Some(value) if self.rules.rounds => Ok(value),
+            Some(_) => Err(mismatch(view, &kind.name()) + "; iceberg.tables.rounding-enabled=true rounds it"),
+            None => Err(mismatch(view, &kind.name())),
+        }
     }
 }
 

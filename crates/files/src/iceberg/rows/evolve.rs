@@ -90,7 +90,7 @@ impl Evolution {
         match kind {
             Type::Struct(columns) => self.widen_struct(columns, view),
             Type::List(parts) => {
-                self.widen_part(&mut parts[0], view, &mut view.value.as_array().unwrap_or_default().iter())
+                self.widen_part(&mut parts[0], view, &mut view.value.as_array().unwrap_or_default().iter());
             }
             Type::Map(parts) => self.widen_part(
                 &mut parts[1],
@@ -189,6 +189,7 @@ fn primitive(view: View<'_>) -> Option<Type> {
         (Some(Logical::Time), ..) | (_, "time.Time" | "time.MicroTime", _) => Type::Time,
         (Some(Logical::Timestamp), ..) | (_, "time.ZonedTimestamp", _) => Type::TimestampTz,
         (_, "time.Timestamp" | "time.MicroTimestamp", _) => Type::Timestamp,
+        (.., Kind::String) if schema.name() == Some("uuid") => Type::Uuid,
         (_, scalar::VARIABLE_SCALE, _) | (.., Kind::String) => Type::String,
         (.., Kind::Boolean) => Type::Boolean,
         (.., Kind::Int8 | Kind::Int16 | Kind::Int32) => Type::Int,

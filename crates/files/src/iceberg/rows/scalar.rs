@@ -1,4 +1,4 @@
-//! Converts a value to a primitive type. No conversion loses a digit.
+//! Converts a value to a primitive type. Only `round` loses digits.
 
 use super::debezium_name;
 use crate::{
@@ -8,8 +8,9 @@ use crate::{
         types::{MAX_SOURCE_SCALE, Type},
     },
 };
+use base64::{Engine, prelude::BASE64_STANDARD};
 use jiff::{civil, fmt::temporal::Pieces, tz::Offset};
-use schema::data::{Decimal, Value, View};
+use schema::data::{Decimal, Rounding, Value, View};
 
 /// The year 10000. A larger number without a unit probably counts microseconds.
 const MAX_PLAIN_MILLIS: u64 = 253_402_300_800_000;
@@ -37,6 +38,13 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
         (Type::Float, Value::Float64(wide)) if wide.is_nan() || f64::from(*wide as f32) == *wide => {
             (*wide as f32).into()
         }
+        (Type::Double, Value::Int64(number)) if number.unsigned_abs() <= 1 << 53 => (*number as f64).into(),
+        // JSON has no numbers for these.
+        (Type::Float | Type::Double, Value::String(text))
+            if ["NaN", "Infinity", "-Infinity"].contains(&text.as_str()) =>
+        {
+            kind.promote(Value::Float32(text.parse().ok()?))?
+        }
         (Type::Float | Type::Double, _) => {
             let exact = number(view)?;
             let value: Value =
@@ -50,11 +58,17 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
         {
             kind.promote(value.clone())?
         }
-        (Type::Date, _) => kind.promote(divide(timestamp(view)?.into(), MICROS_PER_DAY)?.into())?,
-        (Type::Time, _) => time(view).filter(|micros| (0..MICROS_PER_DAY).contains(micros))?.into(),
-        (Type::Timestamp | Type::TimestampTz, _) => timestamp(view)?.into(),
+        (Type::Date, _) => kind.promote(divide(timestamp(view)?, MICROS_PER_DAY * 1000)?.into())?,
+        (Type::Time, _) => {
+            divide(time(view)?, 1000).filter(|micros| (0..MICROS_PER_DAY).contains(micros))?.into()
+        }
+        (Type::Timestamp | Type::TimestampTz, _) => divide(timestamp(view)?, 1000)?.into(),
         (Type::Uuid, Value::Bytes(bytes)) if bytes.len() == 16 => view.value.clone(),
         (Type::Fixed(length), Value::Bytes(bytes)) if bytes.len() == *length as usize => view.value.clone(),
+        (Type::Binary | Type::Fixed(_), Value::String(text)) => {
+            let bytes = Value::from(BASE64_STANDARD.decode(text.as_utf8()).ok()?);
+            convert(kind, View { schema: None, value: &bytes })?
+        }
         (Type::String, Value::Bytes(_)) => return None,
         (Type::String, value)
             if matches!(value, Value::Decimal(_)) || debezium_name(view) == VARIABLE_SCALE =>
@@ -62,6 +76,19 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
             number(view)?.to_plain_string().into()
         }
         (Type::String, value) => to_text(view.schema.map(|schema| &**schema), value).ok()?.into(),
+        _ => return None,
+    })
+}
+
+/// Drops the digits of a fraction that a type cannot hold, as Apache's sink does.
+pub(super) fn round(kind: &Type, view: View<'_>) -> Option<Value> {
+    let micros = |nanos: i128| i64::try_from(nanos.div_euclid(1000)).ok();
+    Some(match kind {
+        Type::Float => Some(number(view)?.to_f64() as f32).filter(|it| it.is_finite())?.into(),
+        Type::Double => Some(number(view)?.to_f64()).filter(|it| it.is_finite())?.into(),
+        Type::Decimal { scale, .. } => kind.promote(number(view)?.round(*scale, Rounding::HalfUp)?.into())?,
+        Type::Time => micros(time(view)?).filter(|micros| (0..MICROS_PER_DAY).contains(micros))?.into(),
+        Type::Timestamp | Type::TimestampTz => micros(timestamp(view)?)?.into(),
         _ => return None,
     })
 }
@@ -81,23 +108,24 @@ fn number(view: View<'_>) -> Option<Decimal> {
     (number.scale().unsigned_abs() <= MAX_SOURCE_SCALE).then_some(number)
 }
 
-fn time(view: View<'_>) -> Option<i64> {
+/// Returns nanoseconds.
+fn time(view: View<'_>) -> Option<i128> {
     match view.value {
-        Value::Time(millis) => Some(i64::from(*millis) * 1000),
+        Value::Time(millis) => Some(i128::from(*millis) * 1_000_000),
         Value::String(text) => {
-            divide(text.parse::<civil::Time>().ok()?.duration_since(civil::Time::midnight()).as_nanos(), 1000)
+            Some(text.parse::<civil::Time>().ok()?.duration_since(civil::Time::midnight()).as_nanos())
         }
-        _ => micros(view),
+        _ => nanos(view),
     }
 }
 
-/// A text without an offset is in UTC.
-fn timestamp(view: View<'_>) -> Option<i64> {
+/// Returns nanoseconds. A text without an offset is in UTC.
+fn timestamp(view: View<'_>) -> Option<i128> {
     match view.value {
-        Value::Timestamp(millis) => millis.checked_mul(1000),
-        Value::Date(days) => i64::from(*days).checked_mul(MICROS_PER_DAY),
-        Value::String(text) if text.as_str() == "infinity" => Some(i64::MAX),
-        Value::String(text) if text.as_str() == "-infinity" => Some(-i64::MAX),
+        Value::Timestamp(millis) => Some(i128::from(*millis) * 1_000_000),
+        Value::Date(days) => Some(i128::from(*days) * i128::from(MICROS_PER_DAY * 1000)),
+        Value::String(text) if text.as_str() == "infinity" => Some(i128::from(i64::MAX) * 1000),
+        Value::String(text) if text.as_str() == "-infinity" => Some(i128::from(i64::MAX) * -1000),
         Value::String(text) => {
             // The library's instants end before the last day of 9999, which databases often use for "never".
             let pieces = Pieces::parse(text.as_str()).ok()?;
@@ -106,22 +134,23 @@ fn timestamp(view: View<'_>) -> Option<i64> {
             }
             let local = pieces.date().to_datetime(pieces.time().unwrap_or(civil::Time::midnight()));
             let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC).duration_since(Offset::UTC);
-            divide((local.duration_since(civil::datetime(1970, 1, 1, 0, 0, 0, 0)) - offset).as_nanos(), 1000)
+            Some((local.duration_since(civil::datetime(1970, 1, 1, 0, 0, 0, 0)) - offset).as_nanos())
         }
-        _ => micros(view),
+        _ => nanos(view),
     }
 }
 
 /// An integer counts milliseconds, as in Apache's sink, unless its schema names another unit.
-fn micros(view: View<'_>) -> Option<i64> {
+fn nanos(view: View<'_>) -> Option<i128> {
     let number = view.value.as_i64()?;
-    match debezium_name(view) {
-        "time.MicroTime" | "time.MicroTimestamp" => Some(number),
-        "time.NanoTime" | "time.NanoTimestamp" => divide(number.into(), 1000),
-        "time.Date" => number.checked_mul(MICROS_PER_DAY),
-        "time.Timestamp" => number.checked_mul(1000),
-        _ => number.checked_mul(1000).filter(|_| number.unsigned_abs() < MAX_PLAIN_MILLIS),
-    }
+    let unit = match debezium_name(view) {
+        "time.MicroTime" | "time.MicroTimestamp" => 1000,
+        "time.NanoTime" | "time.NanoTimestamp" => 1,
+        "time.Date" => MICROS_PER_DAY * 1000,
+        name if name == "time.Timestamp" || number.unsigned_abs() < MAX_PLAIN_MILLIS => 1_000_000,
+        _ => return None,
+    };
+    Some(i128::from(number) * i128::from(unit))
 }
 
 /// Divides, if there is no remainder.

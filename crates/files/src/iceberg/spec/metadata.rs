@@ -6,13 +6,14 @@ use super::{
     text,
     types::Type,
 };
-use base::CollectOrdered;
+use base::{ColdSort, CollectOrdered};
 use connect_api::{Error, Result, config_def::Settings};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 
 pub(crate) const MAIN: &str = "main";
 pub(crate) const MAX_SNAPSHOT_AGE: &str = "history.expire.max-snapshot-age-ms";
+const NAME_MAPPING: &str = "schema.name-mapping.default";
 const DEFAULT_SNAPSHOT_AGE_MS: i64 = 5 * 24 * 3_600_000;
 
 pub(crate) struct Metadata {
@@ -35,6 +36,7 @@ pub(crate) struct Snapshot {
 
 /// What a table is created with.
 pub(crate) struct Definition {
+    pub(crate) version: i32,
     pub(crate) schema: Json,
     pub(crate) last_column_id: i32,
     pub(crate) spec: Json,
@@ -78,11 +80,15 @@ impl Metadata {
         {
             return Err(invalid(key));
         }
+        let mut schema = Type::parse(find(&json["schemas"], "schema-id", &json["current-schema-id"]))?;
+        if let Some(text) = json["properties"][NAME_MAPPING].as_str() {
+            schema.map_names(&serde_json::from_str(text).map_err(|_| invalid(NAME_MAPPING))?);
+        }
         Ok(Self {
             version,
             uuid: text(&json, "table-uuid")?.to_owned(),
             location: text(&json, "location")?.trim_end_matches('/').to_owned(),
-            schema: Type::parse(find(&json["schemas"], "schema-id", &json["current-schema-id"]))?,
+            schema,
             last_column_id: id(&json, "last-column-id")?,
             snapshots,
             json,
@@ -193,7 +199,7 @@ impl Metadata {
         self.numeric_property(MAX_SNAPSHOT_AGE).unwrap_or(DEFAULT_SNAPSHOT_AGE_MS)
     }
 
-    /// Returns the snapshots that neither their age, a branch nor a tag keeps.
+    /// Returns the snapshots that neither their age, a branch nor a tag keeps, the oldest first.
     pub(crate) fn expired(&self, now_ms: i64) -> Vec<i64> {
         let age_ms = |snapshot: &Snapshot| now_ms.saturating_sub(snapshot.timestamp_ms);
         let mut expired = self
@@ -217,7 +223,9 @@ impl Metadata {
                 }
             }
         }
-        expired.into_iter().collect()
+        let mut expired = Vec::from_iter(expired);
+        expired.cold_sort_by_key(|id| self.snapshots[id].sequence);
+        expired
     }
 
     /// Returns how many earlier metadata files are kept.
@@ -272,8 +280,8 @@ impl Metadata {
 
 impl Definition {
     pub(crate) fn to_metadata(&self, uuid: &str, location: &str, now_ms: i64) -> Json {
-        json!({
-            "format-version": 2,
+        let mut json = json!({
+            "format-version": self.version,
             "table-uuid": uuid,
             "location": location,
             "last-sequence-number": 0,
@@ -288,7 +296,11 @@ impl Definition {
             "sort-orders": [{ "order-id": 0, "fields": [] }],
             "properties": self.properties,
             "snapshots": [],
-        })
+        });
+        if self.version == 3 {
+            json["next-row-id"] = 0.into();
+        }
+        json
     }
 }
 

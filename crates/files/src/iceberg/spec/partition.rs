@@ -33,6 +33,7 @@ pub(super) struct Field {
     /// The type of the transform's result.
     pub(super) kind: Type,
     transform: Transform,
+    source_id: i32,
     /// Leads to the source column in a row. `None` if that was dropped.
     path: Option<Vec<usize>>,
 }
@@ -56,6 +57,7 @@ impl Spec {
                 name: text(field, "name")?.to_owned(),
                 kind,
                 transform,
+                source_id,
                 path,
             });
         }
@@ -73,6 +75,15 @@ impl Spec {
                 .ok_or_else(|| format!("the partition value {} is outside the range of its type", field.name))
         };
         Ok(Partition { spec_id: self.id, values: self.fields.iter().map(value).collect::<Result<_, _>>()? })
+    }
+
+    /// Returns the value that all rows of a partition have in a column, if the spec says so.
+    pub(crate) fn identity_value(&self, column_id: i32, partition: &Partition) -> Option<Value> {
+        let is_identity =
+            |field: &Field| field.source_id == column_id && matches!(field.transform, Transform::Identity);
+        let (field, value) =
+            self.fields.iter().zip(&partition.values).find(|(field, _)| is_identity(field))?;
+        field.kind.promote(value.clone())
     }
 
     /// Gives the values of a partition the present types of their fields.

@@ -62,6 +62,8 @@ pub(crate) struct Column {
     pub(crate) is_required: bool,
     pub(crate) kind: Type,
     pub(crate) doc: Option<String>,
+    /// Further names of its field in records.
+    pub(crate) aliases: Vec<String>,
 }
 
 impl Type {
@@ -134,6 +136,23 @@ impl Type {
         }
     }
 
+    /// Takes the aliases of the columns from a name mapping.
+    pub(super) fn map_names(&mut self, mapping: &Json) {
+        let columns = match self {
+            Self::Struct(columns) => &mut columns[..],
+            Self::List(parts) => &mut parts[..],
+            Self::Map(parts) => &mut parts[..],
+            _ => return,
+        };
+        for column in columns {
+            if let Some(field) = items(mapping).iter().find(|field| field["field-id"] == column.id) {
+                column.aliases =
+                    items(&field["names"]).iter().filter_map(Json::as_str).map(str::to_owned).collect();
+                column.kind.map_names(&field["fields"]);
+            }
+        }
+    }
+
     pub(crate) fn is_primitive(&self) -> bool {
         !matches!(self, Self::Struct(_) | Self::List(_) | Self::Map(_))
     }
@@ -203,7 +222,7 @@ impl Type {
 
 impl Column {
     pub(crate) fn new(id: i32, name: &str, is_required: bool, kind: Type) -> Self {
-        Self { id, name: name.to_owned(), is_required, kind, doc: None }
+        Self { id, name: name.to_owned(), is_required, kind, doc: None, aliases: Vec::new() }
     }
 
     fn parse(json: &Json) -> Result<Self> {

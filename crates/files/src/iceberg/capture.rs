@@ -1,0 +1,116 @@
+//! Stops a task before its table can differ from the captured one. Each such case is a loss, which a person can accept.
+
+use super::{
+    offsets::{self, Cursor},
+    plan::Plan,
+    rows::{
+        change::{Change, Event},
+        members,
+    },
+    source_columns::{PREFIX, SourceColumns},
+    table::Table,
+    upserts::Ids,
+};
+use client::TopicPartition;
+use connect_api::{Result, config_def::Settings};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(super) struct CaptureChecks {
+    /// By topic.
+    sources: BTreeMap<String, SourceColumns>,
+}
+
+impl CaptureChecks {
+    pub(super) fn check_columns(
+        &mut self,
+        event: &Event<'_>,
+        topic: &str,
+        table: &Table,
+        plan: &Plan,
+    ) -> Result<()> {
+        let Change::Write(row) = event.change else { return Ok(()) };
+        // Debezium names the rows of relational databases so.
+        let Some(schema) = row.schema.filter(|it| it.name().is_some_and(|name| name.ends_with(".Value")))
+        else {
+            return Ok(());
+        };
+        if self.sources.get(topic).is_some_and(|source| source.knows(schema)) {
+            return Ok(());
+        }
+        let stored = || {
+            table.metadata().property(&property(topic, table)).map(SourceColumns::parse).unwrap_or_default()
+        };
+        self.sources.entry(topic.to_owned()).or_insert_with(stored).observe(schema, event.position(), &|column, cause| {
+            if !plan.evolves_schemas && table.metadata().schema.named(column).is_none() {
+                return Ok(());
+            }
+            let message = format!(
+                "the column {column} of {topic} {cause}, and the database sends no events for the rows that {} already has; \
+                 accept the loss, and send those rows again with an incremental snapshot or an UPDATE",
+                table.name
+            );
+            plan.accepted.check(&format!("earlier values of {}.{column}", table.name), &message)
+        })
+    }
+
+    pub(super) fn add_properties(&self, table: &Table, properties: &mut Settings) {
+        properties
+            .extend(self.sources.iter().map(|(topic, source)| (property(topic, table), source.to_text())));
+    }
+}
+
+fn property(topic: &str, table: &Table) -> String {
+    format!("{PREFIX}{topic}/{}", table.branch)
+}
+
+/// Returns whether the id columns are known to be the event's key. Otherwise an update can change the id.
+pub(super) fn check_key(event: &Event<'_>, ids: &Ids, table: &Table, plan: &Plan) -> Result<bool> {
+    let (Change::Write(row) | Change::Delete(row)) = event.change else { return Ok(true) };
+    // A transform may have renamed a field on one side only.
+    let names =
+        || members(event.record.key.view()).map(|(name, _)| name).filter(|name| row.get(name).is_some());
+    let count = names().count();
+    if count == ids.columns.len() && names().all(|name| plan.rules.position(&ids.columns, name, 0).is_some())
+    {
+        return Ok(true);
+    }
+    // The key of a document is always called `id`.
+    if count > 0 && event.source_table().is_some() {
+        let message = format!(
+            "the id columns of {} are not those of the events' key ({}), so updates and deletes can miss their rows; make them the \
+             same, with id-columns or the source's message.key.columns. Accept this only if the ids never change, and deletes have them",
+            table.name,
+            Vec::from_iter(names().map(|name| name.as_str())).join(", ")
+        );
+        plan.accepted.check(&format!("id columns of {}", table.name), &message)?;
+    }
+    Ok(false)
+}
+
+/// Returns whether a truncate applies to all rows that the table has, and to no later record.
+pub(super) fn check_truncate(
+    event: &Event<'_>,
+    at: &TopicPartition,
+    cursors: &BTreeMap<TopicPartition, Cursor>,
+    (table, plan): (&Table, &Plan),
+) -> Result<bool> {
+    let source = event.source_table().unwrap_or_default();
+    let is_alone = cursors
+        .iter()
+        .all(|(other, cursor)| other == at || (other.topic != at.topic && cursor.pending.is_none()))
+        && offsets::topics(table.metadata()).iter().all(|topic| **topic == *at.topic)
+        && at.topic.ends_with(&source);
+    if !is_alone {
+        let message = format!(
+            "{source} was truncated, but {} gets rows from several partitions or tables, so it is unknown which ones came before; \
+             accept the loss, delete all rows with a query engine, and take a snapshot",
+            table.name
+        );
+        plan.accepted.check(
+            &format!("truncate in {at} at offset {}", event.record.offset.unwrap_or_default()),
+            &message,
+        )?;
+    }
+    Ok(is_alone)
+}
