@@ -18,13 +18,16 @@ pub(crate) async fn send(service: &str, request: Request) -> Result<Response> {
 
 /// Sends a request to `service`, and returns any response.
 pub(crate) async fn attempt(service: &str, request: Request) -> Result<Response> {
-    request.send().await.map_err(|error| {
-        let message = format!("{service} at {} {}", error.url(), error.reason());
-        match error.kind() {
-            ErrorKind::InvalidRequest | ErrorKind::Tls | ErrorKind::Redirect => Error::new(message),
-            _ => Error::retriable(message),
-        }
-    })
+    request.send().await.map_err(|error| failure(service, &error))
+}
+
+/// Returns the error of a request that got no response.
+pub(crate) fn failure(service: &str, error: &web::Error) -> Error {
+    let message = format!("{service} at {} {}", error.url(), error.reason());
+    match error.kind() {
+        ErrorKind::InvalidRequest | ErrorKind::Tls | ErrorKind::Redirect => Error::new(message),
+        _ => Error::retriable(message),
+    }
 }
 
 /// Turns the response of a service that is down or overloaded into a retriable error.

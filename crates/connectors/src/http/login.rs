@@ -23,6 +23,11 @@ pub(super) struct ClientCredentials {
 
 impl Login {
     pub(super) fn new(config: &Config) -> Result<Self> {
+        Self::with_mode_key(config, "oauth2.client.auth.mode")
+    }
+
+    /// Sink and source have different names for the setting that says how a client logs in.
+    pub(super) fn with_mode_key(config: &Config, mode_key: &str) -> Result<Self> {
         let required = |key| {
             let missing =
                 || refusal(key, format!("is missing, but auth.type is {}", config.string("auth.type")));
@@ -51,7 +56,7 @@ impl Login {
             };
         }
         let (id, secret) = (required("oauth2.client.id")?, endpoint::secret(config, "oauth2.client.secret"));
-        let is_in_header = choice::is(config, "oauth2.client.auth.mode", "header");
+        let is_in_header = choice::is(config, mode_key, "header");
         let authentication = if is_in_header { Authentication::Basic } else { Authentication::Form };
         Ok(Self::OAuth(Box::new(ClientCredentials {
             issuer: Target::parse("oauth2.token.url", required("oauth2.token.url")?)?,

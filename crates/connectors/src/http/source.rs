@@ -1,10 +1,11 @@
 //! Polls a service for pages of JSON, and makes a record of each item.
 //!
 //! A service has no id for its history. So each position names the last record and the request that returned it. That request is repeated
-//! with each page: if the record is gone, the offset may point into other data.
+//! with each page: if the record is gone, the offset may point into other data. An edit looks the same, so by default that is a warning.
 
 mod json;
 mod paging;
+mod position;
 mod request;
 mod settings;
 
@@ -20,16 +21,22 @@ use connect_api::{
     progress::Progress,
     record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord, document},
 };
-use paging::{Page, Paging, Position};
+use paging::{History, Page, Paging};
+use position::Position;
 use request::{ENTITY, Service};
 use schema::data::Data;
 use std::{
     collections::VecDeque,
     time::{Duration, Instant},
 };
+use web::{Response, StatusCode};
 
 /// Maximum time that a poll waits for the next request.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+/// The time between two pages of a backlog, unless a setting gives one.
+const PAGE_INTERVAL: Duration = Duration::from_millis(100);
+/// An earlier page is not requested for so long after that has failed, so that a rate limit is left to new pages.
+const CHECK_BACKOFF: Duration = Duration::from_secs(600);
 
 pub(super) struct Task {
     config: Config,
@@ -49,9 +56,26 @@ struct Entity {
     partition: SourcePartition,
     position: Position,
     due: Instant,
-    /// Whether the last response had nothing at the pointer to its records.
-    lacks_data: bool,
-    warning: Option<String>,
+    check_due: Instant,
+    schemas: json::Schemas,
+    /// What is doubtful about the last response.
+    notice: Option<&'static str>,
+    /// Why records may have been skipped, each with the offset at which that was first noticed.
+    warnings: Vec<(&'static str, String)>,
+}
+
+impl Entity {
+    fn place(&self) -> String {
+        let of = if self.name.is_empty() { "" } else { " of " };
+        format!("at the offset `{}`{of}{}", self.position.offset, self.name)
+    }
+
+    fn warn(&mut self, text: &'static str) {
+        if self.warnings.iter().all(|(known, _)| *known != text) {
+            tracing::warn!("{}, {text}", self.place());
+            self.warnings.push((text, self.place()));
+        }
+    }
 }
 
 impl Task {
@@ -75,8 +99,10 @@ impl Task {
             name,
             position: paging.start(),
             due: Instant::now(),
-            lacks_data: false,
-            warning: None,
+            check_due: Instant::now(),
+            schemas: json::Schemas::default(),
+            notice: None,
+            warnings: Vec::new(),
         };
         Ok(Self {
             entities: names.into_iter().map(entity).collect(),
@@ -94,73 +120,112 @@ impl Task {
         self.config.millis("request.interval.ms").unwrap_or_default()
     }
 
+    fn page_interval(&self) -> Duration {
+        let is_set = self.config.settings().contains_key("request.interval.ms");
+        self.config.millis("mainstem.page.interval.ms").unwrap_or(if is_set {
+            self.interval()
+        } else {
+            PAGE_INTERVAL
+        })
+    }
+
+    fn page(&self, response: &Response) -> Result<Page> {
+        self.paging.page(request::body_of(response)?, response.header("Link"))
+    }
+
     /// Reads the next page of an entity into the queue.
     async fn read(&mut self, index: usize) -> Result<()> {
         let Entity { name, position, .. } = &self.entities[index];
+        // A numbered page is complete only if the following one had begun before it was read.
+        let mut following = None;
+        if let Some(number) = self.paging.following(position)? {
+            let response = self.service.send(name, &number).await?;
+            if response.status != StatusCode::NOT_FOUND {
+                following = Some((number, self.page(&response)?));
+            }
+        }
         let response = self.service.send(name, &position.offset).await?;
         self.last_contact = Some(Instant::now());
-        let page = self.paging.page(request::body_of(&response)?)?;
-        // The check comes second, so that it also covers this page.
-        if self.check_history(index, &page).await? {
-            self.enqueue(index, page, response.body.len())?;
+        let mut page = self.page(&response)?;
+        if let Some((number, following)) = following {
+            page.link(number, &following);
         }
+        // The check comes second, so that it also covers this page.
+        let Some(earlier) = self.check_history(index, &page).await? else {
+            return self.enqueue(index, page, response.body.len());
+        };
+        self.positions.insert(self.entities[index].partition.clone(), earlier.to_offset());
+        self.entities[index].position = earlier;
         Ok(())
     }
 
-    /// Looks for the last record. Returns `false` if the entity begins again after an accepted loss.
-    async fn check_history(&mut self, index: usize, page: &Page) -> Result<bool> {
-        let (entity, mode) = (&mut self.entities[index], self.config.lowercase("mainstem.history.check"));
-        let Some(last) = entity.position.last.clone().filter(|_| mode != "none") else { return Ok(true) };
-        let is_there = if last.request == entity.position.offset {
-            self.paging.has_last(&entity.position, page)
-        } else {
-            let response = self.service.send(&entity.name, &last.request).await?;
-            if matches!(response.status.as_u16(), 400 | 404 | 410 | 422) {
-                let status = response.status;
-                entity.warning = Some(format!(
-                    "the request for an earlier page got {status}, so a restore would not be noticed"
-                ));
-                return Ok(true);
+    /// Looks for the last record. Returns a position if the entity must go back to it.
+    async fn check_history(&mut self, index: usize, page: &Page) -> Result<Option<Position>> {
+        let (entity, mode) = (&self.entities[index], self.config.lowercase("mainstem.history.check"));
+        let is_strict = mode == "fail";
+        let is_due = is_strict
+            || mode == "warn"
+                && entity.check_due <= Instant::now()
+                && self.paging.checks_history(&entity.position);
+        let Some(last) = entity.position.last.as_ref().filter(|_| is_due) else { return Ok(None) };
+        let mut earlier = None;
+        if last.request != entity.position.offset {
+            let response = self.service.send(&entity.name, &last.request).await;
+            match response.and_then(|response| self.page(&response)) {
+                Ok(page) => earlier = Some(page),
+                Err(error) if is_strict && error.is_retriable() => return Err(error),
+                Err(error) => {
+                    let entity = &mut self.entities[index];
+                    entity.check_due = Instant::now() + CHECK_BACKOFF;
+                    if !error.is_retriable() {
+                        entity
+                            .warn("an earlier page cannot be read again, so a restore would not be noticed");
+                    }
+                    return Ok(None);
+                }
             }
-            self.paging.has_last(&entity.position, &self.paging.page(request::body_of(&response)?)?)
-        };
-        if is_there {
-            return Ok(true);
         }
-        let place = format!("{} {}", entity.name, last.request);
-        let change = format!(
-            "the last record that was read has changed or left the page `{}`, so others may be skipped",
-            place.trim()
-        );
-        if mode == "warn" {
-            entity.warning = Some(change);
-            return Ok(true);
+        match self.paging.history(&entity.position, last, earlier.as_ref().unwrap_or(page))? {
+            History::Intact => Ok(None),
+            History::Shifted(position) => Ok(Some(position)),
+            History::Changed if is_strict => {
+                let place = entity.place();
+                let text = format!(
+                    "{place}, the last record has changed or moved, so others may be skipped. To accept that reads all pages again"
+                );
+                self.accepted.check(&format!("http {place} {}", last.checksum), &text)?;
+                Ok(Some(self.paging.start()))
+            }
+            History::Changed => {
+                self.entities[index].warn("the last record has changed or moved, so others may be skipped. After a restore, reset the offsets; if records are edited, set mainstem.id.json.pointer");
+                Ok(None)
+            }
         }
-        let advice = "If records of this service change or expire, set mainstem.history.check=none first. Otherwise all pages are read again";
-        self.accepted.check(&format!("http {place} {}", last.checksum), &format!("{change}. {advice}"))?;
-        entity.position = self.paging.start();
-        self.positions.insert(entity.partition.clone(), entity.position.to_offset());
-        Ok(false)
     }
 
+    /// Only the last record of a page has a position, because a service may order the page differently the next time.
     fn enqueue(&mut self, index: usize, page: Page, bytes: usize) -> Result<()> {
-        let (interval, entity) = (self.interval(), &mut self.entities[index]);
-        entity.lacks_data = page.lacks_data;
-        let (items, end) = self.paging.advance(&entity.position, page)?;
-        if items.is_empty() && end != entity.position {
-            self.positions.insert(entity.partition.clone(), end.to_offset());
+        let batch = self.paging.advance(&self.entities[index].position, page)?;
+        let pause = if batch.has_more { self.page_interval() } else { self.interval() };
+        let (entity, count) = (&mut self.entities[index], batch.items.len());
+        if count == 0 && batch.end != entity.position {
+            self.positions.insert(entity.partition.clone(), batch.end.to_offset());
         }
-        let has_more = end.offset != entity.position.offset;
-        let pause = self.config.millis("mainstem.page.interval.ms").filter(|_| has_more).unwrap_or(interval);
-        (entity.position, entity.due) = (end, Instant::now() + pause);
+        (entity.position, entity.due, entity.notice) = (batch.end, Instant::now() + pause, batch.notice);
+        if let Some(warning) = batch.warning {
+            entity.warn(warning);
+        }
         let topic = self.config.string("topic.name.pattern").replace(ENTITY, &entity.name);
-        let (share, has_schema) =
-            (bytes / items.len().max(1), choice::is(&self.config, "mainstem.value.type", "struct"));
-        for (value, position) in items {
-            let value = if has_schema { json::with_schema(value) } else { Data::schemaless(value) };
-            let (record, offset) = (Record::new(topic.as_str(), value), position.map(|it| it.to_offset()));
-            self.queue
-                .push_back((SourceRecord { record, partition: entity.partition.clone(), offset }, share));
+        let has_schema = choice::is(&self.config, "mainstem.value.type", "struct");
+        entity.schemas.learn(&batch.items);
+        for (number, value) in (1..).zip(batch.items) {
+            let value = if has_schema { entity.schemas.apply(value) } else { Data::schemaless(value) };
+            let (record, offset) =
+                (Record::new(topic.as_str(), value), (number == count).then(|| entity.position.to_offset()));
+            self.queue.push_back((
+                SourceRecord { record, partition: entity.partition.clone(), offset },
+                bytes / count,
+            ));
         }
         Ok(())
     }
@@ -208,13 +273,13 @@ impl SourceTask for Task {
 
     fn progress(&self) -> Progress {
         let mut progress = Progress::default();
-        (progress.last_contact, progress.contact_interval) = (self.last_contact, self.interval());
-        progress.warnings.extend(self.entities.iter().filter_map(|entity| entity.warning.clone()));
-        if self.entities.iter().any(|entity| entity.lacks_data) {
-            progress
-                .warnings
-                .push("the last response has nothing at http.response.data.json.pointer".to_owned());
+        (progress.last_contact, progress.contact_interval) =
+            (self.last_contact, self.interval().max(self.page_interval()));
+        for entity in &self.entities {
+            progress.warnings.extend(entity.warnings.iter().map(|(text, place)| format!("{place}, {text}")));
+            progress.warnings.extend(entity.notice.map(|text| format!("{}, {text}", entity.place())));
         }
+        progress.warnings.dedup();
         progress
     }
 }

@@ -11,7 +11,10 @@ use connect_api::{
 /// Returns a client that keeps its connections, with Kafka's `ssl.*` settings behind `tls_prefix`.
 pub(crate) fn client(config: &Config, tls_prefix: &str, proxy: &ProxyKeys) -> Result<web::Client> {
     let mut client = web::Client::new().with_pool().through(proxy.read(config)?);
-    let tls = client::Tls::from_settings(config.with_prefix(tls_prefix));
+    let mut tls = config.with_prefix(tls_prefix);
+    // The URL decides that.
+    tls.remove("ssl.enabled");
+    let tls = client::Tls::from_settings(tls);
     (client.tls, _) =
         tls.map_err(|error| refusal(&format!("{tls_prefix}ssl"), format!("is wrong: {error}")))?;
     Ok(client)

@@ -10,7 +10,7 @@ use schema::{
 const MAX_DEPTH: usize = 100;
 
 pub(super) fn parse(body: &[u8]) -> Result<Value> {
-    let mut reader = Reader::new(body, &Dialect::CONNECT);
+    let mut reader = Reader::new(body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body), &Dialect::CONNECT);
     let value = read(&mut reader, 0)?;
     reader.finish().map_err(invalid)?;
     Ok(value)
@@ -70,23 +70,62 @@ pub(super) fn find<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
 }
 
 /// Does not depend on the order of members. Offsets store it, so the formula must not change.
-pub(super) fn checksum(value: &Value) -> u32 {
-    let pair = |a: u32, b: u32| client::murmur2([a.to_be_bytes(), b.to_be_bytes()].as_flattened());
+pub(super) fn checksum(value: &Value) -> u64 {
+    let pair = |a: u64, b: u64| digest([a.to_be_bytes(), b.to_be_bytes()].as_flattened());
     match value {
         Value::Array(items) => items.iter().map(checksum).fold(0, pair),
         Value::Map(entries) => entries
             .iter()
             .map(|(name, value)| pair(checksum(name), checksum(value)))
-            .fold(1, u32::wrapping_add),
-        scalar => client::murmur2(scalar.to_string().as_bytes()),
+            .fold(1, u64::wrapping_add),
+        Value::String(text) => !digest(text.as_str().as_bytes()),
+        scalar => digest(scalar.to_string().as_bytes()),
     }
 }
 
-/// Turns objects into structs. A value that no schema holds unchanged, such as `[1, "a"]`, gets none.
-pub(super) fn with_schema(value: Value) -> Data {
-    match schema_of(&[&value]) {
-        Some(schema) => Data::new(schema.with_optional(value.is_null()), with_structs(value)),
-        None => Data::schemaless(value),
+/// Returns the first 64 bits of SHA-256.
+pub(super) fn digest(bytes: &[u8]) -> u64 {
+    let whole = ring::digest::digest(&ring::digest::SHA256, bytes);
+    whole.as_ref().first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
+}
+
+/// Derives the schemas of one entity's records. A null or an empty array gets the type that its field has in other records.
+#[derive(Default)]
+pub(super) struct Schemas {
+    /// A record like the last one, with as few nulls as possible.
+    sample: Value,
+}
+
+impl Schemas {
+    pub(super) fn learn(&mut self, values: &[Value]) {
+        for value in values {
+            fill(&mut self.sample, value);
+        }
+    }
+
+    /// Turns objects into structs. A value that no schema holds unchanged, such as `[1, "a"]`, gets none.
+    pub(super) fn apply(&self, value: Value) -> Data {
+        match schema_of(&[&value, &self.sample]).or_else(|| schema_of(&[&value])) {
+            Some(schema) => Data::new(schema.with_optional(value.is_null()), with_structs(value)),
+            None => Data::schemaless(value),
+        }
+    }
+}
+
+fn fill(sample: &mut Value, value: &Value) {
+    if !value.is_null() && !is_alike(sample, value) {
+        sample.clone_from(value);
+    }
+    match (sample, value) {
+        (Value::Map(known), Value::Map(entries)) => {
+            known.iter_mut().zip(entries).for_each(|(known, entry)| fill(&mut known.1, &entry.1));
+        }
+        (Value::Array(known), Value::Array(items)) => {
+            let mut element = known.first_mut().map(std::mem::take).unwrap_or_default();
+            items.iter().for_each(|item| fill(&mut element, item));
+            *known = Box::new([element]);
+        }
+        _ => {}
     }
 }
 
@@ -155,13 +194,23 @@ mod tests {
             (r#"{"a":[{"b":1},{"c":1}]}"#, "{a=[{b=1}, {c=1}]}"),
             (r#"{"a":[1,"x"]}"#, "{a=[1, x]}"),
         ] {
-            let data = with_schema(parse(text.as_bytes()).unwrap());
+            let data = Schemas::default().apply(parse(text.as_bytes()).unwrap());
             data.schema.iter().for_each(|schema| schema.validate(&data.value).unwrap());
             assert_eq!(data.to_string(), expected);
         }
         for text in ["<html>", "{} {}", &"[".repeat(100_000)] {
             assert!(parse(text.as_bytes()).is_err());
         }
+    }
+
+    #[test]
+    fn a_null_keeps_the_type_that_its_field_has_elsewhere() {
+        let values =
+            [r#"{"a":null,"b":[1]}"#, r#"{"a":1,"b":[]}"#].map(|text| parse(text.as_bytes()).unwrap());
+        let mut schemas = Schemas::default();
+        schemas.learn(&values);
+        let [first, second] = values.map(|value| schemas.apply(value).schema);
+        assert!(first.is_some() && first == second);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-const MODES: [&str; 3] = ["SIMPLE_INCREMENTING", "CHAINING", "CURSOR_PAGINATION"];
+const MODES: [&str; 4] = ["SIMPLE_INCREMENTING", "CHAINING", "CURSOR_PAGINATION", "PAGE_NUMBER"];
 
 #[derive(Default)]
 struct Feed {
@@ -35,6 +35,7 @@ fn respond(feed: &mut Feed, call: &Call) -> Answer {
         return (StatusCode::SERVICE_UNAVAILABLE, String::new());
     }
     let after: usize = call.query.get("after").unwrap_or(&call.body).parse().unwrap_or(0);
+    let after = if call.path == "/PAGE_NUMBER" { after * 3 } else { after };
     let items: Vec<_> =
         (1..).zip(&feed.numbers).skip(after).take(3).map(|(id, n)| json!({ "id": id, "n": n })).collect();
     let next = Some(after + 3).filter(|next| *next < feed.numbers.len());
@@ -59,11 +60,11 @@ impl Service {
 impl System for Service {
     fn settings(&self) -> Settings {
         let settings = json!({
-            "url": format!("http://{}", self.relay.address()), "http.request.parameters": "after=${offset}",
+            "url": format!("http://{}/{}", self.relay.address(), self.mode), "http.request.parameters": "after=${offset}",
             "topic.name.pattern": "numbers", "http.offset.mode": self.mode, "http.initial.offset": "0",
             "http.response.data.json.pointer": "/items", "http.offset.json.pointer": "/id",
             "http.next.page.json.pointer": "/next", "request.interval.ms": "1", "http.request.timeout.ms": "2000",
-            "auth.type": "bearer", "bearer.token": "hush",
+            "auth.type": "bearer", "bearer.token": "hush", "mainstem.history.check": "fail",
         });
         serde_json::from_value(settings).unwrap()
     }
@@ -98,9 +99,13 @@ async fn dropped_tasks_resume_in_all_modes() {
     let no_query = ("http.request.parameters", "");
     let in_body = [no_query, ("http.request.method", "POST"), ("http.request.body", "${offset}")];
     let by_link = [no_query, ("http.initial.offset", ""), ("http.next.page.json.pointer", "/link")];
-    for (mode, more) in
-        [(MODES[1], &in_body[..]), (MODES[2], &by_link[..]), (MODES[0], &[][..]), (MODES[2], &[][..])]
-    {
+    for (mode, more) in [
+        (MODES[1], &in_body[..]),
+        (MODES[2], &by_link[..]),
+        (MODES[0], &[][..]),
+        (MODES[2], &[][..]),
+        (MODES[3], &[][..]),
+    ] {
         let mut service = Service::start(mode).await;
         service.write(0..20).await;
         check_source(&source(), &with(service.settings(), more), 20, 1).await;
@@ -141,6 +146,8 @@ async fn validation_names_what_is_wrong() {
     for (more, part) in [
         (&foreign_link[..], "another server"),
         (&[("bearer.token", "wrong")][..], "401"),
+        (&[("mainstem.response.max.bytes", "9")][..], "mainstem.response.max.bytes"),
+        (&[("https.ssl.enabled", "true")][..], "https://"),
         (&[("auth.type", "NONE")][..], "bearer.token is set"),
         (&[("http.offset.json.pointer", "id")][..], "JSON Pointer"),
         (&[("http.offset.json.pointer", "/absent")][..], "does not have"),

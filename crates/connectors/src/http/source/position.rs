@@ -1,0 +1,67 @@
+//! Pure: where reading goes on, and how an offset stores that.
+
+use connect_api::{
+    Error, Result,
+    record::{SourceOffset, document},
+};
+use serde_json::Value;
+
+/// An offset stores so many checksums. After a restart, the other records of a larger page can come again.
+const MAX_STORED_CHECKSUMS: usize = 1000;
+
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Position {
+    /// What stands for `${offset}` in the next request.
+    pub offset: String,
+    pub last: Option<LastRecord>,
+    /// The checksums of the records that were read, and that the next response may have again.
+    pub seen: Vec<u64>,
+    /// The most records that a response had. A shorter page is not full.
+    pub page_size: usize,
+}
+
+#[derive(Clone, PartialEq)]
+pub(super) struct LastRecord {
+    /// The offset of the request that returned it.
+    pub request: String,
+    /// Its index in that response.
+    pub index: usize,
+    pub checksum: u64,
+}
+
+impl Position {
+    pub(super) fn to_offset(&self) -> SourceOffset {
+        let mut offset = document([("offset", self.offset.as_str().into())]);
+        if let Some(LastRecord { request, index, checksum }) = self.last.clone() {
+            offset.extend(document([
+                ("last_request", request.into()),
+                ("last_index", index.into()),
+                ("last_checksum", format!("{checksum:x}").into()),
+                ("page_size", self.page_size.into()),
+            ]));
+        }
+        if !self.seen.is_empty() {
+            let newest = self.seen.iter().rev().take(MAX_STORED_CHECKSUMS).rev();
+            let texts: Vec<_> = newest.map(|checksum| format!("{checksum:x}")).collect();
+            offset.extend(document([("seen", texts.join(" ").into())]));
+        }
+        offset
+    }
+
+    pub(super) fn from_offset(stored: &SourceOffset) -> Result<Self> {
+        let offset = match stored.get("offset") {
+            Some(Value::String(text)) => text.clone(),
+            Some(Value::Number(number)) => number.to_string(),
+            _ => return Err(Error::new(r#"the offset must look like {"offset": "17"}"#)),
+        };
+        let text = |key: &str| stored.get(key)?.as_str();
+        let count = |key: &str| usize::try_from(stored.get(key)?.as_u64()?).ok();
+        let checksum = |text: &str| u64::from_str_radix(text, 16).ok();
+        let last = || {
+            let (request, index) = (text("last_request")?.to_owned(), count("last_index")?);
+            Some(LastRecord { request, index, checksum: checksum(text("last_checksum")?)? })
+        };
+        let seen = text("seen").unwrap_or_default().split(' ').filter_map(checksum).collect();
+        Ok(Self { offset, last: last(), seen, page_size: count("page_size").unwrap_or(0) })
+    }
+}
