@@ -26,7 +26,7 @@ pub(super) fn definition() -> ConfigDef {
         keys::choice(
             "missing.or.null.behavior",
             &["fail", "include", "exclude"],
-            "For a null key or value, and if the result depends on a missing field: `include` keeps the record, `exclude` drops it, and with `fail` it is a bad record.",
+            "For a null key or value, and for a null or missing field before the first `[?`, `*` or `..`: `include` keeps the record, `exclude` drops it, and with `fail` it is a bad record.",
         ),
     ])
 }

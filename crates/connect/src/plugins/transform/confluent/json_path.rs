@@ -1,6 +1,6 @@
 //! Pure: whether a JSONPath finds something in a value. The syntax and the comparisons are those of Jayway's library.
 //!
-//! A comparison with a missing field is unknown, as one with null is in SQL. So the caller can tell it from a mismatch.
+//! Inside a condition, a missing field is unequal to everything. Only a path that breaks off before it can branch is reported as missing.
 //!
 //! Not here: slices, unions, and functions other than `length()`. They are syntax errors.
 
@@ -13,8 +13,8 @@ use operator::Operator;
 use schema::data::{Kind, Value, View};
 use std::borrow::Cow;
 
-/// `None` if the result depends on a missing field.
-type Truth = Option<bool>;
+/// Stands for a missing field in a comparison. It has no order, no length and no text.
+const UNDEFINED: Value = Value::Float64(f64::NAN);
 
 pub(super) struct JsonPath(Vec<Segment>);
 
@@ -51,55 +51,52 @@ impl JsonPath {
         parse::path(text).map(Self)
     }
 
-    pub(super) fn matches(&self, root: View<'_>) -> Result<Truth> {
-        finds(&self.0, root, root)
+    /// `None` if the path leads to a missing field or to null before it can branch.
+    pub(super) fn matches(&self, root: View<'_>) -> Result<Option<bool>> {
+        let (mut node, mut path) = (root, &self.0[..]);
+        while let [Segment::Child(selector), rest @ ..] = path {
+            let Some(child) = selector.select(node) else { return Ok(None) };
+            (node, path) = (child, rest);
+        }
+        if node.value.is_null() { Ok(None) } else { finds(path, node, root).map(Some) }
     }
 }
 
-fn finds<'a>(path: &[Segment], node: View<'a>, root: View<'a>) -> Result<Truth> {
-    if node.value.is_null() {
-        return Ok(None);
-    }
-    let Some((segment, rest)) = path.split_first() else { return Ok(Some(true)) };
+fn finds<'a>(path: &[Segment], node: View<'a>, root: View<'a>) -> Result<bool> {
+    let Some((segment, rest)) = path.split_first() else { return Ok(true) };
     match segment {
-        Segment::Child(selector) => selector.select(node).map_or(Ok(None), |child| finds(rest, child, root)),
-        Segment::Wildcard => {
-            combine(true, &mut children(node).into_iter().map(|child| finds(rest, child, root)))
-        }
+        Segment::Child(selector) => selector.select(node).map_or(Ok(false), |child| finds(rest, child, root)),
+        Segment::Wildcard => any(&mut children(node).into_iter().map(|child| finds(rest, child, root))),
         Segment::Descendants => {
             let mut open = vec![node];
             while let Some(node) = open.pop() {
-                if finds(rest, node, root)? == Some(true) {
-                    return Ok(Some(true));
+                let inner = children(node);
+                if !inner.is_empty() && finds(rest, node, root)? {
+                    return Ok(true);
                 }
-                open.extend(children(node));
+                open.extend(inner);
             }
-            Ok(Some(false))
+            Ok(false)
         }
         Segment::Filter(condition) => {
-            let test = |candidate: View<'a>| match condition.holds(candidate, root)? {
-                Some(true) if !rest.is_empty() => finds(rest, candidate, root),
-                truth => Ok(truth),
+            let test = |candidate: View<'a>| -> Result<bool> {
+                Ok(condition.holds(candidate, root)? && finds(rest, candidate, root)?)
             };
             match node.value {
-                Value::Array(_) => combine(true, &mut children(node).into_iter().map(test)),
+                Value::Array(_) => any(&mut children(node).into_iter().map(test)),
                 _ => test(node),
             }
         }
     }
 }
 
-/// Computes OR if `decisive` is true, and AND otherwise.
-fn combine(decisive: bool, parts: &mut dyn Iterator<Item = Result<Truth>>) -> Result<Truth> {
-    let mut result = Some(!decisive);
+fn any(parts: &mut dyn Iterator<Item = Result<bool>>) -> Result<bool> {
     for part in parts {
-        match part? {
-            Some(truth) if truth == decisive => return Ok(Some(decisive)),
-            Some(_) => {}
-            None => result = None,
+        if part? {
+            return Ok(true);
         }
     }
-    Ok(result)
+    Ok(false)
 }
 
 fn children(node: View<'_>) -> Vec<View<'_>> {
@@ -132,26 +129,22 @@ impl Selector {
 }
 
 impl Condition {
-    fn holds<'a>(&'a self, node: View<'a>, root: View<'a>) -> Result<Truth> {
+    fn holds<'a>(&'a self, node: View<'a>, root: View<'a>) -> Result<bool> {
+        let value = |operand: &'a Operand| operand.value(node, root).unwrap_or(Cow::Owned(UNDEFINED));
         Ok(match self {
-            Self::Any(parts) => combine(true, &mut parts.iter().map(|part| part.holds(node, root)))?,
-            Self::All(parts) => combine(false, &mut parts.iter().map(|part| part.holds(node, root)))?,
-            Self::Not(inner) => inner.holds(node, root)?.map(|truth| !truth),
-            Self::Exists(field) => Some(field.value(node, root).is_some()),
-            Self::Comparison(left, operator, right) => left
-                .value(node, root)
-                .zip(right.value(node, root))
-                .map(|(left, right)| operator(&left, &right)),
+            Self::Any(parts) => any(&mut parts.iter().map(|part| part.holds(node, root)))?,
+            Self::All(parts) => {
+                !any(&mut parts.iter().map(|part| part.holds(node, root).map(|holds| !holds)))?
+            }
+            Self::Not(inner) => !inner.holds(node, root)?,
+            Self::Exists(field) => field.value(node, root).is_some(),
+            Self::Comparison(left, operator, right) => operator(&value(left), &value(right)),
             Self::Pattern(operand, pattern) => {
-                let Some(value) = operand.value(node, root) else { return Ok(None) };
+                let value = value(operand);
                 let failed =
                     |error| Error::new(format!("cannot match the pattern `{}`: {error}", pattern.as_str()));
-                let matches =
-                    |value: &Value| pattern.matches(&operator::text(value)).map(Some).map_err(failed);
-                combine(
-                    true,
-                    &mut value.as_array().unwrap_or(std::slice::from_ref(&*value)).iter().map(matches),
-                )?
+                let matches = |value: &Value| pattern.matches(&operator::text(value)).map_err(failed);
+                any(&mut value.as_array().unwrap_or(std::slice::from_ref(&*value)).iter().map(matches))?
             }
         })
     }

@@ -54,6 +54,7 @@ fn is_same(left: &Value, right: &Value) -> bool {
         Some((left, right)) => {
             left.len() == right.len() && left.iter().zip(right).all(|(a, b)| is_same(a, b))
         }
+        None if matches!(left, Value::Float64(number) if number.is_nan()) => false,
         None => left == right || order(left, right) == Some(Ordering::Equal),
     }
 }
