@@ -184,7 +184,7 @@ impl JavaWorker {
         Ok(all)
     }
 
-    /// A class that the worker lacks has none.
+    /// A class that the worker lacks or cannot load has none. It must not keep all connectors from being listed.
     async fn passwords_of(&self, class: &str) -> Result<Vec<String>> {
         let known = self.state().passwords.get(class).cloned();
         if let Some(known) = known {
@@ -192,7 +192,7 @@ impl JavaWorker {
         }
         let (status, all) =
             self.look_up(&format!("/connector-plugins/{}/config", percent_encode(class))).await?;
-        if status.is_server_error() {
+        if status.is_server_error() && status != StatusCode::INTERNAL_SERVER_ERROR {
             return Err(self.unexpected(status, &all));
         }
         let passwords = items(&all).iter().filter(|key| key["type"] == "PASSWORD");

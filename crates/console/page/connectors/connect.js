@@ -11,8 +11,16 @@ export function pathOf(cluster, name) {
 export async function allConnectors(signal) {
   /** @type {Connector[]} */
   const connectors = [];
+  /** @type {Failure[]} */
+  const outages = [];
   const load = async (/** @type {string} */ cluster) => {
-    const found = await get(url`connect/${cluster}/connectors?expand=status&expand=info`, signal);
+    const path = url`connect/${cluster}/connectors?expand=status&expand=info`;
+    const found = await get(path, signal).catch((error) => {
+      // The built-in connectors still run.
+      if (!(error instanceof Failure && error.message.includes("The Java worker"))) throw error;
+      outages.push(error);
+      return get(`${path}&java=false`, signal);
+    });
     for (const [name, { status, info }] of Object.entries(found)) {
       if (status) connectors.push({ cluster, name, status, config: info?.config ?? {} });
     }
@@ -21,7 +29,7 @@ export async function allConnectors(signal) {
   const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
   if (failures.length > 0 && failures.length === results.length) throw failures[0];
   connectors.sort((a, b) => a.name.localeCompare(b.name));
-  return { connectors, problems: failures.map(explain) };
+  return { connectors, problems: [...failures, ...outages].map(explain) };
 }
 
 /** Returns the topics that a connector has used, or else those that its settings name. @param {Connector} connector @param {AbortSignal} signal */

@@ -160,7 +160,11 @@ async fn server_state(platform: &Platform, server: &Server) -> Section {
     match server.part {
         _ if platform.is_dormant(server).await? => return Ok(state),
         Part::Connectors => {
-            let listed = json_of(&server.get("/connectors?expand=status&expand=info").await?)?;
+            let mut listed = server.get("/connectors?expand=status&expand=info").await?;
+            if listed.status.is_server_error() {
+                listed = server.get("/connectors?expand=status&expand=info&java=false").await?;
+            }
+            let listed = json_of(&listed)?;
             for (name, expanded) in listed.as_object().into_iter().flatten() {
                 state["connectors"][name] = connector(expanded);
             }
