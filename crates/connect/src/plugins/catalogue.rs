@@ -141,6 +141,8 @@ const OTHER_NAMES: [(&str, &str); 1] = [(
 )];
 
 fn find<'a, P>(plugins: &'a [P], name: &str, kind: Kind, class: fn(&P) -> &String) -> Result<&'a P> {
+    // Iceberg's sink and its transformations had this package before they moved to Apache.
+    let name = &*name.replace("io.tabular.iceberg.", "org.apache.iceberg.");
     let name = OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, known)| known);
     let found = plugins.iter().find(|plugin| names(class(plugin), kind).contains(&name));
     found.ok_or_else(|| {
