@@ -194,7 +194,13 @@ impl SourceReader {
     /// Returns what a record changes in its table. `None` if it has no key.
     pub fn change(&self, record: &InputRecord) -> std::result::Result<Option<TableChange>, RecordError> {
         let keyed = self.with_key(record)?;
-        let (Some(key), Some(bytes)) = (keyed.key.clone(), &record.key) else { return Ok(None) };
+        let (Some(key), Some(bytes)) = (keyed.key.clone(), &record.key) else {
+            // Debezium's truncate event has no key, and must be reported.
+            return match keyed.value {
+                Some(Err(error)) => Err(RecordError::Unreadable(Target::Value, error)),
+                _ => Ok(None),
+            };
+        };
         let is_deletion = self.reader.row(keyed, (0, 0))?.value.is_none();
         let partition_key = self.keys.partition_bytes(bytes);
         Ok(self.key_bytes(&key.columns).map(|key| TableChange { key, partition_key, is_deletion }))

@@ -187,6 +187,18 @@ fn a_query_that_fails_again_is_not_running_in_between() {
 }
 
 #[test]
+fn a_pull_query_logs_the_truncate_event_that_it_skips() {
+    let broker = quick_broker();
+    let node = Node::with(broker.address(), &["ksql.logging.processing.stream.auto.create=true"], None);
+    node.must("CREATE STREAM e (op STRING) WITH (kafka_topic='e', partitions=1, value_format='JSON');
+         INSERT INTO e VALUES ('t');
+         CREATE TABLE t (id INT PRIMARY KEY, n INT) WITH (kafka_topic='e', format='JSON', envelope='debezium');");
+    node.await_pull("SELECT * FROM t;", &[]);
+    let cause = "message->deserializationError->errorMessage LIKE '%truncated%'";
+    node.await_pull(&format!("SELECT message->type FROM ksql_processing_log WHERE {cause};"), &["0"]);
+}
+
+#[test]
 fn a_server_without_its_command_reader_is_unhealthy() {
     let broker = quick_broker();
     let node = Node::start(&broker);
