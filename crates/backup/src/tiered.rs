@@ -5,7 +5,7 @@ use bucket::Store;
 use bytes::Bytes;
 use config::ServerConfig;
 use host::Host;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 use storage::{Log, Resumption};
 use tier::{
     Archive, Manifest,
@@ -57,13 +57,13 @@ impl RemoteTier {
         Archive::new(self.store.clone(), &self.timeline, source.topic.id, source.partition.partition)
     }
 
-    /// Returns the first damage among the objects of a partition.
-    pub(crate) async fn verify(&self, source: &Source<'_>) -> Result<Option<String>, Error> {
-        let Some(manifest) = manifest(source.copy)? else { return Ok(None) };
-        match self.archive(source).verify(&manifest).await {
-            Err(error @ (tier::Error::Damaged(_) | tier::Error::Missing(_))) => Ok(Some(error.to_string())),
-            other => Ok(other.map(|()| None)?),
-        }
+    /// Returns the tiered offsets of a partition that are lost, each with the reason.
+    pub(crate) async fn losses(
+        &self,
+        source: &Source<'_>,
+    ) -> Result<Vec<(Range<Offset>, tier::Error)>, Error> {
+        let Some(manifest) = manifest(source.copy)? else { return Ok(Vec::new()) };
+        Ok(self.archive(source).losses(&manifest).await?)
     }
 
     /// Lets an empty log go on behind the point's manifest. Returns damage that was passed over.

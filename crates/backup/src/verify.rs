@@ -77,17 +77,14 @@ impl Repository {
         let (mut downloads, mut found) = (Downloads::new(self, chunks(&sources)), Vec::new());
         for source @ Source { partition, copy, .. } in &sources {
             let mut from = copy.from;
-            if let Some(remote) = &remote
-                && let Some(reason) = remote.verify(source).await?
-            {
-                let reason = format!("some of these tiered records are lost: {reason}");
-                found.push(Damage {
+            if let Some(remote) = &remote {
+                found.extend(remote.losses(source).await?.into_iter().map(|(offsets, error)| Damage {
                     partition: partition.clone(),
-                    from: copy.start,
-                    last: from.plus(-1),
-                    reason,
+                    from: offsets.start,
+                    last: offsets.end.plus(-1).max(offsets.start),
+                    reason: format!("some of these tiered records are lost: {error}"),
                     object: None,
-                });
+                }));
             }
             for chunk in &copy.chunks {
                 match downloads.take(chunk).await {

@@ -6,7 +6,7 @@ use crate::{
 use base::{LeaderEpoch, Offset, TopicId};
 use bucket::{ErrorKind, Store};
 use bytes::Bytes;
-use std::{ops::Range, sync::Arc};
+use std::sync::Arc;
 use storage::Resumption;
 
 /// The end of the key of a second copy.
@@ -226,52 +226,6 @@ impl Archive {
         })
     }
 
-    /// Returns the first of these offsets whose object is missing or damaged. It reads those objects whole.
-    pub fn first_lost<'a>(
-        &'a self,
-        manifest: &'a Manifest,
-        offsets: Range<Offset>,
-    ) -> Pending<'a, Option<Offset>> {
-        Box::pin(async move {
-            let (mut walk, mut checked) = (Walk::new(&manifest.entries, offsets.start), offsets.start);
-            let check = async {
-                while checked < offsets.end
-                    && let Some(entry) = self.next_object(&mut walk).await?
-                {
-                    self.verify_object(&entry).await?;
-                    checked = entry.end;
-                }
-                Ok(())
-            };
-            match check.await {
-                Ok(()) => Ok(None),
-                Err(Error::Damaged(_)) => Ok(Some(checked)),
-                Err(error) => Err(error),
-            }
-        })
-    }
-
-    /// Reads all objects of a manifest, and checks them.
-    pub fn verify<'a>(&'a self, manifest: &'a Manifest) -> Pending<'a, ()> {
-        Box::pin(async move {
-            let mut walk = Walk::new(&manifest.entries, manifest.start);
-            while let Some(entry) = self.next_object(&mut walk).await? {
-                self.verify_object(&entry).await?;
-            }
-            manifest.holes.first().map_or(Ok(()), |hole| Err(Error::Missing(hole.clone())))
-        })
-    }
-
-    /// Holds one block in memory at a time.
-    fn verify_object<'a>(&'a self, entry: &'a Entry) -> Pending<'a, ()> {
-        Box::pin(async move {
-            for block in self.index(entry).await?.blocks {
-                self.read(&entry.key, block.extent).await?;
-            }
-            self.producers(entry).await.map(drop)
-        })
-    }
-
     /// Returns the next entry that is no page.
     pub fn next_object<'a>(&'a self, walk: &'a mut Walk) -> Pending<'a, Option<Entry>> {
         Box::pin(async move {
@@ -316,11 +270,11 @@ impl Archive {
         Box::pin(self.read(&entry.key, entry.producers))
     }
 
-    async fn read(&self, key: &str, extent: Extent) -> Result<Bytes, Error> {
+    pub(crate) async fn read(&self, key: &str, extent: Extent) -> Result<Bytes, Error> {
         if extent.length == 0 {
             return Ok(Bytes::new());
         }
-        match self.store.read(key, extent.position..extent.position + u64::from(extent.length)).await {
+        match self.store.read(key, extent.range()).await {
             Ok(bytes) if extent.matches(&bytes) => Ok(bytes),
             Err(error) if error.kind != ErrorKind::NotFound => Err(error.into()),
             _ => Err(Error::Damaged(key.to_owned())),

@@ -1,5 +1,6 @@
 //! Pure: the encoding of manifests, pages and indexes. Numbers have 64 bits, big-endian. Lists and texts begin with their length.
 use bytes::Bytes;
+use std::ops::Range;
 
 /// A range of an object, and the checksum of its bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,6 +20,15 @@ impl Extent {
             length: (object.len() - position) as u32,
             crc: crc32c(&object[position..]),
         }
+    }
+
+    pub(crate) fn range(&self) -> Range<u64> {
+        self.position..self.position + u64::from(self.length)
+    }
+
+    /// Returns its part of a whole object, if that matches the checksum.
+    pub(crate) fn within<'a>(&self, object: &'a [u8]) -> Option<&'a [u8]> {
+        object.get(self.position as usize..)?.get(..self.length as usize).filter(|bytes| self.matches(bytes))
     }
 
     pub(crate) fn matches(&self, bytes: &[u8]) -> bool {

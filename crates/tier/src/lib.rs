@@ -10,6 +10,7 @@
 //!                                 /objects/OFFSET-NUMBER-RANDOM.log   batches, their index, a producer snapshot
 //!                                 /objects/OFFSET-NUMBER-RANDOM.page
 //!                                 /sweeps/TIME                        a manifest by which objects are deleted later
+//!                                 /checked                            the latest objects that were read back
 //! ```
 //!
 //! Invariants:
@@ -26,6 +27,7 @@
 
 mod archive;
 pub mod catalog;
+mod checks;
 mod codec;
 mod error;
 mod manifest;

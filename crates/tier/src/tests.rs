@@ -9,7 +9,10 @@ use host::{
     threads::{Pace, Threads},
 };
 use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 use storage::SegmentFacts;
@@ -80,7 +83,7 @@ async fn an_earlier_leader_commits_nothing_and_deletes_nothing_of_a_later_one() 
         assert_eq!(archive.load().await.unwrap().as_ref(), Some(&new));
     }
     assert_eq!(archive.sweep(&new, SweepScope::All).await.unwrap(), 5);
-    archive.verify(&new).await.unwrap();
+    assert!(archive.losses(&new).await.unwrap().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,15 +103,71 @@ async fn a_damaged_manifest_or_page_costs_nothing_and_a_damaged_object_is_named(
         archive.store.put(&keys(&archive, end).await[0], "damaged".into()).await.unwrap();
     }
     assert_eq!(archive.load().await.unwrap().as_ref(), Some(&manifest));
-    archive.verify(&manifest).await.unwrap();
+    assert!(archive.losses(&manifest).await.unwrap().is_empty());
     // No batch's own CRC covers its offset.
     let key = keys(&archive, ".log").await.remove(9);
     let mut content = archive.store.get(&key).await.unwrap().to_vec();
     content[7] ^= 1;
     archive.store.put(&key, content.into()).await.unwrap();
-    assert!(matches!(archive.verify(&manifest).await, Err(Error::Damaged(named)) if named == key));
-    for (end, lost) in [(90, None), (91, Some(Offset(90)))] {
-        assert_eq!(archive.first_lost(&manifest, Offset::ZERO..Offset(end)).await.unwrap(), lost);
+    let missing = keys(&archive, ".log").await.remove(60);
+    archive.store.delete(&missing).await.unwrap();
+    let losses = archive.losses(&manifest).await.unwrap();
+    assert_eq!(
+        losses
+            .iter()
+            .map(|(offsets, error)| (offsets.start.0..offsets.end.0, error.to_string()))
+            .collect::<Vec<_>>(),
+        [(90..100, Error::Damaged(key).to_string()), (600..610, Error::Damaged(missing).to_string())]
+    );
+    assert_eq!(first_lost(&archive, &manifest, 90).await, (None, 9));
+    assert_eq!(first_lost(&archive, &manifest, 91).await, (Some(Offset(90)), 10));
+}
+
+/// Also returns how many objects were downloaded.
+async fn first_lost(archive: &Archive, manifest: &Manifest, end: i64) -> (Option<Offset>, u64) {
+    let downloads = AtomicU64::new(0);
+    let verify = |entry: Entry| -> Pending<'static, ()> {
+        let archive = archive.clone();
+        downloads.fetch_add(1, Relaxed);
+        Box::pin(async move { archive.verify_object(&entry).await })
+    };
+    let lost = archive.first_lost(manifest, Offset::ZERO..Offset(end), &verify).await.unwrap();
+    (lost, downloads.load(Relaxed))
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_replica_downloads_an_object_and_the_others_still_find_it_missing() {
+    let archive = archive().await;
+    let mut manifest = committed(&archive, 3).await;
+    manifest.entries.iter_mut().for_each(|entry| entry.size = BLOCK_BYTES as u64);
+    for (end, downloads) in [(20, 2), (30, 1), (30, 0)] {
+        assert_eq!(first_lost(&archive, &manifest, end).await, (None, downloads));
+    }
+    archive.store.put(&keys(&archive, "checked").await[0], vec![0xff; 9].into()).await.unwrap();
+    assert_eq!(first_lost(&archive, &manifest, 30).await, (None, 3));
+    archive.store.delete(&manifest.entries[1].key).await.unwrap();
+    assert_eq!(first_lost(&archive, &manifest, 30).await, (Some(Offset(10)), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_checks_find_each_flipped_byte_and_each_truncation() {
+    let (archive, mut object) = (archive().await, ObjectBuilder::new(Offset::ZERO, 0, 0));
+    object.push(&[Bytes::copy_from_slice(&storage::empty_batch(Offset::ZERO, 4, LeaderEpoch(0)).to_bytes())]);
+    object.producers = "snapshot".into();
+    let entry = archive.upload(&Manifest::new(LeaderEpoch(0), Offset::ZERO), object).await.unwrap();
+    archive.verify_object(&entry).await.unwrap();
+    assert_eq!(archive.store.counts().get.load(Relaxed), 1);
+    // As after a cut.
+    archive.verify_object(&Entry { producers: Extent::default(), ..entry.clone() }).await.unwrap();
+    let content = archive.store.get(&entry.key).await.unwrap();
+    for at in 0..content.len() {
+        let mut flipped = content.to_vec();
+        flipped[at] ^= 1;
+        for damaged in [flipped.into(), content.slice(..at)] {
+            archive.store.put(&entry.key, damaged).await.unwrap();
+            assert!(matches!(archive.verify_object(&entry).await, Err(Error::Damaged(_))), "{at}");
+            assert!(matches!(archive.verify_blocks(&entry).await, Err(Error::Damaged(_))), "{at}");
+        }
     }
 }
 
@@ -128,7 +187,7 @@ async fn retention_and_cuts_reach_into_pages() {
         assert_eq!(archive.sweep_postponed(&manifest, horizon_ms).await.unwrap(), next);
         assert_eq!(keys(&archive, ".log").await.len(), objects);
     }
-    archive.verify(&manifest).await.unwrap();
+    assert!(archive.losses(&manifest).await.unwrap().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -220,5 +279,5 @@ async fn a_late_sweep_of_the_earlier_cluster_spares_what_a_restore_has_brought_b
     archive.postpone_sweep(&emptied, SweepScope::Expired, 0).await.unwrap();
     let restored = archive.load().await.unwrap().unwrap();
     assert_eq!(archive.sweep_postponed(&restored, 1).await.unwrap(), None);
-    archive.verify(&restored).await.unwrap();
+    assert!(archive.losses(&restored).await.unwrap().is_empty());
 }

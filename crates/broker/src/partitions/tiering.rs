@@ -1,7 +1,7 @@
 //! Tiered storage: the tasks and the cache around the crate `tier`.
 //!
 //! Each replica of a tiered topic has one task. On the leader it is the only writer of the manifest (`leader`, `upload`,
-//! `compaction`). On all replicas it deletes local segments that the manifest covers (`local`). Readers go through a cache (`reader`),
+//! `compaction`). On all replicas it deletes local segments that the manifest covers (`trim`). Readers go through a cache (`reader`),
 //! whose loads run on a thread of their own. So no produce request, local read or election waits for the bucket.
 mod cache;
 mod compaction;
@@ -13,6 +13,7 @@ mod reader;
 mod remote_log;
 mod role;
 mod startup;
+mod trim;
 mod upload;
 
 pub(crate) use reader::TierRecords;
@@ -38,8 +39,8 @@ use tokio::sync::Semaphore;
 
 /// Objects that are in memory for their upload.
 const UPLOADS: usize = 4;
-/// Partitions that read their objects back at the same time, each with one block in memory.
-const READ_BACKS: usize = 8;
+/// Objects that are in memory for their check.
+const READ_BACKS: usize = 4;
 /// Reads of objects at the same time, and also of manifests.
 const READS: usize = 32;
 /// How long one slow request makes the store count as slow.

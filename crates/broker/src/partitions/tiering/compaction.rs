@@ -58,6 +58,10 @@ impl RemoteLog {
                 object.producers = self.archive.producers(last).await?;
             }
             entries.push(self.put(base, object).await?);
+            // They replace the only copy.
+            for entry in &entries {
+                self.read_back(entry.clone()).await?;
+            }
             entries.extend_from_slice(&base.entries[count..]);
             Ok(Manifest { entries, clean_end: round.clean_end(), ..base.clone() })
         })

@@ -1,5 +1,5 @@
 //! The leader's work on the manifest: takes it over, applies retention, and deletes garbage.
-use super::{Leader, RemoteLog};
+use super::{Leader, RemoteLog, trim::Trim};
 use crate::context::clock::unix_ms;
 use base::Offset;
 use std::{
@@ -67,7 +67,7 @@ struct Round<'a> {
 
 impl Round<'_> {
     async fn maintain(&mut self) -> Result<bool, Error> {
-        let (remote, partition, config) = (self.remote, self.partition, self.remote.config());
+        let (remote, partition) = (self.remote, self.partition);
         self.writer.is_cleared = false;
         // Under load, each round would otherwise close another tiny segment.
         if self.writer.last_roll.is_none_or(|last| last.elapsed() >= remote.tiering.interval()) {
@@ -87,20 +87,45 @@ impl Round<'_> {
         if remote.tiering.unprepared_broker().is_some() {
             return Ok(false);
         }
-        remote.trim(base.leader_epoch, &segments, Some(&base), base.clean_end).await?;
+        let trim = Trim {
+            leader_epoch: base.leader_epoch,
+            segments: &segments,
+            expired_end: remote.expired_end(&segments),
+            clean_end: base.clean_end,
+            own: Some(&base),
+        };
+        // Both go by `base`, which only the commit replaces.
+        let (trimmed, next) = tokio::join!(remote.trim(trim), Box::pin(self.next_manifest(&base, &segments)));
+        // Only a commit turns the objects of a failed attempt into garbage.
+        let next = next.inspect_err(|_| self.writer.detach())?;
+        let Some(next) = next else { return trimmed };
+        if matches!(trimmed, Err(Error::Conflict | Error::Missing(_))) {
+            self.writer.detach();
+            return trimmed;
+        }
+        self.commit(next).await?;
+        trimmed.map(|_| true)
+    }
 
+    /// Compacts or uploads, if one of them is due. Returns the manifest to commit.
+    async fn next_manifest(
+        &mut self,
+        base: &Manifest,
+        segments: &[SegmentFacts],
+    ) -> Result<Option<Manifest>, Error> {
+        let (remote, partition, config) = (self.remote, self.partition, self.remote.config());
         // Another replica may have what this one lacks.
         let is_whole = !(remote.log.has_gap() && partition.expects_successor());
-        let due = policy::uploads(&config, &segments, base.end, remote.log.last_stable_offset(), unix_ms());
+        let due = policy::uploads(&config, segments, base.end, remote.log.last_stable_offset(), unix_ms());
         // Under a steady load, uploads would never leave time for a compaction.
-        let compacted = policy::compaction(&config, &base, unix_ms()).filter(|_| {
+        let compacted = policy::compaction(&config, base, unix_ms()).filter(|_| {
             unix_ms() >= self.writer.compaction_due_ms
                 && remote.tiering.node.config.cleaner.log_cleaner_enable
         });
         let next = match compacted {
             Some(count) => {
                 let begun_ms = unix_ms();
-                let next = remote.compact(&base, count).await;
+                let next = remote.compact(base, count).await;
                 let pause_ms = if matches!(next, Err(Error::Damaged(_))) {
                     COMPACTION_BACKOFF_MS
                 } else {
@@ -110,12 +135,10 @@ impl Round<'_> {
                     (unix_ms() + pause_ms, Some(SweepScope::All));
                 next
             }
-            None if is_whole && !due.is_empty() => self.upload(&base, due).await,
-            None => return Ok(false),
+            None if is_whole && !due.is_empty() => self.upload(base, due).await,
+            None => return Ok(None),
         };
-        // Only a commit turns the objects of a failed attempt into garbage.
-        let next = next.inspect_err(|_| self.writer.detach())?;
-        self.commit(next).await.map(|_| true)
+        next.map(Some)
     }
 
     async fn upload(&self, base: &Manifest, due: &[SegmentFacts]) -> Result<Manifest, Error> {

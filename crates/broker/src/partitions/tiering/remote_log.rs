@@ -1,5 +1,5 @@
 //! The remote tier of one replica, for as long as the replica has one role, and the loop of its task.
-use super::{Counters, Role, Tiering, leader::Writer, problems::Problems};
+use super::{Counters, Role, Tiering, leader::Writer, local::FollowerState, problems::Problems};
 use crate::partitions::Key;
 use base::{NodeId, Offset};
 use config::TopicConfig;
@@ -127,7 +127,7 @@ impl RemoteLog {
 
     async fn run(&self) {
         let (mut writer, mut failures) = (Writer::default(), 0_u32);
-        let (mut polled_end, mut first_failure) = (Offset::NONE, Instant::now());
+        let (mut follower, mut first_failure) = (FollowerState::default(), Instant::now());
         loop {
             let has_more = match &self.role {
                 Role::Leader(partition) => match partition.upgrade() {
@@ -135,7 +135,7 @@ impl RemoteLog {
                     None => return,
                 },
                 Role::Follower(followed) => match followed.upgrade() {
-                    Some(followed) => Box::pin(self.follow(&followed, &mut polled_end)).await.map(|()| false),
+                    Some(followed) => Box::pin(self.follow(&followed, &mut follower)).await,
                     None => return,
                 },
             };

@@ -7,7 +7,7 @@ use storage::{Log, Read, SegmentFacts};
 use tier::{BLOCK_BYTES, Entry, Error, Manifest, ObjectBuilder, Pending};
 
 /// A commit follows the segment with which one of these is reached.
-const COMMIT_BYTES: u64 = 256 << 20;
+pub(super) const COMMIT_BYTES: u64 = 256 << 20;
 const COMMIT_SEGMENTS: usize = 32;
 const READ_BYTES: usize = 256 << 10;
 
