@@ -39,5 +39,5 @@ pub use format::{ObjectId, Point};
 pub use marker::{check_finished, check_plan, restored_epoch};
 pub use repository::{Repository, check_name};
 pub use restore::{RestoreOptions, RestoreReport, restore};
-pub use upload::{LogCut, Uploader};
+pub use upload::{LogCut, Throttle, Uploader};
 pub use verify::Damage;

@@ -5,6 +5,7 @@ use crate::{
     format,
 };
 use base::{LeaderEpoch, NodeId, Offset, TopicId};
+use bucket::Pending;
 use bytes::Bytes;
 use host::threads::Threads;
 use planted::StorageBug;
@@ -36,6 +37,12 @@ pub struct LogCut {
     pub tiered: Option<Arc<tier::Manifest>>,
 }
 
+/// Limits the rate of uploads.
+pub trait Throttle: std::fmt::Debug + Send + Sync {
+    /// Waits until so many bytes may be sent.
+    fn admit(&mut self, bytes: u64) -> Pending<'_, ()>;
+}
+
 /// Uploads a broker's part of each restore point.
 #[derive(Debug)]
 pub struct Uploader {
@@ -51,6 +58,7 @@ pub struct Uploader {
     unconfirmed: BTreeSet<ObjectId>,
     writes: VecDeque<JoinHandle<Result<ObjectId, Error>>>,
     shared: Option<(ObjectId, Vec<u8>)>,
+    throttle: Option<Box<dyn Throttle>>,
 }
 
 /// Consecutive batches of a log.
@@ -76,7 +84,14 @@ impl Uploader {
             unconfirmed: BTreeSet::new(),
             writes: VecDeque::new(),
             shared: None,
+            throttle: None,
         }
+    }
+
+    /// Limits the rate at which it uploads records.
+    #[must_use]
+    pub fn with_throttle(self, throttle: Box<dyn Throttle>) -> Self {
+        Self { throttle: Some(throttle), ..self }
     }
 
     /// Copies logs for the point with this number, and returns their index. `retained` is the time from the oldest point that is wanted until
@@ -180,6 +195,9 @@ impl Uploader {
             if piece.bytes.is_empty() {
                 self.copy_of(cut).end = cut.end;
                 return Ok(true);
+            }
+            if let Some(throttle) = &mut self.throttle {
+                throttle.admit(piece.bytes.len() as u64).await;
             }
             let chunk = self.store(piece, shared_ms);
             let copy = self.copy_of(cut);

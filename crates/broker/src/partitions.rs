@@ -13,7 +13,7 @@ mod live_settings;
 mod log_ends;
 mod lost_records;
 pub(crate) mod maintenance;
-mod pace;
+pub(crate) mod pace;
 pub(crate) mod partition;
 pub(crate) mod refused_batches;
 pub(crate) mod replicas;

@@ -7,9 +7,9 @@ use super::{
 };
 use crate::{
     context::NodeContext,
-    partitions::{partition::Partition, topics::Topics},
+    partitions::{pace::Pace, partition::Partition, topics::Topics},
 };
-use backup::{LogCut, Repository, Uploader};
+use backup::{LogCut, Repository, Throttle, Uploader};
 use config::BackupConfig;
 use parking_lot::Mutex;
 use planted::StorageBug;
@@ -43,6 +43,19 @@ impl Drop for Hold {
     }
 }
 
+#[derive(Debug)]
+struct CopyRate(Arc<NodeContext>, Pace);
+
+impl Throttle for CopyRate {
+    fn admit(&mut self, bytes: u64) -> bucket::Pending<'_, ()> {
+        let Self(node, pace) = self;
+        Box::pin(async move {
+            pace.next_step(node).await;
+            pace.charge(bytes);
+        })
+    }
+}
+
 pub(super) async fn run(
     node: Arc<NodeContext>,
     topics: Arc<Topics>,
@@ -50,7 +63,9 @@ pub(super) async fn run(
     status: Arc<Mutex<Status>>,
     calls: mpsc::Receiver<Call>,
 ) {
-    let mut uploader = Uploader::new(repository, node.host.threads.clone(), node.node_id);
+    let rate = CopyRate(node.clone(), Pace::new("remote.log.manager.copy.max.bytes.per.second"));
+    let mut uploader =
+        Uploader::new(repository, node.host.threads.clone(), node.node_id).with_throttle(Box::new(rate));
     let mut participant =
         Participant { config: node.config.backup(), node, topics, status, calls, next: None };
     while let Some((request, sender)) = participant.receive().await {

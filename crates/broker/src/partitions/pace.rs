@@ -13,7 +13,7 @@ const MAX_SLEEP: Duration = Duration::from_millis(250);
 const MIN_SLEEP: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     /// The setting with the bytes per second.
     key: &'static str,
     /// Bytes that were moved and that the rate has not paid for.
@@ -22,12 +22,12 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn new(key: &'static str) -> Self {
+    pub(crate) fn new(key: &'static str) -> Self {
         Self { key, debt: 0.0, paid_at: Instant::now() }
     }
 
     /// Waits until the rate has paid for all steps so far, and is not 0. Returns how many bytes the next one should have.
-    pub(super) async fn next_step(&mut self, node: &NodeContext) -> u32 {
+    pub(crate) async fn next_step(&mut self, node: &NodeContext) -> u32 {
         loop {
             let rate = live_settings::number(node, self.key);
             match self.pause(rate, Instant::now()) {
@@ -41,7 +41,7 @@ impl Pace {
         }
     }
 
-    pub(super) fn charge(&mut self, bytes: u64) {
+    pub(crate) fn charge(&mut self, bytes: u64) {
         self.debt += bytes as f64;
     }
 
