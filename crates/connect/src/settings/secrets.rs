@@ -160,15 +160,17 @@ struct HiddenRange<'a> {
 /// Returns what must be hidden of a URL, as in `postgresql://user:password@host` or `jdbc:...?user=u&password=p`. An address can have a
 /// password under any name, so only the values of known parameters are shown.
 fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
-    let start = value.find("://").map(|place| place + 3);
+    // Oracle's login is `user/password@`, before any scheme.
+    let is_oracle = value.starts_with("jdbc:oracle:");
+    let start = value.find("://").map(|place| place + 3).filter(|_| !is_oracle);
     let Some(start) = start.or_else(|| value.starts_with("jdbc:").then_some(5)) else { return Vec::new() };
     // Text that only contains an address, such as a query, has other things behind `?`.
     let is_address = !value.trim().contains(char::is_whitespace);
     let rest = &value[start..];
     let mut hidden = Vec::new();
-    let authority = authority(rest, is_address && value.starts_with("jdbc:"));
+    let authority = authority(rest, is_oracle || is_address && value.starts_with("jdbc:"));
     if let Some((login, _)) = authority.rsplit_once('@')
-        && let Some((user, _)) = login.split_once(':')
+        && let Some((user, _)) = login.split_once(if is_oracle { '/' } else { ':' })
     {
         hidden.push(HiddenRange {
             name: "",
@@ -178,8 +180,11 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     }
     let host = authority.rfind('@').unwrap_or(0);
     // Some forget the `?` before the parameters.
-    let Some(question) = rest[host..].find(['?', ';', '&']).map(|found| host + found) else { return hidden };
-    let separator = if rest[question..].starts_with(';') { ';' } else { '&' };
+    let question = rest[host..].find(['?', ';', '&']).map(|found| host + found);
+    let has_colon = host == 0 && ["jdbc:db2:", "jdbc:informix"].iter().any(|start| value.starts_with(start));
+    let colon = rest.split_once('=').filter(|_| has_colon).and_then(|(before, _)| before.rfind(':'));
+    let Some(question) = colon.or(question) else { return hidden };
+    let separator = if rest[question..].starts_with([';', ':']) { ';' } else { '&' };
     let mut place = start + question + 1;
     for pair in value[place..].split(separator) {
         if let Some((name, text)) = pair.split_once('=') {
@@ -275,6 +280,23 @@ mod tests {
 
     fn settings(pairs: &[(&str, &str)]) -> Settings {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn the_urls_of_other_drivers_lose_only_their_passwords() {
+        for url in [
+            "jdbc:oracle:thin:@db:1521/shop",
+            "jdbc:oracle:thin:ada/tiger@tcps://db:2484/shop",
+            "jdbc:oracle:thin:ada/tiger@(DESCRIPTION = (ADDRESS = (HOST = db)))",
+            "jdbc:db2://db:50000/shop:password=tiger;user=ada;",
+            "jdbc:sqlserver://db:1433;user=ada;password=tiger",
+        ] {
+            let known = settings(&[("connection.url", url)]);
+            let mut shown = hide(None, &known);
+            assert_eq!(shown["connection.url"], url.replace("tiger", "[hidden]"));
+            restore(&mut shown, &known);
+            assert_eq!(shown, known);
+        }
     }
 
     #[test]
