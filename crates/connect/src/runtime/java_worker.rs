@@ -22,6 +22,8 @@ use web::{Method, StatusCode, Url, percent_encode};
 pub(crate) const FORWARDED: &str = "X-Mainstem-Java-Worker";
 /// For what a Java worker has in memory. Its health check gives up after 10 seconds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
+/// After a timeout, callers get their error before they give up on this worker.
+const SILENT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 /// It gives up other requests after 90 seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(92);
 
@@ -39,6 +41,8 @@ struct State {
     reserved: BTreeSet<String>,
     /// `None` if the last round of supervision has not reached the worker.
     report: Option<Report>,
+    /// Whether the last lookup has timed out.
+    is_silent: bool,
 }
 
 /// What a round of supervision has found, by connector.
@@ -116,10 +120,10 @@ impl JavaWorker {
     }
 
     async fn look_up(&self, path: &str) -> Result<(StatusCode, Value)> {
-        let response = self.send(Method::GET, path, &Value::Null);
-        tokio::time::timeout(LOOKUP_TIMEOUT, response)
-            .await
-            .unwrap_or_else(|_| Err(self.outage("does not respond")))
+        let limit = if self.state().is_silent { SILENT_LOOKUP_TIMEOUT } else { LOOKUP_TIMEOUT };
+        let response = tokio::time::timeout(limit, self.send(Method::GET, path, &Value::Null)).await;
+        self.state().is_silent = response.is_err();
+        response.unwrap_or_else(|_| Err(self.outage("does not respond")))
     }
 
     /// Returns the JSON of a successful response.
