@@ -7,16 +7,14 @@ use super::{
     provision::{self, CONNECT},
     session::Session,
 };
-use crate::workspace;
+use crate::{bench::postgres::Postgres, workspace};
 use anyhow::Result;
 use std::env;
 
-const ARTIFACTS: [(&str, &str, &str); 6] = [
-    ("org.apache.kafka", "connect-runtime", CONNECT),
-    ("org.apache.kafka", "connect-file", CONNECT),
+/// What the Java worker finds in its `plugin.path`, and the judge of `Filter`.
+const ARTIFACTS: [(&str, &str, &str); 3] = [
     ("org.apache.kafka", "connect-test-plugins", CONNECT),
-    ("org.slf4j", "slf4j-simple", "1.7.36"),
-    ("io.debezium", "debezium-connector-sqlserver", "3.7.1.Final"),
+    ("io.debezium", "debezium-connector-postgres", "3.7.1.Final"),
     ("com.jayway.jsonpath", "json-path", "2.10.0"),
 ];
 
@@ -41,11 +39,15 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ("super.users", "User:ANONYMOUS;User:admin"),
     ];
     let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
+    let database = Postgres::start(&session.folder("broker"))?;
+    database.run("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);")?;
     let (mut python, scripts) = (process::command("python3"), workspace::root().join("interop/connect"));
     python.arg("-B").arg(scripts.join("java_worker.py")).arg(session.folder("workers")).args(session.only);
     python
         .env("PYTHONPATH", env::join_paths([scripts.join("files"), datasette])?)
-        .env("JARS", jars.join("libs/*"));
+        .env("RUNTIME", session.tools.root.join("connect"))
+        .env("PLUGINS", jars.join("libs"));
     python.env("MAINSTEM_BINARY", broker::binary()).env("BOOTSTRAP", &broker.address);
+    python.env("POSTGRES_PORT", database.port.to_string());
     files::run_checks(session, python.env("SASL_BOOTSTRAP", format!("127.0.0.1:{port}")))
 }
