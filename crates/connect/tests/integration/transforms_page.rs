@@ -145,7 +145,7 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ),
     (
         "DmsTransform",
-        "`org.apache.iceberg.connect.transforms.DmsTransform` does that for AWS's Database Migration Service, with `op`, `ts` and `source`. It drops control records.",
+        "`org.apache.iceberg.connect.transforms.DmsTransform` does that for AWS's Database Migration Service, with `op`, `ts` and `source`. It drops control records, but a truncated or dropped table is an error.",
     ),
     (
         "CopyValue",

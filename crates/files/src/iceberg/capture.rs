@@ -50,7 +50,7 @@ impl CaptureChecks {
                  accept the loss, and send those rows again with an incremental snapshot or an UPDATE",
                 table.name
             );
-            plan.accepted.check(&format!("earlier values of {}.{column}", table.name), &message)
+            plan.accepted.check(&format!("{}.{column} {cause}", table.name), &message)
         })
     }
 
@@ -103,7 +103,7 @@ pub(super) fn check_truncate(
         && at.topic.ends_with(&source);
     if !is_alone {
         let message = format!(
-            "{source} was truncated, but {} gets rows from several partitions or tables, so it is unknown which ones came before; \
+            "{source} was truncated, but {} gets rows from several partitions, or from a renamed topic, so it is unknown which ones go; \
              accept the loss, delete all rows with a query engine, and take a snapshot",
             table.name
         );

@@ -23,7 +23,8 @@ const UPKEEP_PROPERTIES: [(&str, &str); 3] = [
 /// An error is one of the record.
 pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> Result<Definition> {
     let options = plan.options(name);
-    let mut evolution = Evolution { rules: plan.rules, last_id: 0, identifier_ids: Vec::new() };
+    let mut evolution =
+        Evolution { rules: plan.rules, last_id: 0, last_stored_id: 0, identifier_ids: Vec::new() };
     let mut columns = evolution.create(row).map_err(Error::new)?;
     let (mut id_names, mut field_ids) = (options.id_columns.clone(), Vec::new());
     if id_names.is_empty() && plan.has_upserts {

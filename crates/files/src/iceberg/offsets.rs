@@ -172,8 +172,8 @@ impl Assignment {
     }
 
     /// Notes what a table has. If it once had more, this plans a rewind and returns its offset.
-    pub(super) fn observe(&mut self, table: &str, cursor: &Cursor) -> Option<i64> {
-        let (table, position) = (crc32(table.as_bytes()), cursor.pending.or(cursor.stored));
+    pub(super) fn observe(&mut self, table: &str, cursor: Option<&Cursor>) -> Option<i64> {
+        let (table, position) = (crc32(table.as_bytes()), cursor.and_then(|it| it.pending.or(it.stored)));
         let earlier = self.written.remove(&table);
         self.written.extend(position.map(|position| (table, position.first..position.next)));
         let earlier = earlier?;

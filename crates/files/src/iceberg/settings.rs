@@ -193,6 +193,10 @@ fn policy() -> Policy {
             &["2", "3"],
             "the sink writes the versions 2 and 3",
         )
+        .without_effect(
+            ["iceberg.hadoop.fs.s3a.connection.ssl.enabled"],
+            "the scheme of the endpoint decides",
+        )
         .refuse(["iceberg.catalog.s3.acl"], "give the bucket a policy instead")
         .refuse_unless(
             "iceberg.catalog.s3.remote-signing-enabled",

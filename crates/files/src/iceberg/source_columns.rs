@@ -17,6 +17,7 @@ pub(super) struct SourceColumns {
     columns: Vec<Json>,
     /// Of an event with these columns. Other partitions can still bring older ones.
     position: Option<LogPosition>,
+    /// A name is here once for each time that it was dropped.
     dropped: Vec<Json>,
     last_schema: Option<Arc<Schema>>,
 }
@@ -51,10 +52,12 @@ impl SourceColumns {
         let (old, new) = if is_late { (&columns, &self.columns) } else { (&self.columns, &columns) };
         let (added, removed) = (difference(new, old), difference(old, new));
         for column in added.iter().filter(|_| !old.is_empty()) {
-            let cause = match self.dropped.contains(&column["name"]) {
+            let drops = self.dropped.iter().filter(|name| **name == column["name"]).count();
+            let again = format!("was dropped and added again (drop {drops})");
+            let cause = match drops > 0 {
                 // Without a position, this may be an old event.
                 true if position.is_none() => continue,
-                true => "was dropped and added again",
+                true => again.as_str(),
                 false if removed.iter().any(|other| other["type"] == column["type"]) => {
                     "seems to be a renamed one"
                 }
@@ -64,7 +67,7 @@ impl SourceColumns {
             report(column["name"].as_str().unwrap_or_default(), cause)?;
         }
         for column in &removed {
-            if !self.dropped.contains(&column["name"]) {
+            if position > self.position || !self.dropped.contains(&column["name"]) {
                 self.dropped.push(column["name"].clone());
             }
         }

@@ -20,8 +20,9 @@ use std::{
 };
 
 /// Other names of the stores' settings. One that ends in a dot is followed by an account.
-pub(super) const ALIASES: [(&str, &str); 14] = [
+pub(super) const ALIASES: [(&str, &str); 15] = [
     ("iceberg.catalog.s3.region", s3::ICEBERG.region),
+    ("iceberg.catalog.client.assume-role.region", s3::ICEBERG.region),
     ("iceberg.hadoop.fs.s3a.endpoint", s3::ICEBERG.endpoint),
     ("iceberg.hadoop.fs.s3a.access.key", s3::ICEBERG.keys[0]),
     ("iceberg.hadoop.fs.s3a.secret.key", s3::ICEBERG.keys[1]),

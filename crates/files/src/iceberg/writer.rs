@@ -189,6 +189,7 @@ impl Writer {
         let mut evolution = Evolution {
             rules: plan.rules,
             last_id: metadata.last_column_id,
+            last_stored_id: metadata.last_column_id,
             identifier_ids: metadata.identifier_ids(),
         };
         let schema = evolution.extend(&metadata.schema, view)?;

@@ -44,6 +44,9 @@ impl Writers {
             return Ok(());
         }
         let Some(table) = Table::load(&plan.catalog, name, &plan.options(name).branch)? else {
+            if !plan.is_dynamic() {
+                self.rewind_for(name, None, assignments);
+            }
             if self.missing.len() < plan.max_tables {
                 self.missing.insert(name.to_owned());
             }
@@ -53,17 +56,21 @@ impl Writers {
             self.index_store = Some(IndexStore::create()?.into());
         }
         let writer = Writer::new(table, plan, assignments, self.index_store.clone().map(Index::new))?;
+        self.rewind_for(name, Some(&writer), assignments);
+        self.open.insert(name.to_owned(), writer);
+        Ok(())
+    }
+
+    fn rewind_for(&mut self, name: &str, writer: Option<&Writer>, assignments: &mut Assignments) {
         for (at, assignment) in assignments {
-            if let Some(offset) = assignment.observe(name, &writer.cursors[at]) {
+            if let Some(offset) = assignment.observe(name, writer.map(|it| &it.cursors[at])) {
                 let warning = format!(
-                    "the table {name} was restored or created again, so {at} is written again from offset {offset}"
+                    "the table {name} was restored or dropped, so {at} is written again from offset {offset}"
                 );
                 tracing::warn!("{warning}");
                 self.regression = Some(warning);
             }
         }
-        self.open.insert(name.to_owned(), writer);
-        Ok(())
     }
 
     /// Opens or creates the table for a change, which has this key. A delete creates none.
@@ -106,7 +113,7 @@ impl Writers {
         for (name, writer) in &mut self.open {
             writer.commit(plan)?;
             for (at, assignment) in &mut *assignments {
-                assignment.observe(name, &writer.cursors[at]);
+                assignment.observe(name, writer.cursors.get(at));
             }
         }
         Ok(())

@@ -257,6 +257,26 @@ async fn a_bad_record_is_rejected_and_adds_no_column() {
 }
 
 #[tokio::test]
+async fn names_that_readers_cannot_tell_apart_are_rejected() {
+    for name in ["a.b", "A", ""] {
+        let mut lake = Lake::new(&[TABLE]).await;
+        let batch = vec![record(1, &[("a", Value::map([("b", true)]))]), record(2, &[(name, true.into())])];
+        let rejected = lake.write(batch).await.unwrap().rejected;
+        assert!(matches!(&rejected[..], [(1, error)] if error.to_string().contains("ambiguous")), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn an_idle_task_fills_a_dropped_table_again() {
+    let mut lake = Lake::new(&[TABLE]).await;
+    lake.write(vec![record(0, &[])]).await.unwrap();
+    fs::remove_dir_all(lake.folder.path().join("db")).unwrap();
+    // A rebalance makes the task look at once.
+    lake.task.revoked(&[]).await.unwrap();
+    assert_eq!(lake.write(Vec::new()).await.unwrap().rewind[&at()], 0);
+}
+
+#[tokio::test]
 async fn no_record_is_skipped_before_the_worker_has_compared_the_last_stored_one() {
     let mut lake = Lake::new(&[TABLE]).await;
     lake.write(vec![record(0, &[]), record(1, &[])]).await.unwrap();

@@ -2,10 +2,11 @@
 
 use super::{Rules, debezium_name, members, part, scalar};
 use crate::{
-    format::DECIMAL_PRECISION,
+    format::{DECIMAL_PRECISION, excerpt},
     iceberg::spec::types::{Column, MAX_PRECISION, Type},
 };
 use schema::data::{Kind, Logical, Text, Value, View};
+use std::collections::BTreeMap;
 
 /// Records whose keys are data would otherwise add columns without end.
 const MAX_COLUMN_ID: i32 = 10_000;
@@ -15,6 +16,8 @@ const MAX_DEPTH: usize = 32;
 pub(crate) struct Evolution {
     pub(crate) rules: Rules,
     pub(crate) last_id: i32,
+    /// Columns with higher ids are new.
+    pub(crate) last_stored_id: i32,
     /// These columns stay required.
     pub(crate) identifier_ids: Vec<i32>,
 }
@@ -45,6 +48,28 @@ impl Evolution {
                 "the table would have more than {MAX_COLUMN_ID} columns or {MAX_DEPTH} levels; give such a field a map or string column"
             ));
         }
+        self.check_names(columns, "", &mut BTreeMap::new())
+    }
+
+    /// Readers find a column by its path, some in any case. They cannot load a table with both `a.b` and a `b` in `a`.
+    fn check_names(
+        &self,
+        columns: &[Column],
+        parent: &str,
+        paths: &mut BTreeMap<String, i32>,
+    ) -> Result<(), String> {
+        for column in columns {
+            let path = format!("{parent}{}", column.name);
+            let other = paths.insert(path.to_lowercase(), column.id);
+            if column.name.is_empty() || other.is_some_and(|other| other.max(column.id) > self.last_stored_id)
+            {
+                return Err(format!(
+                    "the column name {} is empty or ambiguous; use ReplaceField, or iceberg.tables.schema-case-insensitive",
+                    excerpt(&path)
+                ));
+            }
+            self.check_names(column.kind.children(), &format!("{path}."), paths)?;
+        }
         Ok(())
     }
 
@@ -73,11 +98,7 @@ impl Evolution {
                 Type::Map(Box::new([key, self.column("value", declared(1))?]))
             }
             (_, Value::Array(items)) => {
-                // JSON writes the doubles 1.0 and 1.5 as `[1, 1.5]`.
-                let doubles = items.iter().filter(|item| matches!(item, Value::Float64(_)));
-                let element = doubles
-                    .chain(items.iter())
-                    .find_map(|item| self.column("element", part(view, 0, item)))?;
+                let element = items.iter().find_map(|item| self.column("element", part(view, 0, item)))?;
                 let mut list = Type::List(Box::new([element]));
                 self.widen(&mut list, view);
                 list
@@ -147,6 +168,13 @@ impl Evolution {
     fn widen_column(&mut self, column: &mut Column, view: View<'_>) {
         let is_optional = view.schema.map_or(view.value.is_null(), |schema| schema.is_optional());
         column.is_required &= !is_optional || self.identifier_ids.contains(&column.id);
+        // JSON writes the doubles 1.0 and 1.5 as `[1, 1.5]`.
+        if column.id > self.last_stored_id
+            && column.kind == Type::Long
+            && matches!(view.value, Value::Float64(_))
+        {
+            column.kind = Type::Double;
+        }
         self.widen(&mut column.kind, view);
     }
 }

@@ -65,7 +65,7 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
         (Type::Timestamp | Type::TimestampTz, _) => divide(timestamp(view)?, 1000)?.into(),
         (Type::Uuid, Value::Bytes(bytes)) if bytes.len() == 16 => view.value.clone(),
         (Type::Fixed(length), Value::Bytes(bytes)) if bytes.len() == *length as usize => view.value.clone(),
-        (Type::Binary | Type::Fixed(_), Value::String(text)) => {
+        (Type::Binary | Type::Fixed(_), Value::String(text)) if view.schema.is_none() => {
             let bytes = Value::from(BASE64_STANDARD.decode(text.as_utf8()).ok()?);
             convert(kind, View { schema: None, value: &bytes })?
         }

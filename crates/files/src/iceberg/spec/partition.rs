@@ -130,12 +130,16 @@ impl Term {
         let source = schema
             .named(column)
             .ok_or_else(|| Error::new(format!("the record lacks the partition column {column}")))?;
-        let name = match Transform::bind(transform, &source.kind)?.0 {
+        let mut name = match Transform::bind(transform, &source.kind)?.0 {
             Transform::Identity => column.clone(),
             Transform::Bucket(_) => format!("{column}_bucket"),
             Transform::Truncate(_) => format!("{column}_trunc"),
             _ => format!("{column}_{transform}"),
         };
+        // Only an identity may have the name of a column.
+        while name != *column && schema.named(&name).is_some() {
+            name.push('_');
+        }
         Ok(
             json!({ "name": name, "transform": transform, "source-id": source.id, "field-id": FIRST_FIELD_ID + index }),
         )

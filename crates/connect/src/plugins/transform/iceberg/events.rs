@@ -122,6 +122,11 @@ impl Transformation for Dms {
             ));
         }
         let metadata = field(event, "metadata")?;
+        if let operation @ ("truncate-table" | "drop-table") = text(metadata, "operation")? {
+            return Err(Error::new(format!(
+                "the event {operation} cannot become a row; empty the table with a query engine, and skip the record"
+            )));
+        }
         // A control record has no row.
         let Ok(mut row) = field(event, "data").map(View::to_data) else { return Ok(None) };
         let operation = match text(metadata, "operation")? {

@@ -12,6 +12,9 @@ use schema::{
     json::{self, Dialect, Reader, Token, Writer},
 };
 
+/// A longer integer stays a string.
+const MAX_DIGITS: usize = 1000;
+
 pub(super) fn keys() -> Vec<Key> {
     vec![keys::flag("json.root", false, "Whether the whole object becomes one map, in the field `payload`.")]
 }
@@ -41,7 +44,8 @@ impl Transformation for JsonToMap {
                 ));
             }
         };
-        let mut reader = Reader::from_text(text, &Dialect::CONNECT);
+        // This dialect has the lowest maximum depth, which bounds the recursion.
+        let mut reader = Reader::from_text(text, &Dialect::SQL);
         let root = parse(&mut reader).and_then(|root| reader.finish().map(|()| root));
         let root = root.map_err(|error| Error::new(format!("the value is no JSON: {error}")))?;
         let entries = root.as_map().ok_or_else(|| Error::new("the value is no JSON object"))?;
@@ -92,7 +96,9 @@ fn number(text: &str) -> Option<Value> {
         return text.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Float64);
     }
     let integer = text.parse().map(Value::Int32).or_else(|_| text.parse().map(Value::Int64));
-    integer.ok().or_else(|| text.parse::<Decimal>().ok().map(Value::from))
+    integer
+        .ok()
+        .or_else(|| (text.len() <= MAX_DIGITS).then_some(text)?.parse::<Decimal>().ok().map(Value::from))
 }
 
 fn map_schema(has_nulls: bool) -> Schema {
