@@ -35,6 +35,7 @@ public class ReadTable {
         if (value instanceof List<?> list) return list.stream().map(ReadTable::plain).toList();
         if (value instanceof BigDecimal number) return number.toPlainString();
         if (value instanceof ByteBuffer bytes) return HexFormat.of().formatHex(ByteBuffers.toByteArray(bytes));
+        if (value instanceof byte[] bytes) return HexFormat.of().formatHex(bytes);
         if (value instanceof LocalDate date) return date.toString();
         if (value instanceof LocalTime time) return time.toNanoOfDay() / 1000;
         if (value instanceof LocalDateTime time) return plain(time.atOffset(ZoneOffset.UTC));

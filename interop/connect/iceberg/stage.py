@@ -9,17 +9,14 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
 from servers import TIMEOUT_S, Settings, Worker, free_ports, running, until
 
 
 class Stage(contextlib.ExitStack):
     def __init__(self, folder: Path) -> None:
         super().__init__()
-        self.folder, self.warehouse, [self.port] = (
-            folder,
-            str(folder / "lake"),
-            free_ports(1),
-        )
+        self.folder, self.warehouse, [self.port] = (folder, str(folder / "lake"), free_ports(1))
         os.environ["BOOTSTRAP"] = self.address = f"127.0.0.1:{self.port}"
         self.broker = self.enter_context(contextlib.ExitStack())
 
@@ -39,46 +36,24 @@ class Stage(contextlib.ExitStack):
                 return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
         self.broker.close()
-        settings = [
-            f"listeners=PLAINTEXT://{self.address}",
-            "log.dirs=data",
-            "num.partitions=3",
-        ]
-        settings += [
-            "group.min.session.timeout.ms=1000",
-            "group.initial.rebalance.delay.ms=0",
-        ]
-        command = [
-            os.environ["MAINSTEM_BINARY"],
-            "server",
-            *(f"--override={it}" for it in settings),
-        ]
+        settings = [f"listeners=PLAINTEXT://{self.address}", "log.dirs=data", "num.partitions=3"]
+        settings += ["group.min.session.timeout.ms=1000", "group.initial.rebalance.delay.ms=0"]
+        settings += [f"mainstem.admin.listener=127.0.0.1:{free_ports(1)[0]}"]
+        command = [os.environ["MAINSTEM_BINARY"], "server", *(f"--override={it}" for it in settings)]
         self.broker.enter_context(running(command, self.folder / "broker"))
         until("broker", is_listening)
 
+    def create_topic(self, name: str, partitions: int) -> None:
+        admin = AdminClient({"bootstrap.servers": self.address})
+        admin.create_topics([NewTopic(name, partitions)])[name].result(TIMEOUT_S)
+
     def produce(self, topic: str, values: Iterable[object]) -> None:
-        producer = Producer(
-            {
-                "bootstrap.servers": self.address,
-                "queue.buffering.max.messages": 0,
-                "enable.idempotence": True,
-            }
-        )
+        producer = Producer({"bootstrap.servers": self.address, "queue.buffering.max.messages": 0, "enable.idempotence": True})
         for index, value in enumerate(values):
-            producer.produce(topic, json.dumps(value), str(index))
+            producer.produce(topic, json.dumps(value), json.dumps({"n": index}))
         assert producer.flush(TIMEOUT_S) == 0
 
     def make_table(self, topic: str, options: list[str], settings: Settings) -> None:
-        command = [
-            os.environ["MAINSTEM_BINARY"],
-            "connect",
-            "iceberg",
-            topic,
-            "--url",
-            self.worker.url,
-            *options,
-        ]
+        command = [os.environ["MAINSTEM_BINARY"], "connect", "iceberg", topic, "--url", self.worker.url, *options]
         settings = {"iceberg.control.commit.interval-ms": "100"} | settings
-        subprocess.check_output(
-            command + [f"--set={key}={value}" for key, value in settings.items()]
-        )
+        subprocess.check_output(command + [f"--set={key}={value}" for key, value in settings.items()])

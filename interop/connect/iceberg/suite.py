@@ -9,8 +9,11 @@ import os
 import sys
 from pathlib import Path
 
+import apache
 import capture
 import catalogs
+import changes
+import foreign
 import speed
 from stage import Stage
 
@@ -26,15 +29,15 @@ def main(kind: str, stage: Stage) -> None:
     if kind == "quick":
         check(catalogs.commits_with_lost_responses_count_once, stage)
         check(catalogs.records_choose_their_tables, stage)
+        check(changes.changes_without_rows_are_applied_or_stop_the_task, stage)
     else:
+        check(apache.both_sinks_write_the_same_tables, stage)
+        check(foreign.tables_of_the_java_library_take_all_types, stage)
+        check(foreign.upserts_go_on_beside_another_writer, stage)
         check(catalogs.a_silent_catalog_shows_in_the_status, stage)
         if "SEAWEEDFS" in os.environ:
             check(catalogs.a_bucket_alone_and_with_a_signed_catalog, stage)
-    check(
-        capture.three_readers_return_the_rows_of_postgres,
-        stage,
-        6 if kind == "quick" else 100,
-    )
+    check(capture.three_readers_return_the_rows_of_postgres, stage, 6 if kind == "quick" else 100)
 
 
 if __name__ == "__main__":
