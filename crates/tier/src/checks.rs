@@ -68,7 +68,7 @@ impl Archive {
                 };
                 match result {
                     Err(error @ Error::Damaged(_)) => {
-                        losses.push((entry.start.max(manifest.start)..entry.end, error))
+                        losses.push((entry.start.max(manifest.start)..entry.end, error));
                     }
                     other => other?,
                 }

@@ -9,6 +9,7 @@ mod empty_leader;
 mod leader;
 mod local;
 pub(crate) mod problems;
+mod read_ahead;
 mod reader;
 mod remote_log;
 mod role;
@@ -59,6 +60,7 @@ pub(crate) struct Tiering {
     is_verified: AtomicBool,
     last_slow: Mutex<Option<Instant>>,
     pub cache: cache::Cache,
+    read_ahead: Mutex<read_ahead::ReadAheadLimit>,
     uploads: Semaphore,
     read_backs: Semaphore,
     reads: Semaphore,
@@ -103,6 +105,7 @@ impl Tiering {
             fetch_pace: Pace::new("remote.log.manager.fetch.max.bytes.per.second").into(),
             empty_leaders: Mutex::default(),
             last_slow: Mutex::default(),
+            read_ahead: Mutex::default(),
             threads: Mutex::new(Some(BTreeMap::new())),
         }
     }

@@ -17,8 +17,6 @@ use std::{
 use storage::{AbortedTransaction, FetchedRecords, Read, TimestampedOffset};
 use tier::{BLOCK_BYTES, Block, BlockBatches, Entry, Error, Index, Manifest, Walk};
 
-/// Read-ahead begins with one block, and grows with each block that a reader uses.
-const MAX_READ_AHEAD_BYTES: u64 = 96 << 20;
 const MAX_READ_AHEAD_OBJECTS: usize = 48;
 /// Fewer bytes are copied, so that a response does not keep a whole block in memory.
 const MIN_SHARED_BYTES: usize = 256 << 10;
@@ -196,11 +194,13 @@ impl Reader {
             bytes += if entry.start < from { 0 } else { entry.size };
             entries.push(entry);
         }
+        // Read-ahead begins with one block, and grows with each block that a reader uses.
+        let next_window = self.remote.tiering.read_ahead.lock().bytes().min(4 * window);
         let mut left = window;
         for entry in &entries {
             for block in self.index(entry).await.ok()?.blocks_from(from) {
                 let slot = self.load(entry, Some(*block), Priority::ReadAhead)?;
-                slot.read_ahead_bytes.fetch_max(MAX_READ_AHEAD_BYTES.min(4 * window), Relaxed);
+                slot.read_ahead_bytes.fetch_max(next_window, Relaxed);
                 left = left.checked_sub(block.extent.length.into())?;
             }
         }
@@ -333,7 +333,11 @@ impl Reader {
             }
             piece
         };
+        let begun = Instant::now();
         let piece = remote.watched(Box::pin(request)).await;
+        if matches!(piece, Ok(Piece::Index(_))) {
+            tiering.read_ahead.lock().note_index_read(begun, Instant::now());
+        }
         remote.note_read(entry, block.as_ref(), piece.as_ref().err());
         piece
     }
