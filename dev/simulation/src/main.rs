@@ -40,6 +40,7 @@ const NO_POWER_CUTS: &str = "--no-power-cuts";
 const TIERED: &str = "--tiered";
 const PLANT: &str = "--plant";
 const SCENARIO: &str = "--scenario";
+const OPTIONS: [&str; 8] = ["--seeds", "--jobs", "--seed", "--log", SCENARIO, TIERED, NO_POWER_CUTS, PLANT];
 
 #[derive(Clone, Copy, Debug)]
 enum Bug {
@@ -110,7 +111,9 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     let is_chosen = |scenario: &Scenario| option(SCENARIO).is_none_or(|name| *name == scenario.name());
-    let Some(scenario) = Scenario::ALL.into_iter().find(is_chosen) else {
+    let is_known = |word: &&str| !word.starts_with('-') || OPTIONS.contains(word);
+    let Some(scenario) = Scenario::ALL.into_iter().find(is_chosen).filter(|_| words.iter().all(is_known))
+    else {
         eprint!("{USAGE}");
         return ExitCode::from(2);
     };
