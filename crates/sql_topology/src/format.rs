@@ -177,7 +177,7 @@ impl Codec {
 
     /// As [`read`](Self::read), with so many NULLs behind the columns.
     pub(crate) fn read_row(&self, bytes: &[u8], extra: usize) -> Result<Option<Arc<[Value]>>, RowError> {
-        let mut row: Arc<[Value]> = (0..self.columns.len() + extra).map(|_| Value::Null).collect();
+        let mut row = null_row(self.columns.len() + extra);
         let slots = Arc::get_mut(&mut row).expect("the row is new");
         if let (Format::Kafka, [column]) = (self.format, &self.columns[..]) {
             read_kafka(bytes, &column.kind, &mut slots[0])?;
@@ -325,6 +325,14 @@ impl Codec {
             _ => Ok(None),
         }
     }
+}
+
+/// Returns a row of NULLs. Most keys have one column.
+pub(crate) fn null_row(width: usize) -> Arc<[Value]> {
+    if width == 1 {
+        return Arc::new([Value::Null]);
+    }
+    (0..width).map(|_| Value::Null).collect()
 }
 
 /// Reads JSON as Jackson does: without a byte order mark, and up to the end of the first object, array or string.

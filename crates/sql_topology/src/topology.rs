@@ -156,6 +156,8 @@ struct TopologyBuilder<'a> {
     is_total: bool,
     /// Whether the next table must send each version of its rows, to a temporal join.
     keeps_versions: bool,
+    /// Whether nobody reads the key columns in the rows of the next table.
+    omits_table_key: bool,
     /// Whether only an operator reads the next aggregate, so that no stored format binds its repartition topic.
     packs_groups: bool,
     /// The only columns that the next join must have.
@@ -179,6 +181,7 @@ impl<'a> TopologyBuilder<'a> {
             only_final: false,
             is_total: false,
             keeps_versions: false,
+            omits_table_key: false,
             packs_groups: false,
             joined_columns: None,
             state,

@@ -4,8 +4,8 @@ use super::{
     edges::Key,
     evaluator::Evaluator,
     layout::{AggregateOptions, SESSION_SUFFIX, WINDOW_SUFFIX},
-    plain_aggregates::{PlainCall, assign},
-    rows::{Row, column_index},
+    plain_aggregates::PlainCall,
+    rows::{Row, assign, build_row, column_index},
     states::StoredColumn,
 };
 use crate::{
@@ -25,7 +25,7 @@ use std::{
     },
     time::Duration,
 };
-use streams::{Grouped, Hopping, KStream, Materialized, SessionWindows, StreamRecord, TimeWindows, Window};
+use streams::{Grouped, Hopping, KStream, Materialized, SessionWindows, TimeWindows, Window};
 
 /// How long windows take late rows in unless the statement says it.
 const DEFAULT_GRACE: Span = Span { count: 1, unit: TimeUnit::Days };
@@ -260,7 +260,8 @@ impl GroupBy {
     /// Returns `None` if a part of the key is NULL: such rows belong to no group.
     fn key(&self, row: &Row) -> Option<Key> {
         if let Some(index) = self.column {
-            return (!row[index].is_null()).then(|| Key { columns: row[index..=index].into(), window: None });
+            return (!row[index].is_null())
+                .then(|| Key { columns: build_row(&row[index..=index], assign), window: None });
         }
         let what = "Error computing the group of a row";
         let mut columns: Row = self.evaluator.run(|scratch| {
@@ -407,10 +408,12 @@ impl TopologyBuilder<'_> {
             Flow::Stream(stream) => stream,
         };
         let stream: KStream<Key, Row> = match group_by {
-            Some(group_by) => stream.flat_map_records(move |record: StreamRecord<Key, Row>| {
-                let key = record.value.as_ref().and_then(|row| group_by.logged_key(row));
-                key.map_or_else(Vec::new, |key| vec![record.with_key(Some(key))])
-            }),
+            Some(group_by) => {
+                if let Some(open) = &open {
+                    open.ignores_keys.get_or_init(|| ());
+                }
+                stream.filter_map_key(move |_, row| group_by.logged_key(row))
+            }
             // This drops null values, which would open windows without rows.
             None if let Some(open) = &open => {
                 open.drops_tombstones.get_or_init(|| ());

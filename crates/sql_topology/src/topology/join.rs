@@ -4,7 +4,8 @@ use super::{
     edges::{Key, RowSerde},
     evaluator::Evaluator,
     layout::WINDOW_SUFFIX,
-    rows::Row,
+    rows::{Row, assign, build_row},
+    usage,
 };
 use crate::{
     eval::{Scope, compile},
@@ -63,11 +64,13 @@ impl Joiner {
 
     fn join(&self, left: Option<&Row>, right: Option<&Row>) -> Row {
         if let Some(kept) = &self.kept {
-            let value = |index: &usize| match index.checked_sub(self.left) {
-                None => left.map_or(Value::Null, |row| row[*index].clone()),
-                Some(index) => right.map_or(Value::Null, |row| row[index].clone()),
-            };
-            return kept.iter().map(value).collect();
+            return build_row(kept, |slot, index| {
+                let (side, index) =
+                    index.checked_sub(self.left).map_or((left, *index), |index| (right, index));
+                if let Some(row) = side {
+                    assign(slot, &row[index]);
+                }
+            });
         }
         let nulls = |width: usize| std::iter::repeat_n(Value::Null, width);
         let mut columns = Vec::with_capacity(self.left + self.right + 1);
@@ -179,7 +182,11 @@ impl TopologyBuilder<'_> {
     /// Joins a stream or a table with a table.
     pub(super) fn join_table(&mut self, step: &Step, it: &TableJoinStep) -> Result<Relation> {
         let names = self.joined_columns.take();
-        let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
+        let left = self.build(&it.left_source)?;
+        self.omits_table_key =
+            names.as_ref().is_some_and(|names| usage::ignores_key(&it.right_source, names));
+        let right = self.build(&it.right_source)?;
+        self.omits_table_key = false;
         let key = key_field(&left, &it.key_col_name)?;
         let (joiner, columns) = Joiner::keeping(&left, &right, &key, names.as_deref());
         let name = self.operator_name(step, "Left");

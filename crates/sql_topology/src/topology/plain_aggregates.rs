@@ -65,13 +65,3 @@ impl PlainCall {
         Ok(())
     }
 }
-
-/// Copies a column into a state, which mostly has a value of the same type there.
-#[inline]
-pub(super) fn assign(slot: &mut Value, value: &Value) {
-    match (slot, value) {
-        (Value::Int64(old), Value::Int64(new)) => *old = *new,
-        (Value::String(old), Value::String(new)) if old.as_utf8() == new.as_utf8() => {}
-        (slot, _) => slot.clone_from(value),
-    }
-}

@@ -2,6 +2,7 @@
 use crate::{
     catalogue::TimestampColumn,
     eval::{DatePattern, LogEntry, Program, RowError, Scope, Scratch, compile},
+    format::null_row,
     functions::{Argument, Body, Call, Functions, Site, Table},
     plan::{SelectExpression, key_name},
     text::{Error, Expression, Field, SqlType},
@@ -14,6 +15,32 @@ type Result<T> = std::result::Result<T, Error>;
 
 /// The values of a row, in the order of its columns.
 pub(super) type Row = Arc<[Value]>;
+
+/// Clones a value into its place. The most frequent types are written there directly, which is several times faster.
+#[inline(always)]
+pub(super) fn assign(slot: &mut Value, value: &Value) {
+    match value {
+        Value::Int32(number) => slot.set_with(|| Value::Int32(*number)),
+        Value::Int64(number) => slot.set_with(|| Value::Int64(*number)),
+        Value::String(text) => slot.set_with(|| Value::String(text.clone())),
+        other => assign_other(slot, other),
+    }
+}
+
+#[inline(never)]
+fn assign_other(slot: &mut Value, value: &Value) {
+    slot.clone_from(value);
+}
+
+/// Returns a row with a column for each item. `fill` gets it as NULL.
+#[inline]
+pub(super) fn build_row<T>(items: &[T], mut fill: impl FnMut(&mut Value, &T)) -> Row {
+    let mut row = null_row(items.len());
+    for (slot, item) in Arc::get_mut(&mut row).expect("the row is new").iter_mut().zip(items) {
+        fill(slot, item);
+    }
+    row
+}
 
 /// Estimates the memory of a row, in bytes.
 pub(super) fn row_size(row: &Row) -> usize {
@@ -132,11 +159,10 @@ impl Select {
         if self.keeps_order && picks.len() == row.len() {
             return Some(Arc::clone(row));
         }
-        let value = |pick: &Pick| match *pick {
-            Pick::Column(index) => row[index].clone(),
-            Pick::Integer(number) => Value::Int32(number),
-        };
-        Some(picks.iter().map(value).collect())
+        Some(build_row(picks, |slot, pick| match *pick {
+            Pick::Column(index) => assign(slot, &row[index]),
+            Pick::Integer(number) => slot.set_with(|| Value::Int32(number)),
+        }))
     }
 
     /// Whether no column is computed, and none is used twice.
@@ -148,14 +174,10 @@ impl Select {
     #[inline]
     pub(super) fn take(&self, input: &mut [Value]) -> Option<Row> {
         let picks = self.picks.as_ref()?;
-        let mut row: Row = picks.iter().map(|_| Value::Null).collect();
-        for (slot, pick) in Arc::get_mut(&mut row)?.iter_mut().zip(picks) {
-            match *pick {
-                Pick::Column(index) => slot.set_with(|| std::mem::take(&mut input[index])),
-                Pick::Integer(number) => slot.set_with(|| Value::Int32(number)),
-            }
-        }
-        Some(row)
+        Some(build_row(picks, |slot, pick| match *pick {
+            Pick::Column(index) => slot.set_with(|| std::mem::take(&mut input[index])),
+            Pick::Integer(number) => slot.set_with(|| Value::Int32(number)),
+        }))
     }
 
     pub(super) fn run(&self, row: &[Value], scratch: &mut Scratch) -> Row {

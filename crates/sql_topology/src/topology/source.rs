@@ -8,7 +8,7 @@ use super::{
     evaluator::Evaluator,
     failures::Tally,
     placement::PartitionCheck,
-    rows::{Filter, Row, Select},
+    rows::{Filter, Row, Select, assign, build_row},
 };
 use crate::{
     eval::Scratch,
@@ -45,6 +45,8 @@ pub(super) struct RowSource {
     pub filter: OnceLock<(Filter, Evaluator)>,
     pub select: OnceLock<Select>,
     pub drops_tombstones: OnceLock<()>,
+    /// Set if the next step replaces the keys, so that results need none.
+    pub ignores_keys: OnceLock<()>,
 }
 
 impl RowSource {
@@ -69,8 +71,9 @@ impl RowSource {
             None => true,
         };
         let check = self.check.get();
-        let needs_key = input.key.is_some() && (is_kept || check.is_some());
-        let mut key = needs_key.then(|| Row::from(&row[key_start..]));
+        let needs_key =
+            input.key.is_some() && (check.is_some() || (is_kept && self.ignores_keys.get().is_none()));
+        let mut key = needs_key.then(|| build_row(&row[key_start..], assign));
         if let Some(check) = check
             && let Some(columns) = key
         {
@@ -174,6 +177,7 @@ impl TopologyBuilder<'_> {
             filter: OnceLock::new(),
             select: OnceLock::new(),
             drops_tombstones: OnceLock::new(),
+            ignores_keys: OnceLock::new(),
         });
         assert!(!(self.topics.contains_key(topic) && self.is_read_once(topic)), "each step is built once");
         let stream = self.topics.entry(topic.clone()).or_insert_with(|| {

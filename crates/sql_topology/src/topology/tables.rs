@@ -20,6 +20,7 @@ use streams::{Materialized, StreamRecord};
 impl TopologyBuilder<'_> {
     /// Reads a topic into a store.
     pub(super) fn table_source(&mut self, step: &Step, source: &SourceStep) -> Result<Relation> {
+        let omits_key = std::mem::take(&mut self.omits_table_key);
         let relation = self.source(source)?;
         let context = &step.properties().query_context;
         let context = context.rsplit_once('/').map_or(context.as_str(), |(parent, _)| parent);
@@ -46,7 +47,7 @@ impl TopologyBuilder<'_> {
             store.refilled_from = self.state.survey.is_lookup_table(step).then(|| source.topic_name.clone());
         }
         let mut table = stream(relation.flow)?.to_table(Materialized::named(name).keys(keys).values(rows));
-        if !self.is_released() {
+        if !self.is_released() && !omits_key {
             let values = relation.columns.len() - relation.key.len();
             table = table
                 .map_values(move |key, row| row[..values].iter().chain(&*key.columns).cloned().collect());

@@ -87,6 +87,18 @@ pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
     Some(names.map(str::to_owned).collect())
 }
 
+/// Whether a step only renames the columns of a table's source, and none of the `used` ones is a part of its key.
+pub(super) fn ignores_key(table: &Step, used: &[String]) -> bool {
+    let Step::TableSelect(select) = table else { return false };
+    let Step::TableSource(source) = &*select.source else { return false };
+    select.select_expressions.iter().all(|selected| match &selected.expression {
+        Expression::Column { name, .. } => {
+            !used.contains(&selected.name) || source.source_schema.key().all(|key| key.name != *name)
+        }
+        _ => false,
+    })
+}
+
 /// Whether a stream has the key of its source, so that a join does not write it to a repartition topic.
 fn keeps_key(step: &Step, converts_keys: ConvertsKeys<'_>) -> bool {
     match step {
@@ -119,6 +131,23 @@ mod tests {
         let is_used = |name: &&str| used.get("s").is_none_or(|used| used.contains(name));
         assert_eq!(["A", "B", "C", "D"].into_iter().filter(is_used).collect::<String>(), expected);
         assert!(!used.contains_key("t"));
+    }
+
+    #[test]
+    fn a_lookup_builds_the_key_of_a_table_only_if_it_is_used() {
+        for (columns, condition, expected) in
+            [("s.k, t.a", "", true), ("t.k + 1", "", false), ("t.a", "WHERE t.k IS NULL", false)]
+        {
+            let sources = "CREATE STREAM s (k INT KEY, a INT) WITH (kafka_topic='s', value_format='JSON');
+                CREATE TABLE t (k INT PRIMARY KEY, a INT) WITH (kafka_topic='t', value_format='JSON');";
+            let query = format!(
+                "{sources} SELECT {columns} FROM s LEFT JOIN t ON s.k = t.k {condition} EMIT CHANGES;"
+            );
+            let plan = plan_of(&query).physical_plan;
+            let Step::StreamSelect(select) = &plan else { panic!("a plan ends with its projection") };
+            let table = plan.steps().into_iter().find(|step| matches!(step, Step::TableSelect(_))).unwrap();
+            assert_eq!(ignores_key(table, &joined_columns(select).unwrap()), expected, "{query}");
+        }
     }
 
     #[test]

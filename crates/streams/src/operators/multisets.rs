@@ -64,16 +64,16 @@ impl Multisets<'_> {
             // No record leaves a window, so its counts are of no use.
             let new = (old + change).clamp(0, if self.window_end.is_some() { 1 } else { i64::MAX });
             if new != old {
-                self.store.put(key, (new > 0).then_some(&[new][..]))?;
+                self.store.put(&key, (new > 0).then_some(&[new][..]))?;
             }
             size += new.signum() - old.signum();
         }
         let end = self.window_end.unwrap_or(i64::MAX);
         if header != Some((size, end)) {
-            self.store.put(header_key(&set), (size > 0).then_some(&[size, end][..]))?;
+            self.store.put(&header_key(&set), (size > 0).then_some(&[size, end][..]))?;
         }
         if header.is_none() && self.window_end.is_some() {
-            self.store.put(expiry_key(end, &set), Some(&[]))?;
+            self.store.put(&expiry_key(end, &set), Some(&[]))?;
             self.expiry.earliest_end = self.expiry.earliest_end.min(end);
         }
         Ok(size)
@@ -114,10 +114,10 @@ impl SetStore<'_> {
         Ok(self.engine.stores.get(self.id, key)?.unwrap_or_default())
     }
 
-    fn put(&mut self, key: Vec<u8>, numbers: Option<&[i64]>) -> Result<(), Error> {
+    fn put(&mut self, key: &[u8], numbers: Option<&[i64]>) -> Result<(), Error> {
         let value = numbers.map(|numbers| numbers.iter().flat_map(|number| number.to_be_bytes()).collect());
         let cause = self.engine.cause(self.id);
-        self.engine.stores.put(self.id, &key, value, cause)
+        self.engine.stores.put(self.id, key, value, cause)
     }
 
     fn header(&self, set: &[u8]) -> Result<Option<(i64, i64)>, Error> {
@@ -143,10 +143,10 @@ impl SetStore<'_> {
     fn take_page(&mut self, set: &[u8], position: &mut Bytes) -> Result<Option<Vec<(Bytes, i64)>>, Error> {
         let prefix = [b"v", set].concat();
         let values = self.scan(&prefix, &std::mem::take(position), PAGE)?;
-        let Some((last, _)) = values.last() else { return self.put(header_key(set), None).map(|()| None) };
+        let Some((last, _)) = values.last() else { return self.put(&header_key(set), None).map(|()| None) };
         *position = last.clone();
         for (value, _) in &values {
-            self.put([&prefix[..], value].concat(), None)?;
+            self.put(&[&prefix[..], value].concat(), None)?;
         }
         Ok(Some(values))
     }
@@ -177,11 +177,11 @@ impl Expiry {
         self.entry = entry;
         match store.header(&set)? {
             // Its session has grown.
-            Some((_, end)) if end >= time => store.put(expiry_key(end, &set), Some(&[]))?,
+            Some((_, end)) if end >= time => store.put(&expiry_key(end, &set), Some(&[]))?,
             _ if store.take_page(&set, &mut self.position)?.is_some() => return Ok(()),
             _ => {}
         }
-        store.put(expiry_key(self.earliest_end, &set), None)
+        store.put(&expiry_key(self.earliest_end, &set), None)
     }
 }
 

@@ -275,6 +275,21 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         KStream { values: self.values.clone(), ..selected }
     }
 
+    /// Gives every record another key of the same type. It drops those that get none, and those with a null value.
+    #[must_use]
+    pub fn filter_map_key(
+        &self,
+        select: impl Fn(Option<&K>, &V) -> Option<K> + Send + Sync + 'static,
+    ) -> Self {
+        let selected = self.then_keys("KSTREAM-KEY-SELECT-", move |context, mut record| {
+            let Some(value) = &record.value else { return Ok(()) };
+            let Some(key) = call(|| select(record.key.as_ref(), value))? else { return Ok(()) };
+            record.key = Some(key);
+            context.forward(record)
+        });
+        Self { values: self.values.clone(), ..selected }
+    }
+
     /// Calls a function with every record that has a value.
     pub fn peek(&self, look: impl Fn(Option<&K>, &V) + Send + Sync + 'static) -> Self {
         let peeked = self.then_values("KSTREAM-PEEK-", move |context, record| {
