@@ -17,6 +17,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import long_tier
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient, OffsetSpec
 from nodes import CLUSTER_ID, TIERING, Cluster, login, mainstem
 from servers import HTTP, S3, Settings, running, seaweedfs, until
 
@@ -101,17 +104,20 @@ class Distance(socketserver.ThreadingTCPServer):
                 last = sender
 
 
-def download(s3: S3, prefix: str) -> float:
-    """Reads the large objects one after the other, and returns MiB/s."""
+def download(s3: S3, prefix: str, connections: int = 1) -> float:
+    """Reads the large objects, and returns MiB/s."""
     pages = s3.client.get_paginator("list_objects_v2").paginate(Bucket="data", Prefix=prefix)
     keys = [it["Key"] for page in pages for it in page["Contents"] if it["Size"] > 1 << 20]
     urls = [s3.client.generate_presigned_url("get_object", {"Bucket": "data", "Key": key}) for key in keys]
-    begun, size, buffer = time.monotonic(), 0, bytearray(1 << 20)
-    for url in urls:
+
+    def size(url: str) -> int:
+        buffer = bytearray(1 << 20)
         with HTTP.open(url) as response:
-            while count := response.readinto(buffer):
-                size += count
-    return size / (1 << 20) / (time.monotonic() - begun)
+            return sum(iter(lambda: response.readinto(buffer), 0))
+
+    begun = time.monotonic()
+    with ThreadPoolExecutor(connections) as pool:
+        return sum(pool.map(size, urls)) / (1 << 20) / (time.monotonic() - begun)
 
 
 def s3() -> None:
@@ -120,7 +126,6 @@ def s3() -> None:
         with Cluster(FOLDER / "ours", [1], settings) as cluster:
             cluster.start()
             fill(cluster)
-            report(f"requests to tier segments of {SEGMENT_MIB} MiB", "per GiB", cluster.metric(REQUESTS) * 1024 / (MIB + SEGMENT_MIB))
         for name, store in [("SeaweedFS", near), ("SeaweedFS, 50 ms away", S3(Distance(near.port).server_address[1]))]:
             with Cluster(FOLDER / "ours", [1], settings | login(store.port)) as cluster:
                 for _ in range(RUNS):
@@ -129,6 +134,51 @@ def s3() -> None:
                     report(f"consume from {name}", "MiB/s", consume(cluster))
                     report("requests to read from the tier", "per GiB", (cluster.metric(REQUESTS) - before) * 1024 / MIB)
                     report(f"consume from {name}", "MiB/s", download(store, "tier"), "limit")
+                    report(f"download from {name}, with 8 connections", "MiB/s", download(store, "tier", 8), "limit")
+
+
+def requests() -> None:
+    """One segment has nearly all records. It is uploaded, leaves three disks, and expires."""
+    settings = IN_FOLDER | {"remote.log.manager.task.interval.ms": "10000"}
+    with Cluster(FOLDER / "ours", [1, 2, 3], settings) as cluster:
+
+        def count(*operations: str) -> float:
+            return sum(cluster.metric(f'{REQUESTS}{{operation="{it}"', place) for it in operations for place in range(3))
+
+        cluster.start()
+        topic = ["remote.storage.enable=true", "local.retention.bytes=1", f"segment.bytes={MIB << 20}"]
+        cluster.run("topic", "create", "t", "-p", 1, "-r", 3, *[f"--config={it}" for it in topic])
+        produce(cluster, 1)
+        writes, reads = count("put", "list"), count("get")
+        produce(cluster, MIB)
+        cluster.wait_until_tiered("t")
+        cluster.run("topic", "alter", "t", "--config=retention.bytes=1")
+        until("expiry", lambda: not list(FOLDER.glob("bucket/**/*.log")))
+        report("writes and listings to tier three replicas", "per GiB", (count("put", "list") - writes) * 1024 / MIB)
+        report("reads to tier three replicas", "per GiB", (count("get") - reads) * 1024 / MIB)
+
+
+def objects() -> None:
+    """A leader with an empty disk takes a long tier over, finds records all over it, and drops half of it."""
+    for levels in (2, 3, 4):
+        with Cluster(FOLDER / "ours", [1], IN_FOLDER | {"mainstem.remote.cache.bytes": str(16 << 20)}) as cluster:
+            cluster.start()
+            cluster.run("topic", "create", "t", "-p", 1, "-c", "remote.storage.enable=true", "-c", "retention.ms=-1")
+            topic_id = (cluster.folder / "1/data/t-0/partition.metadata").read_text().split()[-1]
+            cluster.close()
+            count = long_tier.write(FOLDER / "bucket", topic_id, levels)
+            cluster.start()
+            cluster.run("produce", "t", "next")
+            admin = AdminClient({"bootstrap.servers": cluster.address, "log_level": 0})
+            for offset in range(0, count, count // 1024):
+                [found] = admin.list_offsets({TopicPartition("t", 0): OffsetSpec.for_timestamp(long_tier.TIME_MS + offset)}).values()
+                assert found.result().offset == offset, (offset, found.result().offset)
+            cluster.run("topic", "alter", "t", f"--config=retention.bytes={count // 2 * long_tier.BATCH_BYTES}")
+            until("expiry", lambda half=count // 2: cluster.metric("kafka_server_brokertopicmetrics_remotelogmetadatacount") <= half)
+            cluster.run("perf", "consume", "t", "-n", 500)
+            status = Path(f"/proc/{cluster.processes[0].pid}/status").read_text()
+            report(f"peak memory with {count} objects and a cache of 16 MiB", "MiB", int(status.split("VmHWM:")[1].split()[0]) / 1024)
+        shutil.rmtree(FOLDER)
 
 
 def latency() -> None:
@@ -180,4 +230,4 @@ def backup() -> None:
 
 
 if __name__ == "__main__":
-    {it.__name__: it for it in (kafka, s3, latency, replica, backup)}[GROUP]()
+    {it.__name__: it for it in (kafka, s3, requests, objects, latency, replica, backup)}[GROUP]()

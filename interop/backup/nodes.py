@@ -61,10 +61,10 @@ class Cluster(contextlib.ExitStack):
             self.files.append(write_settings(folder / str(node) / "server.properties", own | settings))
 
     def start(self, places: slice = slice(None)) -> None:
-        processes = [self.enter_context(running([BINARY, "server", str(it)], it.parent)) for it in self.files[places]]
+        self.processes = [self.enter_context(running([BINARY, "server", str(it)], it.parent)) for it in self.files[places]]
 
         def is_ready() -> bool:
-            for process, file in zip(processes, self.files[places], strict=True):
+            for process, file in zip(self.processes, self.files[places], strict=True):
                 assert process.poll() is None, (file.parent / "log").read_text()[-2000:]
             return all(http("GET", f"http://{admin}/readyz")[0] == 200 for admin in self.admins[places])
 
@@ -76,9 +76,9 @@ class Cluster(contextlib.ExitStack):
     def json(self, *words: object) -> Any:
         return json.loads(self.run(*words, "-o", "json"))
 
-    def metric(self, prefix: str) -> float:
-        """Sums the first node's samples whose lines begin so."""
-        lines = http("GET", f"http://{self.admins[0]}/metrics")[1].decode().splitlines()
+    def metric(self, prefix: str, place: int = 0) -> float:
+        """Sums a node's samples whose lines begin so."""
+        lines = http("GET", f"http://{self.admins[place]}/metrics")[1].decode().splitlines()
         return sum(float(line.split()[-1]) for line in lines if line.startswith(prefix))
 
     def wait_for_point(self) -> None:

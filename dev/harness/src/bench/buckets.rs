@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use std::{fs, time::Duration};
 
-const GROUPS: [&str; 5] = ["kafka", "s3", "latency", "replica", "backup"];
+const GROUPS: [&str; 7] = ["kafka", "s3", "requests", "objects", "latency", "replica", "backup"];
 const TIMEOUT: Duration = Duration::from_secs(3600);
 
 pub(super) fn run(arguments: &[String]) -> Result<()> {
@@ -24,7 +24,8 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
             _ => bail!("no option `{}`", option.join(" ")),
         }
     }
-    let tools = provision::provision(&[Need::Kafka, Need::TieredStorage, Need::FileJudges])?;
+    let tools =
+        provision::provision(&[Need::Kafka, Need::TieredStorage, Need::PythonClient, Need::FileJudges])?;
     broker::build()?;
     let mut java = vec!["java".to_owned()];
     java.extend(
