@@ -239,6 +239,11 @@ def a_drill_gets_a_deleted_topic_back_and_harms_nothing(folder: Path, s3: S3) ->
         new.run("produce", "t", "next")
         *tail, last = read(new, "t")
         assert last == (2500, b"next") and len(tail) < 2500 and tail == records[2500 - len(tail) :]
+    first, second, *_ = [key for key in objects if key.endswith(".log")]
+    for key in (first, second):
+        s3.put(key, b"damaged")
+    found = mainstem("backup", "verify", "-c", old.files[0], "--timeline", "main", "--at", then, code=1)
+    assert first.removeprefix("drill/") in found and second.removeprefix("drill/") in found and "2 damaged places" in found, found
 
 
 def an_outage_and_damage_are_reported_and_pass(folder: Path, s3: S3) -> None:
@@ -289,11 +294,25 @@ def wrong_buckets_and_mixed_restores_are_refused(folder: Path, s3: S3) -> None:
         assert "and the cluster with" in mainstem("server", new.files[1], code=1)
 
 
+def uploads_keep_to_their_rate(folder: Path, _: S3) -> None:
+    with Cluster(folder, [1], {}) as cluster:
+        cluster.start()
+        cluster.run("topic", "create", "a", "b", "-p", 1)
+        for topic in "ab":
+            cluster.run("perf", "produce", topic, "-n", 100, "-s", 1000)
+    with Cluster(folder, [1], {"mainstem.backup.url": f"file://{folder}/bucket", "remote.log.manager.copy.max.bytes.per.second": "20000"}) as cluster:
+        begun = time.monotonic()
+        cluster.start()
+        until("restore point", lambda: cluster.metric("mainstem_backup_size_bytes") > 200_000)
+        assert time.monotonic() - begun > 5, "the second log has not waited for the first"
+
+
 CHECKS = [
     a_platform_goes_on_after_every_disk_is_lost,
     an_outage_and_damage_are_reported_and_pass,
     a_drill_gets_a_deleted_topic_back_and_harms_nothing,
     wrong_buckets_and_mixed_restores_are_refused,
+    uploads_keep_to_their_rate,
 ]
 
 

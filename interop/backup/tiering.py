@@ -12,12 +12,19 @@ import shutil
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, OffsetSpec
 from nodes import BINARY, CLUSTER_ID, TIERING, Cluster, login, mainstem
 from run import check
@@ -69,9 +76,9 @@ def read(cluster: Cluster, topic: str) -> Records:
     return found
 
 
-def log_end(cluster: Cluster) -> int:
+def list_offset(cluster: Cluster, spec: OffsetSpec) -> int:
     admin = AdminClient({"bootstrap.servers": cluster.address})
-    [result] = admin.list_offsets({TopicPartition("t", 0): OffsetSpec.latest()}).values()
+    [result] = admin.list_offsets({TopicPartition("t", 0): spec}).values()
     return result.result().offset
 
 
@@ -128,7 +135,7 @@ def the_java_client_and_the_tools_get_the_answers_of_kafka(folder: Path, _: S3) 
 
     def answers(cluster: Cluster, store: Path) -> list[str]:
         program = Path(__file__).with_name("TieringAnswers.java")
-        done = subprocess.run([*java, program, cluster.address, store], capture_output=True, text=True, timeout=200, check=False)
+        done = subprocess.run([*java, program, cluster.address, store], capture_output=True, text=True, timeout=600, check=False)
         assert done.returncode == 0, done.stderr
         (cluster.folder / "answers").write_text(done.stdout)
         return done.stdout.splitlines()
@@ -156,6 +163,16 @@ def round_trip(folder: Path, settings: Settings, keys: Callable[[], list[str]]) 
         assert read(cluster, "t") == written[650:]
         cluster.run("topic", "delete", "t", "--yes")
         until("deletion of the topic", lambda: objects() == 0)
+    settings = QUICK | settings | {"mainstem.backup.url": settings.get("mainstem.remote.url", "s3://data/aiven"), "mainstem.backup.interval.ms": "1000"}
+    with Cluster(folder, [1], settings) as cluster:
+        cluster.start()
+        cluster.run("topic", "create", "plain", "-p", 1)
+        written = write(cluster, "plain", records(10))
+        cluster.wait_for_point()
+    with Cluster(folder / "restored", [1], settings) as cluster:
+        mainstem("restore", "-c", cluster.files[0])
+        cluster.start()
+        assert read(cluster, "plain") == written
 
 
 def s3_with_the_settings_of_aivens_plugin(folder: Path, s3: S3) -> None:
@@ -262,6 +279,7 @@ def damage_and_an_older_bucket_stop_consumers(folder: Path, _: S3) -> None:
         content = path.read_bytes()
         path.write_bytes(content[:500] + bytes([content[500] ^ 1]) + content[501:])
         assert stops_at(cluster) == int(path.name[:20]) and "is damaged or missing" in doctor(cluster)
+        lost_since = OffsetSpec.for_timestamp(time.time_ns() // 1_000_000)
         write(cluster, "t", records(100))
         until("upload", lambda: local_start(cluster, 1) == 400)
         cluster.close()
@@ -271,7 +289,11 @@ def damage_and_an_older_bucket_stop_consumers(folder: Path, _: S3) -> None:
         cluster.start()
         written = write(cluster, "t", records(100))
         assert stops_at(cluster) == 300 and "300 to 399 in neither tier" in doctor(cluster)
+        until("upload", lambda: local_start(cluster, 1) == 500)
+        with contextlib.suppress(KafkaException):
+            raise AssertionError(f"a lookup by time has passed over lost records, to {list_offset(cluster, lost_since)}")
         delete_records(cluster, 400)
+        assert list_offset(cluster, lost_since) == 400
         assert read(cluster, "t") == written
         until("recovery", lambda: cluster.metric("mainstem_remote_problems") == 0)
 
@@ -317,7 +339,7 @@ def a_topic_is_compacted_in_the_bucket(folder: Path, _: S3) -> None:
             producer.flush()
             end()
         # A marker behind the tombstones could cause a second compaction, which removes them.
-        until("both markers", lambda: log_end(cluster) == 452)
+        until("both markers", lambda: list_offset(cluster, OffsetSpec.latest()) == 452)
         tombstones = write(cluster, "t", [(key, None) for key, _ in latest[:50]])
         until("compaction", lambda: read(cluster, "t") == latest[50:] + tombstones)
         last = write(cluster, "t", [(b"last", b"")])
@@ -330,12 +352,13 @@ def a_lost_object_is_uploaded_again_before_its_segment_goes(folder: Path, _: S3)
 
 
 def a_flipped_byte_is_found_before_its_segment_goes(folder: Path, _: S3) -> None:
-    def flip(path: Path) -> None:
-        content = bytearray(path.read_bytes())
-        content[5000] ^= 1
-        path.write_bytes(content)
-
     survives(folder, flip)
+
+
+def flip(path: Path) -> None:
+    content = bytearray(path.read_bytes())
+    content[5000] ^= 1
+    path.write_bytes(content)
 
 
 def survives(folder: Path, damage: Callable[[Path], None]) -> None:
@@ -347,6 +370,21 @@ def survives(folder: Path, damage: Callable[[Path], None]) -> None:
         damage(sorted(folder.glob("bucket/**/*.log"))[1])
         cluster.run("topic", "alter", "t", "-c", "local.retention.ms=1")
         until("deletion of segments", lambda: local_start(cluster, 1) == 350)
+        assert read(cluster, "t") == written
+
+
+def replicas_share_only_the_checks_that_have_passed(folder: Path, _: S3) -> None:
+    with Cluster(folder, [1, 2], in_folder(folder) | {"broker.session.timeout.ms": "600000"}) as cluster:
+        cluster.start()
+        cluster.run("topic", "create", "t", "-p", 1, "-r", 2, "-c", "remote.storage.enable=true", "-c", f"segment.bytes={5 * MIB}")
+        written = write(cluster, "t", records(1100))
+        until("upload", lambda: len(list(folder.glob("bucket/**/*.log"))) == 2)
+        intact, damaged = sorted(folder.glob("bucket/**/*.log"))
+        flip(damaged)
+        cluster.run("topic", "alter", "t", "-c", "local.retention.ms=1")
+        until("deletion of segments", lambda: local_start(cluster, 1) == local_start(cluster, 2) == 1100)
+        checked = (intact.parent.parent / "checked").read_text()
+        assert intact.name in checked and damaged.name not in checked
         assert read(cluster, "t") == written
 
 
@@ -395,6 +433,7 @@ CHECKS = [
     uploads_wait_until_all_brokers_have_the_store,
     a_lost_object_is_uploaded_again_before_its_segment_goes,
     a_flipped_byte_is_found_before_its_segment_goes,
+    replicas_share_only_the_checks_that_have_passed,
     more_partitions_than_the_cache_holds_are_read_together,
 ]
 

@@ -15,6 +15,10 @@ pub(super) fn run_tiering(session: &mut Session<'_>) -> Result<()> {
     check(session, "tiered storage", "tiering.py")
 }
 
+pub(super) fn run_outage(session: &mut Session<'_>) -> Result<()> {
+    check(session, "a long outage", "outage.py")
+}
+
 fn check(session: &mut Session<'_>, subject: &str, name: &str) -> Result<()> {
     if !session.tools.root.join(SEAWEEDFS).exists() {
         session.skip(subject, "no micromamba to install SeaweedFS");
