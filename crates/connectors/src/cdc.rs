@@ -23,7 +23,7 @@ mod reader;
 mod report;
 mod scan;
 mod settings;
-mod signals;
+pub(crate) mod signals;
 mod snapshot;
 mod table;
 mod table_set;

@@ -1,13 +1,11 @@
 //! The connector: it checks the database and offsets that are set by hand, and cleans up when it is deleted.
 
-use super::{database, flavor::Flavor, settings::Settings};
-use crate::kafka;
+use super::{database, flavor::Flavor, settings::Settings, signals::SignalChannel};
 use connect_api::{
     Error, Result,
     config_def::{self, Config},
     connector::{Connector, Finding, Step},
     record::Document,
-    resources::Resource,
     transactions::ExactlyOnceSupport,
 };
 use std::sync::Arc;
@@ -21,8 +19,7 @@ impl CaptureConnector {
         let settings = Settings::new(config, flavor)?;
         settings.address.require_resources()?;
         if let Some(topic) = &settings.signal_topic {
-            let topics = vec![Resource::InputTopic(topic.clone())];
-            kafka::require_resources(config, ("signal.kafka.bootstrap.servers", "signal.consumer."), topics)?;
+            SignalChannel::new(config, &settings.prefix, topic).require_resources()?;
         }
         Ok(Self { settings: Arc::new(settings) })
     }

@@ -5,7 +5,7 @@ use super::{
     events::Events,
     incremental::{Incremental, is_watermark},
     settings::{Settings, SnapshotMode},
-    signals::{Signal, SignalTopic},
+    signals::{Signal, SignalChannel, SignalTopic},
     snapshot::{Progress, Snapshot},
     table::{Raw, Table, size},
 };
@@ -64,7 +64,10 @@ impl Reader {
         occasion: Occasion,
     ) -> Result<Self> {
         let (mode, mut database) = (settings.snapshot_mode, database::connect(settings).await?);
-        let signals = settings.follows_log().then(|| SignalTopic::open(settings, offset)).flatten();
+        let topic = settings.signal_topic.as_ref().filter(|_| settings.follows_log());
+        let signals = topic.map(|topic| {
+            SignalTopic::open(SignalChannel::new(&settings.config, &settings.prefix, topic), offset)
+        });
         if let Occasion::Recovery { skips_log } = occasion {
             offset = None;
             if skips_log {

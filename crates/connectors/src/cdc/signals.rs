@@ -3,15 +3,20 @@
 //! The position in the topic is a part of the connector's offset. So a signal and the snapshot that it starts are committed together.
 
 use super::{
-    settings::{Settings, optional},
+    settings::optional,
     table::{Raw, Row},
 };
 use crate::kafka::{self, failure};
 use base::CollectOrdered;
 use client::{Admin, Replay, admin::IsolationLevel, consumer};
-use connect_api::{Result, config_def, record::Document};
+use connect_api::{
+    Result,
+    config_def::{self, Config},
+    record::Document,
+    resources::Resource,
+};
 use serde_json::Value as Json;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::{select, sync::mpsc, time::sleep};
 
 const POSITIONS: &str = "mainstem_signal_offsets";
@@ -22,11 +27,11 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 type Positions = BTreeMap<i32, i64>;
 
 #[derive(Debug)]
-pub(super) struct Signal {
+pub(crate) struct Signal {
     pub(super) id: String,
-    pub(super) kind: String,
+    pub(crate) kind: String,
     /// `None` if it is not JSON.
-    pub(super) data: Option<Json>,
+    pub(crate) data: Option<Json>,
 }
 
 impl Signal {
@@ -50,39 +55,58 @@ impl Signal {
     }
 }
 
+/// Where a connector's signals are in Kafka.
+#[derive(Clone)]
+pub(crate) struct SignalChannel {
+    config: Config,
+    name: String,
+    prefix: String,
+    topic: String,
+}
+
+impl SignalChannel {
+    pub(crate) fn new(config: &Config, prefix: &str, topic: &str) -> Self {
+        let name = config.settings().get("name").cloned().unwrap_or_default();
+        Self { config: config.clone(), name, prefix: prefix.to_owned(), topic: topic.to_owned() }
+    }
+
+    pub(crate) fn require_resources(&self) -> Result<()> {
+        let topics = vec![Resource::InputTopic(self.topic.clone())];
+        kafka::require_resources(&self.config, ("signal.kafka.bootstrap.servers", "signal.consumer."), topics)
+    }
+}
+
 /// A signal with its partition and offset.
 type Received = (i32, i64, Signal);
 
 /// The signals in `signal.kafka.topic`. A task of its own reads them, so that changes go on while that cluster is away.
-pub(super) struct SignalTopic {
+pub(crate) struct SignalTopic {
     received: mpsc::Receiver<Received>,
     handled: Positions,
 }
 
 impl SignalTopic {
-    pub(super) fn open(settings: &Arc<Settings>, offset: Option<&Document>) -> Option<Self> {
-        let topic = settings.signal_topic.clone()?;
+    pub(crate) fn open(channel: SignalChannel, offset: Option<&Document>) -> Self {
         let stored = offset.and_then(|offset| serde_json::from_str(offset.get(POSITIONS)?.as_str()?).ok());
         let (handled, (sender, received)): (Positions, _) = (stored.unwrap_or_default(), mpsc::channel(16));
-        let mut follower =
-            Follower { settings: Arc::clone(settings), topic, next: handled.clone(), sender: sender.clone() };
+        let mut follower = Follower { channel, next: handled.clone(), sender: sender.clone() };
         tokio::spawn(async move {
             select! {
                 () = sender.closed() => {}
                 () = follower.run() => {}
             }
         });
-        Some(Self { received, handled })
+        Self { received, handled }
     }
 
     /// Returns the next signal that has arrived. The offset covers it from now on.
-    pub(super) fn next(&mut self) -> Option<Signal> {
+    pub(crate) fn next(&mut self) -> Option<Signal> {
         let (partition, offset, signal) = self.received.try_recv().ok()?;
         self.handled.insert(partition, offset + 1);
         Some(signal)
     }
 
-    pub(super) fn store(&self, offset: &mut Document) {
+    pub(crate) fn store(&self, offset: &mut Document) {
         if !self.handled.is_empty() {
             offset.insert(POSITIONS.to_owned(), serde_json::json!(self.handled).to_string().into());
         }
@@ -90,8 +114,7 @@ impl SignalTopic {
 }
 
 struct Follower {
-    settings: Arc<Settings>,
-    topic: String,
+    channel: SignalChannel,
     next: Positions,
     sender: mpsc::Sender<Received>,
 }
@@ -104,7 +127,7 @@ impl Follower {
                 && error.trace() != reported
             {
                 reported = error.trace();
-                tracing::warn!(connector = self.settings.name, "no signals arrive from Kafka: {reported}");
+                tracing::warn!(connector = self.channel.name, "no signals arrive from Kafka: {reported}");
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -113,10 +136,10 @@ impl Follower {
     /// Returns when the topic must be read from its beginning again.
     async fn follow(&mut self) -> Result<()> {
         let defaults = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..<_>::default() };
-        let (cluster, config) = kafka::consumer(&client_settings(&self.settings), defaults).await?;
-        let what = format!("read the topic {}", self.topic);
+        let (cluster, config) = kafka::consumer(&client_settings(&self.channel.config), defaults).await?;
+        let what = format!("read the topic {}", self.channel.topic);
         let mut replay =
-            Replay::open(&cluster, [&*self.topic], config).await.map_err(|it| failure(&what, it))?;
+            Replay::open(&cluster, [&*self.channel.topic], config).await.map_err(|it| failure(&what, it))?;
         if self.next.is_empty() {
             self.next = self.positions_of_debezium(&Admin::new(&cluster)).await;
         }
@@ -142,14 +165,14 @@ impl Follower {
 
     /// Debezium commits its position for a group.
     async fn positions_of_debezium(&self, admin: &Admin) -> Positions {
-        let committed = admin.group_offsets(self.settings.config.string("signal.kafka.groupId")).await;
-        let own = committed.into_iter().flatten().filter(|(at, _)| *at.topic == *self.topic);
+        let committed = admin.group_offsets(self.channel.config.string("signal.kafka.groupId")).await;
+        let own = committed.into_iter().flatten().filter(|(at, _)| *at.topic == *self.channel.topic);
         own.map(|(at, committed)| (at.partition, committed.offset)).collect_map()
     }
 
     fn accept(&mut self, record: &consumer::ConsumedRecord) -> Option<Received> {
-        let (next, Settings { name, prefix, .. }) =
-            (self.next.entry(record.at.partition).or_default(), &*self.settings);
+        let (next, SignalChannel { name, prefix, .. }) =
+            (self.next.entry(record.at.partition).or_default(), &self.channel);
         if record.offset < *next {
             return None;
         }
@@ -163,12 +186,12 @@ impl Follower {
 }
 
 /// The worker's login is used only for the worker's own cluster.
-fn client_settings(settings: &Settings) -> config_def::Settings {
-    let mut own = match optional(&settings.config, "signal.kafka.bootstrap.servers") {
+fn client_settings(config: &Config) -> config_def::Settings {
+    let mut own = match optional(config, "signal.kafka.bootstrap.servers") {
         Some(servers) => [("bootstrap.servers".to_owned(), servers)].into(),
-        None => settings.config.clients().map(|clients| clients.consumer.clone()).unwrap_or_default(),
+        None => config.clients().map(|clients| clients.consumer.clone()).unwrap_or_default(),
     };
-    let given = settings.config.with_prefix("signal.consumer.");
+    let given = config.with_prefix("signal.consumer.");
     if given.contains_key("bootstrap.servers") {
         own.clear();
     }

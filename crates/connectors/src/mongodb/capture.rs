@@ -8,6 +8,7 @@ use super::{
     bson::{Bson, Document},
     client::Namespace,
 };
+use crate::cdc::signals::SignalChannel;
 use connect_api::{
     Result,
     record::{Record, SourcePartition},
@@ -48,6 +49,7 @@ pub(super) struct Plan {
     pub(super) heartbeat_interval: Option<Duration>,
     pub(super) partition: SourcePartition,
     pub(super) offsets: OffsetFormat,
+    pub(super) signal_channel: Option<SignalChannel>,
 }
 
 /// What an event asks of the task, beside sending its records.
@@ -70,6 +72,11 @@ pub(super) trait Format: Send + Sync {
         copied: Option<&Namespace>,
         out: &mut Vec<Record>,
     ) -> Result<Effect>;
+
+    /// Reads a signal from Kafka.
+    fn signal(&self, _kind: &str, _data: String) -> Effect {
+        Effect::None
+    }
 
     fn begin_copy(&mut self, _signal: &str) {}
 

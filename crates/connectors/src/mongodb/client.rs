@@ -169,6 +169,10 @@ impl Client {
                 .filter(|(at, _)| at.elapsed() < SLOW_PERIOD)
                 .map(|(_, limit)| SLOW_PERIOD.min(limit * 2));
             let limit = self.uri.timeout("sockettimeoutms").or(longer).unwrap_or(REQUEST_TIMEOUT);
+            // A write without a session must not go on behind its repetition, or it would overwrite later records.
+            if request.sequence.is_some() && request.command.get("lsid").is_none() {
+                request = request.with("maxTimeMS", i32::try_from(limit.as_millis()).unwrap_or(i32::MAX));
+            }
             let Ok(response) = timeout(limit, connection.send(&request)).await else {
                 self.last_timeout = Some((Instant::now(), limit));
                 return Err(Error::retriable(format!(

@@ -15,7 +15,7 @@ use super::{
     client::{Client, Namespace, Uri},
     settings::{invalid, objects},
 };
-use crate::cdc::names::is_topic_character;
+use crate::cdc::{names::is_topic_character, signals::SignalChannel};
 use connect_api::{Error, Result, config_def::Config, record::document};
 pub(super) use definition::definition;
 use selection::Selection;
@@ -55,8 +55,26 @@ pub(super) fn task(config: &Config) -> Result<Task> {
         heartbeat_interval: config.millis("heartbeat.interval.ms").filter(|interval| !interval.is_zero()),
         partition: document([("server_id", prefix.into())]).into(),
         offsets: OffsetFormat::Debezium,
+        signal_channel: signal_channel(config, prefix)?,
     };
     Ok(Task::new(client, plan, Box::new(events::Events::new(config, prefix, selection)?)))
+}
+
+fn has_channel(config: &Config, name: &str) -> bool {
+    config.list("signal.enabled.channels").iter().any(|it| it.eq_ignore_ascii_case(name))
+}
+
+fn signal_channel(config: &Config, prefix: &str) -> Result<Option<SignalChannel>> {
+    if !has_channel(config, "kafka") {
+        return Ok(None);
+    }
+    let channel = SignalChannel::new(
+        config,
+        prefix,
+        config.non_empty_string("signal.kafka.topic").unwrap_or(&format!("{prefix}-signal")),
+    );
+    channel.require_resources()?;
+    Ok(Some(channel))
 }
 
 fn uri(config: &Config) -> Result<Uri> {

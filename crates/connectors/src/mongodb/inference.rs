@@ -58,6 +58,15 @@ impl Naming {
         values.retain(|value| !matches!(value, Bson::Null));
         let Some(first) = values.first().map(|value| primitive(value)) else { return Ok(Schema::string()) };
         if let Some(documents) = values.iter().map(|value| value.as_document()).collect::<Option<Vec<_>>>() {
+            let name = match (self, documents[0].0.as_slice()) {
+                (Self::Debezium, []) if documents.len() == 1 => "",
+                (Self::Debezium, [(a, Bson::String(_)), (b, Bson::String(_))])
+                    if [a.as_str(), b.as_str()] == ["regex", "options"] =>
+                {
+                    "io.debezium.mongodb.regex"
+                }
+                _ => name,
+            };
             return self.structure(name, &documents);
         }
         let arrays =

@@ -147,7 +147,7 @@ impl Task {
             ("none", _) | ("", false) => return Err(Error::new(message).because(error)),
             (_, true) => self.pending.reply.rejected.push((index, error)),
             (_, false) => {
-                report::count_dropped(&mut self.progress, format!("{message}, and is skipped: {error}"))
+                report::count_dropped(&mut self.progress, format!("{message}, and is skipped: {error}"));
             }
         }
         Ok(())

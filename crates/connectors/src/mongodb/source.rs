@@ -178,6 +178,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
         )])
         .into(),
         offsets: OffsetFormat::MongoDb,
+        signal_channel: None,
     };
     Ok(Task::new(client, plan, Box::new(records::Records::new(config)?)))
 }

@@ -11,7 +11,16 @@ use std::rc::Rc;
 
 #[test]
 fn a_bad_connection_string_is_refused_without_its_password() {
-    for rest in ["h:port", "", "h/?w=0", "h/?tls=yes", "h/?proxyHost=p", "h/?authMechanism=MONGODB-AWS"] {
+    for rest in [
+        "h:port",
+        "",
+        "h/?w=0",
+        "h/?tls=yes",
+        "h/?tsl=true",
+        "h/?sslmode=require",
+        "h/?proxyHost=p",
+        "h/?authMechanism=MONGODB-AWS",
+    ] {
         let error = Uri::parse(&format!("mongodb://user:hunter2@{rest}")).err().unwrap();
         assert!(!error.trace().contains("hunter2"), "{error}");
     }

@@ -6,6 +6,7 @@ use super::{
     requests,
 };
 use crate::{
+    cdc::signals::SignalTopic,
     hex::uuid,
     mongodb::{
         bson::{Bson, Document, write_json::JsonStyle},
@@ -20,7 +21,7 @@ use connect_api::{
     connector::{SourceTask, Step},
     loss::AcceptedLosses,
     progress::Progress,
-    record::{Record, SourceOffsets, SourceRecord},
+    record::{Record, SourceOffset, SourceOffsets, SourceRecord},
 };
 use schema::data::{Data, Schema};
 use std::{
@@ -61,6 +62,7 @@ pub(in crate::mongodb) struct Task {
     failure: Option<Error>,
     /// The newest record of a copy. It waits until it is known whether it is the last, whose offset ends the copy.
     last_copied: Option<Record>,
+    signals: Option<SignalTopic>,
     accepted: AcceptedLosses,
     progress: Progress,
     last_heartbeat: Instant,
@@ -79,6 +81,7 @@ impl Task {
             position: Position::default(),
             reported: Position::default(),
             failure: None,
+            signals: None,
             last_copied: None,
             accepted: AcceptedLosses::default(),
             progress: Progress::default(),
@@ -89,6 +92,8 @@ impl Task {
     }
 
     fn resume(&mut self, from: &SourceOffsets) -> Result<()> {
+        let channel = self.plan.signal_channel.clone().filter(|_| !self.is_preview);
+        self.signals = channel.map(|channel| SignalTopic::open(channel, from.get(&self.plan.partition)));
         let stored =
             from.get(&self.plan.partition).map(|offset| self.plan.offsets.read(offset)).transpose()?;
         let is_new = stored.is_none();
@@ -106,6 +111,12 @@ impl Task {
     }
 
     async fn step(&mut self) -> Result<()> {
+        if matches!(self.phase, Phase::Streaming(_))
+            && let Some(signal) = self.signals.as_mut().and_then(SignalTopic::next)
+        {
+            let effect = self.format.signal(&signal.kind, signal.data.unwrap_or_default().to_string());
+            self.apply(effect);
+        }
         // After an error the cursor is gone. The copy of the collection begins again, or the stream at its position.
         let cursor = self.cursor.take();
         let response = match (&mut self.phase, cursor) {
@@ -232,14 +243,9 @@ impl Task {
                 None
             };
             match self.format.convert(&mut document, copied, &mut records) {
-                Ok(Effect::None) => self.pass(document),
-                Ok(Effect::Dropped(reason)) => {
+                Ok(effect) => {
                     self.pass(document);
-                    report::count_dropped(&mut self.progress, reason);
-                }
-                Ok(Effect::Copy(signal)) => {
-                    self.pass(document);
-                    (self.position.copy, self.phase, self.cursor) = (Some(signal), Phase::Resuming, None);
+                    self.apply(effect);
                 }
                 Err(error) if error.is_unrelated_to_record() => return Err(error),
                 Err(error) => {
@@ -256,6 +262,24 @@ impl Task {
         self.last_copied = records.pop_if(|_| matches!(self.phase, Phase::Copying(_)));
         self.end_batch(&mut records);
         Ok(self.with_position(records))
+    }
+
+    fn apply(&mut self, effect: Effect) {
+        match effect {
+            Effect::None => {}
+            Effect::Dropped(reason) => report::count_dropped(&mut self.progress, reason),
+            Effect::Copy(signal) => {
+                (self.position.copy, self.phase, self.cursor) = (Some(signal), Phase::Resuming, None);
+            }
+        }
+    }
+
+    fn offset(&self) -> Option<SourceOffset> {
+        let mut offset = self.plan.offsets.write(&self.position)?;
+        if let Some(signals) = &self.signals {
+            signals.store(&mut offset);
+        }
+        Some(offset)
     }
 
     fn decode(&mut self, encoded: &[u8]) -> Result<Document> {
@@ -310,7 +334,7 @@ impl Task {
             |record| SourceRecord { record, partition: Arc::clone(&self.plan.partition), offset: None };
         let mut records: Vec<_> = records.into_iter().map(wrap).collect();
         if let Some(last) = records.last_mut() {
-            last.offset = self.plan.offsets.write(&self.position);
+            last.offset = self.offset();
             self.reported = self.position.clone();
         }
         records
@@ -354,12 +378,7 @@ impl SourceTask for Task {
             return SourceOffsets::new();
         }
         self.reported = self.position.clone();
-        self.plan
-            .offsets
-            .write(&self.position)
-            .map(|offset| (Arc::clone(&self.plan.partition), offset))
-            .into_iter()
-            .collect()
+        self.offset().map(|offset| (Arc::clone(&self.plan.partition), offset)).into_iter().collect()
     }
 
     fn will_be_shown(&mut self) {
@@ -372,7 +391,7 @@ impl SourceTask for Task {
 
     fn delivered<'a>(&'a mut self, up_to: &'a SourceOffsets) -> Step<'a, Result<()>> {
         if matches!(self.phase, Phase::AwaitingFirstCommit)
-            && up_to.get(&self.plan.partition) == self.plan.offsets.write(&self.position).as_ref()
+            && up_to.get(&self.plan.partition) == self.offset().as_ref()
         {
             self.phase = Phase::Resuming;
         }

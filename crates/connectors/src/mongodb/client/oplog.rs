@@ -7,7 +7,7 @@ use connect_api::{Error, Result};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::mongodb) enum OplogEntry {
     Present,
-    /// The oplog has entries before and after it. `next` is the time of the first after it.
+    /// The oplog has earlier entries. `next` is the time of the first later one, if there is one.
     Missing {
         next: u64,
     },
@@ -19,8 +19,8 @@ impl Client {
     pub(in crate::mongodb) async fn oplog_entry(&mut self, time: u64) -> Result<OplogEntry> {
         Ok(match self.first_entry_from(time).await? {
             Some(next) if next == time => OplogEntry::Present,
-            Some(next) if self.first_entry_from(0).await?.is_some_and(|first| first < time) => {
-                OplogEntry::Missing { next }
+            next if self.first_entry_from(0).await?.is_some_and(|first| first < time) => {
+                OplogEntry::Missing { next: next.unwrap_or(time) }
             }
             _ => OplogEntry::Unknown,
         })

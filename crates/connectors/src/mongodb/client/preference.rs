@@ -33,7 +33,7 @@ impl ReadPreference {
     pub(super) fn set(&mut self, option: &str, value: &str) -> Option<()> {
         match option {
             "readpreference" => {
-                self.mode = MODES.iter().find(|(name, _)| name.eq_ignore_ascii_case(value))?.1
+                self.mode = MODES.iter().find(|(name, _)| name.eq_ignore_ascii_case(value))?.1;
             }
             "readpreferencetags" => {
                 let mut tags = Document::default();
@@ -45,7 +45,8 @@ impl ReadPreference {
             }
             _ if value == "-1" => self.max_staleness_seconds = None,
             _ => {
-                self.max_staleness_seconds = Some(value.parse::<i32>().ok().filter(|seconds| *seconds >= 90)?)
+                self.max_staleness_seconds =
+                    Some(value.parse::<i32>().ok().filter(|seconds| *seconds >= 90)?);
             }
         }
         Some(())

@@ -9,7 +9,10 @@ const TEXTS: &str = "appname authsource replicaset srvservicename tlscafile tlsc
 const FLAGS: &str = "directconnection journal retrywrites tls tlsallowinvalidhostnames";
 const MILLISECONDS: &str = "connecttimeoutms sockettimeoutms wtimeoutms";
 const READ_PREFERENCE: &str = "maxstalenessseconds readpreference readpreferencetags";
-const REFUSED: &str = "authmechanismproperties proxyhost proxypassword proxyport proxyusername tlscrlfile";
+/// An unknown option with one of these in its name would protect data or choose a route.
+const PROTECTIVE_PARTS: &str = "auth cert proxy ssl tls tsl";
+/// Java's driver ignores them too, and still checks the certificate.
+const RELAXATIONS: &str = "ssl_cert_reqs sslvalidate tlsallowinvalidcertificates tlsdisableocspendpointcheck";
 
 #[derive(Clone, Default)]
 pub(in crate::mongodb) struct Uri {
@@ -80,7 +83,12 @@ impl Uri {
             _ if has(FLAGS, key) => has("true false", &value.to_ascii_lowercase()),
             _ if has(MILLISECONDS, key) => value.parse::<u32>().is_ok(),
             _ if has(TEXTS, key) => true,
-            _ if has(REFUSED, key) => {
+            _ if value.contains('@') || name.contains('@') => {
+                return Err(Error::new(
+                    "the connection string has an `@` in an option; percent-encode its password",
+                ));
+            }
+            _ if PROTECTIVE_PARTS.split(' ').any(|part| key.contains(part)) && !has(RELAXATIONS, key) => {
                 return Err(Error::new(format!("the option `{name}` is not supported; remove it")));
             }
             _ => {

@@ -104,6 +104,22 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             "signal.data.collection",
             "The `DATABASE.COLLECTION` for the signals `execute-snapshot` and `log`.",
         ),
+        list(
+            "signal.enabled.channels",
+            "source",
+            "Where signals come from: `source` is that collection, and `kafka` a topic.",
+        )
+        .one_of(&["source", "kafka"]),
+        optional(
+            "signal.kafka.topic",
+            "The topic with signals, whose key is `topic.prefix`. Default: `PREFIX-signal`.",
+        ),
+        text(
+            "signal.kafka.bootstrap.servers",
+            "",
+            "Its cluster, with settings behind `signal.consumer.`. Default: the worker's.",
+        ),
+        text("signal.kafka.groupId", "kafka-signal", "The group with Debezium's position in that topic."),
     ];
     let events = vec![
         optional("topic.prefix", "Begins the names of topics, and names the offset."),
@@ -147,7 +163,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
         optional("topic.heartbeat.name", "The whole name of that topic."),
     ];
     let policy = common_policy()
-        .obey(["snapshot.collection.filter.overrides.*"])
+        .obey(["snapshot.collection.filter.overrides.*", "signal.consumer.*"])
         .without_effect("mongodb.poll.interval.ms mongodb.poll.interval.sec mongodb.heartbeat.frequency.ms mongodb.server.selection.timeout.ms \
              cursor.max.await.time.ms".split_whitespace(), "it tunes Java's driver, which this connector does not use")
         .without_effect(["mongodb.ssl.keystore.type", "mongodb.ssl.truststore.type"], "the file tells its type")
@@ -156,7 +172,6 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
         .without_effect(["field.name.adjustment.mode"], "documents are JSON texts; set it for the transformation")
         .without_effect(["provide.transaction.metadata", "topic.transaction"], "`source.lsid` and `source.txnNumber` name an event's transaction")
         .without_effect(["incremental.snapshot.*"], "changes wait while a signal's snapshot is read")
-        .refuse_unless("signal.enabled.channels", &["source"], "signals come only from `signal.data.collection`")
         .refuse_unless("topic.naming.strategy", &["io.debezium.schema.DefaultTopicNamingStrategy"], NO_CLASSES)
         .refuse_unless("mongodb.authentication.class", &["io.debezium.connector.mongodb.connection.DefaultMongoDbAuthProvider"], NO_CLASSES);
     ConfigDef::new()

@@ -243,6 +243,10 @@ impl Format for Events {
         Ok(effect)
     }
 
+    fn signal(&self, kind: &str, data: String) -> Effect {
+        selection::effect(kind, data)
+    }
+
     fn begin_copy(&mut self, signal: &str) {
         self.is_incremental = read_json::document(signal)
             .is_ok_and(|data| data.text("type").is_none_or(|kind| !kind.eq_ignore_ascii_case("blocking")));

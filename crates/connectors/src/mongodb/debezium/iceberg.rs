@@ -84,9 +84,12 @@ impl EventExpansion {
 
 impl Transformation for EventExpansion {
     fn apply(&mut self, record: Record) -> Result<Option<Record>> {
-        // A tombstone or a heartbeat.
-        if record.value.value.is_null() || record.key.get("serverName").is_some() {
-            return Ok(Some(Record { value: Data::null(), ..record }));
+        if record.value.value.is_null() {
+            return Ok(Some(record));
+        }
+        // A heartbeat.
+        if record.key.get("serverName").is_some() {
+            return Ok(Some(Record { key: Data::null(), value: Data::null(), ..record }));
         }
         let (id, name) = (
             record.key.get("id").and_then(|it| it.value.as_str()),

@@ -78,7 +78,10 @@ impl Selection {
                 exclude: patterns("collection.exclude.list", "collection.blacklist")?,
             },
             snapshot: Snapshot::of_config(config)?,
-            signals: config.non_empty_string("signal.data.collection").map(Namespace::parse),
+            signals: config
+                .non_empty_string("signal.data.collection")
+                .filter(|_| super::has_channel(config, "source"))
+                .map(Namespace::parse),
         })
     }
 
@@ -124,7 +127,11 @@ impl Selection {
 pub(super) fn signal(document: &Document) -> Effect {
     let data = document.get("data").unwrap_or(&Bson::Null);
     let data = data.as_str().map_or_else(|| JsonStyle::RELAXED.value(data), str::to_owned);
-    match (document.text("type").unwrap_or_default(), Snapshot::of_signal(&data)) {
+    effect(document.text("type").unwrap_or_default(), data)
+}
+
+pub(super) fn effect(kind: &str, data: String) -> Effect {
+    match (kind, Snapshot::of_signal(&data)) {
         ("execute-snapshot", Ok(_)) => Effect::Copy(data),
         ("execute-snapshot", Err(error)) => {
             Effect::Dropped(format!("a signal for a snapshot is invalid: {error}"))

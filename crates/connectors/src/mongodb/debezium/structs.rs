@@ -45,7 +45,7 @@ impl Structs {
             Bson::Decimal(bits) => *value = decimal::to_text(*bits).into(),
             Bson::Code(text) | Bson::Symbol(text) => *value = Bson::String(mem::take(text)),
             Bson::Regex(parts) => {
-                *value = Document::of("regex", &*parts[0]).with("options", &*parts[1]).into()
+                *value = Document::of("regex", &*parts[0]).with("options", &*parts[1]).into();
             }
             Bson::Document(document) => self.simplify_fields(document),
             Bson::Array(items) => {

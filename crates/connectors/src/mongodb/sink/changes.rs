@@ -179,6 +179,13 @@ fn qlik_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Wr
     let operation = operation.unwrap_or_default().to_ascii_lowercase();
     let before = part(&mut message, "beforeData")?;
     let data = part(&mut message, "data")?;
+    if data.is_none()
+        && before.is_none()
+        && message.get("headers").is_some()
+        && documents.get(Side::Key)?.0.is_empty()
+    {
+        return Err(missing("data"));
+    }
     let mut row = data.or_else(|| before.clone().filter(|_| operation == "delete")).unwrap_or(message);
     let key = documents.take(Side::Key)?;
     let by_key = (!key.0.is_empty()).then(|| Document::of("_id", key));

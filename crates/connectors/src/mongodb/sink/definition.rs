@@ -12,6 +12,7 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
     let policy = Policy::new()
         .obey(["topic.override.*"])
         .without_effect(["max.num.retries", "retries.defer.timeout"], "the worker retries an outage")
+        .refuse_unless("field.renamer.regex", &["[]"], "its name is `field.renamer.regexp`")
         .refuse_unless("csfle.enabled", &["false"], "the connector does not encrypt fields")
         .refuse_unless(
             "timeseries.timefield.auto.convert.locale.language.tag",
