@@ -234,11 +234,12 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
         }
     }
     if call.expr.kind == Type::Jsonb {
-        let entry = |[key, value]: &[Json; 2]| match key {
+        let entry = |(pair, [key, value]): (usize, &[Json; 2])| match key {
             Json::String(name) => (name.clone(), value.clone()),
-            _ => (key.to_string().into(), value.clone()),
+            // A float keeps its exponent.
+            _ => (argument(call, 2 * pair).into(), value.clone()),
         };
-        let entries = documents(call)?.as_chunks::<2>().0.iter().map(entry).collect();
+        let entries = documents(call)?.as_chunks::<2>().0.iter().enumerate().map(entry).collect();
         return checked_document(call, Json::object(entries));
     }
     let entry = |index| {
