@@ -7,6 +7,7 @@ import resource
 import shlex
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from functools import cache
@@ -78,6 +79,14 @@ class Streams(Case):
                 self.assertEqual(found, [row[:-1] for row in everything if row[-1]])
         self.assertEqual(self.rows("SELECT * FROM events WHERE rowoffset > 1000 UNION SELECT * FROM events WHERE rowtime > now()"), [])
         self.assertLess(read("SELECT * FROM events LIMIT 1")[1], 100)
+
+    def test_bounds_within_a_batch_with_and_without_compression(self) -> None:
+        values = [{"n": n if n % 3 else None, "s": [None, f"a longer text {n}", "a\0", ""][n % 4]} for n in range(50)]
+        for codec in ["none", "zstd"]:
+            self.dev.create("STREAM", f"by_{codec}", "k INT KEY, n INT, s STRING, h BYTES HEADER('h')", 1)
+            self.dev.produce(f"by_{codec}", (f"{k}|{json.dumps(it)}" for k, it in enumerate(values)), "-K", "|", "--compression", codec, "--header", "h=x")
+            expected = [(k, it["n"], it["s"] and it["s"].replace("\0", "\ufffd"), b"x") for k, it in enumerate(values)]
+            self.assertEqual(self.rows(f"SELECT * FROM by_{codec} WHERE rowoffset BETWEEN 7 AND 30"), expected[7:31])
 
     def test_windows_avro_and_views(self) -> None:
         self.execute("CREATE STREAM clicks (k STRING KEY, n INT) WITH (KAFKA_TOPIC='clicks', FORMAT='AVRO', PARTITIONS=1)")
@@ -204,8 +213,9 @@ class Streams(Case):
         self.execute("CREATE TABLE pulse_counts AS SELECT k, COUNT(*) n FROM pulses GROUP BY k")
         clients = [self.enterContext(self.dev.connect(application_name="heavy")) for _ in range(8)]
         active = f"FROM pg_stat_activity WHERE state = 'active' AND query LIKE '{ENDLESS}%'"
-        with ThreadPoolExecutor(9) as threads:
+        with ThreadPoolExecutor(9) as threads, ExitStack() as cleanup:
             prompt = threads.submit(run, MAINSTEM, "sql", "--url", self.dev.addresses["sql"], "-e", ENDLESS + ";")
+            cleanup.callback(self.dev.query, f"SELECT pg_cancel_backend(pid) {active}")
             results = [threads.submit(client.execute, ENDLESS) for client in clients]
             until(lambda: self.rows(f"SELECT count(*) {active}") == [(9,)])
             self.execute("INSERT INTO pulses VALUES (1, 1)")

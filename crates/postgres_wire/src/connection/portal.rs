@@ -141,7 +141,7 @@ impl Session {
         match statement.plan {
             // A connector's settings can have passwords.
             Plan::Engine { .. } => {
-                self.state.start_query(&without_literals(&statement.text), link.backend.now_micros())
+                self.state.start_query(&without_literals(&statement.text), link.backend.now_micros());
             }
             _ => self.state.start_query(&statement.text, link.backend.now_micros()),
         }

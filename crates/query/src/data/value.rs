@@ -57,8 +57,8 @@ pub struct Field {
     pub value: Value,
 }
 
-/// Strings up to about this length need no allocation.
-const INLINE_BYTES: usize = 16;
+/// Strings up to this length need no allocation.
+const INLINE_BYTES: usize = 7;
 /// The estimated cost of an allocation, with its reference counts.
 const ALLOCATION_BYTES: usize = 48;
 
@@ -237,7 +237,11 @@ impl PartialOrd for Value {
 
 impl PartialEq for Value {
     fn eq(&self, other: &Self) -> bool {
-        std::mem::discriminant(self) == std::mem::discriminant(other) && self.cmp(other).is_eq()
+        match (self, other) {
+            (Self::Int(left), Self::Int(right)) => left == right,
+            (Self::Text(left), Self::Text(right)) => left.as_utf8() == right.as_utf8(),
+            _ => std::mem::discriminant(self) == std::mem::discriminant(other) && self.cmp(other).is_eq(),
+        }
     }
 }
 

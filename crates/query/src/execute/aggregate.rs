@@ -59,9 +59,11 @@ impl Execution {
         }
         let (mut input, mut key, mut arguments) = (self.open(&plan.inputs[0], None)?, Vec::new(), Vec::new());
         while input(self)? {
-            self.evaluate_into(keys, &mut key)?;
+            if self.stored_list(keys).is_none() {
+                self.evaluate_into(keys, &mut key)?;
+            }
             for groups in &mut all {
-                let group = groups.number(&key)?;
+                let group = groups.number(self.stored_list(keys).unwrap_or(&key))?;
                 for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
                     groups.memory.grow(self.accumulate(aggregate, accumulator, group, &mut arguments)?)?;
                 }
@@ -120,6 +122,12 @@ impl Execution {
         };
         if !matches!(filter.op, Op::Constant(Value::Bool(true))) && !self.evaluate(filter)?.is_true() {
             return Ok(0);
+        }
+        if !*is_distinct
+            && sort_keys.is_empty()
+            && let Some(arguments) = self.stored_list(&call.operands)
+        {
+            return accumulator.states[group].add(&self.call(call, arguments));
         }
         self.evaluate_into(&call.operands, arguments)?;
         if *is_distinct || !sort_keys.is_empty() {

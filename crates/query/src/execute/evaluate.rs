@@ -27,7 +27,10 @@ impl Execution {
         let held = self.operand_bytes;
         values.clear();
         for expr in exprs {
-            values.push(self.operand(expr)?);
+            match self.stored(expr) {
+                Some(value) => values.push(value.clone()),
+                None => values.push(self.operand(expr)?),
+            }
         }
         self.operand_bytes = held;
         Ok(())
@@ -40,7 +43,17 @@ impl Execution {
 
     pub(super) fn satisfies(&mut self, conditions: &[Expr]) -> Result<bool> {
         for condition in conditions {
-            if !self.evaluate(condition)?.is_true() {
+            let is_true = match (&condition.op, condition.operands.as_slice()) {
+                (Op::Compare(comparison), [left, right])
+                    if let (Some(Value::Int(left)), Some(Value::Int(right))) =
+                        (self.stored(left), self.stored(right)) =>
+                {
+                    self.session.step()?;
+                    comparison.accepts(left.cmp(right))
+                }
+                _ => self.evaluate(condition)?.is_true(),
+            };
+            if !is_true {
                 return Ok(false);
             }
         }
@@ -67,6 +80,16 @@ impl Execution {
             Op::Parameter(index) => Some(&self.parameters[*index]),
             Op::Once(index) => self.constants[*index].as_ref(),
             Op::Subject => Some(&self.subject),
+            _ => None,
+        }
+    }
+
+    /// The values of a list that needs neither work nor a copy.
+    #[inline]
+    pub(super) fn stored_list<'a>(&'a self, exprs: &'a [Expr]) -> Option<&'a [Value]> {
+        match exprs {
+            [] => Some(&[]),
+            [only] => self.stored(only).map(std::slice::from_ref),
             _ => None,
         }
     }

@@ -48,10 +48,12 @@ impl State {
         if aggregate.skips_nulls && call.has_null() {
             return Ok(0);
         }
-        let (items, bytes) = (self.items.len(), self.value.heap_bytes());
+        let size = |value: &Value| if value.is_null() { 0 } else { value.heap_bytes() };
+        let (items, bytes) = (self.items.len(), size(&self.value));
         self.count += 1;
         (aggregate.transition)(self, call)?;
-        Ok(row_bytes(&self.items[items..]) + self.value.heap_bytes().saturating_sub(bytes))
+        let added = if self.items.len() > items { row_bytes(&self.items[items..]) } else { 0 };
+        Ok(added + size(&self.value).saturating_sub(bytes))
     }
 
     pub(crate) fn result(&self, call: &Call<'_>) -> Result<Value> {

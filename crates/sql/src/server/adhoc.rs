@@ -3,6 +3,7 @@
 //! A query runs on a thread of its own, and blocks while it waits for records. Its `control` ends it, and limits how many
 //! queries compute at a time. `execution` checks rights and limits, `tables` has names and types, and `scan` reads what
 //! `pushdown` has chosen. `fallback` runs the pull queries of the prompt and the console that the engine refuses.
+mod batch;
 mod control;
 mod execution;
 mod fallback;

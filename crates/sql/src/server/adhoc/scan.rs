@@ -1,6 +1,7 @@
 //! Makes rows of the records of a stream or table.
 use super::{
     Execution,
+    batch::Batch,
     pushdown::{StreamBounds, key_filter},
     tables::{Origin, SourceTable},
     topic_read::TopicRead,
@@ -8,9 +9,8 @@ use super::{
 use crate::{
     eval::RowError,
     server::{
-        ClusterError, Failure, Read, Reader, StartAt, TopicRecord,
+        Failure, Read, Reader, StartAt, TopicRecord,
         inference::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
-        kafka::received,
         outage::RegistryWait,
         row_memory::Reservation,
         tables::TableRead,
@@ -32,9 +32,6 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limits are checked after so many bytes, and after each batch.
 const CHECK_BYTES: u64 = 64 << 10;
 
-/// Records, each with its partition.
-type Batch = Box<dyn Iterator<Item = Result<(i32, InputRecord)>> + Send>;
-
 enum Input {
     Topic(Box<TopicRead>),
     Table(TableRead),
@@ -44,25 +41,21 @@ enum Input {
 }
 
 impl Input {
-    async fn next(&mut self, topic: &str) -> Result<Option<Batch>, Failure> {
-        let placed = |TopicRecord { partition, record, .. }| (partition, record);
+    async fn next(&mut self, topic: &str) -> Result<Option<Result<Batch>>, Failure> {
         Ok(match self {
-            Self::Topic(read) => read.next(topic).await?.map(|(batch, end)| {
-                let records =
-                    batch.into_records().take_while(move |it| !it.as_ref().is_ok_and(|it| it.offset >= end));
-                let failed = |error| Error::new(codes::SYSTEM_ERROR, ClusterError::from(error));
-                Box::new(records.map(move |record| record.map(received).map(placed).map_err(failed))) as Batch
-            }),
+            Self::Topic(read) => read.next(topic).await?.map(|(batch, end)| Batch::of_fetched(batch, end)),
             Self::Table(read) => {
                 let records = read.next().await.map_err(Failure::internal)?;
-                records.map(|all| Box::new(all.into_iter().map(|record| Ok((0, record)))) as Batch)
+                records.map(|all| Ok(Batch::of_records(0, all)))
             }
             Self::Reader(reader) => match reader
                 .recv()
                 .await
                 .ok_or_else(|| Failure::internal("the reader of the topic has ended"))??
             {
-                Read::Record(record) => Some(Box::new(std::iter::once(Ok(placed(record))))),
+                Read::Record(TopicRecord { partition, record, .. }) => {
+                    Some(Ok(Batch::of_records(partition, vec![record])))
+                }
                 Read::End => None,
             },
             Self::Finished => None,
@@ -105,7 +98,7 @@ impl RecordScan {
         if let Input::Topic(read) = &input {
             execution.reserve(&mut buffer, read.buffer_bytes)?;
         }
-        let (columns, batch) = (request.columns.clone(), Box::new(std::iter::empty()));
+        let (columns, batch) = (request.columns.clone(), Batch::empty());
         Ok(Self {
             execution,
             table,
@@ -129,10 +122,10 @@ impl RecordScan {
     fn next_batch(&mut self) -> Result<bool> {
         self.check_limits()?;
         let Some(batch) = self.execution.wait(pin!(self.input.next(&self.table.source.topic)))? else {
-            (self.input, self.batch) = (Input::Finished, Box::new(std::iter::empty()));
+            (self.input, self.batch) = (Input::Finished, Batch::empty());
             return self.execution.reserve(&mut self.buffer, 0).map(|()| false);
         };
-        self.batch = batch;
+        self.batch = batch?;
         Ok(true)
     }
 
@@ -203,28 +196,50 @@ fn nested_json(text: &str) -> Result<Value> {
 impl Scan for RecordScan {
     fn next(&mut self, row: &mut [Value]) -> Result<bool> {
         loop {
-            let Some((partition, record)) = self.batch.next().transpose()? else {
+            let mut record = InputRecord::default();
+            if !(self.batch.next)(&mut record)? {
                 if self.next_batch()? {
                     continue;
                 }
                 return Ok(false);
-            };
+            }
             let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
             self.uncounted_bytes += length(&record.key) + length(&record.value);
             if self.uncounted_bytes >= CHECK_BYTES {
                 self.check_limits()?;
             }
-            let offset = record.offset;
+            let (partition, offset) = (self.batch.partition, record.offset);
             match self.scanner.read(partition, record) {
                 Ok(Some(values)) => {
                     for column in &self.columns {
                         let field = &self.table.fields[*column];
-                        row[*column] = match std::mem::replace(&mut values[field.index], SqlValue::Null) {
-                            SqlValue::Int64(..0) if field.is_time => Value::Null,
-                            SqlValue::Int64(ms) if field.is_time => Value::Timestamp(ms.saturating_mul(1000)),
-                            SqlValue::String(text) if field.is_json => nested_json(&text)?,
-                            value => Value::from_sql(value, &field.kind),
-                        };
+                        // A column mostly has the variant of the previous row, which is then reused.
+                        match &mut values[field.index] {
+                            SqlValue::Int64(number)
+                                if !field.is_time
+                                    && let Value::Int(old) = &mut row[*column] =>
+                            {
+                                *old = *number
+                            }
+                            SqlValue::Int32(number) if let Value::Int(old) = &mut row[*column] => {
+                                *old = (*number).into()
+                            }
+                            SqlValue::String(text) if field.is_json => row[*column] = nested_json(text)?,
+                            SqlValue::String(text)
+                                if !text.as_utf8().contains(&0)
+                                    && let Value::Text(old) = &mut row[*column] =>
+                            {
+                                std::mem::swap(old, text)
+                            }
+                            SqlValue::Int64(..0) if field.is_time => row[*column] = Value::Null,
+                            SqlValue::Int64(ms) if field.is_time => {
+                                row[*column] = Value::Timestamp(ms.saturating_mul(1000))
+                            }
+                            value => {
+                                row[*column] =
+                                    Value::from_sql(std::mem::replace(value, SqlValue::Null), &field.kind)
+                            }
+                        }
                     }
                     return Ok(true);
                 }
