@@ -15,7 +15,7 @@ use axum::{Json, body::Bytes, http::HeaderMap};
 use check::CheckResult;
 pub(crate) use files::home;
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use web::{Need, Routes};
 
 pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
@@ -33,16 +33,17 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
     // At an editor, the last semicolon may be missing.
     let complete = format!("{}\n;", request.ksql);
     // Only a dry run finds the topics behind the names. If the caller lacks a right on one, the next run passes over it.
-    let mut denied = Vec::new();
+    let mut denied = BTreeSet::new();
     let checked = loop {
         let (mut dry_run, script) = (server.dry_run(request.session()).await?, request.ksql.clone());
         dry_run.declarations =
             server.declarations(&text::split(&complete).statements, &dry_run.session).await?;
         dry_run.denied.clone_from(&denied);
-        let (checked, mut assumed) =
+        let (checked, assumed) =
             server.compute(move || (check::check(&script, &mut dry_run), dry_run.assumed)).await?;
-        assumed.retain(|right| !denied.contains(right));
-        let missing = server.missing_rights(assumed).await?;
+        let missing = server
+            .missing_rights(assumed.into_iter().filter(|right| !denied.contains(right)).collect())
+            .await?;
         if missing.is_empty() {
             break checked;
         }

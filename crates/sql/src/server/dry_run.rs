@@ -28,9 +28,9 @@ pub(crate) struct DryRun {
     /// The ids of the schemas that the caller is known to be allowed to see.
     pub(super) visible_schemas: Vec<i32>,
     /// The rights that statements were tried without. An editor may show their errors only if the caller has them.
-    pub(crate) assumed: Vec<web::Right>,
+    pub(crate) assumed: BTreeSet<web::Right>,
     /// The rights that the caller is known to lack.
-    pub(crate) denied: Vec<web::Right>,
+    pub(crate) denied: BTreeSet<web::Right>,
     /// Whether a statement was passed over for a schema or a right, so that those after it cannot be judged.
     is_incomplete: bool,
     /// The first statement whose query wants to count each record once.
@@ -60,8 +60,8 @@ impl Server {
             principal: self.1.principal(),
             granted: (!self.1.is_unrestricted()).then(BTreeSet::new),
             visible_schemas: Vec::new(),
-            assumed: Vec::new(),
-            denied: Vec::new(),
+            assumed: BTreeSet::new(),
+            denied: BTreeSet::new(),
             is_incomplete: false,
             exactly_once: None,
         })
@@ -91,8 +91,8 @@ impl DryRun {
         {
             for right in rights::before_preparing(&self.engine, &parsed.statement) {
                 self.is_incomplete |= self.denied.contains(&right);
-                if !granted.contains(&right) && !self.assumed.contains(&right) {
-                    self.assumed.push(right);
+                if !granted.contains(&right) {
+                    self.assumed.insert(right);
                 }
             }
         }

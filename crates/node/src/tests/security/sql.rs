@@ -214,6 +214,8 @@ async fn check_hidden_columns(fixture: &Fixture, server: SocketAddr) {
             assert!(status == 200 && text.contains("problem") == (caller == "admin"), "{caller} {text}");
         }
     }
+    let unplanned = "CREATE STREAM IF NOT EXISTS shop AS SELECT idd FROM wages;";
+    assert_eq!(post("reader", "POST /ksql", unplanned).await.0, 200);
     assert!(
         post("reader", "POST /console/check", "SELECT idd FROM shop EMIT CHANGES;")
             .await
