@@ -111,7 +111,7 @@ impl<K: Datum, R: Datum> OperatorContext<'_, '_, K, R> {
     }
 
     /// Counts rows that have left. If it returns true, [`advance`](EventTimeOperator::advance) should return, and is called
-    /// again before the watermark moves.
+    /// again before the watermark moves. A commit and further records can come in between.
     pub fn should_pause(&mut self, rows: usize) -> bool {
         self.rows_left = self.rows_left.map(|left| left.saturating_sub(rows));
         self.rows_left == Some(0)
@@ -193,8 +193,10 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
     }
 
     fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        // No commit comes before the step that follows a pause.
-        if !self.pauses.is_multiple_of(STEPS_PER_FLUSH) {
+        // No commit comes while the clock is paused.
+        if self.clock.is_some_and(|clock| context.engine.clocks.get(clock).is_paused)
+            && !self.pauses.is_multiple_of(STEPS_PER_FLUSH)
+        {
             return Ok(());
         }
         context.engine.current.carry(None, 0);

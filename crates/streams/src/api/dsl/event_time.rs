@@ -106,3 +106,60 @@ impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
         self.to_stream().then_as("KSTREAM-MAP-", make, Role::FinalResults)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Consumed, EventTimeOperator, InputRecord, OperatorContext, OperatorError, Part, Produced,
+        StreamsBuilder, Task, TaskOptions, TopicPartition, serde::I64,
+    };
+    use std::{collections::BTreeMap, time::Instant};
+
+    type Context<'a, 'b> = OperatorContext<'a, 'b, i64, i64>;
+
+    /// Has so many waiting rows.
+    struct Countdown(i64);
+
+    impl EventTimeOperator<i64, i64, i64> for Countdown {
+        fn process(&mut self, _: &mut Context<'_, '_>, _: Record<(), i64>) -> Result<(), OperatorError> {
+            Ok(())
+        }
+
+        fn advance(&mut self, context: &mut Context<'_, '_>) -> Result<Option<i64>, OperatorError> {
+            while self.0 > 0 && context.watermark() > 5 && !context.should_pause(1) {
+                self.0 -= 1;
+                context.forward(Record::new(None, Some(self.0), 5))?;
+            }
+            Ok((self.0 > 0).then_some(5))
+        }
+
+        fn flush(&mut self, context: &mut Context<'_, '_>) -> Result<(), OperatorError> {
+            context.put(&"left".into(), Some(self.0.to_string().into()))
+        }
+    }
+
+    #[test]
+    fn a_commit_that_is_out_of_time_leaves_waiting_rows_to_the_next() {
+        let builder = StreamsBuilder::new();
+        let make: MakeOperator<i64, i64, i64> = Box::new(|| Box::new(Countdown(10_000)));
+        builder
+            .stream("in", Consumed::with(I64, I64))
+            .operate("rows", Some(Duration::ZERO), make)
+            .to("out", Produced::with(I64, I64));
+        let mut task =
+            Task::open(&builder.build().unwrap(), Part::Whole, 0, TaskOptions::new("app")).unwrap();
+        task.wait_for_watermarks();
+        task.offer(&TopicPartition::new("in", 0), vec![InputRecord::default()]).unwrap();
+        task.step(0, 1, &mut Vec::new()).unwrap();
+        task.end_input();
+        for (sent, left) in [(4095, "5905"), (4095, "1810"), (1810, "0")] {
+            task.close_windows_until(Some(Instant::now()));
+            let commit = task.prepare_commit().unwrap();
+            assert_eq!(commit.records.iter().filter(|it| &*it.topic == "out").count(), sent);
+            assert_eq!(commit.records.last().unwrap().value.as_deref(), Some(left.as_bytes()));
+            assert!(task.has_due_results() || left == "0");
+            task.committed(commit, &BTreeMap::new()).unwrap();
+        }
+    }
+}

@@ -8,10 +8,13 @@ use crate::{
     model::error::Failure,
     processing::engine::{Callback, ClockKind, OperatorClock},
 };
+use std::time::Instant;
 
 /// A clock that is far behind catches up in so many steps, so that the results of a history are not in memory at once.
 const STEPS: i64 = 256;
 const MIN_STEP_MS: i64 = 10_000;
+/// With a deadline, waiting rows also stop leaving when the stores of their task have so many bytes of changes.
+const MAX_CHANGED_BYTES: usize = 16 << 20;
 
 pub(super) struct Closing {
     /// The operator whose clock moves next.
@@ -20,13 +23,34 @@ pub(super) struct Closing {
     step_ms: Option<i64>,
     /// For each operator, the earliest timestamp of the results that wait before it.
     limits: Vec<i64>,
+    /// From then on, the rows that wait in an event-time operator are left to the next commit.
+    deadline: Option<Instant>,
+    /// Whether the clock of the current operator has moved.
+    has_moved: bool,
 }
 
 impl Task {
     /// Lets the commit that follows close all windows that the watermarks have passed, and send their results.
     pub fn close_windows(&mut self) {
-        let closing = || Closing { node: 0, step_ms: None, limits: vec![i64::MAX; self.engine.nodes.len()] };
-        self.watermarks.closing = self.has_clocks().then(closing);
+        self.close_windows_until(None);
+    }
+
+    /// The same for a transaction, which the waiting rows of a long history would outlast. Each commit sends some of them.
+    pub(crate) fn close_windows_until(&mut self, deadline: Option<Instant>) {
+        let limits = || vec![i64::MAX; self.engine.nodes.len()];
+        self.watermarks.closing = self.has_clocks().then(|| Closing {
+            node: 0,
+            step_ms: None,
+            limits: limits(),
+            deadline,
+            has_moved: false,
+        });
+        self.watermarks.has_due_results = false;
+    }
+
+    /// Whether the last commit has left results to the next one.
+    pub(crate) fn has_due_results(&self) -> bool {
+        self.watermarks.has_due_results
     }
 
     /// Takes the next step of that. Returns whether there was one.
@@ -36,11 +60,18 @@ impl Task {
         };
         while let Some(slot) = engine.nodes.get(closing.node) {
             let (node, mut limit) = (closing.node, closing.limits[closing.node]);
+            let mut is_postponed = false;
             if let Some(clock) =
                 engine.clocks.operators.iter_mut().find(|clock| clock.nodes.last() == Some(&node))
             {
                 limit = clock.nodes.iter().map(|node| closing.limits[*node]).fold(limit, i64::min);
-                if std::mem::take(&mut clock.is_paused) || closing.advance(clock, limit) {
+                let is_paused = std::mem::take(&mut clock.is_paused);
+                is_postponed = clock.kind == ClockKind::EventTime
+                    && (is_paused || closing.has_moved)
+                    && closing.deadline.is_some_and(|deadline| {
+                        Instant::now() >= deadline || engine.stores.uncommitted_bytes() > MAX_CHANGED_BYTES
+                    });
+                if !is_postponed && (is_paused || closing.advance(clock, limit)) {
                     engine.current.timestamp = clock.latest.max(0);
                     engine.call(node, Callback::CloseWindows)?;
                     return engine.settle().map(|()| true);
@@ -51,7 +82,12 @@ impl Task {
             for child in slot.children.iter() {
                 closing.limits[*child] = closing.limits[*child].min(limit);
             }
-            (closing.node, closing.step_ms) = (node + 1, None);
+            (closing.node, closing.step_ms, closing.has_moved) = (node + 1, None, false);
+            if is_postponed {
+                // The operator is flushed before the next step.
+                self.watermarks.has_due_results = true;
+                return Ok(true);
+            }
         }
         self.watermarks.closing = None;
         self.expire_state();
@@ -107,6 +143,7 @@ impl Closing {
         let from = clock.pending.clamp(clock.stream_time, target);
         *step_ms = (*step_ms).max((target - from) / STEPS);
         clock.stream_time = target.min(from + *step_ms);
+        self.has_moved = true;
         true
     }
 }

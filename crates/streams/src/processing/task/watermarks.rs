@@ -31,6 +31,7 @@ pub(super) struct Watermarks {
     /// The watermarks whose offsets are not reached yet, each with what the clocks had seen before its idle timeout.
     ahead: Vec<(Arc<Watermark>, Vec<i64>)>,
     pub(super) closing: Option<Closing>,
+    pub(super) has_due_results: bool,
 }
 
 impl Watermarks {

@@ -29,6 +29,8 @@ use tokio::time::{sleep, timeout};
 
 /// How often a stream thread that must give tasks up tries to commit their work.
 const MAX_COMMIT_ATTEMPTS: u32 = 50;
+/// For how long a commit sends rows that have waited for their watermark.
+const MAX_CLOSING_TIME: Duration = Duration::from_secs(1);
 /// How often tasks commit that others wait for.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// The same if they have state, whose caches each commit flushes.
@@ -160,8 +162,15 @@ impl StreamThread {
             (scope == Scope::All || self.is_awaited(id))
                 && self.tasks.active[id].needs_commit(&self.inputs.consumer)
         });
+        let deadline =
+            Some(Instant::now() + MAX_CLOSING_TIME.min(self.shared.producer.config.transaction_timeout / 10));
         for id in &ids {
-            self.tasks.active.get_mut(id).expect("it was there a moment ago").task.close_windows();
+            self.tasks
+                .active
+                .get_mut(id)
+                .expect("it was there a moment ago")
+                .task
+                .close_windows_until(deadline);
         }
         self.drain(ids.clone()).await?;
         let mut pending = PendingCommit { scope, commits: Vec::new(), offsets: BTreeMap::new() };
@@ -257,7 +266,7 @@ impl StreamThread {
                 Some((topic, last.outcome()?.ok()?.offset? + 1))
             });
             batches.push(running.task.end_commit(commit, &ends.collect_map()));
-            running.has_worked = false;
+            running.has_worked = running.task.has_due_results();
             self.tasks.uncommitted -= std::mem::take(&mut running.uncommitted);
         }
         if !batches.is_empty() {
