@@ -71,14 +71,35 @@ impl<'a> OperatorInput<'a> {
         Ok(operator)
     }
 
+    /// Takes the place of the projections before it that only choose and rename columns, which saves copies of each row.
+    fn absorb_projections(&mut self) {
+        while let Step::StreamSelect(select) = &self.stage.step
+            && select.select_expressions.iter().all(|it| matches!(it.expression, Expression::Column { .. }))
+        {
+            let renamed = |own: &SelectExpression| {
+                let found = select
+                    .select_expressions
+                    .iter()
+                    .find(|it| Expression::column(&it.name) == own.expression)?;
+                Some(SelectExpression { expression: found.expression.clone(), name: own.name.clone() })
+            };
+            let Some(selected) = self.selected.iter().map(renamed).collect::<Option<Vec<_>>>() else {
+                return;
+            };
+            self.selected = selected;
+            self.stage.step = (*select.source).clone();
+        }
+    }
+
     /// Adds the projection.
-    pub(super) fn finish(self) -> Result<Stage> {
+    pub(super) fn finish(mut self) -> Result<Stage> {
         if self.stage.window.is_some() {
             return Err(Error::new(
                 "OVER, and a join without WITHIN, cannot read a source whose keys have windows.",
             )
             .advise("Read a windowed table in a subquery: FROM (SELECT * FROM name)."));
         }
+        self.absorb_projections();
         let stage = selecting(self.stage, &format!("{}/Prepare", self.context), Vec::new(), self.selected);
         Ok(Stage { columns: self.columns, ..stage })
     }

@@ -53,6 +53,13 @@ pub(super) fn with_windows(
     let offset = offset % if *is_cumulative { size } else { step };
     selected.pop();
     selected.retain(|column| !COLUMNS.contains(&column.name.as_str()));
+    // Each window gets a copy of the row.
+    let read: Vec<Expression> =
+        selected.iter().map(|it| names.internal(&it.expression)).chain([time.clone()]).collect();
+    let mut columns = stage.columns.clone();
+    columns.retain(|column| read.iter().flat_map(Expression::column_names).any(|name| name == column.name));
+    let stage = selecting(stage, "Windows/Prepare", Vec::new(), unchanged(&columns));
+    let stage = Stage { columns, ..stage };
     let mut outputs = Vec::new();
     for name in COLUMNS {
         let internal = format!("KSQL_{name}");

@@ -176,14 +176,25 @@ impl<'a> Decoder<'a> {
             .ok()
             .filter(|length| *length <= self.0.len())
             .ok_or_else(damaged)?;
-        let mut is_whole = true;
-        let value = |index| {
-            let value = if index < length { self.try_value(0) } else { Some(Value::Null) };
-            is_whole &= value.is_some();
-            value.unwrap_or_default()
+        let mut row: Row = (0..length + extra).map(|_| Value::Null).collect();
+        let slots = Row::get_mut(&mut row).expect("the row is new");
+        slots[..length].iter_mut().try_for_each(|slot| self.read_into(slot)).ok_or_else(damaged)?;
+        Ok(row)
+    }
+
+    /// As [`try_value`](Self::try_value), but builds the most frequent values in their place.
+    #[inline]
+    fn read_into(&mut self, slot: &mut Value) -> Option<()> {
+        let [tag @ (3 | 7 | 9), rest @ ..] = self.0 else {
+            return self.try_value(0).map(|value| *slot = value);
         };
-        let row: Row = (0..length + extra).map(value).collect();
-        if is_whole { Ok(row) } else { Err(damaged()) }
+        self.0 = rest;
+        match (tag, self.try_number()?) {
+            (3, number) => slot.set_with(|| Value::Int64(number)),
+            (7, number) => slot.set_with(|| Value::Timestamp(number)),
+            (_, length) => slot.set_text(self.take(length)?).then_some(())?,
+        }
+        Some(())
     }
 
     fn take(&mut self, length: i64) -> Option<&'a [u8]> {

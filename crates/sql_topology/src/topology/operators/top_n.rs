@@ -48,7 +48,8 @@ fn entry(order: &[u8], row: &[Value]) -> Bytes {
 }
 
 fn rank_key(group: &[u8], index: usize) -> Bytes {
-    let mut key = group.to_vec();
+    let mut key = Vec::with_capacity(group.len() + 1);
+    key.extend_from_slice(group);
     write_number(&mut key, index as i64);
     key.into()
 }

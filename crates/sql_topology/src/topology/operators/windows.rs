@@ -4,7 +4,12 @@ use crate::{
     plan::{FixedWindows, Operator, Step},
     text::{Error, Expression, Field, SqlType},
     topology::{
-        Flow, Relation, Result, TopologyBuilder, edges::Key, evaluator::Evaluator, records, rows::Row, stream,
+        Flow, Relation, Result, TopologyBuilder,
+        edges::Key,
+        evaluator::Evaluator,
+        records,
+        rows::{Row, assign},
+        stream,
     },
 };
 use schema::data::Value;
@@ -28,7 +33,14 @@ impl TopologyBuilder<'_> {
                 evaluator.run(|scratch| program.evaluate(row, scratch, &"Error computing the time of a row"));
             let row = Row::clone(row);
             let with_bounds = move |(start, end): (i64, i64)| -> Row {
-                row.iter().cloned().chain([start, end, end - 1].map(Value::Timestamp)).collect()
+                let mut result: Row = (0..row.len() + 3).map(|_| Value::Null).collect();
+                let (columns, bounds) = Row::make_mut(&mut result).split_at_mut(row.len());
+                columns.iter_mut().zip(row.iter()).for_each(|(slot, value)| assign(slot, value));
+                bounds
+                    .iter_mut()
+                    .zip([start, end, end - 1])
+                    .for_each(|(slot, time)| slot.set_with(|| Value::Timestamp(time)));
+                result
             };
             super::milliseconds(&time).map(|time| windows.of(time)).into_iter().flatten().map(with_bounds)
         };
