@@ -153,7 +153,7 @@ impl Sink {
         }
         self.context.metrics.waits(Some(JOINS.to_owned()));
         let mut commit_at = Instant::now() + self.context.flush_interval;
-        let (mut attempts, mut not_before) = (0, Instant::now());
+        let (mut attempts, mut not_before, mut last_poll) = (0, Instant::now(), Instant::now());
         loop {
             let command = self.context.command();
             if command == Command::Stop {
@@ -178,11 +178,19 @@ impl Sink {
             let max_wait =
                 timer.map_or(max_wait, |at| max_wait.min(at.saturating_duration_since(Instant::now())));
             let mut commands = self.context.commands.clone();
-            let event = select! {
-                biased;
-                event = consumer.next_event() => event.transpose(),
-                () = Context::next_command(&mut commands) => None,
-                () = sleep(max_wait) => None,
+            // A fetched batch can be many times larger than a task's. A poll for each call would fill the worker's memory.
+            let has_backlog = !is_paused && self.read.len() / 2 >= self.max_batch_records;
+            let event = if has_backlog && last_poll.elapsed() < POLL_TIMEOUT {
+                yield_now().await;
+                None
+            } else {
+                last_poll = Instant::now();
+                select! {
+                    biased;
+                    event = consumer.next_event() => event.transpose(),
+                    () = Context::next_command(&mut commands) => None,
+                    () = sleep(max_wait) => None,
+                }
             };
             let is_more = event.is_some();
             self.handle(consumer, event).await?;
