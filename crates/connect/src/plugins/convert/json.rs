@@ -253,29 +253,9 @@ fn decode_plain(reader: &mut Reader<'_>, token: Token<'_>) -> Result<Value> {
                 let token = reader.token()?;
                 entries.push((Value::String(reader.share(key)), decode_plain(reader, token)?));
             }
-            Value::Map(without_duplicates(entries).into())
+            Value::unique_map(entries.into())
         }
     })
-}
-
-/// Of several entries with one name the last counts, at the position of the first.
-fn without_duplicates(mut entries: Vec<(Value, Value)>) -> Vec<(Value, Value)> {
-    let mut indexes = std::collections::HashMap::with_capacity(entries.len());
-    let mut repeated = Vec::new();
-    for (index, (key, _)) in entries.iter().enumerate() {
-        if let Some(first) = indexes.get(key) {
-            repeated.push((*first, index));
-        } else {
-            indexes.insert(key, index);
-        }
-    }
-    for &(first, index) in &repeated {
-        entries[first].1 = std::mem::take(&mut entries[index].1);
-    }
-    for &(_, index) in repeated.iter().rev() {
-        entries.remove(index);
-    }
-    entries
 }
 
 fn decode_as(reader: &mut Reader<'_>, schema: &Schema, token: Token<'_>, defaults: bool) -> Result<Value> {
@@ -379,7 +359,7 @@ fn decode_map(
             )));
         }
     }
-    Ok(Value::Map(without_duplicates(entries).into()))
+    Ok(Value::unique_map(entries.into()))
 }
 
 /// Reads an entry of a map whose keys are not strings: `[key, value]`.
