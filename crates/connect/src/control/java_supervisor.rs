@@ -39,6 +39,7 @@ impl Supervisor {
     }
 
     async fn round(&self, schedule: &mut RestartSchedule) -> Result<Report> {
+        self.java.probe().await;
         let connectors = self.java.connectors().await?;
         let statuses = self.java.statuses(&connectors).await?;
         schedule.0.retain(|name, _| connectors.contains_key(name));

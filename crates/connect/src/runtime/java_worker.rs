@@ -126,6 +126,18 @@ impl JavaWorker {
         response.unwrap_or_else(|_| Err(self.outage("does not respond")))
     }
 
+    /// Gives a worker that counts as silent the whole time to respond, since it may only be slow.
+    pub(crate) async fn probe(&self) {
+        let is_silent = self.state().is_silent;
+        if is_silent
+            && tokio::time::timeout(LOOKUP_TIMEOUT, self.send(Method::GET, "/health", &Value::Null))
+                .await
+                .is_ok()
+        {
+            self.state().is_silent = false;
+        }
+    }
+
     /// Returns the JSON of a successful response.
     pub(crate) async fn get(&self, path: &str) -> Result<Value> {
         match self.look_up(path).await? {
@@ -181,22 +193,32 @@ impl JavaWorker {
     pub(crate) async fn passwords(&self, settings: &Settings) -> Result<ConfigDef> {
         let mut all = ConfigDef::new();
         for (prefix, class) in plugins(settings) {
-            for name in self.passwords_of(class).await? {
+            let every_setting = || {
+                let names = settings.keys().filter_map(|key| key.strip_prefix(&prefix));
+                names
+                    .filter(|name| !["name", "connector.class", "type"].contains(name))
+                    .map(str::to_owned)
+                    .collect()
+            };
+            for name in self.passwords_of(class).await?.unwrap_or_else(every_setting) {
                 all = all.merge(ConfigDef::of(vec![keys::secret(&format!("{prefix}{name}"), "")]));
             }
         }
         Ok(all)
     }
 
-    /// A class that the worker lacks or cannot load has none. It must not keep all connectors from being listed.
-    async fn passwords_of(&self, class: &str) -> Result<Vec<String>> {
+    /// A class that the worker lacks has none. `None` for one that it cannot load, which must not keep all connectors from being listed.
+    async fn passwords_of(&self, class: &str) -> Result<Option<Vec<String>>> {
         let known = self.state().passwords.get(class).cloned();
-        if let Some(known) = known {
+        if known.is_some() {
             return Ok(known);
         }
         let (status, all) =
             self.look_up(&format!("/connector-plugins/{}/config", percent_encode(class))).await?;
-        if status.is_server_error() && status != StatusCode::INTERNAL_SERVER_ERROR {
+        if status == StatusCode::INTERNAL_SERVER_ERROR {
+            return Ok(None);
+        }
+        if status.is_server_error() {
             return Err(self.unexpected(status, &all));
         }
         let passwords = items(&all).iter().filter(|key| key["type"] == "PASSWORD");
@@ -204,7 +226,7 @@ impl JavaWorker {
         if status.is_success() {
             self.state().passwords.insert(class.to_owned(), passwords.clone());
         }
-        Ok(passwords)
+        Ok(Some(passwords))
     }
 
     /// Returns the topics that a connector has used. `None` if the worker does not track them.

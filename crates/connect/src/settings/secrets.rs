@@ -168,7 +168,13 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let is_address = !value.trim().contains(char::is_whitespace);
     let rest = &value[start..];
     let mut hidden = Vec::new();
-    let authority = authority(rest, is_oracle || is_address && value.starts_with("jdbc:"));
+    // These have a colon before their parameters. Like SQL Server, they have no login before the host.
+    let has_colon = ["jdbc:db2:", "jdbc:informix"].iter().any(|start| value.starts_with(start));
+    let authority = if has_colon || value.starts_with("jdbc:sqlserver:") {
+        ""
+    } else {
+        authority(rest, is_oracle || is_address && value.starts_with("jdbc:"))
+    };
     if let Some((login, _)) = authority.rsplit_once('@')
         && let Some((user, _)) = login.split_once(if is_oracle { '/' } else { ':' })
     {
@@ -181,7 +187,6 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let host = authority.rfind('@').unwrap_or(0);
     // Some forget the `?` before the parameters.
     let question = rest[host..].find(['?', ';', '&']).map(|found| host + found);
-    let has_colon = host == 0 && ["jdbc:db2:", "jdbc:informix"].iter().any(|start| value.starts_with(start));
     let colon = rest.split_once('=').filter(|_| has_colon).and_then(|(before, _)| before.rfind(':'));
     let Some(question) = colon.or(question) else { return hidden };
     let separator = if rest[question..].starts_with([';', ':']) { ';' } else { '&' };
@@ -291,7 +296,7 @@ mod tests {
             "jdbc:db2://db:50000/shop:password=tiger;user=ada;",
             "jdbc:sqlserver://db:1433;user=ada;password=tiger",
         ] {
-            let known = settings(&[("connection.url", url)]);
+            let known = settings(&[("connection.url", &url.replace("tiger", "ti@ger"))]);
             let mut shown = hide(None, &known);
             assert_eq!(shown["connection.url"], url.replace("tiger", "[hidden]"));
             restore(&mut shown, &known);
