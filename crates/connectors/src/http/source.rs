@@ -254,8 +254,14 @@ impl SourceTask for Task {
                     (0..self.entities.len()).min_by_key(|index| self.entities[*index].due).unwrap_or(0);
                 let wait = self.entities[next].due.saturating_duration_since(Instant::now());
                 tokio::time::sleep(wait.min(MAX_WAIT)).await;
-                if wait <= MAX_WAIT {
-                    self.read(next).await?;
+                if wait <= MAX_WAIT
+                    && let Err(error) = self.read(next).await
+                {
+                    // The others get their turns. Their success must not hide this failure.
+                    self.entities[next].due = Instant::now();
+                    self.entities[next].notice =
+                        (self.entities.len() > 1).then_some("the last request has failed; see the log");
+                    return Err(error);
                 }
             }
             let count = crate::service::leading(self.queue.iter().map(|(_, bytes)| *bytes), room.as_usize());

@@ -3,6 +3,7 @@
 use super::support::{Answer, Call, findings, serve, with};
 use axum::http::StatusCode;
 use connect::{
+    catalogue::TaskPlugin,
     config_def::Settings,
     conformance::{
         Disruption, Moment, Outcome, Relay, SourceSystem, System, check_source, check_source_disruption,
@@ -30,8 +31,8 @@ fn respond(feed: &mut Feed, call: &Call) -> Answer {
     if call.bearer() != "hush" {
         return (StatusCode::UNAUTHORIZED, String::new());
     }
-    if feed.outage > 0 {
-        feed.outage -= 1;
+    if feed.outage > 0 || call.query.contains_key("broken") {
+        feed.outage = feed.outage.saturating_sub(1);
         return (StatusCode::SERVICE_UNAVAILABLE, String::new());
     }
     let after: usize = call.query.get("after").unwrap_or(&call.body).parse().unwrap_or(0);
@@ -156,4 +157,18 @@ async fn validation_names_what_is_wrong() {
         let found = findings(&source(), &with(service.settings(), more)).await;
         assert!(found.contains(part), "{more:?}: {found}");
     }
+}
+
+#[tokio::test]
+async fn a_failing_entity_does_not_hold_up_the_others() {
+    let mut service = Service::start(MODES[0]).await;
+    service.write(0..1).await;
+    let more =
+        [("entity.names", "broken,sound"), ("http.request.parameters", "after=${offset}&${entityName}=1")];
+    let TaskPlugin::Source(create) = source().task else { panic!("it is a source") };
+    let config = source().connector.definition.parse(&with(service.settings(), &more)).unwrap();
+    let (mut task, room) = (create(&config).unwrap(), client::ByteCount::mib(1));
+    assert!(task.poll(room).await.unwrap_err().is_retriable());
+    assert_eq!(task.poll(room).await.unwrap().len(), 1);
+    assert!(task.progress().warnings[0].contains("of broken"));
 }
