@@ -27,6 +27,7 @@ mod sink;
 mod snapshot;
 mod source_columns;
 mod spec;
+mod splice;
 mod storage;
 mod table;
 mod task;

@@ -1,7 +1,9 @@
 """Tables that Iceberg's Java library has created, and that it changes while the sink runs."""
 
 import json
+import random
 
+from pyarrow import parquet
 from readers import Rows, catalog_of, compare, ids, java
 from servers import until
 from stage import Stage
@@ -76,3 +78,20 @@ def upserts_go_on_beside_another_writer(stage: Stage) -> None:
     wanted[3:50] = write(stage, "shared", range(3, 50), 2, "round")
     wanted[45:55] = write(stage, "shared", range(45, 55), 3, "round")
     finish(stage, "shared", wanted)
+
+
+def copied_row_groups_keep_their_rows_and_bounds(stage: Stage) -> None:
+    create(stage, "spliced", 2, [], "--set=iceberg.tables.write-props.write.parquet.compression-codec=uncompressed")
+    catalog, wanted = catalog_of(stage.worker), []
+    for step in [3, 0, 7, 1, 6, 2, 5, 4]:
+        own = {"id": step, "step": step or None, "small": f"{step - 4}.50", "text": str(step) + random.randbytes(600_000).hex()}
+        stage.produce("spliced", [{field: it[1] for field, it in COLUMNS.items()} | own])
+        wanted.append(STORED | own)
+        until("the row", lambda: len(ids(catalog, "kafka.spliced")) == len(wanted))
+    until("compaction", lambda: len(catalog.load_table("kafka.spliced").scan().plan_files()) == 1)
+    [task] = catalog.load_table("kafka.spliced").scan().plan_files()
+    assert parquet.read_metadata(task.file.file_path.removeprefix("file:")).num_row_groups == 8
+    assert (task.file.value_counts[2], task.file.null_value_counts[2]) == (8, 1)
+    filters = [("id", "<", 1), ("small", "<", "-4.00"), ("step", ">=", 7), ("text", ">=", wanted[2]["text"][:30])]
+    compare(stage.worker, "kafka.spliced", filters, lambda it: wanted if it == "true" else [wanted[1 if "<" in it else 2]])
+    stage.worker.delete("iceberg-spliced")

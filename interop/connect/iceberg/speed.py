@@ -1,7 +1,9 @@
 """Measures the rows per CPU second of this sink and of Apache's, with the same records and settings."""
 
+import functools
 import json
 import os
+import subprocess
 import sys
 from pathlib import Path
 
@@ -9,7 +11,7 @@ from apache import APACHE, OURS, standalone
 from servers import Settings, until
 from stage import Stage
 
-WARM_UP_ROWS, ROWS = 500_000, 2_000_000
+BATCH_ROWS, WARM_UP_BATCHES, BATCHES = 250_000, 4, 8
 
 
 def cpu_seconds(pid: int) -> float:
@@ -23,34 +25,39 @@ def committed_rows(metadata: Path) -> int:
     return sum(int(it.get("added-records", 0)) for it in summaries if it["operation"] != "replace")
 
 
-def order(number: int) -> dict[str, object]:
+@functools.cache
+def orders(numbers: range) -> bytes:
     """Each id comes again after a million records."""
-    return {
-        "id": number * 7919 % 10**6,
-        "customer": f"customer-{number % 50_000}",
-        "price": number % 9973 + 0.25,
-        "note": f"{number**3:x}",
-    }
+    line = '{"id":%d,"customer":"customer-%d","price":%d.25,"note":"%x"}\n'
+    return "".join(line % (it * 7919 % 10**6, it % 50_000, it % 9973, it**3) for it in numbers).encode()
 
 
 def measure(stage: Stage, name: str, command: list[str], more: Settings) -> float:
-    folder = stage.folder / name
-    sink = {"name": name, "topics": name, "iceberg.tables": "db.orders", "iceberg.control.commit.interval-ms": "5000"}
+    """Each batch gets its own commit, so that our sink also compacts."""
+    folder, seconds = stage.folder / name, []
+    sink = {"name": name, "topics": name, "iceberg.tables": "db.orders", "iceberg.control.commit.interval-ms": "2000"}
     metadata = folder / "db/orders/metadata"
-    stage.produce(name, map(order, range(WARM_UP_ROWS)))
-    with standalone(stage, folder, command, [sink | more]) as process:
-        until("warm-up", lambda: committed_rows(metadata) >= WARM_UP_ROWS, 600)
-        before = cpu_seconds(process.pid)
-        stage.produce(name, map(order, range(WARM_UP_ROWS, WARM_UP_ROWS + ROWS)))
-        until("all rows", lambda: committed_rows(metadata) >= WARM_UP_ROWS + ROWS, 600)
-        rate = ROWS / (cpu_seconds(process.pid) - before)
+    stage.create_topic(name, 3)
+    with standalone(stage, folder, command, [sink | more | {"iceberg.control.commit.timeout-ms": "2000"}]) as process:
+        for end in range(BATCH_ROWS, (WARM_UP_BATCHES + BATCHES + 1) * BATCH_ROWS, BATCH_ROWS):
+            subprocess.run(
+                [OURS[0], "produce", "-b", stage.address, name],
+                input=orders(range(end - BATCH_ROWS, end)),
+                capture_output=True,
+                check=True,
+            )
+            until(f"{end} rows", lambda end=end: committed_rows(metadata) == end)
+            seconds.append(cpu_seconds(process.pid))
         peak_mib = int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024
-    assert committed_rows(metadata) == WARM_UP_ROWS + ROWS
+    rate = BATCHES * BATCH_ROWS / (seconds[-1] - seconds[-1 - BATCHES])
     print(f"figure: {name}: {rate:,.0f} rows per CPU second, at most {peak_mib} MiB", file=sys.stderr)
     return rate
 
 
-def beside_apaches_sink(stage: Stage) -> None:
+def appends_beside_apaches_sink(stage: Stage) -> None:
     ratio = measure(stage, "appends", OURS, {}) / measure(stage, "apache-appends", APACHE, {})
     print(f"figure: {ratio:.1f} times the rate of Apache's sink", file=sys.stderr)
+
+
+def upserts(stage: Stage) -> None:
     measure(stage, "upserts", OURS, {"iceberg.tables.upsert-mode-enabled": "true", "iceberg.tables.default-id-columns": "id"})

@@ -48,9 +48,17 @@ class Stage(contextlib.ExitStack):
         admin.create_topics([NewTopic(name, partitions)])[name].result(TIMEOUT_S)
 
     def produce(self, topic: str, values: Iterable[object]) -> None:
-        producer = Producer({"bootstrap.servers": self.address, "queue.buffering.max.messages": 0, "enable.idempotence": True})
+        producer = Producer(
+            {
+                "bootstrap.servers": self.address,
+                "queue.buffering.max.messages": 0,
+                "enable.idempotence": True,
+                "message.max.bytes": 1 << 21,
+                "compression.type": "zstd",
+            }
+        )
         for index, value in enumerate(values):
-            producer.produce(topic, json.dumps(value), json.dumps({"n": index}))
+            producer.produce(topic, json.dumps(value), f'{{"n":{index}}}')
         assert producer.flush(TIMEOUT_S) == 0
 
     def make_table(self, topic: str, options: list[str], settings: Settings) -> None:

@@ -24,7 +24,8 @@ def main(kind: str, stage: Stage) -> None:
     from run import check
 
     if kind == "speed":
-        check(speed.beside_apaches_sink, stage)
+        check(speed.appends_beside_apaches_sink, stage)
+        check(speed.upserts, stage)
         return
     if kind == "quick":
         check(catalogs.commits_with_lost_responses_count_once, stage)
@@ -33,6 +34,7 @@ def main(kind: str, stage: Stage) -> None:
     else:
         check(apache.both_sinks_write_the_same_tables, stage)
         check(foreign.tables_of_the_java_library_take_all_types, stage)
+        check(foreign.copied_row_groups_keep_their_rows_and_bounds, stage)
         check(foreign.upserts_go_on_beside_another_writer, stage)
         check(catalogs.a_silent_catalog_shows_in_the_status, stage)
         if "SEAWEEDFS" in os.environ:

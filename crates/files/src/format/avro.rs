@@ -236,7 +236,7 @@ fn read_array<const N: usize>(source: &mut dyn Read) -> io::Result<[u8; N]> {
     source.read_exact(&mut bytes).map(|()| bytes)
 }
 
-fn read_long(source: &mut dyn Read) -> io::Result<i64> {
+pub(crate) fn read_long(source: &mut dyn Read) -> io::Result<i64> {
     let mut zigzag = 0_u64;
     for shift in (0..64).step_by(7) {
         let [byte] = read_array(source)?;

@@ -52,7 +52,12 @@ impl Batch {
     }
 
     pub(super) fn write(&mut self, partition: &Partition, row: &[Value]) -> Result<RowAddress> {
-        let number = self.numbers.get(partition).copied().unwrap_or_else(|| self.open_file(partition));
+        // Often there is one partition, which needs no hash.
+        let known = match self.numbers.iter().next() {
+            Some((first, number)) if first == partition => Some(number),
+            _ => self.numbers.get(partition),
+        };
+        let number = known.copied().unwrap_or_else(|| self.open_file(partition));
         let file = &mut self.open[number - self.uploaded.len()];
         file.write(row)?;
         Ok(RowAddress { file: number, position: file.rows - 1 })

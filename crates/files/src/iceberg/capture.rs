@@ -26,8 +26,8 @@ impl CaptureChecks {
         &mut self,
         event: &Event<'_>,
         topic: &str,
-        table: &Table,
-        plan: &Plan,
+        cursors: &BTreeMap<TopicPartition, Cursor>,
+        (table, plan): (&Table, &Plan),
     ) -> Result<()> {
         let Change::Write(row) = event.change else { return Ok(()) };
         // Debezium names the rows of relational databases so.
@@ -41,7 +41,17 @@ impl CaptureChecks {
         let stored = || {
             table.metadata().property(&property(topic, table)).map(SourceColumns::parse).unwrap_or_default()
         };
-        self.sources.entry(topic.to_owned()).or_insert_with(stored).observe(schema, event.position(), &|column, cause| {
+        let source = self.sources.entry(topic.to_owned()).or_insert_with(stored);
+        if let Some(types) = event.record.key.schema.as_ref().and_then(|key| source.observe_key(key))
+            && cursors.keys().any(|at| *at.topic == *topic && at.partition > 0)
+        {
+            let message = format!(
+                "{topic} has keys of the types {types}, so the events of a row are in different partitions, and an older one can win; \
+                 accept the loss, and if the sink was behind at that change, take an incremental snapshot"
+            );
+            plan.accepted.check(&format!("keys {types} in {topic}"), &message)?;
+        }
+        source.observe(schema, event.position(), &|column, cause| {
             if !plan.evolves_schemas && table.metadata().schema.named(column).is_none() {
                 return Ok(());
             }
@@ -51,6 +61,16 @@ impl CaptureChecks {
                 table.name
             );
             plan.accepted.check(&format!("{}.{column} {cause}", table.name), &message)
+        })
+    }
+
+    pub(super) fn warning(&self, plan: &Plan) -> Option<String> {
+        let column = self.sources.values().find_map(SourceColumns::nullable_with_default)?;
+        (!plan.has_null_setting).then(|| {
+            format!(
+                "the converter can turn nulls in {column} into its default; give this connector \
+                 value.converter.replace.null.with.default=false, or value.converter.ignore.default.for.nullables=true"
+            )
         })
     }
 

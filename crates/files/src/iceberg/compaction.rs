@@ -7,6 +7,7 @@ use super::{
     scan::{self, Deletes},
     snapshot::{self, Draft},
     spec::manifest::{Content, ContentFile, PARQUET},
+    splice,
     table::{ATTEMPTS, Table},
 };
 use base::CollectOrdered;
@@ -57,7 +58,7 @@ struct Rewrite {
 }
 
 impl Rewrite {
-    fn add_partition(&mut self, table: &Table, files: Files) -> Result<()> {
+    fn add_partition(&mut self, table: &mut Table, files: Files) -> Result<()> {
         let (partition, layout) = (files[0].partition.clone(), &self.data_layout);
         let (data, delete_files): (Files, Files) =
             files.into_iter().partition(|file| file.content == Content::Data);
@@ -70,7 +71,10 @@ impl Rewrite {
         let mut deletes = scan::deletes(table, &delete_files)?;
         let (inputs, mut output) =
             (choose(&data, &deletes, layout.target_size), OpenFile::new(layout, partition.clone()));
-        for input in &inputs {
+        let (sparse, mut whole): (Files, Files) =
+            inputs.iter().cloned().partition(|it| deletes.contains_key(&it.path));
+        self.added.extend(splice::merge(table, layout, &mut whole)?);
+        for input in whole.iter().chain(&sparse) {
             scan::rows(table, input, layout.schema.children(), &deletes, &mut |_, row| output.write(&row))?;
             deletes.remove(&input.path);
         }

@@ -4,7 +4,7 @@ use super::{
     scan::Deletes,
     spec::{
         bounds::Bounds,
-        manifest::{Content, ContentFile, PARQUET, encode_details},
+        manifest::{Content, ContentFile, Metrics, PARQUET, encode_details},
         partition::Partition,
         types::{Column, Type, decimal_size, unscaled},
     },
@@ -31,6 +31,8 @@ pub(super) const METRICS: &str = "write.metadata.metrics.";
 const DEFAULT_TARGET_SIZE: i64 = 128 << 20;
 /// A file takes about so many times its size in the spool.
 const SPOOL_FACTOR: i64 = 4;
+/// Its size in the spool. Encoding it takes three times as much memory.
+const ROW_GROUP_SIZE: usize = 16 << 20;
 /// The part of a spool that stays in memory.
 const BUFFER_SIZE: usize = 32 << 10;
 
@@ -47,7 +49,7 @@ pub(super) struct Layout {
 
 struct Leaf {
     id: i32,
-    is_float: bool,
+    kind: Type,
     /// 0 if the column has only counts.
     bound_length: usize,
 }
@@ -117,6 +119,65 @@ impl Layout {
             leaves,
         }))
     }
+
+    pub(super) fn writer(&self) -> Result<SerializedFileWriter<Vec<u8>>> {
+        SerializedFileWriter::new(Vec::new(), self.message.clone(), self.properties.clone())
+            .map_err(unwritable)
+    }
+
+    pub(super) fn empty_bounds(&self) -> Vec<Bounds> {
+        vec![Bounds::default(); self.leaves.len()]
+    }
+
+    /// Returns the bounds of a file with this schema, unless its manifest lacks some.
+    pub(super) fn bounds_of(&self, metrics: &Metrics) -> Option<Vec<Bounds>> {
+        let restore = |leaf: &Leaf| {
+            let bounds = Bounds::restore(&leaf.kind, metrics.get(&leaf.id)?)?;
+            (leaf.bound_length == 0
+                || bounds.nans > 0
+                || bounds.nulls == bounds.values
+                || bounds.lower(1).is_some())
+            .then_some(bounds)
+        };
+        self.leaves.iter().map(|leaf| leaf.as_ref().map_or(Some(Bounds::default()), restore)).collect()
+    }
+
+    pub(super) fn upload(
+        &self,
+        table: &Table,
+        partition: &Partition,
+        (rows, bounds): (i64, &[Bounds]),
+        bytes: &mut dyn Read,
+    ) -> Result<ContentFile> {
+        let (content, format, partition) = (self.content, PARQUET.to_owned(), partition.clone());
+        let path = table.new_path(
+            "data",
+            "",
+            if content == Content::Data { ".parquet" } else { "-deletes.parquet" },
+        );
+        let size = table.version.storage.write(&path, bytes)?;
+        Ok(ContentFile { content, path, format, partition, rows, size, details: self.details(bounds) })
+    }
+
+    fn details(&self, bounds: &[Bounds]) -> Vec<u8> {
+        let mut columns = Vec::new();
+        for (leaf, bounds) in self.leaves.iter().zip(bounds) {
+            let Some(Leaf { id, ref kind, bound_length }) = *leaf else { continue };
+            // Some readers order NaN above all numbers, and still trust the upper bound.
+            let is_bounded = bound_length > 0 && bounds.nans == 0;
+            let (lower, upper) =
+                bounds.lower(bound_length).zip(bounds.upper(bound_length)).filter(|_| is_bounded).unzip();
+            let metrics: [Value; 5] = [
+                bounds.values.into(),
+                bounds.nulls.into(),
+                matches!(kind, Type::Float | Type::Double).then_some(bounds.nans).into(),
+                lower.into(),
+                upper.into(),
+            ];
+            columns.push((id, metrics));
+        }
+        encode_details(&columns)
+    }
 }
 
 fn add_leaves(
@@ -132,7 +193,7 @@ fn add_leaves(
             Type::List(_) | Type::Map(_) => add_leaves(kind, &path, &|_| None, leaves),
             _ => leaves.push(bound_length(&path).map(|length| Leaf {
                 id: *id,
-                is_float: matches!(kind, Type::Float | Type::Double),
+                kind: kind.clone(),
                 // Readers disagree on the order of UUIDs, and expect fixed values whole.
                 bound_length: if matches!(kind, Type::Uuid | Type::Fixed(_)) { 0 } else { length },
             })),
@@ -156,7 +217,7 @@ pub(super) struct OpenFile {
 
 impl OpenFile {
     pub(super) fn new(layout: &Arc<Layout>, partition: Partition) -> Self {
-        let bounds = vec![Bounds::default(); layout.leaves.len()];
+        let bounds = layout.empty_bounds();
         Self {
             layout: layout.clone(),
             partition,
@@ -213,45 +274,9 @@ impl OpenFile {
             }
             None => Box::new(self.buffer.as_slice()),
         };
-        let Layout { content, message, properties, .. } = &*self.layout;
-        let writer =
-            SerializedFileWriter::new(Vec::new(), message.clone(), properties.clone()).map_err(unwritable)?;
-        let path = table.new_path(
-            "data",
-            "",
-            if *content == Content::Data { ".parquet" } else { "-deletes.parquet" },
-        );
-        let size = table.version.storage.write(&path, &mut Encoder::new(rows, writer))?;
-        let (format, partition) = (PARQUET.to_owned(), self.partition.clone());
-        Ok(ContentFile {
-            content: *content,
-            path,
-            format,
-            partition,
-            rows: self.rows,
-            size,
-            details: self.details(),
-        })
-    }
-
-    fn details(&self) -> Vec<u8> {
-        let mut columns = Vec::new();
-        for (leaf, bounds) in self.layout.leaves.iter().zip(&self.bounds) {
-            let Some(Leaf { id, is_float, bound_length }) = *leaf else { continue };
-            // Some readers order NaN above all numbers, and still trust the upper bound.
-            let is_bounded = bound_length > 0 && bounds.nans == 0;
-            let (lower, upper) =
-                bounds.lower(bound_length).zip(bounds.upper(bound_length)).filter(|_| is_bounded).unzip();
-            let metrics: [Value; 5] = [
-                bounds.values.into(),
-                bounds.nulls.into(),
-                is_float.then_some(bounds.nans).into(),
-                lower.into(),
-                upper.into(),
-            ];
-            columns.push((id, metrics));
-        }
-        encode_details(&columns)
+        let mut encoder = Encoder::new(rows, self.layout.writer()?);
+        encoder.row_group_size = ROW_GROUP_SIZE;
+        self.layout.upload(table, &self.partition, (self.rows, &self.bounds), &mut encoder)
     }
 }
 

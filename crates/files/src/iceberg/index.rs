@@ -28,8 +28,13 @@ use tempfile::TempDir;
 
 const FOLDER_PREFIX: &str = "mainstem-iceberg-index-";
 const LOCK_FILE: &str = "owner";
-const CACHE_SIZE: u64 = 24 << 20;
-const MEMTABLE_SIZE: u64 = 8 << 20;
+const CACHE_SIZE: u64 = 16 << 20;
+const MEMTABLE_SIZE: u64 = 2 << 20;
+/// So many entries become a sorted file at once, without the memtable and the journal.
+const MIN_INGESTED_ENTRIES: usize = 5000;
+/// The keys of a data file are sorted in chunks.
+const MAX_CHUNK_MEMORY: usize = 16 << 20;
+const CHUNK_ENTRY_SIZE: usize = 96;
 /// A longer call would look like a stalled task.
 const MAX_CATCH_UP_TIME: Duration = Duration::from_secs(60);
 /// The keys of the store are shorter than 64 KiB.
@@ -41,6 +46,11 @@ pub(super) type Key = Vec<u8>;
 pub(super) fn key<'a>(ids: impl Iterator<Item = &'a Value>) -> Result<Key, String> {
     let mut key = Vec::new();
     for value in ids {
+        // In this order, new ids are neighbours in the index.
+        if let Some(number) = value.as_i64() {
+            key.put_i64(number);
+            continue;
+        }
         write_bytes(
             &to_stable_bytes(value)
                 .ok_or("an id column is null or missing; upserts need an id in each record")?,
@@ -142,14 +152,8 @@ impl Index {
             let deletes = scan::deletes(table, files)?;
             for file in files.iter().filter(|file| is_unknown(file)) {
                 let number = self.add_file(file.clone());
-                let read = scan::rows(table, file, id_columns, &deletes, &mut |position, ids| {
-                    // No record can name a row without an id.
-                    let Ok(key) = key(ids.iter()) else { return Ok(()) };
-                    let mut rows = self.addresses(&key)?;
-                    rows.push(RowAddress { file: number, position });
-                    self.set(&key, &rows)
-                });
-                read.inspect_err(|_| drop(self.files.remove(&number)))?;
+                self.read_keys(table, number, id_columns, &deletes)
+                    .inspect_err(|_| drop(self.files.remove(&number)))?;
                 if started.elapsed() >= MAX_CATCH_UP_TIME {
                     return Err(Error::retriable(format!(
                         "the keys of {} are being read; {} files are done",
@@ -179,9 +183,42 @@ impl Index {
             self.add_file(Arc::new(ContentFile { details: Vec::new(), ..file.clone() }));
         }
         self.snapshot_id = Some(snapshot_id);
-        changes.iter().try_for_each(|(key, row)| {
-            self.set(key, row.map(|row| RowAddress { file: first + row.file, ..row }).as_slice())
-        })
+        self.store(&mut changes.iter().map(|(key, row)| {
+            (key.as_slice(), encode(row.map(|row| RowAddress { file: first + row.file, ..row }).as_slice()))
+        }))
+    }
+
+    fn read_keys(
+        &self,
+        table: &Table,
+        file: usize,
+        id_columns: &[Column],
+        deletes: &scan::Deletes,
+    ) -> Result<()> {
+        let (mut chunk, mut memory) = (Vec::new(), 0);
+        scan::rows(table, &self.files[&file], id_columns, deletes, &mut |position, ids| {
+            // No record can name a row without an id.
+            let Ok(key) = key(ids.iter()) else { return Ok(()) };
+            memory += key.len() + CHUNK_ENTRY_SIZE;
+            chunk.push((key, position));
+            if memory >= MAX_CHUNK_MEMORY {
+                memory = 0;
+                self.add_rows(file, std::mem::take(&mut chunk))?;
+            }
+            Ok(())
+        })?;
+        self.add_rows(file, chunk)
+    }
+
+    fn add_rows(&self, file: usize, mut rows: Vec<(Key, i64)>) -> Result<()> {
+        rows.sort_unstable();
+        let mut entries = Vec::new();
+        for run in rows.chunk_by(|a, b| a.0 == b.0) {
+            let mut addresses = self.addresses(&run[0].0)?;
+            addresses.extend(run.iter().map(|(_, position)| RowAddress { file, position: *position }));
+            entries.push((run[0].0.as_slice(), encode(&addresses)));
+        }
+        self.store(&mut entries.into_iter())
     }
 
     fn add_file(&mut self, file: Arc<ContentFile>) -> usize {
@@ -198,14 +235,32 @@ impl Index {
         Ok(rows.filter(|row| self.files.contains_key(&row.file)).collect())
     }
 
-    fn set(&self, key: &[u8], rows: &[RowAddress]) -> Result<()> {
-        let (entries, key, mut value) =
-            (&self.store.entries, [&self.prefix[..], key].concat(), Vec::<u8>::new());
-        for row in rows {
-            value.put_u64(row.file as u64);
-            value.put_i64(row.position);
+    /// Takes keys in ascending order. An empty value removes its key.
+    fn store(&self, sorted: &mut dyn ExactSizeIterator<Item = (&[u8], Vec<u8>)>) -> Result<()> {
+        let entries = &self.store.entries;
+        let mut ingestion = (sorted.len() >= MIN_INGESTED_ENTRIES)
+            .then(|| entries.start_ingestion())
+            .transpose()
+            .map_err(failed)?;
+        for (key, value) in sorted {
+            let key = [&self.prefix[..], key].concat();
+            let written = match (&mut ingestion, value.is_empty()) {
+                (Some(ingestion), true) => ingestion.write_tombstone(key),
+                (Some(ingestion), false) => ingestion.write(key, value),
+                (None, true) => entries.remove(key),
+                (None, false) => entries.insert(key, value),
+            };
+            written.map_err(failed)?;
         }
-        let written = if rows.is_empty() { entries.remove(key) } else { entries.insert(key, value) };
-        written.map_err(failed)
+        ingestion.map_or(Ok(()), |ingestion| ingestion.finish().map_err(failed))
     }
+}
+
+fn encode(rows: &[RowAddress]) -> Vec<u8> {
+    let mut value = Vec::with_capacity(rows.len() * 16);
+    for row in rows {
+        value.put_u64(row.file as u64);
+        value.put_i64(row.position);
+    }
+    value
 }

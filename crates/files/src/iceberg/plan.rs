@@ -30,6 +30,8 @@ pub(super) struct Plan {
     pub(super) has_upserts: bool,
     pub(super) has_upkeep: bool,
     pub(super) tolerates_errors: bool,
+    /// Whether the connector tells its converter what to do with nulls.
+    pub(super) has_null_setting: bool,
     pub(super) commit_interval: Duration,
     pub(super) max_tables: usize,
     pub(super) max_open_files: usize,
@@ -70,6 +72,9 @@ impl Plan {
             has_upserts,
             has_upkeep: config.boolean("iceberg.tables.upkeep-enabled"),
             tolerates_errors: tolerates_errors(config.settings()),
+            has_null_setting: ["replace.null.with.default", "ignore.default.for.nullables"]
+                .iter()
+                .any(|key| config.settings().contains_key(&format!("value.converter.{key}"))),
             commit_interval: config.millis("iceberg.control.commit.interval-ms").unwrap_or_default(),
             max_tables: config.count("iceberg.tables.max-count"),
             max_open_files: config.count("iceberg.tables.max-open-files"),

@@ -63,13 +63,21 @@ pub(super) fn deletes(table: &Table, files: &[Arc<ContentFile>]) -> Result<Delet
     let mut deletes = Deletes::new();
     for file in files.iter().filter(|file| file.content == Content::PositionDeletes) {
         rows(table, file, delete_schema().children(), &Deletes::new(), &mut |_, row| {
-            let path = row[0].as_str().unwrap_or_default().to_owned();
-            deletes.entry(path).or_default().extend(row[1].as_i64().filter(|position| *position >= 0));
+            if let Some(position) = row[1].as_i64().filter(|position| *position >= 0) {
+                add_delete(&mut deletes, row[0].as_str().unwrap_or_default(), position);
+            }
             Ok(())
         })?;
     }
     sort(&mut deletes);
     Ok(deletes)
+}
+
+pub(super) fn add_delete(deletes: &mut Deletes, path: &str, position: i64) {
+    match deletes.get_mut(path) {
+        Some(positions) => positions.push(position),
+        None => _ = deletes.insert(path.to_owned(), vec![position]),
+    }
 }
 
 pub(super) fn sort(deletes: &mut Deletes) {
@@ -90,7 +98,7 @@ pub(super) fn by_partition(files: &[Arc<ContentFile>]) -> Vec<Vec<Arc<ContentFil
 
 fn project_struct(value: Value, group: &ParquetType, columns: &[Column]) -> Option<Vec<Value>> {
     let Value::Struct(values) = value else { return None };
-    let mut row = vec![Value::Null; columns.len()];
+    let mut row = Vec::from_iter(columns.iter().map(|_| Value::Null));
     for (index, value) in values.into_vec().into_iter().enumerate() {
         let field = child(group, index)?;
         let id = Some(field.get_basic_info()).filter(|info| info.has_id())?.id();

@@ -277,7 +277,7 @@ impl Sink {
         progress.last_contact = self.last_commit;
         progress.contact_interval = plan.commit_interval.max(MIN_IDLE_INTERVAL);
         progress.dropped_records = self.dropped;
-        progress.warnings = self.writers.warnings();
+        progress.warnings = self.writers.warnings(plan);
         if plan.has_upserts && self.dropped > 0 && !self.has_deletes {
             let warning = "tombstones without a key or a route delete no rows; send deletes with iceberg.tables.cdc-field";
             progress.warnings.insert(0, warning.to_owned());

@@ -19,6 +19,7 @@ pub(super) struct SourceColumns {
     position: Option<LogPosition>,
     /// A name is here once for each time that it was dropped.
     dropped: Vec<Json>,
+    key: Vec<Json>,
     last_schema: Option<Arc<Schema>>,
 }
 
@@ -29,16 +30,35 @@ impl SourceColumns {
             columns: items(&json["columns"]).to_vec(),
             position: json["position"][0].as_i64().zip(json["position"][1].as_i64()).map(Into::into),
             dropped: items(&json["dropped"]).to_vec(),
+            key: items(&json["key"]).to_vec(),
             last_schema: None,
         }
     }
 
     pub(super) fn to_text(&self) -> String {
-        json!({ "columns": self.columns, "position": self.position, "dropped": self.dropped }).to_string()
+        json!({ "columns": self.columns, "position": self.position, "dropped": self.dropped, "key": self.key }).to_string()
     }
 
     pub(super) fn knows(&self, schema: &Arc<Schema>) -> bool {
         self.last_schema.as_ref().is_some_and(|last| Schema::same(last, schema))
+    }
+
+    /// Takes the schema of a key. If it differs from the last, this returns both types in a fixed order.
+    pub(super) fn observe_key(&mut self, schema: &Schema) -> Option<String> {
+        let types = Vec::from_iter(describe(schema).iter().map(|column| column["type"].clone()));
+        let old = std::mem::replace(&mut self.key, types);
+        let [a, b] =
+            [&old, &self.key].map(|key| Vec::from_iter(key.iter().filter_map(Json::as_str)).join(","));
+        (!a.is_empty() && a != b).then(|| format!("{} and {}", a.as_str().min(&b), a.as_str().max(&b)))
+    }
+
+    /// Returns a column in which a converter can replace nulls.
+    pub(super) fn nullable_with_default(&self) -> Option<&str> {
+        let fields = self.last_schema.as_ref()?.fields()?;
+        fields
+            .iter()
+            .find(|it| it.schema.is_optional() && it.schema.default().is_some())
+            .map(|it| it.name.as_str())
     }
 
     /// Takes the schema of a row. Calls `report` with each column that is wrong in earlier rows, and with the cause.

@@ -265,12 +265,7 @@ impl Upserts {
         }
         let mut partitions = HashMap::<&Partition, Deletes>::new();
         for (file, position) in rows {
-            partitions
-                .entry(&file.partition)
-                .or_default()
-                .entry(file.path.clone())
-                .or_default()
-                .push(position);
+            scan::add_delete(partitions.entry(&file.partition).or_default(), &file.path, position);
         }
         partitions.values_mut().for_each(scan::sort);
         partitions

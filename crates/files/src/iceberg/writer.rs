@@ -43,7 +43,7 @@ pub(super) struct Writer {
     pub(super) upkeep: Upkeep,
     /// Some of the fields that were left out for lack of a column.
     pub(super) omitted: BTreeSet<String>,
-    checks: CaptureChecks,
+    pub(super) checks: CaptureChecks,
     /// The id of the next snapshot.
     snapshot_id: i64,
     batch_start: Instant,
@@ -82,7 +82,7 @@ impl Writer {
     pub(super) fn write(&mut self, event: &Event<'_>, at: &TopicPartition, plan: &Plan) -> Result<Rejection> {
         let mut has_stable_id = true;
         if let Some(upserts) = &self.upserts {
-            self.checks.check_columns(event, &at.topic, &self.table, plan)?;
+            self.checks.check_columns(event, &at.topic, &self.cursors, (&self.table, plan))?;
             has_stable_id =
                 event.source.is_none() || capture::check_key(event, &upserts.ids, &self.table, plan)?;
         }

@@ -21,7 +21,7 @@ use std::{
 };
 
 /// The memory for changed keys at which a commit comes early.
-const MAX_CHANGE_MEMORY: usize = 40 << 20;
+const MAX_CHANGE_MEMORY: usize = 32 << 20;
 /// After this time, upkeep begins nothing new until the next commit.
 const UPKEEP_TIME: Duration = Duration::from_secs(5);
 
@@ -140,10 +140,11 @@ impl Writers {
         memory > MAX_CHANGE_MEMORY || files().count() > plan.max_open_files || files().any(OpenFile::is_full)
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self, plan: &Plan) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.regression.clone());
         for (name, writer) in &self.open {
             warnings.extend(writer.upkeep.failure.clone());
+            warnings.extend(writer.checks.warning(plan));
             if !writer.omitted.is_empty() {
                 warnings.push(format!(
                     "the table {name} has no columns for the fields {:?}, so they are left out; \

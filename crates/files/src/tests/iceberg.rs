@@ -12,7 +12,7 @@ use connect_api::{
     plugin::Task,
     record::{Header, Record, SinkRecord},
 };
-use schema::data::{Data, Value};
+use schema::data::{Data, Schema, Value};
 use std::{collections::BTreeMap, fs, time::SystemTime};
 use tempfile::{TempDir, tempdir};
 
@@ -170,6 +170,18 @@ async fn upserts_stay_right_and_compact_through_restarts() {
 }
 
 #[tokio::test]
+async fn small_and_large_commits_share_the_index() {
+    let mut lake = Lake::new(&[TABLE, UPSERTS, &[("iceberg.tables.upkeep-enabled", "false")]]).await;
+    for (round, count) in [3, 5100, 3, 5100, 3, 3].into_iter().enumerate() {
+        if round == 5 {
+            lake.task = start(&lake.settings).await;
+        }
+        lake.write((-1..count).map(|id| record(id, &[])).chain([tombstone(-1)]).collect()).await.unwrap();
+    }
+    assert_eq!(ids(&lake.settings), Vec::from_iter(0..5100));
+}
+
+#[tokio::test]
 async fn a_placeholder_keeps_the_earlier_value_or_is_a_loss() {
     let row = |id, n: i64, text: &str| record(id, &[("n", n.into()), ("text", text.into())]);
     let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
@@ -232,6 +244,26 @@ async fn a_repeated_update_of_a_deleted_row_is_no_loss() {
     lake.write(vec![update(2)]).await.unwrap();
     assert!(rows(&lake.settings).is_empty());
     assert!(lake.write(vec![update(4)]).await.unwrap_err().loss_id().is_some());
+}
+
+#[tokio::test]
+async fn keys_that_move_to_other_partitions_are_a_loss_and_replaced_nulls_a_warning() {
+    let typed = |kind: Schema, id: Value| {
+        let fields = || Schema::structure().field("id", kind.clone());
+        let row =
+            fields().field("n", Schema::int32().optional().with_default(7_i32).unwrap()).build().unwrap();
+        let value = Data::new(row.with_name("t.Value"), Value::Struct([id.clone(), Value::Null].into()));
+        vec![Record {
+            key: Data::new(fields().build().unwrap(), Value::Struct([id].into())),
+            ..Record::new("t", value)
+        }]
+    };
+    let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
+    lake.write(typed(Schema::int32(), 1_i32.into())).await.unwrap();
+    assert!(lake.task.progress().warnings[0].contains("nulls in n"));
+    lake.task.assigned(&[TopicPartition::new("t", 1)]).await.unwrap();
+    let error = lake.write(typed(Schema::int64(), 1_i64.into())).await.unwrap_err();
+    assert!(error.loss_id().unwrap().starts_with("keys"));
 }
 
 #[tokio::test]

@@ -47,17 +47,23 @@ pub(crate) struct Encoder<'a> {
     /// `None` behind the footer.
     file: Option<SerializedFileWriter<Vec<u8>>>,
     encoded: Bytes,
+    pub(crate) row_group_size: usize,
 }
 
 impl<'a> Encoder<'a> {
     pub(crate) fn new(rows: Box<dyn Read + 'a>, file: SerializedFileWriter<Vec<u8>>) -> Self {
-        Self { rows: BufReader::with_capacity(64 << 10, rows), file: Some(file), encoded: Bytes::new() }
+        Self {
+            rows: BufReader::with_capacity(64 << 10, rows),
+            file: Some(file),
+            encoded: Bytes::new(),
+            row_group_size: ROW_GROUP_SIZE,
+        }
     }
 
     fn write_row_group(&mut self, file: &mut SerializedFileWriter<Vec<u8>>) -> io::Result<()> {
         let mut columns = vec![Column::default(); file.schema_descr().num_columns()];
         let (mut size, mut length, mut row) = (0, [0; 4], Vec::new());
-        while size < ROW_GROUP_SIZE && !self.rows.fill_buf()?.is_empty() {
+        while size < self.row_group_size && !self.rows.fill_buf()?.is_empty() {
             self.rows.read_exact(&mut length)?;
             row.resize(u32::from_le_bytes(length) as usize, 0);
             self.rows.read_exact(&mut row)?;

@@ -57,7 +57,7 @@ impl Converter {
         if !is_object(view.value) {
             return Err(mismatch(view, "struct"));
         }
-        let mut values = vec![Value::Null; columns.len()];
+        let mut values = Vec::from_iter(columns.iter().map(|_| Value::Null));
         for (index, (name, field)) in members(view).enumerate() {
             match self.rules.position(columns, name, index) {
                 Some(at) if has_placeholders && is_placeholder(field) => self.unchanged.push(at),

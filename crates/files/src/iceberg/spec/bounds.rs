@@ -1,5 +1,6 @@
 //! The counts and bounds of a column, by which readers skip files. A bound that is too tight hides rows.
 
+use super::types::Type;
 use schema::data::Value;
 use std::cmp::Ordering;
 
@@ -25,6 +26,26 @@ impl Bounds {
             _ if is_less(value, &self.lower) => self.lower = detached(value),
             _ => {}
         }
+    }
+
+    /// Takes the counts of values, nulls and NaNs, and the two bounds in their binary form.
+    pub(crate) fn restore(kind: &Type, [values, nulls, nans, lower, upper]: &[Value; 5]) -> Option<Self> {
+        let parse = |bound: &Value| from_bytes(kind, bound.as_bytes()?);
+        let (lower, upper) = parse(lower).zip(parse(upper)).unwrap_or_default();
+        Some(Self {
+            values: values.as_i64()?,
+            nulls: nulls.as_i64()?,
+            nans: nans.as_i64().unwrap_or(0),
+            lower,
+            upper,
+        })
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        let counts = (self.values + other.values, self.nulls + other.nulls, self.nans + other.nans);
+        self.add(&other.lower);
+        self.add(&other.upper);
+        (self.values, self.nulls, self.nans) = counts;
     }
 
     /// Returns the lower bound, with at most `length` characters or bytes.
@@ -94,6 +115,20 @@ fn to_bytes(value: &Value) -> Option<Vec<u8>> {
         Value::Bytes(bytes) => bytes.as_slice().into(),
         Value::Decimal(number) => number.to_signed_bytes(),
         _ => return None,
+    })
+}
+
+fn from_bytes(kind: &Type, bytes: &[u8]) -> Option<Value> {
+    Some(match kind {
+        Type::Boolean => (bytes != [0]).into(),
+        Type::Int | Type::Date => i32::from_le_bytes(bytes.try_into().ok()?).into(),
+        Type::Long | Type::Time | Type::Timestamp | Type::TimestampTz => {
+            i64::from_le_bytes(bytes.try_into().ok()?).into()
+        }
+        Type::Float => f32::from_le_bytes(bytes.try_into().ok()?).into(),
+        Type::Double => f64::from_le_bytes(bytes.try_into().ok()?).into(),
+        Type::String => str::from_utf8(bytes).ok()?.into(),
+        _ => kind.promote(bytes.into())?,
     })
 }
 

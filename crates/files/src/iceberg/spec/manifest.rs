@@ -7,10 +7,11 @@ use super::{
     partition::{Field, Partition, Spec},
     types::{Type, decimal_size, unscaled},
 };
-use crate::format::avro::{container, write_bytes, write_long};
+use crate::format::avro::{container, read_long, write_bytes, write_long};
 use connect_api::Result;
 use schema::data::{Value, View};
 use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
 
 /// The optional fields at the end of `data_file`.
 const DETAILS: [&str; 11] = [
@@ -287,6 +288,30 @@ pub(crate) fn encode_details(columns: &[(i32, [Value; 5])]) -> Vec<u8> {
     let mut out = Vec::new();
     details.iter().for_each(|detail| write_optional(detail, &mut out));
     out
+}
+
+/// What [`encode_details`] has for each column id.
+pub(crate) type Metrics = BTreeMap<i32, [Value; 5]>;
+
+pub(crate) fn decode_details(mut details: &[u8]) -> Option<Metrics> {
+    let (mut metrics, long) = (Metrics::new(), |rest: &mut &[u8]| read_long(rest).ok());
+    for (index, name) in DETAILS[..=5].iter().enumerate() {
+        let is_present = long(&mut details)? == 1;
+        while is_present && let count @ 1.. = long(&mut details)? {
+            for _ in 0..count {
+                let (id, number) = (i32::try_from(long(&mut details)?).ok()?, long(&mut details)?);
+                let value = if name.ends_with("bounds") {
+                    Value::from(details.split_off(..usize::try_from(number).ok()?)?)
+                } else {
+                    number.into()
+                };
+                if index > 0 {
+                    metrics.entry(id).or_default()[index - 1] = value;
+                }
+            }
+        }
+    }
+    Some(metrics)
 }
 
 fn encode_summaries(summaries: &[[Value; 4]]) -> Vec<u8> {
