@@ -57,7 +57,7 @@ cargo xtask COMMAND
           --gib N  --codec none|gzip|snappy|lz4|zstd
   bench jdbc             the JDBC source and sink beside PostgreSQL's own COPY and INSERT
   bench buckets          tiered storage beside Apache Kafka and a plain download; backup and restore
-          --runs N  --mib N  --only kafka|s3|latency|replica|backup
+          --runs N  --mib N  --only kafka|s3|requests|objects|latency|replica|backup
   bench mongodb          the connectors for MongoDB beside the original jars
   bench capture          change data capture from PostgreSQL beside Debezium
   bench connect          our Connect worker beside Apache Kafka Connect's
