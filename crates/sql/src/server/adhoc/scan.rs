@@ -219,25 +219,25 @@ impl Scan for RecordScan {
                                 if !field.is_time
                                     && let Value::Int(old) = &mut row[*column] =>
                             {
-                                *old = *number
+                                *old = *number;
                             }
                             SqlValue::Int32(number) if let Value::Int(old) = &mut row[*column] => {
-                                *old = (*number).into()
+                                *old = (*number).into();
                             }
                             SqlValue::String(text) if field.is_json => row[*column] = nested_json(text)?,
                             SqlValue::String(text)
                                 if !text.as_utf8().contains(&0)
                                     && let Value::Text(old) = &mut row[*column] =>
                             {
-                                std::mem::swap(old, text)
+                                std::mem::swap(old, text);
                             }
                             SqlValue::Int64(..0) if field.is_time => row[*column] = Value::Null,
                             SqlValue::Int64(ms) if field.is_time => {
-                                row[*column] = Value::Timestamp(ms.saturating_mul(1000))
+                                row[*column] = Value::Timestamp(ms.saturating_mul(1000));
                             }
                             value => {
                                 row[*column] =
-                                    Value::from_sql(std::mem::replace(value, SqlValue::Null), &field.kind)
+                                    Value::from_sql(std::mem::replace(value, SqlValue::Null), &field.kind);
                             }
                         }
                     }
