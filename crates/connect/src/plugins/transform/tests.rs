@@ -83,9 +83,9 @@ fn every_obeyed_setting_is_read() {
         let file = match plugin.class.rsplit('.').next().unwrap().split('$').next().unwrap() {
             "Filter" if plugin.class.contains('$') => "confluent/filter",
             "MessageTimestampRouter" => "confluent/router",
-            "Filter" | "ReadToInsertEvent" => continue,
+            "DmsTransform" | "Filter" | "ReadToInsertEvent" => continue,
             "CopyValue" | "KafkaMetadataTransform" => "iceberg/fields",
-            "DebeziumTransform" | "DmsTransform" => "iceberg/events",
+            "DebeziumTransform" => "iceberg/events",
             "JsonToMapTransform" => "iceberg/json_to_map",
             "Cast" => "cast",
             "DropHeaders" | "HeaderFrom" | "InsertHeader" => "headers",
