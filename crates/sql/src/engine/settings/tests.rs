@@ -23,7 +23,7 @@ fn is_refused(file: &str, reason: &str) {
 fn every_obeyed_setting_is_read() {
     let names = || SETTINGS.iter().map(|setting| setting.name);
     let is_of_planner = |name: &&str| {
-        ["ksql.persistence.", "ksql.output.", "mainstem.sql.grace."]
+        ["ksql.persistence.", "ksql.output.", "mainstem.sql.grace.", "mainstem.sql.state.retention."]
             .iter()
             .any(|start| name.starts_with(start))
     };
