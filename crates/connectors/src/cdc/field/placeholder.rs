@@ -103,7 +103,8 @@ mod tests {
                     schema.validate(&value).is_ok() && is_placeholder(Data::new(schema, value).view()),
                     "{kind:?}"
                 );
-                assert!(!has_marker(&kind.value(kind.zero(), &modes).unwrap()), "{kind:?}");
+                let zero = Data::new(kind.schema(&modes), kind.value(kind.zero(), &modes).unwrap());
+                assert!(!is_placeholder(zero.view()), "{kind:?}");
             }
         }
     }
