@@ -28,6 +28,8 @@ pub(crate) struct CurrentRecord {
     pub(super) carried_batch: Vec<(Origin, usize)>,
     /// The position of the latest input record, for the deferred results that it has made due.
     pub(super) latest: Origin,
+    /// How many rows the latest pack with several has had. 0 before the first.
+    pub(crate) rows_per_pack: u64,
 }
 
 impl CurrentRecord {
@@ -64,6 +66,7 @@ impl CurrentRecord {
     /// Forgets so many rows, which all operators have processed.
     pub(crate) fn end_parts(&mut self, count: usize) {
         self.input.truncate(self.input.len() - count);
+        self.rows_per_pack = count as u64;
         self.copied = None;
     }
 

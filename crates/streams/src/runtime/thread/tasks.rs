@@ -132,11 +132,13 @@ impl TaskSet {
         }
     }
 
-    /// How many records of all inputs are known to be unprocessed.
+    /// How many records of all inputs are known to be unprocessed. A pack counts with its probable number of rows.
     pub(super) fn backlog(&self, consumer: &client::Consumer) -> u64 {
         let of_task = |running: &ActiveTask| {
             let lags = running.inputs.keys().filter_map(|at| consumer.current_lag(at));
-            lags.map(i64::unsigned_abs).fold(running.task.waiting() as u64, u64::saturating_add)
+            let records =
+                lags.map(i64::unsigned_abs).fold(running.task.waiting() as u64, u64::saturating_add);
+            records.saturating_mul(running.task.engine().current.rows_per_pack.max(1))
         };
         self.active.values().map(of_task).fold(0, u64::saturating_add)
     }
