@@ -55,12 +55,16 @@ const JOINS: &str = "its consumer group, which after a crash first waits until t
 
 /// What a record takes in memory beside its key and value.
 const OVERHEAD: usize = 100;
+/// A batch ends after so many bytes. Converted records need a multiple of that, which the budget does not count.
+const MAX_BATCH_BYTES: u64 = 16 << 20;
 
 /// A record as it was read, with the memory of its batch.
 struct ConsumedEntry {
     record: ConsumedRecord,
     /// The result of the converters, if they ran while the task wrote the batch before.
     decoded: Option<Box<Record>>,
+    /// The running total of bytes in its queue, with its own.
+    total_bytes: u64,
     _memory: Arc<Permit>,
 }
 
@@ -179,7 +183,7 @@ impl Sink {
                 timer.map_or(max_wait, |at| max_wait.min(at.saturating_duration_since(Instant::now())));
             let mut commands = self.context.commands.clone();
             // A fetched batch can be many times larger than a task's. A poll for each call would fill the worker's memory.
-            let has_backlog = !is_paused && self.read.len() / 2 >= self.max_batch_records;
+            let has_backlog = !is_paused && self.has_full_batches(2);
             let event = if has_backlog && last_poll.elapsed() < POLL_TIMEOUT {
                 yield_now().await;
                 None
@@ -195,7 +199,7 @@ impl Sink {
             let is_more = event.is_some();
             self.handle(consumer, event).await?;
             let is_due = self.timer().is_some_and(|at| at.max(not_before) <= Instant::now());
-            if is_due || !is_paused && (!is_more || self.read.len() >= self.max_batch_records) {
+            if is_due || !is_paused && (!is_more || self.has_full_batches(1)) {
                 if !is_paused && self.batch.is_empty() {
                     self.convert().await?;
                 }
@@ -267,6 +271,14 @@ impl Sink {
         !self.batch.is_empty() || !self.read.is_empty()
     }
 
+    fn has_full_batches(&self, count: usize) -> bool {
+        self.read.len() / count >= self.max_batch_records
+            || self
+                .read
+                .back()
+                .is_some_and(|last| bytes_up_to(&self.read, last) >= MAX_BATCH_BYTES * count as u64)
+    }
+
     /// Hands the batch to the task, and reads up to `ahead` records meanwhile.
     async fn put(&mut self, consumer: &mut Consumer, is_due: bool, ahead: usize) -> Result<Next> {
         if self.batch.is_empty() && !is_due {
@@ -332,7 +344,8 @@ impl Sink {
 
     /// Makes the next batch out of what was read.
     async fn convert(&mut self) -> Result<()> {
-        let count = self.read.len().min(self.max_batch_records);
+        let fitting = self.read.partition_point(|entry| bytes_up_to(&self.read, entry) < MAX_BATCH_BYTES);
+        let count = fitting.min(self.max_batch_records);
         let raw: Vec<_> = self.read.drain(..count).collect();
         // Each batch names its topics again, because a user may have reset the list.
         let mut topics = BTreeSet::new();
@@ -516,12 +529,17 @@ fn add(
     let size = |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
     let memory = Arc::new(context.budget.take(records.iter().map(size).sum()));
     context.metrics.read.add(records.len() as u64);
-    read.extend(records.into_iter().map(|record| ConsumedEntry {
-        record,
-        decoded: None,
-        _memory: memory.clone(),
+    let mut total_bytes = read.back().map_or(0, |last| last.total_bytes);
+    read.extend(records.into_iter().map(|record| {
+        total_bytes += size(&record);
+        ConsumedEntry { record, decoded: None, total_bytes, _memory: memory.clone() }
     }));
     Ok(())
+}
+
+/// Does not count the first record, so that one of any size fits into a batch.
+fn bytes_up_to(read: &VecDeque<ConsumedEntry>, entry: &ConsumedEntry) -> u64 {
+    read.front().map_or(0, |first| entry.total_bytes - first.total_bytes)
 }
 
 /// Reads and decodes the next `count` records while the task waits for the other system.
@@ -551,6 +569,9 @@ async fn read_ahead(
             if deferred.is_some() {
                 return pending().await;
             }
+        }
+        if bytes_up_to(read, &read[place]) >= MAX_BATCH_BYTES {
+            break;
         }
         let entry = &mut read[place];
         if entry.decoded.is_none() {
